@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { lawsOf } from "../../crdt/contract.test-kit.ts";
-import { admitEntry, type Entry, type Op, planWrite } from "../../crdt/index.ts";
-import { Replica } from "../../crdt/replicas.test-kit.ts";
+import { admitEntry, counter, type Entry, type Op, planWrite } from "../../crdt/index.ts";
+import { Play, Replica } from "../../crdt/replicas.test-kit.ts";
 import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { lawTools, RUNS, subjects } from "./law-subjects.ts";
 
@@ -26,5 +26,24 @@ describe("laws of the counter", () => {
     expect(entry.adds.map(({ content }) => content.kind)).toEqual(["past", "counter"]);
     expect(entry.removes).toContainEqual(sawElsewhere);
     expect(admitEntry(node.state, entry)).toBe("next");
+  });
+
+  // Random schedules seldom come here.
+  it("a write may remove a count of its own node that it lacks, and others wait for that count", () => {
+    const play = new Play(subjects.counter, lawTools, []);
+    const [other, here, third] = [play.any(0), play.any(1), play.any(2)];
+    const count = (by: bigint): Op => ({ path: [], slot: { op: "increment", by } });
+    const runOfB = (start: number) => makeActorId(parseNodeId("b"), start, 0);
+    play.write(here, "k", [count(1n)]);
+    [other.actor, here.actor] = [runOfB(4), runOfB(5)];
+    play.write(other, "k", [count(10n)]);
+    play.write(here, "k", [{ path: [], removeAll: true }, count(100n)], other);
+
+    for (const entry of here.log) third.receive(entry);
+    expect(counter.show([...third.row("k").cells.values()])).toBe(1n);
+    for (const replica of play.replicas) {
+      for (const entry of play.entries) replica.receive(entry);
+      expect(counter.show([...replica.row("k").cells.values()])).toBe(101n);
+    }
   });
 });
