@@ -16,6 +16,8 @@ import { type ConfigView, LifeCluster, type LifeNode } from "./life.ts";
 const TCPDUMP = ["/usr/bin/tcpdump", "/usr/sbin/tcpdump"].find((path) => existsSync(path));
 /** In the names of regions, so that gossip has it; in values, and in a document. */
 const CANARY = "canary";
+/** Room for all packets of the test, so that none is dropped while tcpdump waits for a processor. */
+const BUFFER_KIB = 128 * 1024;
 const cluster = new LifeCluster(true);
 
 /** Hears all packets of these ports. */
@@ -24,13 +26,15 @@ class Listener {
   readonly #child;
   said = "";
 
-  constructor(program: string, nodes: readonly LifeNode[]) {
-    this.#file = join(cluster.dir, "packets");
+  /** @param file each listener needs its own: two would overwrite each other's packets */
+  constructor(program: string, nodes: readonly LifeNode[], file: string) {
+    this.#file = join(cluster.dir, file);
     const ports = nodes.flatMap(({ flags }) =>
       ["client", "gossip", "peer"].map((name) => flags[flags.indexOf(`--${name}.bind`) + 1]?.split(":")[1]),
     );
     const filter = ports.map((port) => `port ${port}`).join(" or ");
-    this.#child = spawn(program, ["-i", "lo", "-s", "0", "--immediate-mode", "-U", "-w", this.#file, filter]);
+    // Without --immediate-mode: with that option, even the smallest packet takes 64 KiB of the buffer.
+    this.#child = spawn(program, ["-i", "lo", "-s", "0", "-B", `${BUFFER_KIB}`, "-U", "-w", this.#file, filter]);
     this.#child.stderr.on("data", (bytes) => {
       this.said += bytes;
     });
@@ -44,6 +48,8 @@ class Listener {
     const gone = new Promise((resolve) => this.#child.once("close", resolve));
     this.#child.kill("SIGINT");
     await gone;
+    // A dropped packet could be the one in plain text.
+    expect(this.said).toMatch(/^0 packets dropped by kernel$/m);
     return this.heard;
   }
 }
@@ -58,11 +64,11 @@ afterAll(() => cluster.stopAll());
 
 it.skipIf(!TCPDUMP)("nobody on the way reads what is said (skipped without tcpdump)", async () => {
   const [eu] = nodes as [LifeNode];
-  const listener = new Listener(TCPDUMP ?? "", nodes);
+  const listener = new Listener(TCPDUMP ?? "", nodes, "packets-of-first");
   await until("tcpdump listens", async () => listener.said.includes("listening on"), 10_000);
   for (const id of ["eu2", "us1", "us2", "ap1"]) nodes.push(await cluster.join(`${CANARY}-${id}`, eu));
   const [, , us, , ap] = nodes as [LifeNode, LifeNode, LifeNode, LifeNode, LifeNode];
-  const everywhere = new Listener(TCPDUMP ?? "", nodes);
+  const everywhere = new Listener(TCPDUMP ?? "", nodes, "packets-of-all");
   await until("tcpdump listens", async () => everywhere.said.includes("listening on"), 10_000);
 
   expect((await fetch(`${us.url}/v1/kv/b/k`, json("PUT", `${CANARY} value`))).status).toBe(204);
@@ -72,9 +78,10 @@ it.skipIf(!TCPDUMP)("nobody on the way reads what is said (skipped without tcpdu
   expect((await fetch(`${ap.url}/v1/login`, json("POST", { token }, { origin: ap.url }))).status).toBe(200);
   await edit(us, ap);
 
-  // So that silence of the listener is not taken for encryption.
-  await fetch(us.url.replace("https", "http"), { headers: { "x-plain": "what-anybody-can-read" } });
-  await until("it is heard", async () => everywhere.heard.includes("what-anybody-can-read"), 10_000);
+  // So that silence of a listener is not taken for encryption. A listener that has this request has all earlier packets, too.
+  await fetch(eu.url.replace("https", "http"), { headers: { "x-plain": "what-anybody-can-read" } });
+  for (const one of [listener, everywhere])
+    await until("the plain request is heard", async () => one.heard.includes("what-anybody-can-read"), 10_000);
   const heard = [await listener.end(), await everywhere.end()];
   const secret = token.split(".")[1] ?? "";
   for (const bytes of heard) expect([bytes.includes(CANARY), bytes.includes(secret)]).toEqual([false, false]);
