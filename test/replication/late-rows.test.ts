@@ -57,6 +57,8 @@ describeStore("late rows over memory", {
   damageSums: (dir, partition) => damage(dir, (image) => damageSums(image, partition)),
 });
 
+type Place = Commit["rows"][number];
+
 interface Change {
   readonly key: string;
   readonly how: string;
@@ -213,6 +215,49 @@ describe("rows that are late", () => {
       expect((await after.readRows([place]))[0]?.body).toEqual(encodeRow(next));
       expect(inner.image().rows.size).toBe(1);
     }
+  });
+
+  it.each([
+    ["a key that names no record", { key: "b/2/k1." }],
+    ["the key of a record that doesn't exist", { key: "b/2/k5/" }],
+    ["the key of another record", { key: "b/2/k3/" }],
+    ["another slot", { slot: 9 }],
+  ])("are damaged if a flipped bit gave their changes %s, and other rows are not", async (_, flipped) => {
+    const [hit, other] = [1, 3].map((slot) => ({ ...rowOf("b", `k${slot}`, null), slot })) as [Place, Place];
+    const row = rowOfSeqs(seqsTo(50));
+    const next = changed(row, [60], []);
+    const first = openMemoryStore();
+    const changes = { bucket: "$changes", key: "b/2/k1/", slot: 1, conflict: false, ...flipped };
+    await first.commit(commitOf({ rows: [hit, other, changes].map((one) => ({ ...one, body: encodeRow(row) })) }));
+    const inner = openMemoryStore({ image: damageRow(first.image(), changes.bucket, changes.key, "flip") });
+    const store = new LateRows(inner, LEVEL);
+    await store.load();
+    const bodies = async (of: Pick<LateRows, "readRows">) => (await of.readRows([hit, other])).map((one) => one?.body);
+    expect(await bodies(store)).toEqual([null, encodeRow(row)]);
+
+    await store.commit(commitOf({ rows: [new LargeRow(other, row, next)] }));
+    await store.commit(commitOf({ rows: [{ ...hit, body: encodeRow(next) }] }));
+    const restarted = new LateRows(openMemoryStore({ image: inner.image() }), LEVEL);
+    await restarted.load();
+    expect(await bodies(restarted)).toEqual([encodeRow(next), encodeRow(next)]);
+    expect([...inner.image().rows.values()].filter(({ isSound }) => !isSound)).toEqual([]);
+  });
+
+  it("are few if their values are large", async () => {
+    const element = encodeElement("x".repeat(2 ** 12));
+    const cells = seqsTo(1_024).map((seq): Cell => ({ ...cellOf(seq), content: { kind: "element", element } }));
+    const row: Row = { cells: new DotMap(cells, 8), stubs: new Map() };
+    const [body, next] = [encodeRow(row), changed(row, [2_000], [])];
+    const inner = openMemoryStore();
+    const store = new LateRows(inner, LEVEL);
+    for (const n of seqsTo(20)) {
+      const place = rowOf("b", `k${n}`, null);
+      await store.commit(commitOf({ rows: [{ ...place, body }] }));
+      await store.commit(commitOf({ rows: [new LargeRow(place, row, next)] }));
+    }
+    // Two versions of 4 MiB and a little for each row, in 128 MiB.
+    expect(await inner.buckets()).toContainEqual({ bucket: "$changes", rows: 15 });
+    expect((await store.readRows([{ bucket: "b", key: "k1" }]))[0]?.body?.length).toBe(encodeRow(next).length);
   });
 });
 

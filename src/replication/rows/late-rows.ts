@@ -1,5 +1,6 @@
 import type { Row } from "../../../crdt/index.ts";
-import { changesBetween, decodeRow, encodeRow, withChanges } from "../../../crdt/index.ts";
+import { changesBetween, decodeRow, encodeRow, rowBytesMax, withChanges } from "../../../crdt/index.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type {
   Commit,
   ConflictRange,
@@ -15,9 +16,10 @@ import type {
 } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
 import { Turns } from "../../storage/turns.ts";
-import { besidePrefix, recordBeside } from "./beside.ts";
+import { besidePrefix, isBeside, recordBeside } from "./beside.ts";
 import { LargeRow } from "./large-row.ts";
 import { rowId } from "./places.ts";
+import { rowPages } from "./row-pages.ts";
 
 // A row is one piece of bytes, and to store a large one takes long. So a row that has changed a little stays as it is in the store, and what
 // has changed since lies beside it, in a row of its own. Once that has cost as much as the whole row, the row is stored anew.
@@ -35,11 +37,17 @@ interface Late {
   readonly now: Row | null;
   /** How many changes were written since the row was stored. Each commit writes all of them again. */
   readonly written: number;
+  /** The size of both versions. They may share few of their values. */
+  readonly sizeBytes: number;
+  /** Keys of damaged rows of changes that belong to this row. They are removed when the row is written anew. */
+  readonly garbled?: readonly string[];
 }
 
 /** How many values late rows may have together; one row may have more. More: more memory, some 300 bytes each. Fewer: who writes to several
  *  rows in turn waits for whole rows. */
 const LATE_VALUES_MAX = 500_000;
+/** The same limit in bytes, for rows whose values are large. */
+const LATE_BYTES_MAX = 128 * 2 ** 20;
 
 /** So often a read is tried beside commits that change late rows. Then it waits in their line. */
 const READS_MAX = 3;
@@ -75,9 +83,28 @@ export class LateRows implements Store {
       limit: Number.MAX_SAFE_INTEGER,
       maxBytes: Number.MAX_SAFE_INTEGER,
     });
-    const rows = await this.#inner.readRows(changes.map((read) => recordBeside(read).record));
-    this.#late = new Map(changes.map((read, i) => lateFrom(read, rows[i])));
+    const sound = changes.filter(({ body }) => body !== null);
+    const rows = await this.#inner.readRows(sound.map((read) => recordBeside(read).record));
+    const late = new Map(sound.map((read, i) => lateFrom(read, rows[i])));
+    for (const read of changes.filter(({ body }) => body === null))
+      for (const { bucket, key, slot } of await this.#recordsOfDamaged(read)) {
+        const place = { bucket, key, slot };
+        const garbled = [...(late.get(rowId(place))?.garbled ?? []), read.key];
+        late.set(rowId(place), { place, stored: null, now: null, written: 0, sizeBytes: 0, garbled });
+      }
+    this.#late = late;
     return state;
+  }
+
+  /** The records that may lack these changes. The damage may be in the key or in the slot, so one of the two must find the record. */
+  async #recordsOfDamaged(changes: RowRead): Promise<readonly RowRead[]> {
+    const record = recordNamedBy(changes);
+    const [named] = record ? await this.#inner.readRows([record]) : [];
+    if (named?.slot === changes.slot) return [named];
+    const inSlot: RowRead[] = [];
+    for await (const rows of rowPages(this.#inner, { from: changes.slot, to: changes.slot + 1 }))
+      inSlot.push(...rows.filter((row) => !isBeside(row)));
+    return inSlot.length === 0 && named ? [named] : inSlot;
   }
 
   // ---- writing
@@ -96,15 +123,17 @@ export class LateRows implements Store {
     const late = new Map(this.#late);
     const rows = commit.rows.flatMap((row) => this.#written(row, late));
     let values = [...late.values()].reduce((sum, { now }) => sum + (now?.cells.size ?? 0), 0);
+    let sizeBytes = [...late.values()].reduce((sum, one) => sum + one.sizeBytes, 0);
     for (const [id, oldest] of late) {
       // A node saves its sums regularly. So a row that nobody writes to any more doesn't stay late, nor in memory.
       // A cut of the log saves sums, too. It makes room on a full disk, so it must stay small.
       const isSaving = commit.sums.length > 0 && commit.cutLog.length === 0;
-      const isDue = isSaving || (late.size > 1 && values > LATE_VALUES_MAX);
+      const isDue = isSaving || (late.size > 1 && (values > LATE_VALUES_MAX || sizeBytes > LATE_BYTES_MAX));
       if (!isDue || !oldest.now) continue;
       rows.push(...wholeOf(oldest));
       late.delete(id);
       values -= oldest.now.cells.size;
+      sizeBytes -= oldest.sizeBytes;
     }
     await this.#move({ ...commit, rows }, late);
   }
@@ -125,17 +154,20 @@ export class LateRows implements Store {
     const id = rowId(row);
     const known = late.get(id);
     late.delete(id);
-    if (row instanceof LargeRow && this.#owners.featureLevel >= LATE_ROWS_LEVEL) {
+    if (row instanceof LargeRow && this.#owners.featureLevel >= LATE_ROWS_LEVEL && !isKeyGarbled(row, late)) {
       const stored = known ? known.stored : row.before;
       const changes = stored && changesBetween(stored, row.row);
       const written = (known?.written ?? 0) + (changes ? changes.cells.size + changes.stubs.size : 0);
-      if (changes && written <= row.row.cells.size) {
+      if (stored && changes && written <= row.row.cells.size) {
         const { bucket, key, slot } = row;
-        late.set(id, { place: { bucket, key, slot }, stored, now: row.row, written });
+        const sizeBytes = rowBytesMax(stored) + rowBytesMax(row.row);
+        late.set(id, { place: { bucket, key, slot }, stored, now: row.row, written, sizeBytes });
         return [{ ...changesOf(row), body: encodeRow(changes) }];
       }
     }
-    return known ? [row, { ...changesOf(row), body: null }] : [row];
+    if (!known) return [row];
+    const keys = new Set([changesOf(row).key, ...(known.garbled ?? [])]);
+    return [row, ...[...keys].map((key) => ({ ...changesOf(row), key, body: null }))];
   }
 
   /** Stores these rows whole. Must run in a turn. */
@@ -270,6 +302,22 @@ function changesOf(row: RowKey & { readonly slot: number }): Omit<StoredRow, "bo
   return { bucket: changesBucket, key: besidePrefix(row), slot: row.slot, conflict: false };
 }
 
+/** Has damage given the changes of another row the key that this row's changes need? Then this row must not be late: the healing of the
+ *  other row removes that key. */
+function isKeyGarbled(row: RowKey, late: ReadonlyMap<string, Late>): boolean {
+  return [...late.values()].some(({ garbled }) => garbled?.includes(besidePrefix(row)));
+}
+
+/** Null if the key is too garbled to name a record. */
+function recordNamedBy(changes: RowKey): RowKey | null {
+  try {
+    return recordBeside(changes).record;
+  } catch (error) {
+    if (error instanceof InputError) return null;
+    throw error;
+  }
+}
+
 /** Stores a late row, and removes its changes. */
 function wholeOf({ place, now }: Late): Commit["rows"] {
   return now
@@ -284,5 +332,6 @@ function lateFrom(read: RowRead, row: RowRead | undefined): [string, Late] {
   const { record } = recordBeside(read);
   const stored = row?.body && read.body ? decodeRow(row.body) : null;
   const now = stored && read.body ? withChanges(stored, decodeRow(read.body)) : null;
-  return [rowId(record), { place: { ...record, slot: read.slot }, stored, now, written: 0 }];
+  const sizeBytes = stored && now ? rowBytesMax(stored) + rowBytesMax(now) : 0;
+  return [rowId(record), { place: { ...record, slot: read.slot }, stored, now, written: 0, sizeBytes }];
 }
