@@ -1,6 +1,7 @@
 import { toHex } from "../kernel/bytes.ts";
 import type { Address, World } from "../world/world.ts";
 import { decide, type Situation } from "./decision.ts";
+import { Pauses } from "./pauses.ts";
 import { SharedSecret } from "./secret.ts";
 import { type Answer, NONCE_BYTES, type Question } from "./words.ts";
 
@@ -34,11 +35,17 @@ export interface SearchOptions extends Pick<Situation, "self" | "cluster" | "bef
 /** Looks for the cluster of a node that has none yet, by asking the nodes that it expects. */
 export class Search {
   readonly #o: SearchOptions;
+  /** A look into the archive lists all its files, and S3 charges for that. */
+  readonly #lookingBack: Pauses;
+  /** Each token takes an agreement of the cluster, and a member makes only a few in a minute for all nodes together. */
+  readonly #joining: Pauses;
   /** What the node waits for. */
   why = "asking the expected nodes whether they know of a cluster";
 
   constructor(options: SearchOptions) {
     this.#o = options;
+    this.#lookingBack = new Pauses(options.world.clock);
+    this.#joining = new Pauses(options.world.clock);
   }
 
   /** Asks everybody once, and does what follows from the answers. Returns true if the node has a cluster now. */
@@ -67,7 +74,7 @@ export class Search {
           break;
         }
         case "look-back":
-          objection = await ways.lookBack();
+          objection = this.#lookingBack.reason ?? (await this.#lookBack());
           break;
         case "join":
         case "replace":
@@ -83,13 +90,24 @@ export class Search {
     }
   }
 
+  async #lookBack(): Promise<string | null> {
+    const objection = await this.#lookingBack.afterFailure(this.#o.ways.lookBack());
+    if (objection !== null) this.#lookingBack.begin(objection);
+    return objection;
+  }
+
   async #join(through: string, isReplacing: boolean): Promise<boolean> {
     const { self, expected, ways, world } = this.#o;
+    const { reason } = this.#joining;
+    if (reason !== null) {
+      this.why = reason;
+      return false;
+    }
     const member = expected.find(({ name }) => name === through);
     const invited = member && (await this.#ask(member.address, "token"));
     if (member && invited?.state === "token") {
       world.log.info("joining.joins", { through, replaces: isReplacing });
-      await ways.join(member.address, invited.token, isReplacing ? self : null);
+      await this.#joining.afterFailure(ways.join(member.address, invited.token, isReplacing ? self : null));
       return true;
     }
     this.why = `${through} can't let this node in${invited?.state === "unable" ? `: ${invited.why}` : " now"}`;
