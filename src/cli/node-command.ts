@@ -40,13 +40,15 @@ export function nodeCommand(runNode: RunNode, waitFor: WaitFor): Command {
       const effective = effectiveSettings(self);
       const { values } = effective;
       mustBeWhole(values["node.data_dir"]);
-      const reread = (): Values => settingsNow(self);
       const unread = unreadWarning(environmentNow());
       const warnings = [...(values["security.insecure"] ? [INSECURE] : []), ...(unread === null ? [] : [unread])];
-      if (!needsOwnCluster(values)) return runNode(makeConfig(values, null, isLost(effective)), warnings, reread);
+      if (!needsOwnCluster(values))
+        return runNode(makeConfig(values, null, isLost(effective)), warnings, () => reread(self, effective));
       const own = await clusterIn(effective, self, waitFor, anew);
+      if (!own) return;
       // What it keeps with its data, its certificate too, may have come while it waited for that.
-      if (own) await runNode(makeConfig(effectiveSettings(self).values, own), warnings, reread);
+      const atStart = effectiveSettings(self);
+      await runNode(makeConfig(atStart.values, own), warnings, () => reread(self, atStart));
     });
   return withExamples(
     command,
@@ -56,10 +58,19 @@ export function nodeCommand(runNode: RunNode, waitFor: WaitFor): Command {
   );
 }
 
+/** Reads the settings again. The gossip keys in the data directory are no news: the node itself writes them there, and uses them at once. */
+function reread(self: Command, atStart: Effective): Values {
+  const now = settingsNow(self);
+  const hasOwnKeys = ({ settings }: Effective): boolean =>
+    settings.some(({ name, from }) => name === "gossip.keys" && from === "data directory");
+  if (!hasOwnKeys(atStart) || !hasOwnKeys(now)) return now.values;
+  return { ...now.values, "gossip.keys": atStart.values["gossip.keys"] };
+}
+
 /** Throws InputError `bad-config`, also for a file that is gone. */
-function settingsNow(self: Command): Values {
+function settingsNow(self: Command): Effective {
   try {
-    return effectiveSettings(self).values;
+    return effectiveSettings(self);
   } catch (error) {
     throw error instanceof CliError ? badConfig([error.message]) : error;
   }

@@ -243,6 +243,8 @@ describe("a cluster with an authority of its own", () => {
       view.gossipKeys.last === null &&
       view.nodes.every(({ id, current }) => current || id === "ap");
     await securityAt(eu, "", undefined, isDone);
+    // The node uses the new gossip key already.
+    expect(JSON.parse((await ask(eu, "POST", "/v1/reload")).text)).toMatchObject({ changed: [], waiting: [] });
     const isRefused = (): Promise<boolean> =>
       asOldMember(oldFiles, eu).then(
         () => false,
