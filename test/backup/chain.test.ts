@@ -95,3 +95,28 @@ describe("the chain of files for a moment", () => {
     expect(names(chain.log)).toEqual(["log of 30"]);
   });
 });
+
+describe("the newest configuration", () => {
+  const backup = (second: number, before: number | null, version: number, founding = "first") => ({
+    ...manifestOf(at(second), [EMPTY, EMPTY], { before: before === null ? null : `${before}` }),
+    name: `${second}`,
+    configuration: { founding, version },
+  });
+
+  it("is not that of a backup whose clock was ahead", () => {
+    const all = [backup(0, null, 3), backup(20, 0, 8), backup(9_999, 0, 5)];
+    const chain = chainFor(all, Number.POSITIVE_INFINITY);
+    expect(names([chain.control, chain.newestControl])).toEqual(["control of 20", "control of 20"]);
+    // Its keys of buckets count for each moment.
+    const earlier = chainFor(all, at(10));
+    expect(names([earlier.control, earlier.newestControl])).toEqual(["control of 0", "control of 20"]);
+  });
+
+  it.each([
+    ["a recovered cluster went back to an earlier version", [backup(0, null, 8), backup(20, 0, 5)]],
+    ["the cluster was founded again", [backup(0, null, 8), backup(20, null, 2, "second")]],
+    ["backups name no version", [0, 20].map((second) => manifestOf(at(second), [EMPTY, EMPTY]))],
+  ])("is that of the last backup if %s", (_, all) => {
+    expect(chainFor(all, Number.POSITIVE_INFINITY).control.name).toBe("control of 20");
+  });
+});

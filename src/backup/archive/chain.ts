@@ -2,6 +2,7 @@ import { VersionVector } from "../../../crdt/index.ts";
 import { InputError, present } from "../../kernel/assert.ts";
 import { fromBase64 } from "../../kernel/bytes.ts";
 import type { BackupFile, Manifest } from "./manifest.ts";
+import { newestConfigured } from "./newest.ts";
 
 /** The files from which the data of one moment can be made. */
 export interface Chain {
@@ -41,7 +42,8 @@ export function chainFor(manifests: readonly Manifest[], atMs: number): Chain {
     atMs === Number.POSITIVE_INFINITY
       ? newest?.map((base, partition) => furthestBase(manifests, partition, base))
       : newest;
-  return chainAt(manifests, bases ?? null, { last, end: manifests.length, needed: isBetween ? last + 1 : last });
+  const chain = chainAt(manifests, bases ?? null, { last, end: manifests.length, needed: isBetween ? last + 1 : last });
+  return atMs === Number.POSITIVE_INFINITY ? { ...chain, control: chain.newestControl } : chain;
 }
 
 /** Returns the files for exactly the data that one backup describes: the digests in its manifest are those of this data. Throws like
@@ -81,7 +83,7 @@ function chainAt(manifests: readonly Manifest[], bases: readonly number[] | null
     rowsAt: bases.map((at, partition) => manifests[at]?.partitions[partition]?.rowsAt ?? ""),
     log: [...logs.keys()].sort(byNumber).flatMap((at) => filesOf("log", at, (one) => logs.get(at)?.has(one) ?? false)),
     control: controlAt(last),
-    newestControl: controlAt(manifests.length - 1),
+    newestControl: controlAt(newestConfigured(manifests)),
     upTo: null,
   };
 }

@@ -17,6 +17,8 @@ export interface Manifest {
   /** The name of the manifest that this one goes on from; null for a first one. */
   readonly before: string | null;
   readonly featureLevel: number;
+  /** Which state of the configuration the backup has. Versions of different foundings can't be compared. Absent in older backups. */
+  readonly configuration?: { readonly founding: string; readonly version: number } | undefined;
   readonly layout: { readonly partitionBits: number; readonly leafBits: number };
   /** By partition. */
   readonly partitions: readonly BackedUpPartition[];
@@ -78,6 +80,7 @@ const schema = z.object({
   atMs: count,
   before: text.nullable(),
   featureLevel: count,
+  configuration: z.object({ founding: text, version: count }).optional(),
   layout: z.object({ partitionBits: count.max(16), leafBits: count.max(16) }),
   partitions: z.array(
     z.object({

@@ -34,6 +34,9 @@ export interface Progress {
 /** What a manifest says beside the data. */
 export type Circumstances = Pick<Manifest, "cluster" | "node" | "featureLevel" | "owners" | "bucketKeys">;
 
+/** The configuration, and what a manifest says about it. */
+export type NamedControl = Control & Pick<Manifest, "configuration">;
+
 export interface BackupOptions {
   readonly data: StoredData;
   readonly layout: Layout;
@@ -42,7 +45,7 @@ export interface BackupOptions {
   /** The newest backup, with which this one goes on; null if there is none. */
   readonly before: StoredManifest | null;
   readonly circumstances: () => Circumstances;
-  readonly control: () => Control;
+  readonly control: () => NamedControl;
   readonly progress: Progress;
   /** True once the node stops. */
   readonly isOver: () => boolean;
@@ -90,7 +93,8 @@ class Backup {
   async make(): Promise<StoredManifest> {
     const { data, archive, world, before, progress } = this.#o;
     // First: a node that knows no configuration yet must not read its data for nothing.
-    const control = await archive.put("control", encodeControl(this.#o.control()));
+    const { configuration, ...agreed } = this.#o.control();
+    const control = await archive.put("control", encodeControl(agreed));
     const parts = await this.#begin(await data.moment());
     for (const part of parts) if (part.rowsAt) part.from = commonOf(part.from, part.rowsAt);
     const now = await data.moment();
@@ -106,6 +110,7 @@ class Backup {
       replica: "everywhere",
       atMs,
       before: before?.name ?? null,
+      configuration,
       layout: this.#o.layout,
       partitions: parts.map((part) => told(part, present(now[part.id], "all partitions are there"))),
       files,

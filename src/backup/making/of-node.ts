@@ -8,8 +8,7 @@ import type { BucketKeys } from "../../replication/sealing/bucket-keys.ts";
 import type { Closer } from "../../storage/closing.ts";
 import type { Store } from "../../storage/store.ts";
 import type { World } from "../../world/world.ts";
-import type { Control } from "../archive/contents.ts";
-import type { Circumstances } from "./backup.ts";
+import type { Circumstances, NamedControl } from "./backup.ts";
 import { Backups } from "./backups.ts";
 import { configurationOf } from "./configuration.ts";
 
@@ -61,9 +60,10 @@ function circumstancesOf({ config, replica, plane }: NodeParts): Circumstances {
   };
 }
 
-function controlOf({ config, plane, bucketKeys }: NodeParts): Control {
+function controlOf({ config, plane, bucketKeys }: NodeParts): NamedControl {
   if (plane.state === null)
     throw new Unavailable("no-cluster", "this node has heard of no configuration yet: ask another one, or ask again");
   const { salt } = config.cluster;
-  return { state: configurationOf(plane.state), salt: toHex(salt), bucketKeys: bucketKeys.kept };
+  const configuration = { founding: plane.state.founding, version: plane.state.version };
+  return { state: configurationOf(plane.state), salt: toHex(salt), bucketKeys: bucketKeys.kept, configuration };
 }

@@ -5,10 +5,9 @@ import type { StoredData } from "../../replication/copy/stored.ts";
 import type { Archives } from "../../world/archives.ts";
 import type { World } from "../../world/world.ts";
 import { Archive, timeOfManifest } from "../archive/archive.ts";
-import type { Control } from "../archive/contents.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
 import { parseBackupKey } from "../archive/sealing.ts";
-import { type Circumstances, makeBackup, type Progress } from "./backup.ts";
+import { type Circumstances, makeBackup, type NamedControl, type Progress } from "./backup.ts";
 import { lastOf } from "./schedule.ts";
 
 const KEY_FILE_BYTES_MAX = 1_024;
@@ -37,7 +36,7 @@ export interface RunOptions {
   readonly layout: Layout;
   readonly data: StoredData;
   readonly circumstances: () => Circumstances;
-  readonly control: () => Control;
+  readonly control: () => NamedControl;
 }
 
 /** Makes backups of this node's data, one at a time. */

@@ -66,7 +66,7 @@ test("one node makes each backup; when it is killed in the middle of one, anothe
     await put(cluster, "us", "b", 2);
     const [, second] = await backups(here, 2);
     expect([first?.node, second?.node]).toEqual(["ap", "ap"]);
-    expect(second).toMatchObject({ before: first?.name });
+    expect(second).toMatchObject({ before: first?.name, configuration: { version: expect.any(Number) } });
     expect(first && isWhole(first)).toBe(true);
     // Only what is new.
     expect(second?.partitions.map(({ rowsAt }) => rowsAt)).toEqual([null, null, null, null]);
