@@ -111,7 +111,8 @@ spec:
             # The names by which clients may address the nodes.
             - { name: STARLING_CLIENT_NAMES, value: {{ printf "%s,%s.%s.svc" $name $name .Release.Namespace | quote }} }
             {{- range $key, $value := .Values.settings }}
-            - { name: {{ $key }}, value: {{ quote $value }} }
+            {{- /* Numbers of a values file are floats, and `quote` alone would write 2000000 as 2e+06. */}}
+            - { name: {{ $key }}, value: {{ kindIs "float64" $value | ternary (toJson $value) $value | quote }} }
             {{- end }}
           {{- with .Values.settingsFrom }}
           envFrom: {{ toJson . }}
