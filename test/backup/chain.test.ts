@@ -96,6 +96,33 @@ describe("the chain of files for a moment", () => {
   });
 });
 
+describe("a moment before a gap", () => {
+  /** The writes of us came with the rows of the last backup. @param us how eu saw it at the two backups before that one */
+  const archive = (...us: readonly [heardSecond: number, behindEntries: number, seq: number][]) => [
+    manifestOf(at(0), [{ rowsAt: { us: 1 }, from: { us: 1 }, to: { us: 1 } }, EMPTY]),
+    ...us.map(([heard, behindEntries, seq], i) =>
+      manifestOf(at(10 + 10 * i), [{ from: { us: us[i - 1]?.[2] ?? 1 }, to: { us: seq } }, IDLE], {
+        owners: [{ node: "us", region: "us", isLinked: true, behindEntries, heardMs: at(heard) }],
+      }),
+    ),
+    manifestOf(at(30), [{ rowsAt: { us: 99 }, from: { us: 99 }, to: { us: 99 } }, IDLE]),
+  ];
+
+  it("is refused if a node was away then, because its writes of that time may be in the gap", () => {
+    const away = archive([4, 0, 2], [4, 0, 2]);
+    expect(names(chainFor(away, at(3)).log)).toEqual(["log of 10"]);
+    for (const second of [5, 15])
+      expect(() => chainFor(away, at(second))).toThrow(/missing in the archive, and writes of us from before/);
+    expect(() => chainFor(away, at(15))).toThrow("The time of a backup, such as 2026-03-02T10:00:10.000Z");
+    for (const second of [10, 30]) expect(() => chainFor(away, at(second))).not.toThrow();
+  });
+
+  it("is restored only if the writes that were on their way then have come before the gap", () => {
+    expect(() => chainFor(archive([10, 3, 2], [20, 3, 5]), at(5))).not.toThrow();
+    expect(() => chainFor(archive([10, 30, 2], [20, 27, 5]), at(5))).toThrow("writes of us");
+  });
+});
+
 describe("the newest configuration", () => {
   const backup = (second: number, before: number | null, version: number, founding = "first") => ({
     ...manifestOf(at(second), [EMPTY, EMPTY], { before: before === null ? null : `${before}` }),

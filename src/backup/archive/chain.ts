@@ -1,6 +1,8 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import { InputError, present } from "../../kernel/assert.ts";
 import { fromBase64 } from "../../kernel/bytes.ts";
+import type { ActorId } from "../../kernel/ids.ts";
+import { lateWriters } from "./late-writes.ts";
 import type { BackupFile, Manifest } from "./manifest.ts";
 import { newestConfigured } from "./newest.ts";
 
@@ -31,7 +33,7 @@ interface Segment {
 
 /** Returns the files for the data as of a time: the newest rows of each partition from before it, then all log files that join them, of
  *  later backups too, because a node that was cut off brings its writes late. Throws InputError `before-first-backup`, or `backup-gap` if
- *  log entries of that time are in no backup.
+ *  log entries up to that time may be in no backup. The very time of a backup gives that backup's data in any case.
  *  @param manifests sorted by time
  *  @param atMs Infinity: all data in the backups, whatever their times say */
 export function chainFor(manifests: readonly Manifest[], atMs: number): Chain {
@@ -43,7 +45,28 @@ export function chainFor(manifests: readonly Manifest[], atMs: number): Chain {
       ? newest?.map((base, partition) => furthestBase(manifests, partition, base))
       : newest;
   const chain = chainAt(manifests, bases ?? null, { last, end: manifests.length, needed: isBetween ? last + 1 : last });
-  return atMs === Number.POSITIVE_INFINITY ? { ...chain, control: chain.newestControl } : chain;
+  if (atMs === Number.POSITIVE_INFINITY) return { ...chain, control: chain.newestControl };
+  if (isBetween) mustHaveLateWrites(manifests, bases ?? [], atMs);
+  return chain;
+}
+
+/** Throws InputError `backup-gap` if a gap after this time may have taken writes from before it. */
+function mustHaveLateWrites(manifests: readonly Manifest[], bases: readonly number[], atMs: number): void {
+  const actorsByGap = new Map<number, Set<ActorId>>();
+  for (const [partition, base] of bases.entries()) {
+    const { gap, lacking } = follow(manifests, partition, base, 0, manifests.length);
+    if (gap !== null) actorsByGap.set(gap, new Set([...(actorsByGap.get(gap) ?? []), ...lacking]));
+  }
+  for (const [gap, actors] of [...actorsByGap].sort(([a], [b]) => a - b)) {
+    const nodes = lateWriters(manifests.slice(0, gap), actors, atMs);
+    if (nodes.length === 0) continue;
+    const nearest = manifests.findLast((manifest) => manifest.atMs <= atMs)?.atMs ?? 0;
+    throw new InputError(
+      "backup-gap",
+      `${gapError(manifests, gap).message}, and writes of ${nodes.join(", ")} from before ${timeText(atMs)} may be among them. ` +
+        `The time of a backup, such as ${timeText(nearest)}, gives the data without such writes`,
+    );
+  }
 }
 
 /** Returns the files for exactly the data that one backup describes: the digests in its manifest are those of this data. Throws like
@@ -169,8 +192,8 @@ function segmentsOf(
 /** Joins the log to the rows of a partition. Only the vectors decide: backups by several nodes at the same time overlap, and do no harm.
  *  @param begin the place of the first manifest whose log counts
  *  @param end the place after the last one
- *  @returns the manifests whose logs are needed, the first one after the rows that doesn't join, the vector to which all that leads, and
- *    whether the logs of all manifests join */
+ *  @returns the manifests whose logs are needed, the first one after the rows that doesn't join, the actors whose entries are left out
+ *    for that reason, the vector to which all that leads, and whether the logs of all manifests join */
 function follow(
   manifests: readonly Manifest[],
   partition: number,
@@ -180,6 +203,7 @@ function follow(
 ): {
   readonly used: ReadonlySet<number>;
   readonly gap: number | null;
+  readonly lacking: readonly ActorId[];
   readonly have: VersionVector;
   readonly hasAll: boolean;
 } {
@@ -198,7 +222,9 @@ function follow(
     });
   }
   // What doesn't join from before the rows never reached the node that made them.
-  return { used, gap: open.find(({ first }) => first >= base)?.first ?? null, have, hasAll: open.length === 0 };
+  const after = open.filter(({ first }) => first >= base);
+  const lacking = after.flatMap(({ to }) => to.missingFrom(have).map(({ actor }) => actor));
+  return { used, gap: after[0]?.first ?? null, lacking, have, hasAll: open.length === 0 };
 }
 
 function decode(vector: string): VersionVector {

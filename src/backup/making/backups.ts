@@ -5,8 +5,9 @@ import type { Timer } from "../../world/world.ts";
 import { type Archive, timeOfManifest } from "../archive/archive.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
 import { removeOld } from "../archive/retention.ts";
+import { LogGrowth } from "./growth.ts";
 import { type BackupRun, BackupRuns, type Ended, type NewestBackup, type RunOptions, reasonOf } from "./runs.ts";
-import { intervalOf, lateAfterMs, turnOf } from "./schedule.ts";
+import { growthOfTurn, intervalOf, lateAfterMs, turnOf } from "./schedule.ts";
 
 /** How often each node looks at the newest backup, at least: health and metrics show it. */
 const LOOK_MS = 60_000;
@@ -15,6 +16,8 @@ const AGAIN_PART = 1 / 10;
 const AGAIN_MS_MIN = 100;
 /** How soon it looks again whether it may make backups by now: it has just started, for example. */
 const FIT_MS = 2_000;
+/** How often it reads the size of its log. The log is cut up to every 30 seconds, and the growth around a cut is missed. */
+const MEASURE_MS = 5_000;
 /** How long a stop waits for a running backup. What that one was storing then has no manifest, and is removed later. */
 const STOP_MS = 2_000;
 
@@ -43,6 +46,7 @@ export interface BackupsOptions extends RunOptions {
   readonly isFit: () => boolean;
   /** True while this node's clock is certainly wrong. */
   readonly isClockSuspect: () => boolean;
+  readonly logBytes: () => Promise<number>;
   /** All nodes that make backups, this one included. */
   readonly nodes: () => readonly string[];
 }
@@ -52,7 +56,10 @@ export class Backups {
   readonly #o: BackupsOptions;
   readonly #world: RunOptions["world"];
   readonly #runs: BackupRuns;
+  readonly #growth = new LogGrowth();
+  /** Null during a turn. */
   #timer: Timer | null = null;
+  #measuring: Timer | null = null;
   #isStopped = false;
   /** When this node first looked for backups in the place where they go now. */
   #since: { readonly to: string; readonly atMs: number } | null = null;
@@ -69,11 +76,13 @@ export class Backups {
 
   start(): void {
     void this.#turn();
+    void this.#measure();
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#timer?.cancel();
+    this.#measuring?.cancel();
     this.#runs.stop();
     if (!this.#runs.isRunning) return;
     let timer: Timer | undefined;
@@ -125,8 +134,34 @@ export class Backups {
     return { to: settings["backup.to"], everyMs: intervalOf(settings["backup.every"], replication.historyMs) };
   }
 
+  /** Begins a turn early if the log grows so fast that it would be cut by its size before the next backup. */
+  async #measure(): Promise<void> {
+    const { config, logBytes } = this.#o;
+    if (this.#settings.to !== "")
+      try {
+        const sizeBytes = await logBytes();
+        this.#growth.note(this.#world.clock.wallMs(), sizeBytes, config.replication.logMaxBytes);
+      } catch (error) {
+        // The store reports its failures itself, and a stopping node closes it under this.
+        this.#world.log.debug("backup.log-not-measured", { reason: reasonOf(error) });
+      }
+    if (this.#isStopped) return;
+    // After a failure, the next attempt waits for its time.
+    if (this.#timer && this.#trouble === null && !this.#runs.isRunning && this.#hasLogGrown) void this.#turn();
+    this.#measuring = this.#world.timers.after(MEASURE_MS, () => void this.#measure());
+  }
+
+  get #hasLogGrown(): boolean {
+    if (this.#newest === null || this.#settings.to === "") return false;
+    const { config, nodes } = this.#o;
+    const mostBytes = growthOfTurn({ node: config.node.id, nodes: nodes() }, config.replication.logMaxBytes);
+    return this.#growth.bytesSince(this.#newest.atMs) >= mostBytes;
+  }
+
   /** Looks at the newest backup, and makes one if it is this node's turn. The settings may have changed since the last time. */
   async #turn(): Promise<void> {
+    this.#timer?.cancel();
+    this.#timer = null;
     const { to, everyMs } = this.#settings;
     let waitMs = everyMs * AGAIN_PART;
     if (to !== "") {
@@ -147,7 +182,7 @@ export class Backups {
     const { config, nodes, isFit } = this.#o;
     const turn = { node: config.node.id, nodes: nodes(), everyMs: this.#settings.everyMs, sinceMs };
     const leftMs = turnOf({ ...turn, lastMs: this.#newest?.atMs ?? null }) - this.#world.clock.wallMs();
-    if (leftMs > 0) {
+    if (leftMs > 0 && !this.#hasLogGrown) {
       this.#trouble = null;
       return leftMs;
     }

@@ -31,6 +31,7 @@ export function openBackups(parts: NodeParts, store: Store, closers: Closer[]): 
     world: { ...world, archives },
     layout: replica.layout,
     data: replica.stored({ store, readable: readableOf }),
+    logBytes: async () => (await store.logSize()).bytes,
     nodes: () => replica.owners.all.map(({ id }) => id),
     isFit: () => parts.plane.state !== null && replica.owners.notServing === null && replica.readiness.check().ready,
     isClockSuspect: () => replica.status().clock.suspect,

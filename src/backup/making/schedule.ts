@@ -32,6 +32,16 @@ export function intervalOf(everyMs: number, historyMs: number): number {
   return Math.min(everyMs, Math.max(OFTEN_MS_MIN, historyMs / BACKUPS_OF_LOG));
 }
 
+/** Later nodes wait no longer than the sixth one: that one acts when half of the log is new. */
+const LATER_NODES_MAX = 5;
+
+/** Returns by how many bytes this node's log may grow after a backup until this node makes the next one. The rest of the log is room for
+ *  the writes that come until the backup has read it. Nodes take turns as in `turnOf`. */
+export function growthOfTurn({ node, nodes }: Pick<Turn, "node" | "nodes">, logMaxBytes: number): number {
+  const before = Math.min(LATER_NODES_MAX, nodes.filter((other) => other < node).length);
+  return (logMaxBytes / BACKUPS_OF_LOG) * (1 + before * LATER_PART);
+}
+
 /** Returns the time of the newest backup, from the times of all. A backup that seems to come from the future was made by a node whose
  *  clock was wrong: it must not keep the others from making backups until then. */
 export function lastOf(times: readonly number[], nowMs: number, everyMs: number): number | null {

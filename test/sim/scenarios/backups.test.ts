@@ -12,25 +12,31 @@ const LAYOUT = { partitionBits: 2, leafBits: 3 };
 interface Scene {
   readonly cluster: SimCluster;
   readonly archive: Archive;
+  /** Changes where all nodes make backups, as a reload does. */
+  readonly setPlace: (to: string) => void;
 }
 
 /** Three regions that back up to one place each minute. */
 function scene(
-  more: { readonly everyMs?: number; readonly historyMs?: number } = {},
+  more: { readonly everyMs?: number; readonly historyMs?: number; readonly logMaxBytes?: number } = {},
   options: Partial<SimClusterOptions> = {},
 ): Scene {
-  const { everyMs = EVERY_MS, historyMs } = more;
+  const { everyMs = EVERY_MS, ...replication } = more;
+  const ofNodes: object[] = [];
   const cluster = new SimCluster({
     seed: 37,
     tuning: () => ({ layout: LAYOUT }),
-    config: (config) => ({
-      ...config,
-      settings: { ...config.settings, "backup.to": BACKUPS, "backup.every": everyMs },
-      replication: { ...config.replication, ...(historyMs !== undefined && { historyMs }) },
-    }),
+    config: (config) => {
+      const settings = { ...config.settings, "backup.to": BACKUPS, "backup.every": everyMs };
+      ofNodes.push(settings);
+      return { ...config, settings, replication: { ...config.replication, ...replication } };
+    },
     ...options,
   });
-  return { cluster, archive: archiveOf(cluster) };
+  const setPlace = (to: string): void => {
+    for (const settings of ofNodes) Object.assign(settings, { "backup.to": to });
+  };
+  return { cluster, archive: archiveOf(cluster), setPlace };
 }
 
 const nodesOf = (manifests: readonly StoredManifest[]): string[] => manifests.map(({ node }) => node);
@@ -96,6 +102,41 @@ test("where the log is shorter than the time between two backups, rows go into t
     const last = manifests.at(-1) as StoredManifest;
     expect(last.partitions.some(({ rowsAt }) => rowsAt !== null)).toBe(true);
     expect(() => chainFor(manifests, last.atMs)).not.toThrow();
+  });
+});
+
+test("a log that grows fast is backed up before it is cut by its size; moments that were cut all the same are refused", async () => {
+  const logMaxBytes = 2 ** 17;
+  const here = scene({ everyMs: 86_400_000, logMaxBytes });
+  const { cluster, archive, setPlace } = here;
+  const { kernel } = cluster;
+  const value = "x".repeat(2_000);
+  await kernel.run(async () => {
+    await allReady(cluster);
+    await backups(here, 1);
+    // Three times as much as the log holds, and several cuts.
+    for (let i = 0; i < 200; i++) {
+      await put(cluster, "us", `k${i % 8}`, value);
+      await kernel.sleep(700);
+    }
+    await kernel.sleep(10_000);
+    const steady = await archive.manifests();
+    expect(steady.length).toBeGreaterThan(5);
+    expect(steady.length).toBeLessThan(15);
+    const between = steady.slice(1).map(({ atMs }) => atMs - 3_000);
+    for (const atMs of between) expect(() => chainFor(steady, atMs)).not.toThrow();
+
+    // No node makes a backup until the logs were cut.
+    setPlace("");
+    for (let i = 0; i < 100; i++) await put(cluster, "us", `k${i % 8}`, value);
+    await kernel.sleep(70_000);
+    setPlace(BACKUPS);
+    await askFor(cluster, {});
+    const all = await backups(here, steady.length + 1);
+    const afterGapMs = all[steady.length]?.atMs ?? 0;
+    expect(() => chainFor(all, afterGapMs - 30_000)).toThrow(/changes between the backups of .* are missing/);
+    for (const atMs of [...between, afterGapMs, Number.POSITIVE_INFINITY])
+      expect(() => chainFor(all, atMs)).not.toThrow();
   });
 });
 
