@@ -13,8 +13,9 @@ import { missing, pause } from "./faults.ts";
 
 const SIZE_MIB = 64;
 const RING_MS = 20_000;
-/** Long enough for several evaluations of all rules. */
-const CALM_MS = 3_000;
+/** How long nothing may ring. The default is long enough for several evaluations of all rules. */
+const CALM_MS = Number(process.env.E2E_ALARMS_CALM_MS ?? 3_000);
+const TEST_MS = CALM_MS + 240_000;
 
 const lacking = missing("root", "mount", "prometheus", "prometheus-alertmanager");
 if (lacking) console.warn(`alarms that ring are skipped: ${lacking} missing`);
@@ -118,7 +119,9 @@ receivers:
     expect(remarks.length).toBeGreaterThan(0);
   });
 
-  it("arrive when a node stops, a disk fills up and backups end; so do their ends; nothing rings in a healthy cluster", async () => {
+  it("arrive when a node stops, a disk fills up and backups end; so do their ends; nothing rings in a healthy cluster", {
+    timeout: TEST_MS,
+  }, async () => {
     const instance = (name: string): string => `127.0.0.1:${cluster.node(name).ports.client}`;
     const wanted = [
       `StarlingNodeDown ${instance("us")}`,

@@ -1,0 +1,112 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { Archive } from "../../src/backup/archive/archive.ts";
+import { makeData } from "../../src/backup/restoring/data.ts";
+import { planRestore } from "../../src/backup/restoring/plan.ts";
+import { configFor } from "../../src/backup/restoring/restoring.ts";
+import { realArchives } from "../../src/world/real/archives/archives.ts";
+import { makeRealWorld } from "../../src/world/real/world.ts";
+import { ANSWER_MS, json, RealCluster, until } from "./cluster.ts";
+import { pause } from "./faults.ts";
+
+// Three nodes take writes, also on both sides of cuts, while changing nodes make backups. The data as of each moment must have the digest
+// that the nodes agreed on once they had all writes up to that moment.
+
+const MOMENTS = Number(process.env.E2E_BACKUP_MOMENTS ?? 3);
+const TEST_MS = 240_000 + 10_000 * MOMENTS;
+/** One of so many moments lies in a cut. */
+const CUT_EVERY = 5;
+const WRITING_MS_MAX = 400;
+const KEYS = 60;
+const NAMES = ["ap", "eu", "us"];
+
+const home = mkdtempSync(join(tmpdir(), "starling-moments-"));
+const place = join(home, "archive");
+let cluster: RealCluster;
+
+beforeAll(async () => {
+  // Only this test asks for further backups.
+  cluster = await RealCluster.make(NAMES, `[backup]\nto = "${place}"\nevery = "24d"\n`);
+  await cluster.startAll();
+  await cluster.founded();
+});
+
+afterAll(async () => {
+  await cluster.stopAll();
+  rmSync(home, { recursive: true, force: true });
+});
+
+const below = (count: number): number => Math.floor(Math.random() * count);
+const any = <T>(list: readonly T[]): T => list[below(list.length)] as T;
+
+async function write(): Promise<void> {
+  const [key, value] = [below(KEYS), below(1_000)];
+  const items = [1, 2, 3].map((n) => ({ action: "put", bucket: "b", key: `group${key}-${n}`, value }));
+  const [path, request] = any<[string, RequestInit]>([
+    [`kv/b/value${key}`, json("PUT", value)],
+    [`kv/b/value${key}`, { method: "DELETE" }],
+    [`ops/b/counter${key}`, json("POST", { ops: [{ op: "increment", by: 3 }] })],
+    [`ops/b/set${key}`, json("POST", { ops: [{ op: "add", elements: [value] }] })],
+    ["batch?atomic", json("POST", { items })],
+  ]);
+  const response = await fetch(`${any(cluster.nodes).url}/v1/${path}`, request);
+  expect([200, 204], `${path}: ${await response.text()}`).toContain(response.status);
+}
+
+async function backUp(name: string): Promise<void> {
+  const url = `${cluster.node(name).url}/v1/backup`;
+  expect((await fetch(url, json("POST", {}))).status).toBe(202);
+  const state = async (): Promise<string> =>
+    ((await (await fetch(url)).json()) as { run: { state: string } }).run.state;
+  await until("the backup has ended", async () => (await state()) !== "running", ANSWER_MS);
+  expect(await state()).toBe("done");
+}
+
+/** Lets clients write for a random time, and returns the moment after that. */
+async function nextMoment(isCut: boolean): Promise<{ readonly atMs: number; readonly digest: string | undefined }> {
+  const alone = any(NAMES);
+  if (isCut) await cluster.network({ cut: NAMES.filter((name) => name !== alone).map((name) => [alone, name]) });
+  let isBusy = true;
+  const clients = NAMES.map(async () => {
+    do await write();
+    while (isBusy);
+  });
+  const meanwhile = async (): Promise<void> => {
+    await pause(below(WRITING_MS_MAX));
+    if (isCut || below(3) === 0) await backUp(any(NAMES));
+    isBusy = false;
+  };
+  await Promise.all([...clients, meanwhile()]);
+  const atMs = Date.now();
+  if (isCut) await cluster.network({});
+  await cluster.converged();
+  // The next write must have a later time.
+  await until("the moment is over", async () => Date.now() > atMs, ANSWER_MS);
+  return { atMs, digest: (await cluster.digests())[0]?.digest };
+}
+
+test("random moments are restored with the digests that the nodes had", { timeout: TEST_MS }, async () => {
+  await backUp("ap");
+  const moments = [];
+  for (let i = 0; i < MOMENTS; i++) moments.push(await nextMoment(i % CUT_EVERY === 1));
+  await write();
+  await cluster.converged();
+  await backUp(any(NAMES));
+  await Promise.all(NAMES.map((name) => cluster.kill(name)));
+
+  const none = (): void => {};
+  const log = { debug: none, info: none, warn: none, error: none, child: () => log };
+  const world = makeRealWorld({ log });
+  const archive = new Archive({ ...world, archives: realArchives }, realArchives.open(place), "e2e", null);
+  const restored = [];
+  for (const { atMs } of moments) {
+    const plan = await planRestore(archive, atMs);
+    const dataDir = mkdtempSync(join(home, "data-"));
+    restored.push({ atMs, digest: (await makeData(plan, { config: configFor(dataDir, plan), world })).digest });
+    rmSync(dataDir, { recursive: true });
+  }
+  expect(restored).toEqual(moments);
+  expect(new Set(moments.map(({ digest }) => digest)).size).toBeGreaterThan(MOMENTS / 2);
+});
