@@ -123,7 +123,11 @@ function sinceText(ms: number, nowMs: number): string {
   return then.slice(0, 10) === now.slice(0, 10) ? then.slice(11, 16) : then.slice(0, 16);
 }
 
-function show(out: Output, { backups, files, sizeBytes, fromMs, toMs, findings }: Verified, isDeep: boolean): void {
+function show(
+  out: Output,
+  { backups, files, sizeBytes, fromMs, toMs, lost, findings }: Verified,
+  isDeep: boolean,
+): void {
   for (const { kind, detail } of findings) out.line(`${out.color.red(kind)}\t${detail}`);
   if (findings.length > 0 || fromMs === null || toMs === null) return;
   const checked = isDeep ? "as they were written, and make the data that the cluster had" : "there with their sizes";
@@ -131,4 +135,8 @@ function show(out: Output, { backups, files, sizeBytes, fromMs, toMs, findings }
     `${formatCount(backups)} backups: all ${formatCount(files)} files (${formatBytes(sizeBytes)}) are ${checked}`,
   );
   out.line(`data can be restored as of any time from ${timeText(fromMs)} to ${timeText(toMs)} UTC`);
+  for (const gap of lost)
+    out.line(
+      `but not between ${timeText(gap.fromMs)} and ${timeText(gap.toMs)}, nor while a node was cut off just before: the log was cut before a backup had read it`,
+    );
 }

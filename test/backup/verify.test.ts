@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Archive } from "../../src/backup/archive/archive.ts";
 import { verifyArchive } from "../../src/backup/archive/verify.ts";
 import type { Places } from "../sim/archives.ts";
-import { archiveWorld, T0, threeBackups } from "./archives.ts";
+import { archiveWorld, backUp, T0, threeBackups } from "./archives.ts";
 
 /** The data that the backups make is what the node had. */
 const same = async (): Promise<string[]> => ["00", "00"];
@@ -66,4 +66,13 @@ it("data that differs from what the node had is found", async () => {
       detail: expect.stringMatching(/partitions 1$/),
     },
   ]);
+});
+
+it("verify names the times that a cut log has lost, and finds no damage in that", async () => {
+  const archive = await threeBackups(archiveWorld(), null);
+  expect(await verifyArchive(archive, null)).toMatchObject({ lost: [], findings: [] });
+  const anew = { rowsAt: { eu: 20, us: 4 }, from: { eu: 20, us: 4 }, to: { eu: 20, us: 4 } };
+  await backUp(archive, T0 + 2_700_000, [anew, anew], (await archive.names()).at(-1) ?? null);
+  const lost = [{ fromMs: T0 + 1_800_000, toMs: T0 + 2_700_000 }];
+  expect(await verifyArchive(archive, null)).toMatchObject({ lost, findings: [] });
 });

@@ -113,18 +113,30 @@ function chainAt(manifests: readonly Manifest[], bases: readonly number[] | null
 
 /** Looks for log entries that are in no backup, although later backups go on from them. Returns an InputError for each such backup. */
 export function gapsIn(manifests: readonly Manifest[]): InputError[] {
+  return placesOfGaps(manifests, false).map((at) => gapError(manifests, at));
+}
+
+/** Returns the times between backups that can't be restored. Unlike `gapsIn`, this also counts a backup that has new rows in place of a log
+ *  that was cut. */
+export function lostTimesIn(manifests: readonly Manifest[]): { readonly fromMs: number; readonly toMs: number }[] {
+  const timeAt = (at: number): number => manifests[at]?.atMs ?? 0;
+  return placesOfGaps(manifests, true).map((at) => ({ fromMs: timeAt(at - 1), toMs: timeAt(at) }));
+}
+
+/** @param withNextRows the log of the next backup with rows must join, too */
+function placesOfGaps(manifests: readonly Manifest[], withNextRows: boolean): number[] {
   const gaps = new Set<number>();
   for (const partition of manifests[0]?.partitions.keys() ?? []) {
     const bases = [...manifests.keys()].filter((at) => hasRows(manifests, partition, at));
     for (const [i, base] of bases.entries()) {
-      const end = bases[i + 1] ?? manifests.length;
+      const end = Math.min(manifests.length, (bases[i + 1] ?? manifests.length) + Number(withNextRows));
       // Older backups are seldom needed.
       if (follow(manifests, partition, base, base, end).gap === null) continue;
       const { gap } = follow(manifests, partition, base, 0, end);
       if (gap !== null) gaps.add(gap);
     }
   }
-  return [...gaps].sort(byNumber).map((at) => gapError(manifests, at));
+  return [...gaps].sort(byNumber);
 }
 
 /** Returns the place of the first backup from which on all data can be restored; -1 if there is none. */

@@ -1,7 +1,7 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import { fromBase64 } from "../../kernel/bytes.ts";
 import { type Archive, timeOfManifest } from "./archive.ts";
-import { type Chain, chainTo, firstWhole, gapsIn } from "./chain.ts";
+import { type Chain, chainTo, firstWhole, gapsIn, lostTimesIn } from "./chain.ts";
 import { decodeControl, decodeLog, decodeRows } from "./contents.ts";
 import { inTurns } from "./in-turns.ts";
 import type { BackupFile, StoredManifest } from "./manifest.ts";
@@ -14,6 +14,8 @@ export interface Verified {
   /** The times between which all data can be restored, if nothing was found. Null if there is no backup. */
   readonly fromMs: number | null;
   readonly toMs: number | null;
+  /** Times between these two that can't be restored, because a node's log was cut before a backup had read it. */
+  readonly lost: readonly { readonly fromMs: number; readonly toMs: number }[];
   readonly findings: readonly Finding[];
 }
 
@@ -48,6 +50,7 @@ async function look(archive: Archive, digestsOf: DigestsOf | null): Promise<Veri
     sizeBytes: [...files.values()].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
     fromMs: manifests[whole]?.atMs ?? null,
     toMs: manifests.at(-1)?.atMs ?? null,
+    lost: lostTimesIn(manifests).filter(({ fromMs }) => fromMs >= (manifests[whole]?.atMs ?? 0)),
     findings,
   };
 }
