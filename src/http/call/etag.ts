@@ -1,15 +1,24 @@
 import { DIGEST_BYTES, type Digest } from "../../../crdt/index.ts";
 import type { Policy } from "../../conflicts/policy.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { toHex } from "../../kernel/bytes.ts";
+import { utf8 } from "../../kernel/bytes.ts";
 
 /** The form in which a record is sent. It is part of the ETag, because each form has another body. */
 export type ViewName = "value" | "record" | "siblings" | "int" | "json" | "text" | "update";
 
+const HEX_DIGITS = utf8("0123456789abcdef");
+
 /** A mark that names a key and its live dots; only nodes of the cluster can compute it. It is the part of the row's digest that
  *  is in no sum: whoever knew the other part could look for sets of rows whose sums collide. */
 export function rowMark(digest: Digest): string {
-  return toHex(digest.subarray(DIGEST_BYTES));
+  // Not `toHex`: V8 keeps a text that grew by `+=` as a chain of its parts, and walks that chain for each header that includes the mark.
+  const units = new Array<number>(2 * (digest.length - DIGEST_BYTES));
+  for (let i = 0; i < units.length; i += 2) {
+    const byte = digest[DIGEST_BYTES + (i >> 1)] as number;
+    units[i] = HEX_DIGITS[byte >> 4] as number;
+    units[i + 1] = HEX_DIGITS[byte & 15] as number;
+  }
+  return String.fromCharCode(...units);
 }
 
 /** The tag of a record. It is equal wherever the same dots are live and the same policy holds. */

@@ -6,7 +6,7 @@ import { project, type Shown, typeShown } from "../../conflicts/projection.ts";
 import { present } from "../../kernel/assert.ts";
 import type { Sha256 } from "../../kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { recordTag, rowMark } from "./etag.ts";
+import { etag, recordTag, rowMark } from "./etag.ts";
 import { type Answer, answerOf } from "./respond.ts";
 import { SetTexts } from "./set-texts.ts";
 import { rfc3339 } from "./time.ts";
@@ -25,7 +25,7 @@ interface Found {
   /** The row's digest, if it is known. */
   readonly digest: Digest | undefined;
   /** When the record expires, in wall ms. */
-  readonly expiresMs?: number;
+  readonly expiresMs?: number | undefined;
 }
 
 /** The documents of a record that were read: their JSON, by engine. */
@@ -49,6 +49,7 @@ export class Facts {
   #shown: Shown | null;
   #answer: Answer | undefined;
   #mark: string | undefined;
+  #etag: string | undefined;
   #context: string | null | undefined;
   #conflict: string | null | undefined;
 
@@ -59,7 +60,7 @@ export class Facts {
 
   constructor(parts: FactsParts, key: RowKey, found: Found, seen: Seen, documents?: DocumentsJson) {
     const { row, keyHash, digest, expiresMs } = found;
-    this.#found = { row, keyHash, digest, ...(expiresMs !== undefined && { expiresMs }) };
+    this.#found = { row, keyHash, digest, expiresMs };
     this.documents = documents;
     this.policy = seen.policy;
     this.#shown = seen.shown && withJson(seen.shown, documents);
@@ -93,6 +94,12 @@ export class Facts {
 
   get tag(): string {
     return recordTag(this.#rowMark, this.policy);
+  }
+
+  /** The `ETag` header of the shown value. */
+  get etag(): string {
+    this.#etag ??= etag(this.tag, "value");
+    return this.#etag;
   }
 
   get #rowMark(): string {

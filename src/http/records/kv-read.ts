@@ -36,7 +36,7 @@ export async function getKey(api: Api, call: Call, key: RowKey, query: Query): P
   if (facts?.lacksDocument) ({ read, facts } = await api.wholeOf(key, { read, facts }));
   if (facts === null) return absent(api, call, key, read, before);
   const headers = baseHeaders(api, call);
-  headers.etag = etag(facts.tag, view);
+  headers.etag = view === "value" ? facts.etag : etag(facts.tag, view);
   addFacts(headers, facts);
   addSeen(api, headers, before, read);
   headers["starling-staleness"] = api.staleness();
