@@ -49,6 +49,8 @@ export function firstToAsk(p: PartitionState, actor: ActorId): number | null {
 
 /** Applies what waits no longer, now that something has come to this partition. */
 function release(partitions: Partitions, from: number): void {
+  const { early, closed } = partitions.stateNow(from);
+  if (early.length === 0 && closed.size === 0) return; // most entries arrive in order
   const left = [from];
   for (let at = left.pop(); at !== undefined; at = left.pop()) {
     const state = partitions.state(at);

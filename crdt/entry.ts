@@ -128,9 +128,14 @@ function readAlike(input: Reader): Alike {
   return { hasSameValues: flag === 1, counted, ...(shared.length > 0 && { shared }) };
 }
 
-type Head = Omit<Entry, "adds" | "removes" | "stamp">;
+/** An entry while it is made. Its fields are set one by one, because V8 makes a new hidden class for each `{ ...head, more }`, and all
+ *  code that handles entries is slow then. */
+export type OpenEntry = { -readonly [Field in keyof Entry]: Entry[Field] };
 
-function readHead(input: Reader): Head {
+const NONE: readonly never[] = [];
+
+/** Reads an entry up to its stamp. The result has no adds and no removes yet. */
+function readHead(input: Reader): OpenEntry {
   const carries = input.u8() - VERSION;
   if (carries < 0 || carries > WITH_REQUEST + WITH_GROUP + WITH_AFTER + WITH_REQUEST_ID + WITH_ALIKE)
     throw new InputError("bad-encoding", "unknown version of an entry");
@@ -144,28 +149,30 @@ function readHead(input: Reader): Head {
   const after = carries & WITH_AFTER ? { actor: parseActorId(input.text()), seq: input.uint() } : undefined;
   const [actor, first] = [parseActorId(input.text()), input.uint()];
   const [bucket, key] = [input.text(), input.text()];
-  const named = { ...(request && { request }), ...(alike && { alike }), ...(requestId && { requestId }) };
-  return { actor, first, bucket, key, ...named, ...(group && { group }), ...(after && { after }) };
+  const entry: OpenEntry = { actor, first, bucket, key, adds: NONE, removes: NONE, stamp: readStamp(input) };
+  if (request) entry.request = request;
+  if (alike) entry.alike = alike;
+  if (requestId) entry.requestId = requestId;
+  if (group) entry.group = group;
+  if (after) entry.after = after;
+  return entry;
 }
 
-/** The bucket of an encoded entry. Reads nothing after the entry's head. */
+/** The bucket of an encoded entry. Reads nothing after the entry's stamp. */
 export function bucketOfEntry(bytes: Uint8Array): string {
   return readHead(new Reader(bytes)).bucket;
 }
 
 /** When an encoded entry was written, and by whom. Reads nothing after that. */
 export function stampOfEntry(bytes: Uint8Array): Stamp {
-  const input = new Reader(bytes);
-  readHead(input);
-  return readStamp(input);
+  return readHead(new Reader(bytes)).stamp;
 }
 
 /** Throws InputError on anything but what `encodeEntry` makes. */
 export function decodeEntry(bytes: Uint8Array): Entry {
   const input = new Reader(bytes);
-  const head = readHead(input);
-  const { actor, first, group } = head;
-  const stamp = readStamp(input);
+  const entry = readHead(input);
+  const { actor, first, group } = entry;
   const adds: Add[] = [];
   const count = input.count(2);
   // Its last seq stays below the one that a closed actor's vector shows.
@@ -178,5 +185,7 @@ export function decodeEntry(bytes: Uint8Array): Entry {
     throw new InputError("bad-encoding", "an entry removes only dots of earlier entries");
   if (group && (first < group.first || first + Math.max(1, count) - 1 > group.last))
     throw new InputError("bad-encoding", "an entry belongs to its group");
-  return { ...head, adds, removes, stamp };
+  entry.adds = adds;
+  entry.removes = removes;
+  return entry;
 }

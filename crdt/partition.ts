@@ -25,8 +25,8 @@ export interface PartitionState {
   readonly awaited: Map<DotKey, Dot>;
   /** Entries that wait for earlier ones. They are in memory only, are never acknowledged, and take at most MAX_EARLY places. */
   readonly early: Entry[];
-  /** Verdicts on actors whose run is over for good. */
-  readonly closed: Map<ActorId, Verdict>;
+  /** Verdicts on actors whose run is over for good. Copies of the state share this map, so it is replaced and never changed. */
+  closed: ReadonlyMap<ActorId, Verdict>;
   /** Set while a copy is adopted leaf by leaf: the vector that each finished leaf covers, before the partition's vector does. The rules
    *  see the rows of such a leaf through `stateOfLeaf`. */
   ahead?: ReadonlyMap<number, VersionVector>;
@@ -49,14 +49,15 @@ export function emptyPartition(): PartitionState {
 }
 
 export function copyPartition(p: PartitionState): PartitionState {
-  return {
+  const copy: PartitionState = {
     vector: p.vector.copy(),
     floor: p.floor.copy(),
     awaited: copyMap(p.awaited),
     early: [...p.early],
-    closed: copyMap(p.closed),
-    ...(p.ahead && { ahead: p.ahead }),
+    closed: p.closed,
   };
+  if (p.ahead) copy.ahead = p.ahead;
+  return copy;
 }
 
 /** The partition as the rows of one leaf see it. A leaf that was adopted covers more than the other leaves, and my log lacks what
@@ -333,7 +334,7 @@ export function poolVerdict(all: readonly Holdings[]): Verdict {
 
 /** Closes an actor. The caller then applies what `takeReady` returns, until that is null. */
 export function closeActor(p: PartitionState, actor: ActorId, verdict: Verdict): void {
-  p.closed.set(actor, verdict);
+  p.closed = copyMap(p.closed).set(actor, verdict);
 }
 
 // ---- reading

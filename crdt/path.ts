@@ -11,7 +11,9 @@ export function writePath(out: Writer, path: readonly string[]): void {
 export function readPath(input: Reader): string[] {
   const length = input.count(1);
   if (length > MAX_DEPTH) throw new InputError("bad-encoding", `maps nest at most ${MAX_DEPTH} deep`);
-  return Array.from({ length }, () => input.text());
+  const path = new Array<string>(length);
+  for (let i = 0; i < length; i++) path[i] = input.text();
+  return path;
 }
 
 export function samePath(a: readonly string[], b: readonly string[]): boolean {

@@ -14,6 +14,9 @@ export type Region = Branded<string, "Region">;
 export const NAME: RegExp = /^[a-z0-9](?:[a-z0-9-]{0,31})$/;
 const ACTOR = /^([a-z0-9][a-z0-9-]{0,31})@([0-9a-z]{1,11})\.([0-9a-f]{8})$/;
 
+/** The actor that was parsed last. Most entries of a peer name the same one, and Maps find one string faster than many equal ones. */
+let lastActor: ActorId | null = null;
+
 export function parseNodeId(text: string): NodeId {
   if (!NAME.test(text))
     throw new InputError("bad-node-id", `node id ${JSON.stringify(text)} must match ${NAME.source}`);
@@ -26,8 +29,10 @@ export function parseRegion(text: string): Region {
 }
 
 export function parseActorId(text: string): ActorId {
+  if (text === lastActor) return lastActor;
   if (!ACTOR.test(text)) throw new InputError("bad-actor", "an actor id looks like node@start.random");
-  return text as ActorId;
+  lastActor = text as ActorId;
+  return lastActor;
 }
 
 /** @param startMs wall-clock time of the run's start in ms, at least 1 above the last persisted start @param random 32 bits */
