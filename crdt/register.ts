@@ -23,7 +23,7 @@ export interface Sibling {
 export const register: CrdtType<AssignOp, readonly Sibling[]> = {
   name: "register",
   plan: (op, slot) => ({
-    adds: [{ kind: "register", contentType: op.contentType, bytes: op.bytes, ...(op.origin && { origin: op.origin }) }],
+    adds: [assigned(op)],
     removes: slot.seen,
   }),
   show: (cells) => {
@@ -37,6 +37,11 @@ export const register: CrdtType<AssignOp, readonly Sibling[]> = {
     return siblings.sort((a, b) => compareText(a.contentType, b.contentType) || compareBytes(a.bytes, b.bytes));
   },
 };
+
+/** The value that an assignment adds. */
+export function assigned({ contentType, bytes, origin }: AssignOp): RegisterContent {
+  return origin ? { kind: "register", contentType, bytes, origin } : { kind: "register", contentType, bytes };
+}
 
 function registerContent(cell: Cell): RegisterContent {
   assert(cell.content.kind === "register", "a register slot holds registers only");

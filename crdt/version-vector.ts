@@ -120,7 +120,8 @@ export class VersionVector {
 
   /** The entries, sorted by actor. */
   entries(): [ActorId, number][] {
-    const recent = [...this.#recent];
+    const recent: [ActorId, number][] = [];
+    for (const entry of this.#recent) recent.push(entry);
     if (recent.length > 1) recent.sort(([a], [b]) => compareText(a, b));
     if (this.#settled.size === 0) return recent;
     const all: [ActorId, number][] = [];

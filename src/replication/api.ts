@@ -41,7 +41,10 @@ export interface ReplicaApi {
   readonly layout: Layout;
   readonly owners: Owners;
   /** Knows which nodes have a write on disk, and waits until enough of them do. */
-  readonly durability: Pick<Durability, "holders" | "isPossible" | "reach" | "reachOneMore" | "refresh" | "join">;
+  readonly durability: Pick<
+    Durability,
+    "hasOneMore" | "holders" | "isPossible" | "reach" | "reachOneMore" | "refresh" | "join"
+  >;
   readonly documents: Pick<DocumentStore, "read" | "all" | "settled" | "isKnownToAll" | "replace" | "list">;
   /** Says whether this node's copy may be read. It may not while this node lacks what others had when it started. For several records
    *  that belong `together`, it also may not while partitions are being copied from peers. */

@@ -132,8 +132,15 @@ export class Tokens {
   /** A token for what a session has seen. It leaves out ended runs, because nobody need wait for them. Null if it is too long. */
   session(seen: readonly PartitionSeen[]): string | null {
     const token = this.#draft("session", "");
-    const entries = seen.map(({ vector }) => this.#endedRuns.unended(vector));
-    writeSeen(token.out.u8(VERSION), seen, entries);
+    const out = token.out.u8(VERSION);
+    const only = seen.length === 1 ? seen[0] : undefined;
+    if (only) writeOneSeen(out, only.partition, this.#endedRuns.unended(only.vector));
+    else
+      writeSeen(
+        out,
+        seen,
+        seen.map(({ vector }) => this.#endedRuns.unended(vector)),
+      );
     return this.#sealFitting(token, MAX_TOKEN_CHARS);
   }
 
@@ -318,11 +325,17 @@ function writeSeen(
   });
 }
 
+/** Writes the same bytes as `writeSeen` for one partition, whose entries are sorted already. Most sessions have seen only one. */
+function writeOneSeen(out: Writer, partition: number, entries: Entries): void {
+  out.uint(entries.length);
+  for (const entry of entries) out.text(entry[0]);
+  out.uint(1).uint(partition).uint(entries.length);
+  let index = 0;
+  for (const entry of entries) out.uint(index++).uint(entry[1]);
+}
+
 /** All actors in these entries, sorted. */
 function actorsOf(vectors: readonly Entries[]): ActorId[] {
-  const [only] = vectors;
-  // Most sessions have seen one partition, whose entries are sorted already.
-  if (only && vectors.length === 1) return only.map(([actor]) => actor);
   return [...new Set(vectors.flatMap((entries) => entries.map(([actor]) => actor)))].sort();
 }
 

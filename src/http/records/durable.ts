@@ -51,6 +51,12 @@ export function whenDurable(
   });
 }
 
+/** True if `whenDurable` would find nothing to wait for. Most writes are answered at once, and so need no vector of what they wrote. */
+export function isDurableAtOnce({ replica }: Api, { level }: Awaited, { dots, isRepeated }: WriteResult): boolean {
+  if (dots.length === 0 || isRepeated) return false;
+  return level === "node" || (level === "auto" && !replica.durability.hasOneMore());
+}
+
 /** Waits until the writes are durable enough. Resolves with false if that takes too long; null if there is nothing to wait for. */
 export function waitsFor(
   { replica }: Api,

@@ -39,17 +39,11 @@ export function writeTerms(api: Api, call: Call, key: RowKey, query: Query): Wri
   const guard = guardOf(api, key, headers.get("if-match"), headers.get("if-none-match"));
   const reason = reasonOf(headers.get("starling-reason"));
   const seen: WriteTerms["seen"] = context === null ? "blind" : api.tokens.openContext(key, context);
-  const life = lifeFrom(api, query.get("ttl"));
-  return {
-    author: call.caller.name,
-    requestId: call.id,
-    seen,
-    awaited,
-    before: sessionOf(api, call),
-    ...life,
-    ...(reason !== undefined && { reason }),
-    ...(guard && { guard }),
-  };
+  const ttl = query.get("ttl");
+  const life = ttl === undefined ? null : lifeFrom(api, ttl);
+  const terms = { author: call.caller.name, requestId: call.id, seen, awaited, before: sessionOf(api, call) };
+  if (!life && reason === undefined && !guard) return terms;
+  return { ...life, ...(reason !== undefined && { reason }), ...(guard && { guard }), ...terms };
 }
 
 /** Refuses a request with an Idempotency-Key. Its sender relies on the key: if the key were ignored, an increment might count
@@ -65,6 +59,7 @@ export function refuseIdempotencyKey({ headers }: Call): void {
 export function requestOf(key: RowKey, ops: readonly Op[], terms: WriteTerms): WriteRequest {
   const { author, requestId, seen, reason, guard, life } = terms;
   const { bucket, key: name } = key;
+  if (reason === undefined && !guard && life === undefined) return { bucket, key: name, ops, seen, author, requestId };
   return {
     bucket,
     key: name,

@@ -84,8 +84,10 @@ export class Lives {
     const { bucket, life, settles = false } = request;
     const sure = (): SureTimes => this.sure(request, nowMs);
     const ttlMs = this.#owners.ttls.get(bucket);
-    const first = ttlMs === undefined ? {} : { firstEndMs: nowMs + ttlMs };
-    if (life === undefined || life === "kept") return { nowMs, sure, goesOn: settles || life === "kept", ...first };
+    if (life === undefined || life === "kept") {
+      const goesOn = settles || life === "kept";
+      return ttlMs === undefined ? { nowMs, sure, goesOn } : { nowMs, sure, goesOn, firstEndMs: nowMs + ttlMs };
+    }
     return { nowMs, sure, endMs: life && ("ttlMs" in life ? nowMs + life.ttlMs : life.untilMs) };
   }
 }
