@@ -75,13 +75,14 @@ export class Telling {
       const { place, row } = working;
       const { bucket, key, partition } = place;
       const local = isOwn.has(partition);
-      this.#row({
+      this.emit({
+        kind: "committed",
         key: { bucket, key },
         partition,
         local,
-        row,
         isThinned: thinned.has(working),
         isKnown: this.#isKnown(working),
+        row: this.#lives().show(row).row,
       });
     }
     for (const change of conflicts) this.emit({ kind: "conflict", change });
@@ -92,7 +93,7 @@ export class Telling {
   over(key: RowKey, partition: number, row: Row): void {
     this.#forgetIfSet();
     if ((firstEndOf(row) ?? Number.POSITIVE_INFINITY) <= this.#lives().nowMs()) this.#over.set(rowId(key), true, 1);
-    this.#row({ key, partition, local: false, row, isThinned: false });
+    this.emit({ kind: "committed", key, partition, local: false, isThinned: false, row: this.#lives().show(row).row });
   }
 
   /** A clock that was set back shows some of these records again, so their end will be news once more. */
@@ -112,10 +113,6 @@ export class Telling {
     const { cells } = lives.show(before).row;
     const left = lives.show(row).row.cells;
     return cells.size === left.size && [...cells.keys()].every((cell) => left.has(cell));
-  }
-
-  #row(event: Omit<Extract<ReplicaEvent, { kind: "committed" }>, "kind">): void {
-    this.emit({ kind: "committed", ...event, row: this.#lives().show(event.row).row });
   }
 }
 

@@ -42,7 +42,7 @@ export class PartitionSums {
     addDigest(this.#total, 0, digestChange);
     addDigest(this.digests, 4 * leaf, digestChange);
     addDigest(this.inventories, 4 * leaf, inventoryChange);
-    this.recordCounts[leaf] = (this.recordCounts[leaf] ?? 0) + recordDelta;
+    if (recordDelta !== 0) this.recordCounts[leaf] = (this.recordCounts[leaf] ?? 0) + recordDelta;
     this.records += recordDelta;
     this.changedSinceSave += 1;
   }

@@ -73,7 +73,7 @@ export class OwnRuns {
 
   /** To be called before these dots are committed. A dot of an earlier run comes from others only if this disk had forgotten it. */
   note(dots: Commit["vectors"]): void {
-    for (const { actor } of dots) if (this.isOwn(actor) && !this.#made.has(actor)) this.#end(actor);
+    for (const { actor } of dots) if (!this.#made.has(actor) && this.isOwn(actor)) this.#end(actor);
   }
 
   /** To be called when others know more of a run of this process than the process itself. */

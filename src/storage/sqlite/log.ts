@@ -77,7 +77,8 @@ export function sortedRuns(names: ActorNames, records: readonly RecordSpan[]): B
 function* blocksOf(records: readonly RecordSpan[]): Generator<readonly RecordSpan[]> {
   let start = 0;
   let bytes = 0;
-  for (const [i, record] of records.entries()) {
+  for (let i = 0; i < records.length; i++) {
+    const record = records[i] as RecordSpan;
     bytes += bodyBytes(record);
     if (i === start || (bytes <= BLOCK_BYTES && i - start < BLOCK_RECORDS)) continue;
     yield records.slice(start, i);
