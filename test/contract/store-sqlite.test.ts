@@ -181,6 +181,15 @@ describe("damage in a SQLite file", () => {
     await store.close();
   });
 
+  it("that leaves a key which is no UTF-8 is removed by the key that readers get", async () => {
+    const dataDir = await filledDir();
+    await rawSql(dataDir, "UPDATE rows SET key = x'e2' WHERE key = x'62'");
+    const store = await open(dataDir);
+    await store.commit(commitOf({ rows: (await rowsInSlots(store, 0, 10)).filter(({ body }) => body === null) }));
+    expect((await rowsInSlots(store, 0, 10)).map(({ key }) => key).sort()).toEqual(["a", "c"]);
+    await store.close();
+  });
+
   it("is noticed in a body that moved to another row", async () => {
     const dataDir = await filledDir();
     await rawSql(dataDir, "UPDATE rows SET sealed = (SELECT sealed FROM rows WHERE key = x'61') WHERE key = x'62'");

@@ -18,6 +18,8 @@ export const WRITE_SQL = {
     ON r.bucket = m.value ->> 1 AND r.key = substr(?2, m.value ->> 0, m.value ->> 2) WHERE r.slot <> m.value ->> 3)`,
   deleteRows: `DELETE FROM rows WHERE id IN (SELECT r.id FROM jsonb_each(?1) m CROSS JOIN rows r
     ON r.bucket = m.value ->> 1 AND r.key = substr(?2, m.value ->> 0, m.value ->> 2))`,
+  keysInSlot: `SELECT id, key FROM rows INDEXED BY rows_by_slot WHERE slot = ?1 AND bucket = ?2`,
+  deleteRow: `DELETE FROM rows WHERE id = ?1`,
 
   actors: `INSERT INTO actors (id, name) SELECT m.value ->> 1, m.value ->> 2 FROM jsonb_each(?1) m WHERE ?2 IS NOT NULL`,
   recent: `INSERT INTO recent (id, sealed) VALUES (?1, ?2)`,
