@@ -2,6 +2,8 @@ import { assert } from "../kernel/assert.ts";
 import { ACCESS_COMMANDS } from "./access.ts";
 import type { Command, CommandOf, Kind } from "./commands.ts";
 import { endRuns } from "./ended-runs.ts";
+import { changeHolders, reportHolder } from "./holder-commands.ts";
+import { setHome } from "./home-commands.ts";
 import { found, MEMBER_COMMANDS } from "./members.ts";
 import { REFUSALS, Refusal, refuse, type Slug } from "./refusals.ts";
 import { SETTING_COMMANDS } from "./settings.ts";
@@ -59,6 +61,9 @@ const HANDLERS: { readonly [K in Exclude<Kind, "init">]: Handler<K> } = {
   ...MEMBER_COMMANDS,
   ...SETTING_COMMANDS,
   "end-runs": endRuns,
+  "set-home": setHome,
+  "change-holders": changeHolders,
+  "holder-report": reportHolder,
   ...ACCESS_COMMANDS,
 };
 
@@ -121,6 +126,7 @@ export function versionFor(state: ControlState, command: Command): number {
   if (command.kind === "set-security") return state.security?.version ?? 0;
   if (command.kind === "set-text") return presentText(state, command.name)?.version ?? 0;
   if (command.kind === "set-table") return state.tables.get(command.table)?.version ?? 0;
+  if (command.kind === "set-home") return state.homes.get(command.home)?.version ?? 0;
   return state.version;
 }
 

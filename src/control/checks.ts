@@ -1,4 +1,5 @@
 import { answers, type GroupView } from "./group.ts";
+import { shardsByNode } from "./homes.ts";
 import type { Slug } from "./refusals.ts";
 import { type ControlState, ownersOf, votersWanted } from "./state.ts";
 
@@ -24,6 +25,7 @@ export function obstaclesTo(
     lastNode(state, id),
     going === "leave" || going === "remove" ? lastVoter(state, id) : null,
     going === "remove" ? null : tooFewCopies(state, id),
+    going === "leave" ? holdsShards(state, id) : null,
     evidence && quorumLost(evidence.group, id, evidence.nowMs, going === "leave" || going === "remove"),
   ];
   return found.filter((obstacle) => obstacle !== null);
@@ -52,6 +54,15 @@ function tooFewCopies(state: ControlState, id: string): Obstacle | null {
     `without ${id} there would be ${left} copies of the data, and the placement wants ${wanted}: ` +
     `let another node join and become active first; or, if fewer will do, stop ${id} when the others have all that it has, and remove it`;
   return { slug: "too-few-copies", message };
+}
+
+function holdsShards(state: ControlState, id: string): Obstacle | null {
+  const shards = shardsByNode(state).get(id);
+  if (shards === undefined) return null;
+  return {
+    slug: "holds-shards",
+    message: `${id} still holds ${shards} shards: drain it, so that other nodes take them`,
+  };
 }
 
 /** @param isAtOnce the member is removed before the Raft group lets go of it, so the others must decide that without it */

@@ -5,6 +5,7 @@ import type { Sha256 } from "../kernel/hashing.ts";
 import type { Control, RecentCommand, Result } from "./apply.ts";
 import { RECENT_MAX } from "./apply.ts";
 import { type Command, commandSchema } from "./commands.ts";
+import { HOMES_BYTES_MAX, HOMES_MAX, homeSchema, shardingSchema } from "./homes.ts";
 import { REFUSALS, type Slug } from "./refusals.ts";
 import {
   accessRoleSchema,
@@ -40,9 +41,10 @@ import { agreedTextSchema, TEXTS_BYTES_MAX, TEXTS_MAX } from "./texts.ts";
 // such a field, its state would differ from that of nodes which understand it. A new field therefore needs a higher feature
 // level. A node that meets a level above its own stops applying (`unknown-level`) until it is upgraded.
 
-/** The longest text takes half of this, if each of its characters is escaped. All other commands take less than 4 KiB. */
+/** The longest text takes half of this, if each of its characters is escaped. Commands about many shards may take all of it, all others
+ *  less than 4 KiB. */
 export const COMMAND_BYTES_MAX = 131_072;
-export const STATE_BYTES_MAX: number = 7 * 2 ** 20 + TEXTS_BYTES_MAX;
+export const STATE_BYTES_MAX: number = 7 * 2 ** 20 + TEXTS_BYTES_MAX + HOMES_BYTES_MAX;
 /** Limit for the state together with the recent commands. */
 export const SNAPSHOT_BYTES_MAX: number = STATE_BYTES_MAX + 2 ** 20;
 
@@ -91,6 +93,9 @@ const stateSchema = z.strictObject({
   members: z.array(memberSchema).max(MAX.members),
   removed: z.strictObject({ ids: z.array(removedSchema).max(MAX.removed), floorMs: timeMs }),
   placement: z.strictObject({ kind: z.literal("everywhere"), minOwners }),
+  /** Left out if there are none: nodes of level 2 don't know them. */
+  homes: z.array(homeSchema).min(1).max(HOMES_MAX).exactOptional(),
+  sharding: shardingSchema.exactOptional(),
   buckets: z.array(bucketSchema).max(MANY_MAX),
   policies: z.array(bucketPolicySchema).max(MANY_MAX),
   /** From feature level 2 on. Left out if there are none, because nodes of level 1 can't read it. */
@@ -113,7 +118,7 @@ const stateSchema = z.strictObject({
 type PlainState = z.infer<typeof stateSchema>;
 
 /** The state with its tables as lists, sorted by key. */
-function plainOf({ tables, limits, bucketKeys, endedRuns, texts, ...state }: ControlState): PlainState {
+function plainOf({ tables, limits, bucketKeys, endedRuns, texts, homes, ...state }: ControlState): PlainState {
   return {
     ...state,
     ...(tables.size > 0 && { tables: sorted(tables) }),
@@ -121,6 +126,7 @@ function plainOf({ tables, limits, bucketKeys, endedRuns, texts, ...state }: Con
     ...(bucketKeys.size > 0 && { bucketKeys: sorted(bucketKeys) }),
     ...(endedRuns.size > 0 && { endedRuns: sorted(endedRuns) }),
     ...(texts.size > 0 && { texts: sorted(texts) }),
+    ...(homes.size > 0 && { homes: sorted(homes) }),
     members: sorted(state.members),
     removed: { ids: sorted(state.removed.ids), floorMs: state.removed.floorMs },
     buckets: sorted(state.buckets),
@@ -137,6 +143,7 @@ function stateOf(plain: PlainState): ControlState {
     ...plain,
     members: new Map(plain.members.map((one) => [one.id, one])),
     removed: { ids: new Map(plain.removed.ids.map((one) => [one.id, one])), floorMs: plain.removed.floorMs },
+    homes: new Map(plain.homes?.map((one) => [one.home, one])),
     buckets: new Map(plain.buckets.map((one) => [one.bucket, one])),
     policies: new Map(plain.policies.map((one) => [placeOfPolicy(one), one])),
     tables: new Map(plain.tables?.map((one) => [one.table, one])),

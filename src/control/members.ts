@@ -3,6 +3,7 @@ import { compareText, fromHex } from "../kernel/bytes.ts";
 import { equalMacs } from "../kernel/mac.ts";
 import { type Going, obstaclesTo } from "./checks.ts";
 import type { CommandOf } from "./commands.ts";
+import { withoutNode } from "./holder-commands.ts";
 import { Refusal, refuse } from "./refusals.ts";
 import { type JoinToken, MAX, type Member, type NewMember, type Removed } from "./schemas.ts";
 import { rankedBySpread } from "./spread.ts";
@@ -31,6 +32,7 @@ export function found({ cluster, partitionBits, founders, atMs }: CommandOf<"ini
     members: new Map(),
     removed: { ids: new Map(), floorMs: 0 },
     placement: { kind: "everywhere", minOwners: null },
+    homes: new Map(),
     buckets: new Map(),
     policies: new Map(),
     tables: new Map(),
@@ -351,12 +353,13 @@ function maySpeak({ featureLevel }: ControlState, { id, protocol }: NewMember): 
 }
 
 function without(
-  state: ControlState,
+  before: ControlState,
   id: string,
   how: Removed["how"],
   { by, atMs }: { readonly by: string; readonly atMs: number },
   version: number,
 ): ControlState {
+  const state = withoutNode(before, id, version);
   const members = new Map(state.members);
   members.delete(id);
   const region = state.featureLevel >= 2 ? state.members.get(id)?.region : undefined;

@@ -45,6 +45,12 @@ export const REFUSALS = {
   "bucket-encrypted": 409,
   "no-such-table": 404,
   "no-such-text": 404,
+  "no-such-home": 404,
+  "bad-home": 400,
+  "home-fixed": 409,
+  "prefix-taken": 409,
+  "outside-home": 409,
+  "holds-shards": 409,
 } as const;
 
 export type Slug = keyof typeof REFUSALS;

@@ -1,5 +1,6 @@
 import { utf8Length } from "../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
+import { homeOf } from "./homes.ts";
 import { refuse, type Slug } from "./refusals.ts";
 import { type BucketPolicy, MANY_BYTES_MAX, MANY_LEVEL, MANY_MAX, MAX, type SetPolicy } from "./schemas.ts";
 import { type ControlState, placeOfPolicy, sorted } from "./state.ts";
@@ -71,7 +72,8 @@ function setBucketKey(state: ControlState, command: CommandOf<"set-bucket-key">)
     refuse("wrong-key", old ? `bucket ${bucket} has another key` : `bucket ${bucket} isn't encrypted`);
   const table = sorted(state.tables).find(({ declaration }) => declaration.bucket === bucket);
   if (table) refuse("has-table", `table ${table.table} has bucket ${bucket}'s values in plain text: drop it first`);
-  const next = { bucket, fingerprint, wrapped };
+  const home = homeOf(state, bucket);
+  const next = { ...(old ?? (home && { homes: [home.home] })), bucket, fingerprint, wrapped };
   return { ...state, bucketKeys: put(state.bucketKeys, bucket, next, MAX.bucketKeys, "encrypted buckets") };
 }
 

@@ -1,6 +1,7 @@
 import type { z } from "zod";
 import { InputError } from "../kernel/assert.ts";
 import { compareText } from "../kernel/bytes.ts";
+import type { Home, Sharding } from "./homes.ts";
 import type {
   AccessRole,
   AgreedSecurity,
@@ -35,6 +36,8 @@ export interface ControlState {
   readonly members: ReadonlyMap<string, Readonly<Member>>;
   readonly removed: FormerMembers;
   readonly placement: Placement;
+  readonly homes: ReadonlyMap<string, Readonly<Home>>;
+  readonly sharding?: Readonly<Sharding>;
   readonly buckets: ReadonlyMap<string, Readonly<Bucket>>;
   /** The key is made by `placeOfPolicy`. */
   readonly policies: ReadonlyMap<string, Readonly<BucketPolicy>>;
@@ -62,7 +65,7 @@ export interface FormerMembers {
   readonly floorMs: number;
 }
 
-/** Every active member owns all partitions. */
+/** Every active member owns all partitions of the buckets that have no home. */
 export interface Placement {
   readonly kind: "everywhere";
   /** How many owners must stay when one goes. Null: three, or all if there are fewer. */

@@ -25,6 +25,8 @@ export function viewOf(state: ControlState): Tree {
     })),
     removed: treeOf(state.removed.ids, (one) => ({ ...one })),
     placement: { ...state.placement },
+    // Holders change often, and GET /cluster/homes shows them.
+    ...(state.homes.size > 0 && { homes: treeOf(state.homes, ({ holders: _, ...shown }) => shown) }),
     buckets: treeOf(state.buckets, (bucket) => ({ ...bucket })),
     policies: treeOf(state.policies, (policy) => ({ ...policy })),
     tables: treeOf(state.tables, (table) => ({ ...table }) as unknown as Tree),

@@ -1,0 +1,116 @@
+import { compareText } from "../kernel/bytes.ts";
+import type { CommandOf } from "./commands.ts";
+import { type Holders, type Home, isInside, nodesOf, SHARDS_OF_NODE_MAX, shardsByNode } from "./homes.ts";
+import { refuse } from "./refusals.ts";
+import type { ControlState } from "./state.ts";
+
+// Commands that change who holds a shard. The steward begins each change, and the node that comes or goes ends it.
+
+export type Step = CommandOf<"change-holders">["steps"][number];
+type Homes = ControlState["homes"];
+
+/** Takes all steps, or none. */
+export function changeHolders(
+  state: ControlState,
+  command: CommandOf<"change-holders">,
+  version: number,
+): ControlState {
+  let { homes } = state;
+  for (const step of command.steps) {
+    const next = withHolders(homes, step.shard, (holders, home) => stepped(state, home, holders, step, version));
+    homes = next ?? refuse("no-such-home", `no home has a shard with the number ${step.shard}`);
+  }
+  return homes === state.homes ? state : withHomes(state, homes, version);
+}
+
+function stepped(state: ControlState, home: Readonly<Home>, holders: Holders, step: Step, since: number): Holders {
+  const { node } = step;
+  const { change, ...settled } = holders;
+  const shard = `${home.home}.${step.shard - home.first}`;
+  if (step.step === "cancel") return change?.node === node ? settled : holders;
+  if (step.step === "come") {
+    const member = state.members.get(node) ?? refuse("unknown-node", `${node} is no member, so it can hold no shard`);
+    if (!isInside(home, member.region))
+      refuse("outside-home", `${node} is in region ${member.region}, which is no region of home ${home.home}`);
+    if (holders.holds.includes(node)) refuse("wrong-state", `${node} holds shard ${shard} already`);
+  } else if (!holders.holds.includes(node)) refuse("wrong-state", `${node} doesn't hold shard ${shard}`);
+  else if (holders.holds.length === 1)
+    refuse("too-few-copies", `${node} has the last copy of shard ${shard}: let another holder come first`);
+  if (step.step === "give-up") return withoutHolder(holders, node);
+  if (change) refuse("wrong-state", `${change.node} is still ${change.kind} at shard ${shard}: one change at a time`);
+  if (step.step !== "come") return { ...settled, change: { kind: "going", node, since } };
+  return { ...settled, change: { kind: "coming", node, instead: step.instead, since } };
+}
+
+/** Ignores what the table no longer waits for: a change may have been cancelled while the report was under way. */
+export function reportHolder(state: ControlState, command: CommandOf<"holder-report">, version: number): ControlState {
+  const { member } = command;
+  let { homes } = state;
+  for (const shard of command.opened) homes = withHolders(homes, shard, (one) => opened(one, member)) ?? homes;
+  for (const { shard, since } of command.done)
+    homes = withHolders(homes, shard, (one) => done(one, member, since, version)) ?? homes;
+  return homes === state.homes ? state : withHomes(state, homes, version);
+}
+
+function opened(holders: Holders, node: string): Holders {
+  if (!holders.unopened?.includes(node)) return holders;
+  const { unopened, ...rest } = holders;
+  const left = unopened.filter((one) => one !== node);
+  return left.length > 0 ? { ...rest, unopened: left } : rest;
+}
+
+function done(holders: Holders, node: string, since: number, version: number): Holders {
+  const { change, ...settled } = holders;
+  if (change?.node !== node || change.since !== since) return holders;
+  // The others may have been removed by force meanwhile.
+  if (change.kind === "going") return settled.holds.length === 1 ? settled : withoutHolder(holders, node);
+  const holds = [...settled.holds, node].sort(compareText);
+  const { instead } = change;
+  const isReplaced = instead !== null && settled.holds.includes(instead);
+  return { ...settled, holds, ...(isReplaced && { change: { kind: "going", node: instead, since: version } }) };
+}
+
+function withoutHolder(holders: Holders, node: string): Holders {
+  const { change, ...rest } = opened(holders, node);
+  const holds = rest.holds.filter((one) => one !== node);
+  // A holder that is going stays if another one is lost: the steward decides anew.
+  return change?.kind === "coming" && change.node !== node ? { ...rest, holds, change } : { ...rest, holds };
+}
+
+/** The state without a former member among the holders. A shard whose last copy was there has no holder afterwards. */
+export function withoutNode(state: ControlState, node: string, version: number): ControlState {
+  if (!shardsByNode(state).has(node)) return state;
+  const left = (one: Holders): Holders => (nodesOf(one).includes(node) ? withoutHolder(one, node) : one);
+  const homes = [...state.homes].map(([name, home]) => [name, { ...home, holders: home.holders.map(left) }] as const);
+  return withHomes(state, new Map(homes), version);
+}
+
+/** Returns the same table if the holders stay the same, and null if there is no such shard. */
+function withHolders(
+  homes: Homes,
+  shard: number,
+  change: (holders: Holders, home: Readonly<Home>) => Holders,
+): Homes | null {
+  for (const home of homes.values()) {
+    const before = home.holders[shard - home.first];
+    if (!before) continue;
+    const after = change(before, home);
+    if (after === before) return homes;
+    return new Map(homes).set(home.home, { ...home, holders: home.holders.with(shard - home.first, after) });
+  }
+  return null;
+}
+
+/** The state with these homes. Refuses them if a node would have too many shards. */
+export function withHomes(state: ControlState, homes: Homes, version: number): ControlState {
+  const full = [...shardsByNode({ ...state, homes })].filter(([, shards]) => shards > SHARDS_OF_NODE_MAX);
+  const [node] = full.map(([id]) => id).sort(compareText);
+  if (node !== undefined)
+    refuse(
+      "table-full",
+      `${node} would hold more than ${SHARDS_OF_NODE_MAX} shards: ask for fewer shards or copies, or add nodes`,
+    );
+  const numbers = [...homes.values()].map(({ first, shards }) => first + shards - 1);
+  const made = Math.max(state.sharding?.made ?? 0, ...numbers);
+  return { ...state, homes, sharding: { mapVersion: version, ...state.sharding, made, version } };
+}

@@ -1,0 +1,98 @@
+import { compareText } from "../kernel/bytes.ts";
+import type { CommandOf } from "./commands.ts";
+import { withHomes } from "./holder-commands.ts";
+import {
+  EVERYWHERE_NAME,
+  HOMES_MAX,
+  type Holders,
+  type Home,
+  type HomeSettings,
+  homeOf,
+  isInside,
+  SHARD_NUMBER_MAX,
+  SHARDS_MAX,
+} from "./homes.ts";
+import { refuse } from "./refusals.ts";
+import type { BucketKey } from "./schemas.ts";
+import { type ControlState, sorted } from "./state.ts";
+
+// Commands that make, change and remove homes. The functions work like those of members.ts.
+
+export function setHome(state: ControlState, command: CommandOf<"set-home">, version: number): ControlState {
+  const { home: name, settings } = command;
+  const old = state.homes.get(name);
+  const homes = new Map(state.homes);
+  if (settings === null) {
+    if (!homes.delete(name)) refuse("no-such-home", `there is no home ${name}: see \`starling home ls\``);
+    return remapped(withHomes(state, homes, version), version);
+  }
+  mustBeSound(state, name, settings);
+  const home = old ? changed(old, settings, version) : made(state, command, settings, version);
+  return remapped(withHomes(state, homes.set(name, home), version), version);
+}
+
+function mustBeSound(state: ControlState, name: string, { buckets, regions }: HomeSettings): void {
+  if (new Set(regions.map(({ region }) => region)).size < regions.length)
+    refuse("bad-home", "a region is named twice: name each region once");
+  for (const other of sorted(state.homes)) {
+    const same = other.home === name ? undefined : other.buckets.find((prefix) => buckets.includes(prefix));
+    if (same !== undefined) refuse("prefix-taken", `home ${other.home} has the buckets that begin with ${same}`);
+  }
+}
+
+function changed(old: Readonly<Home>, settings: HomeSettings, version: number): Home {
+  if (settings.shards !== old.shards || settings.together !== old.together)
+    refuse(
+      "home-fixed",
+      `shards and together of home ${old.home} can't change, because they say where each key is: make another home, and move the buckets there`,
+    );
+  // A node outside the new regions never makes a folder, so its copy would never end.
+  const holders = old.holders.map(withoutComing(old, settings));
+  return { ...old, ...settings, holders, version };
+}
+
+function withoutComing(old: HomeSettings, settings: HomeSettings): (holders: Holders) => Holders {
+  const isSmaller = old.regions.some(({ region }) => !isInside(settings, region));
+  return ({ change, ...rest }) => (change && !(isSmaller && change.kind === "coming") ? { ...rest, change } : rest);
+}
+
+function made(state: ControlState, command: CommandOf<"set-home">, settings: HomeSettings, version: number): Home {
+  const first = (state.sharding?.made ?? 0) + 1;
+  const shards = [...state.homes.values()].reduce((sum, home) => sum + home.shards, settings.shards);
+  if (state.homes.size >= HOMES_MAX) refuse("table-full", `there are at most ${HOMES_MAX} homes: remove one first`);
+  if (shards > SHARDS_MAX) refuse("table-full", `all homes together have at most ${SHARDS_MAX} shards: ask for fewer`);
+  if (first + settings.shards - 1 > SHARD_NUMBER_MAX)
+    refuse("table-full", `a cluster makes at most ${SHARD_NUMBER_MAX} shards in its life: use a home that exists`);
+  if (command.holders.length !== settings.shards || command.holders.some((nodes) => nodes.length === 0))
+    refuse("bad-home", `each of the ${settings.shards} shards of a new home needs a holder`);
+  for (const node of command.holders.flat()) {
+    const member = state.members.get(node) ?? refuse("unknown-node", `${node} is no member, so it can hold no shard`);
+    if (!isInside(settings, member.region))
+      refuse("outside-home", `${node} is in region ${member.region}, which is no region of home ${command.home}`);
+  }
+  const holders = command.holders.map((nodes): Holders => {
+    const holds = [...new Set(nodes)].sort(compareText);
+    return { holds, unopened: holds };
+  });
+  return { ...settings, home: command.home, version, first, holders };
+}
+
+/** The state after buckets may have got another home. */
+export function remapped(state: ControlState, version: number): ControlState {
+  const { made = 0 } = state.sharding ?? {};
+  const bucketKeys = new Map([...state.bucketKeys].map(([bucket, key]) => [bucket, following(state, key)]));
+  return { ...state, bucketKeys, sharding: { ...state.sharding, made, version, mapVersion: version } };
+}
+
+/** A replica never forgets a key, because peers compare how many they have. So a key names each home that its bucket has had. */
+function following(state: ControlState, key: Readonly<BucketKey>): Readonly<BucketKey> {
+  const known = homesOfKey(key).filter((home) => home === EVERYWHERE_NAME || state.homes.has(home));
+  const now = homeOf(state, key.bucket)?.home ?? EVERYWHERE_NAME;
+  const homes = known.includes(now) ? known : [...known, now];
+  return key.homes === undefined && homes.length === 1 ? key : { ...key, homes };
+}
+
+/** The homes whose holders need this key. */
+export function homesOfKey({ homes = [EVERYWHERE_NAME] }: Pick<BucketKey, "homes">): readonly string[] {
+  return homes;
+}

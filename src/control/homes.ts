@@ -1,0 +1,119 @@
+import { z } from "zod";
+import { count, MAX, name, text } from "./schemas.ts";
+
+// Homes: where buckets live, and which nodes hold each shard (docs/internals.md, Homes and shards). From feature level 3 on.
+
+/** The name of the replica that every node holds. Buckets live there unless a home names them. */
+export const EVERYWHERE_NAME = "everywhere";
+
+export const HOMES_MAX = 32;
+export const SHARDS_OF_HOME_MAX = 256;
+export const SHARDS_USUAL = 16;
+/** Shards of all homes together. */
+export const SHARDS_MAX = 1_024;
+/** Each shard costs its holder files, links and some MiB of memory. */
+export const SHARDS_OF_NODE_MAX = 128;
+/** Shards that a cluster can ever make: session tokens have 15 bits for a shard's number. */
+export const SHARD_NUMBER_MAX: number = 2 ** 15 - 1;
+/** Room in the state for all homes at their limits. */
+export const HOMES_BYTES_MAX: number = 2 * 2 ** 20;
+
+export const homeName = name.refine((value) => value !== EVERYWHERE_NAME, "is the name for buckets without a home");
+
+const bucketPrefix = z.string().regex(/^[a-z0-9._-]{1,64}$/, "must be 1 to 64 of a-z 0-9 . _ -");
+export const copiesSchema = z.union([z.int().min(1).max(9), z.literal("all")]);
+
+export const homeSettingsSchema = z.strictObject({
+  /** The home has the buckets whose names begin with one of these. Among all homes, the longest match wins. */
+  buckets: z.array(bucketPrefix).max(64),
+  /** How many nodes of each region hold each shard. */
+  regions: z
+    .array(z.strictObject({ region: name, copies: copiesSchema }))
+    .min(1)
+    .max(8),
+  shards: z
+    .int()
+    .min(1)
+    .max(SHARDS_OF_HOME_MAX)
+    .refine((shards) => (shards & (shards - 1)) === 0, "must be a power of two, such as 16"),
+  /** What nodes of other regions do with a request. */
+  outside: z.enum(["send-on", "refuse"]),
+  /** Keys that are equal up to the first occurrence of this text share a shard, also in different buckets. */
+  together: text(8).min(1).nullable(),
+});
+export type HomeSettings = z.infer<typeof homeSettingsSchema>;
+
+export const nodesSchema = z.array(name).max(MAX.owners);
+
+/** `since` is the version in which the change began. It tells this change from an earlier one of the same node. */
+const changeSchema = z.discriminatedUnion("kind", [
+  /** The node copies the shard, and holds nothing yet. `instead`: the holder that goes afterwards. */
+  z.strictObject({ kind: z.literal("coming"), node: name, instead: name.nullable(), since: count }),
+  /** The node still holds the shard, until each other holder has all that the node has. */
+  z.strictObject({ kind: z.literal("going"), node: name, since: count }),
+]);
+
+const holdersSchema = z.strictObject({
+  /** Sorted. */
+  holds: nodesSchema,
+  /** First holders of a new home that have not made their folder yet. Any other holder without a folder has lost its copy. */
+  unopened: nodesSchema.min(1).exactOptional(),
+  /** One change at a time, so that majorities before and after the change always share a node. */
+  change: changeSchema.exactOptional(),
+});
+export type Holders = z.infer<typeof holdersSchema>;
+
+export const homeSchema = homeSettingsSchema.extend({
+  home: homeName,
+  /** The version in which the settings changed last. */
+  version: count,
+  /** The number of the home's first shard. The others follow. No number is ever used again. */
+  first: z.int().min(1),
+  /** One entry for each shard. */
+  holders: z.array(holdersSchema).min(1).max(SHARDS_OF_HOME_MAX),
+});
+export type Home = z.infer<typeof homeSchema>;
+
+/** Facts about all homes. They exist from the first home on. */
+export const shardingSchema = z.strictObject({
+  /** The highest number that a shard has got. */
+  made: count,
+  /** The version in which a home or a holder changed last. */
+  version: count,
+  /** The version in which the home of some bucket changed last. */
+  mapVersion: count,
+});
+export type Sharding = z.infer<typeof shardingSchema>;
+
+/** The part of the agreed state that says where buckets live. */
+export interface HomeMap {
+  readonly homes: ReadonlyMap<string, Readonly<Home>>;
+}
+
+/** The home of a bucket; null if the bucket lives everywhere. */
+export function homeOf({ homes }: HomeMap, bucket: string): Readonly<Home> | null {
+  let found: Readonly<Home> | null = null;
+  let longest = 0;
+  for (const home of homes.values())
+    for (const prefix of home.buckets)
+      if (prefix.length > longest && bucket.startsWith(prefix)) [found, longest] = [home, prefix.length];
+  return found;
+}
+
+/** May nodes of this region have the home's data on their disks? */
+export function isInside({ regions }: Pick<HomeSettings, "regions">, region: string): boolean {
+  return regions.some((one) => one.region === region);
+}
+
+/** The nodes that have a folder of the shard, or are to make one. */
+export function nodesOf({ holds, change }: Holders): readonly string[] {
+  return change?.kind === "coming" ? [...holds, change.node] : holds;
+}
+
+/** How many shards each node holds or is getting. */
+export function shardsByNode({ homes }: HomeMap): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const { holders } of homes.values())
+    for (const node of holders.flatMap(nodesOf)) counts.set(node, (counts.get(node) ?? 0) + 1);
+  return counts;
+}
