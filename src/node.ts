@@ -1,4 +1,4 @@
-import type { GossipHost, MemberEvent } from "../gossip/drivers/gossip-host.ts";
+import type { GossipHost } from "../gossip/drivers/gossip-host.ts";
 import { startGossip } from "../gossip/drivers/gossip-host.ts";
 import { listen } from "./audit/hearing.ts";
 import { AuditLog } from "./audit/log.ts";
@@ -12,28 +12,30 @@ import type { Config, Reloaded } from "./config/types.ts";
 import { Policies } from "./conflicts/policy.ts";
 import type { RaftSettings } from "./consensus/driver/settings.ts";
 import type { Member } from "./control/schemas.ts";
-import { needsLevel } from "./control/state.ts";
-import { Documents } from "./documents/documents.ts";
 import type { Engines } from "./documents/engines.ts";
-import { Housekeeping } from "./documents/housekeeping.ts";
-import { Hub } from "./gateways/hub.ts";
 import { GossipMemory } from "./gossip-memory.ts";
+import { hear, hearsayOf } from "./hearing.ts";
 import { type App, makeApp } from "./http/app.ts";
 import { conditionOf } from "./http/cluster/health.ts";
 import type { HttpDeps, Others } from "./http/deps.ts";
+import { serveClients } from "./http/listener.ts";
 import type { Invitations } from "./joining/invitations.ts";
 import type { NodeId } from "./kernel/ids.ts";
 import { gossipConfig, Members, metaOf, neighboursOf, peerAddressOf, Regions } from "./members.ts";
+import { openEditing } from "./placement/holding/editing.ts";
+import { keysOf } from "./placement/holding/keys.ts";
+import { Portions } from "./placement/holding/portions.ts";
+import { EVERYWHERE } from "./placement/map.ts";
+import { openPlacement, type Placement } from "./placement/placement.ts";
 import { ControlPlane } from "./plane/plane.ts";
 import { servePostgres } from "./postgres/listener.ts";
 import type { QueryMachine } from "./queries/machine.ts";
 import { Queries } from "./queries/queries.ts";
 import { type Asking, reloadOf } from "./reloading.ts";
-import type { Hearsay } from "./replication/holders/readiness.ts";
 import { Conditions } from "./replication/neighbours/conditions.ts";
 import { Forwarding } from "./replication/neighbours/forwarding.ts";
 import { handOver } from "./replication/neighbours/hand-over.ts";
-import type { Tuning } from "./replication/parts.ts";
+import type { ReplicaOptions, Tuning } from "./replication/parts.ts";
 import { Replica } from "./replication/replica.ts";
 import { LateRows } from "./replication/rows/late-rows.ts";
 import { BucketKeys } from "./replication/sealing/bucket-keys.ts";
@@ -43,7 +45,7 @@ import { type Closer, closeAll } from "./storage/closing.ts";
 import { tellOf, watchElectionTimes } from "./telling.ts";
 import { type ShapedNetwork, shapeWorld } from "./world/shaping.ts";
 import { within } from "./world/within.ts";
-import type { Address, HttpLimits, LineFiles, Listener, World } from "./world/world.ts";
+import type { Address, LineFiles, World } from "./world/world.ts";
 import { formatAddress } from "./world/world.ts";
 
 /** How long a stop waits for the news about it to spread. */
@@ -53,6 +55,7 @@ export interface RunningNode {
   readonly addresses: { readonly client: Address; readonly gossip: Address; readonly peer: Address };
   /** The parts that serve requests, for the simulator's checkers and for tests. */
   readonly replica: Replica;
+  readonly placement: Placement;
   readonly gossip: GossipHost;
   readonly plane: ControlPlane;
   /** Resolves when the node is no longer a member and has handed over its data: then stop it. */
@@ -104,16 +107,11 @@ export async function startNode(config: Config, outerWorld: World, extras: NodeE
     let gossip: GossipHost | null = null;
     let reached: () => Member["addresses"] | null = () => null;
     const policies = new Policies(() => null);
+    const portions = new Portions(config);
+    const reach = reachBy(() => gossip, shaped);
     const replica = await Replica.open({
-      config,
-      owners,
-      policies,
-      world,
+      ...{ config: portions.everywhere, owners, policies, world, ...reach, onFailure: fail },
       store: bucketKeys.over(store),
-      gossipedAddress: (node) => (gossip ? peerAddressOf(gossip, node) : null),
-      gossipedLoss: (node) => gossip?.member(node)?.directLoss ?? null,
-      attribute: (stream, region) => shaped?.attribute(stream, region),
-      onFailure: fail,
       ...(extras.tuning && { tuning: extras.tuning }),
     });
     closers.push(() => replica.stop());
@@ -125,15 +123,16 @@ export async function startNode(config: Config, outerWorld: World, extras: NodeE
       ...{ replica, extras, fail, onGone },
       gossip: () => gossip,
       addresses: () => reached(),
+      hasShards: () => !served.placement.shards.isEmpty,
     });
     obey(policies, plane, replica, world, closers);
-    bucketKeys.serve(replica, plane);
+    const below = { config, world, extras, replica, plane, bucketKeys, gossip: () => gossip };
+    const served: Served = openServed({ ...below, policies, portions, reach, fail }, closers);
+    const { placement } = served;
     const audit = await openAudit({ config, world, extras }, closers);
     const backups = openBackups({ config, world, replica, plane, bucketKeys }, store, closers);
-    const served = openDocuments({ config, world, extras, policies }, replica, plane, closers);
     const reload = reloadOf({ config, reread: extras.reread, audit, log: world.log });
-    const seen = { plane, audit, backups, members, shaped, bucketKeys, reload, gossip: () => gossip };
-    const parts = { config, world, replica, extras, ...served, ...seen };
+    const parts = { ...below, ...served, audit, backups, members, shaped, reload };
     const keeper = keepSecurity(parts, onGone, closers);
     const { app, conditions } = openApi({ ...parts, keeper }, closers);
     const client = await serveClients(config, world, app);
@@ -146,7 +145,7 @@ export async function startNode(config: Config, outerWorld: World, extras: NodeE
       world,
       config: gossipConfig(config, memory),
       meta,
-      onEvent: (event) => hear(event, { members, memory, replica, gossip: () => gossip, fail }),
+      onEvent: (event) => hear(event, { ...parts, memory, diallers: [replica, placement.shards], fail }),
     });
     const started = gossip;
     closers.push(() => started.close(), tellOf(plane, keeper, world, meta, started));
@@ -161,37 +160,19 @@ export async function startNode(config: Config, outerWorld: World, extras: NodeE
     // Others hear of it within a gossip round or two; whoever doesn't will find out by probing.
     closers.push(() => within(world, LEAVE_MS, started.leave()));
     const stop = (): Promise<void> => closeAll(closers.splice(0).reverse());
-    return { addresses, replica, gossip: started, plane, gone, failed, reload, stop };
+    return { addresses, replica, placement, gossip: started, plane, gone, failed, reload, stop };
   } catch (error) {
     await closeAll(closers.splice(0).reverse(), [error]);
     throw error;
   }
 }
 
-/** An editor sends its whole document in one message. Messages that are somewhat too large are read as well, because only then can the
- *  editor be told which document is refused. */
-const MESSAGE_DOCUMENTS = 4;
-/** Room for the document's address in the protocol, and for the sender. */
-const MESSAGE_ADDRESS_BYTES = 64 * 2 ** 10;
-
-function serveClients({ client, limits }: Config, { network }: World, app: App): Promise<Listener> {
-  // The listener must see limits that a reload has changed.
-  const present: HttpLimits = {
-    headerBytes: limits.headerBytes,
-    get requestTimeoutMs() {
-      return limits.requestTimeoutMs;
-    },
-    get idleTimeoutMs() {
-      return limits.idleTimeoutMs;
-    },
-    get connections() {
-      return limits.connections;
-    },
-    get messageBytes() {
-      return MESSAGE_DOCUMENTS * limits.documentBytes + MESSAGE_ADDRESS_BYTES;
-    },
+function reachBy(gossip: () => GossipHost | null, shaped: ShapedNetwork | undefined): Reach {
+  return {
+    gossipedAddress: (node) => peerAddressOf(gossip(), node),
+    gossipedLoss: (node) => gossip()?.member(node)?.directLoss ?? null,
+    attribute: (stream, region) => shaped?.attribute(stream, region),
   };
-  return network.serveHttp(client.bind, app.fetch, present, app.answer, app.sockets);
 }
 
 const written = ({ client, gossip, peer }: RunningNode["addresses"]): Record<string, string> => ({
@@ -211,38 +192,30 @@ async function openAudit(
   return audit;
 }
 
-function openDocuments(
-  { config, world, extras, policies }: Pick<HttpParts, "config" | "world" | "extras"> & { readonly policies: Policies },
-  replica: Replica,
-  plane: ControlPlane,
-  closers: Closer[],
-): Pick<HttpDeps, "documents" | "hub" | "queries"> {
-  const { timers, clock, log } = world;
-  const documents = new Documents({
-    engines: extras.engines,
-    replica,
-    timers,
-    limits: config.limits,
-    mayEdit: () => needsLevel(plane.state, 2, "documents"),
-  });
-  const hub = new Hub({ documents, replica, clock });
-  const housekeeping = new Housekeeping({
-    replica,
-    clock,
-    timers,
-    log,
-    replication: config.replication,
-    engines: documents,
-  });
-  closers.push(async () => {
-    housekeeping.stop();
-    hub.stop();
-    documents.stop();
-    extras.engines?.stop?.();
-  });
+/** Opens what serves clients besides plain records: documents, the shards of homes, and tables. */
+function openServed(parts: ServedParts, closers: Closer[]): Served {
+  const { config, world, extras, policies, replica, plane, bucketKeys, reach, portions, gossip, fail } = parts;
+  const { engines, tuning } = extras;
+  bucketKeys.serve(replica, keysOf(plane, EVERYWHERE.home, closers));
+  closers.push(() => engines?.stop?.());
+  const editing = openEditing({ config, world, replica, plane, engines }, closers);
+  const isAlive = (node: NodeId): boolean => gossip()?.member(node)?.state === "alive";
+  const shared = { world, plane, policies, portions, engines, isAlive, ...reach, ...(tuning && { tuning }) };
+  const placement = openPlacement({ ...shared, everywhere: replica, onFailure: fail }, closers);
   const queries = extras.queries ? new Queries({ ...extras.queries, replica, policies, plane, world }) : null;
   closers.push(async () => queries?.stop());
-  return { documents, hub, queries };
+  return { ...editing, placement, queries };
+}
+
+type Served = Pick<HttpParts, "documents" | "hub" | "queries" | "placement">;
+type Reach = Pick<ReplicaOptions, "gossipedAddress" | "gossipedLoss" | "attribute">;
+
+interface ServedParts
+  extends Pick<HttpParts, "config" | "world" | "extras" | "replica" | "plane" | "bucketKeys" | "gossip"> {
+  readonly policies: Policies;
+  readonly portions: Portions;
+  readonly reach: Reach;
+  readonly fail: (reason: string) => void;
 }
 
 /** Connects the policies to the agreed state, and settles conflicts that they can decide. */
@@ -266,13 +239,6 @@ function reachedAt(meta: ReadonlyMap<string, string>): Pick<Member["addresses"],
   return { client: meta.get("client") ?? null, peer: meta.get("peer") ?? null };
 }
 
-/** What a starting node hears about the others before it has caught up with them. */
-function hearsayOf(gossip: GossipHost, conditions: Conditions): Hearsay {
-  const isAlive = (node: string): boolean => gossip.member(node)?.state === "alive";
-  const isOtherReady = (): boolean => [...conditions.told].some(([node, { ready }]) => ready && isAlive(node));
-  return { isAlive, isOtherReady, isReady: (node) => conditions.isReady(node) };
-}
-
 /** Opens the HTTP API, and the exchange between nodes that it needs. */
 function openApi(
   parts: Omit<HttpParts, "others">,
@@ -294,6 +260,7 @@ interface HttpParts extends Pick<HttpDeps, "documents" | "hub" | "queries" | "ba
   readonly world: World;
   readonly replica: Replica;
   readonly plane: ControlPlane;
+  readonly placement: Placement;
   readonly audit: AuditLog;
   readonly reload: HttpDeps["reload"];
   readonly members: Members;
@@ -328,13 +295,14 @@ interface PlaneParts {
   readonly replica: Replica;
   readonly gossip: () => GossipHost | null;
   readonly addresses: () => Member["addresses"] | null;
+  readonly hasShards: () => boolean;
   readonly extras: NodeExtras;
   readonly onGone: (why: string) => void;
   readonly fail: (reason: string) => void;
 }
 
 function openPlane(config: Config, world: World, parts: PlaneParts): Promise<ControlPlane> {
-  const { replica, gossip, addresses, extras, onGone, fail } = parts;
+  const { replica, gossip, addresses, hasShards, extras, onGone, fail } = parts;
   return ControlPlane.open({
     config,
     world,
@@ -344,6 +312,7 @@ function openPlane(config: Config, world: World, parts: PlaneParts): Promise<Con
     notebook: replica,
     copy: replica,
     addresses,
+    hasShards,
     gossipedAddress: (node) => peerAddressOf(gossip(), node as NodeId),
     neighbours: () => neighboursOf(gossip()),
     settings: { ...electionTimes(config.settings), ...extras.raft },
@@ -372,23 +341,4 @@ function keepSecurity(
   keeper.start();
   closers.push(async () => keeper.stop());
   return keeper;
-}
-
-interface Hearers {
-  readonly members: Members;
-  readonly memory: GossipMemory;
-  readonly replica: Replica;
-  readonly gossip: () => GossipHost | null;
-  readonly fail: (reason: string) => void;
-}
-
-/** Passes gossip's events to the parts of the node. */
-function hear(event: MemberEvent, { members, memory, replica, gossip, fail }: Hearers): void {
-  members.onEvent(event);
-  if (event.kind === "keys-changed") memory.keysChanged(gossip()?.ownKeys() ?? []);
-  else memory.membersChanged(() => members.othersAlive());
-  if (event.kind === "member-up" || event.kind === "member-update" || event.kind === "refuted")
-    replica.seen(event.name as NodeId);
-  if (event.kind === "conflict" && event.role === "second")
-    fail(`another living node is called ${event.name}: give each node a node.id of its own`);
 }

@@ -5,11 +5,12 @@ import { LINE_TYPES, TYPE_NAMES } from "../crdt/type-names.ts";
 import { SETTING_NAMES } from "../src/config/settings.ts";
 import { POLICIES, POLICY_NAMES } from "../src/conflicts/policies.ts";
 import { KINDS } from "./sim/workload.ts";
-import { ARROWS, isAllowed, partOf } from "./tidy/arrows.ts";
+import { ARROWS } from "./tidy/arrows.ts";
 import { brokenCitations, INTERNALS, missingFiles } from "./tidy/citations.ts";
 import { BORROWED, CROSSINGS, LONELY, LONG_FILES, LONG_FUNCTIONS } from "./tidy/exceptions.ts";
 import { inCircles, upwards } from "./tidy/floors.ts";
 import { PACKAGES } from "./tidy/packages.ts";
+import { isAllowed, partOf } from "./tidy/parts.ts";
 import { codeOnly, importsOf, matchesGlob, packageOf, ROOT, readTree, type Source } from "./tidy/tree.ts";
 
 const tree = readTree();

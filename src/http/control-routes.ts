@@ -2,7 +2,7 @@ import { z } from "@hono/zod-openapi";
 import { autopilotSchema, policySchema } from "../control/schemas.ts";
 import { questionSchema } from "../joining/words.ts";
 import type { Api } from "./api/api.ts";
-import type { Method, Route } from "./api/route.ts";
+import { change, get, REFUSED, type Route } from "./api/route.ts";
 import {
   bucketSettingsRequest,
   finalizeSchema,
@@ -43,11 +43,6 @@ import { invite } from "./security/invite.ts";
 import { createToken, listTokens, revokeToken } from "./security/join-tokens.ts";
 
 const JSON_BODY = "application/json";
-const REFUSED = {
-  307: "with Starling-Forward: no, at a node that doesn't lead: the leader's address",
-  503: "no leader, or no quorum: see Retry-After",
-  504: "`outcome-unknown`: nobody can say whether it was done",
-};
 
 /** The routes for what the cluster agrees on. A write may be sent to any node, which finds the leader. */
 export function controlRoutes(api: Api): Route[] {
@@ -61,17 +56,6 @@ export function controlRoutes(api: Api): Route[] {
     ...bucketRoutes(api),
     ...tokenRoutes(api),
   ];
-}
-
-function get(path: string, summary: string, handle: Route["handle"]): Route {
-  return { method: "get", path, summary, answers: { 200: summary }, handle };
-}
-
-/** A route for a change. Its parameters and headers say how long it may take, why it is made, and which version it expects. */
-function change(method: Method, path: string, summary: string, handle: Route["handle"]): Route {
-  const headers = ["If-Match", "Starling-Reason", "Starling-Forward"];
-  const answers = { 200: summary, 412: "`version-mismatch`", ...REFUSED };
-  return { method, path, summary, query: ["timeoutMs"], headers, answers, handle };
 }
 
 function consensusRoutes(api: Api): Route[] {

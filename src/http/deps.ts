@@ -7,6 +7,7 @@ import type { Hub } from "../gateways/hub.ts";
 import type { Invitations } from "../joining/invitations.ts";
 import type { NodeId, Region } from "../kernel/ids.ts";
 import type { MetricSources } from "../observability/metrics.ts";
+import type { Placement } from "../placement/placement.ts";
 import type { PlaneApi } from "../plane/api.ts";
 import type { QueriesApi } from "../queries/api.ts";
 import type { HourView, ReadRequest, ReplicaApi, Told } from "../replication/api.ts";
@@ -40,6 +41,8 @@ export interface HttpDeps {
   readonly queries?: QueriesApi | null;
   /** This node's part in the control plane. */
   readonly plane: PlaneApi;
+  /** The shards that this node holds, and the ways to all others. Absent in an API over one replica alone. */
+  readonly placement?: Placement;
   readonly others: Others;
   readonly bucketKeys: Pick<BucketKeys, "wrap" | "states" | "openEntry">;
   readonly audit: AuditLog;

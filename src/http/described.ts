@@ -7,6 +7,7 @@ import * as config from "./cluster/described-config.ts";
 import { lastHour, loadOfNodes, performance } from "./cluster/described-load.ts";
 import * as conflicts from "./conflicts/described.ts";
 import * as documents from "./documents/described.ts";
+import * as placement from "./placement/described.ts";
 import * as queries from "./queries/described.ts";
 import * as data from "./records/described.ts";
 import { security } from "./security/described.ts";
@@ -202,6 +203,8 @@ const OWN_OPERATIONS: Readonly<Record<string, Described>> = {
 
   "get /health/live": { id: "isLive" },
   "get /livez": { id: "isLiveToo" },
+  "get /cluster/homes": { id: "listHomes", json: placement.homes },
+  "put /cluster/homes/{id}": { id: "setHome", json: placement.homeSet, headers: VERSION },
   "get /health/ready": { id: "isReady", json: { 200: cluster.readiness, 503: cluster.readiness } },
   "get /readyz": { id: "isReadyToo", json: { 200: cluster.readiness, 503: cluster.readiness } },
   "get /metrics": { id: "getMetrics" },

@@ -2,7 +2,7 @@ import { z } from "@hono/zod-openapi";
 import { type Api, toResponse } from "./api/api.ts";
 import { opsSchema } from "./api/ops.ts";
 import { read } from "./api/readable.ts";
-import type { Route } from "./api/route.ts";
+import { get, type Route } from "./api/route.ts";
 import { backupSchema, batchSchema, gossipKeySchema, holdSchema, networkSchema } from "./api/schemas.ts";
 import type { Call } from "./call/call.ts";
 import { MAX_TOKEN_CHARS } from "./call/tokens.ts";
@@ -28,6 +28,7 @@ import { conflictRoutes } from "./conflicts/routes.ts";
 import { controlRoutes } from "./control-routes.ts";
 import { documentRoutes } from "./documents/routes.ts";
 import { figureRoutes } from "./figure-routes.ts";
+import { placementRoutes } from "./placement/routes.ts";
 import { queryRoutes } from "./queries/routes.ts";
 import { batch } from "./records/batch.ts";
 import { makeChanges } from "./records/changes.ts";
@@ -70,6 +71,7 @@ export function makeRoutes(api: Api): Route[] {
     ...controlRoutes(api),
     ...conflictRoutes(api),
     ...clusterRoutes(api),
+    ...placementRoutes(api),
     ...figureRoutes(api),
     ...ownRoutes(api),
     ...backupRoutes(api),
@@ -240,10 +242,6 @@ function changeRoutes(api: Api): Route[] {
       handle: makeChanges(api),
     },
   ];
-}
-
-function get(path: string, summary: string, handle: Route["handle"]): Route {
-  return { method: "get", path, summary, answers: { 200: summary }, handle };
 }
 
 function clusterRoutes(api: Api): Route[] {

@@ -15,7 +15,23 @@ export interface PeerService {
   note?(body: unknown, caller: Hello): void;
   /** Takes a message that may be lost without harm. */
   hint?(body: unknown, caller: Hello): void;
+  /** For a service that sends on the caller's link by itself. The result takes that link's notes instead of `note`. */
+  linked?(link: Link, caller: Hello): LinkUser;
 }
+
+export interface LinkUser {
+  note(body: unknown): void;
+  closed(reason: string): void;
+}
+
+/** A caller that was accepted, by this door or by that of a shard. */
+interface Caller {
+  readonly door: PeerDoor;
+  readonly hello: Hello;
+  readonly service: PeerService;
+}
+
+const OF_SHARDS: Partial<Record<Traffic, Traffic>> = { "shard-delta": "delta", "shard-bulk": "bulk" };
 
 export interface DoorOptions {
   readonly world: World;
@@ -29,6 +45,7 @@ export interface DoorOptions {
 /** Slug for a caller whose certificate isn't that of the member that it claims to be. (A removed member with a valid certificate
  *  can still learn on control links what was agreed.) */
 const STRANGER = "stranger";
+const NOT_OPEN = "shard-not-open";
 const FIRST_FRAME_MS = 5_000;
 /** Most links that have not said who they are. If there are more, the oldest is closed: real nodes say hello at once, and silent
  *  callers must not keep others out. */
@@ -45,6 +62,8 @@ export class PeerDoor {
   readonly #links = new Map<Link, Hello>();
   readonly #services = new Map<Traffic, PeerService>();
   readonly #answers = new Map<string, PeerService["answer"]>();
+  /** The doors of this node's shards, by number. Their links come through this port, too. */
+  readonly #shards = new Map<number, PeerDoor>();
   refused = 0;
   /** Why a caller is refused although its hello matches this cluster; null if it is accepted. */
   judge: (caller: Hello) => string | null = () => null;
@@ -79,10 +98,18 @@ export class PeerDoor {
     this.#answers.set(op, (_, body, caller) => answer(body, caller));
   }
 
+  /** Passes the links for a shard to its door, until the returned function is called. */
+  passTo(shard: number, door: PeerDoor): () => void {
+    assert(!this.#shards.has(shard), "a node opens a shard once");
+    this.#shards.set(shard, door);
+    return () => void this.#shards.delete(shard);
+  }
+
   accept(stream: Stream): void {
     const { world, heartbeatMs } = this.#o;
     const timer = world.timers.after(FIRST_FRAME_MS, () => link.close("no hello in time"));
-    let caller: { readonly hello: Hello; readonly service: PeerService } | null = null;
+    let caller: Caller | null = null;
+    let user: LinkUser | undefined;
     const handlers: LinkHandlers = {
       firstBytesMax: MAX_HELLO_BYTES,
       onFirst: (_, frame) => {
@@ -90,18 +117,21 @@ export class PeerDoor {
         caller = this.#onHello(link, stream, frame);
         if (caller === null) return false;
         this.#strangers.delete(link);
-        this.#links.set(link, caller.hello);
-        this.onCaller(caller.hello);
+        const { door, hello, service } = caller;
+        door.#links.set(link, hello);
+        user = service.linked?.(link, hello);
+        door.onCaller(hello);
         return true;
       },
       onRequest: (op, body) => {
-        const { service, hello } = present(caller, "requests come after the hello");
+        const { door, service, hello } = present(caller, "requests come after the hello");
         // Who comes late with an old certificate gets a new one, and nothing else.
-        const answer = hello.traffic === "security" ? undefined : this.#answers.get(op);
+        const answer = hello.traffic === "security" ? undefined : door.#answers.get(op);
         return answer ? answer(op, body, hello) : service.answer(op, body, hello);
       },
       onNote: (body) => {
         const { service, hello } = present(caller, "notes come after the hello");
+        if (user) return user.note(body);
         if (!service.note) throw new InputError("bad-frame", `no notes are taken on ${hello.traffic} links`);
         service.note(body, hello);
       },
@@ -112,7 +142,8 @@ export class PeerDoor {
       onClose: (reason) => {
         timer.cancel();
         this.#strangers.delete(link);
-        this.#links.delete(link);
+        if (caller) caller.door.#links.delete(link);
+        user?.closed(reason);
         world.log.debug("peer.link-closed", { reason });
       },
     };
@@ -130,7 +161,7 @@ export class PeerDoor {
 
   /** Ends the links of callers that would be refused now. */
   review(): void {
-    for (const [link, hello] of [...this.#links]) {
+    for (const [link, hello] of [this, ...this.#shards.values()].flatMap((door) => [...door.#links])) {
       const reason = this.judge(hello);
       if (reason === null) continue;
       this.#o.world.log.warn("peer.refused", { peer: hello.node, reason });
@@ -142,32 +173,44 @@ export class PeerDoor {
     for (const link of [...this.#strangers, ...this.#links.keys()]) link.close("this node is stopping");
   }
 
-  #onHello(link: Link, stream: Stream, frame: Frame): { readonly hello: Hello; readonly service: PeerService } | null {
+  #onHello(link: Link, stream: Stream, frame: Frame): Caller | null {
     const { mine, world, attribute } = this.#o;
     try {
       if (frame.type !== FRAME.hello) throw new InputError("bad-frame", "expected a hello");
-      const hello = parseBody(helloBody, frame.body);
+      const said = parseBody(helloBody, frame.body);
+      const hello = { ...said, traffic: OF_SHARDS[said.traffic] ?? said.traffic };
       const whyNot = stream.whyNot?.(hello.node, hello.traffic === "security") ?? null;
       if (whyNot !== null) throw new InputError(STRANGER, `the caller isn't ${hello.node}: ${whyNot}`);
-      const service = this.#serviceOf(hello);
-      if (this.#links.size >= MAX_LINKS) throw new InputError("refused", "this node has too many links");
+      const door = this.#doorOf(said);
+      const service = door.#serviceOf(hello, this.judge);
+      if (door.#links.size >= MAX_LINKS) throw new InputError("refused", "this node has too many links");
       attribute(stream, hello.region);
       const { node, region, features } = mine;
-      const [vectors, keys] = [service.vectors(), this.agreedKeys()];
+      const [vectors, keys] = [service.vectors(), door.agreedKeys()];
       link.send(FRAME.welcome, { node, region, protocol: PROTOCOL.max, vectors, keys, features });
-      return { hello, service };
+      return { door, hello, service };
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
-      this.refused += 1;
-      world.log.warn("peer.refused", { from: stream.remote, reason: error.message });
+      // Holders hear of a new shard one after the other, so this refusal is no fault.
+      const isEarly = error.slug === NOT_OPEN;
+      if (!isEarly) this.refused += 1;
+      world.log[isEarly ? "debug" : "warn"]("peer.refused", { from: stream.remote, reason: error.message });
       link.refuse(error.message, error.slug === STRANGER ? this.stateVersion() : undefined);
       return null;
     }
   }
 
+  #doorOf({ traffic, shard }: Hello): PeerDoor {
+    if ((shard === undefined) !== (OF_SHARDS[traffic] === undefined))
+      throw new InputError("bad-frame", "a link names a shard if it is of a shard's kind, and only then");
+    const door = shard === undefined ? this : this.#shards.get(shard);
+    if (!door) throw new InputError(NOT_OPEN, "this node has not opened that shard");
+    return door;
+  }
+
   /** Throws InputError with the reason if the caller is refused. */
-  #serviceOf(hello: Hello): PeerService {
-    const reason = this.#whyNot(hello) ?? this.judge(hello);
+  #serviceOf(hello: Hello, judge: PeerDoor["judge"]): PeerService {
+    const reason = this.#whyNot(hello) ?? judge(hello);
     if (reason !== null) throw new InputError("refused", reason);
     const service = this.#services.get(hello.traffic);
     if (!service) throw new InputError("refused", `this node takes no ${hello.traffic} links`);

@@ -135,7 +135,10 @@ export const helloBody = z.object({
   region: text,
   /** The kind of traffic on this connection. Each kind has its own, so that a bulk copy never delays a push, and a push never
    *  delays a vote. */
-  traffic: z.enum(["control", "delta", "bulk", "security"]),
+  traffic: z.enum(["control", "delta", "bulk", "security", "client", "shard-delta", "shard-bulk"]),
+  /** The number of the shard that a link is for. Such links have kinds of their own, which earlier versions refuse: those versions would
+   *  skip this field, and take the shard's entries for their own. */
+  shard: count.optional(),
   partitionBits: count,
   /** Only in clusters whose partitions don't have the usual number of leaves. */
   leafBits: count.optional(),

@@ -19,6 +19,8 @@ export interface PlaneOptions {
   readonly door: PeerDoor;
   readonly notebook: Notebook;
   readonly copy: CopyProgress & { readonly endingRuns: Pick<Replica["endingRuns"], "own" | "former"> };
+  /** True while this node has a folder of a shard, or the table gives it one. */
+  readonly hasShards: () => boolean;
   /** Addresses at which others reach this node; null while it opens its listeners. */
   readonly addresses: () => Member["addresses"] | null;
   /** The newest peer address of a node that gossip knows. */

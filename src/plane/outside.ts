@@ -40,6 +40,7 @@ export class Outside {
    *  its log lines. */
   readonly #waits: Waits;
   readonly #turns: Turns;
+  readonly #learning = new Map<string, Promise<void>>();
   /** When a look last found that Raft knew a leader here. */
   #ledAtMs: number;
   #behindSinceMs: number | null = null;
@@ -90,6 +91,13 @@ export class Outside {
     this.#behindSinceMs ??= nowMs;
     if (this.#isTold && nowMs - this.#behindSinceMs < PATIENCE_MS) return;
     await this.#pullFrom(newer.id);
+  }
+
+  /** All who ask while a fetch from this node is under way share that fetch. */
+  learnFrom(node: string): Promise<void> {
+    const learning = this.#learning.get(node) ?? this.#pullFrom(node).finally(() => this.#learning.delete(node));
+    this.#learning.set(node, learning);
+    return learning;
   }
 
   async #pullFrom(node: string): Promise<void> {

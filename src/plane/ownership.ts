@@ -27,7 +27,7 @@ export class Ownership {
   follow(state: ControlState | null): void {
     const { owners, config } = this.#o;
     if (state !== null) {
-      const next = ownersIn(state, config.cluster);
+      const next = ownersAmong(state, ownersOf(state), config.cluster);
       if (!isSame(next, owners.all)) owners.set(next);
     }
     owners.notServing = whyNotServing(state, config.node.id, config.cluster) ?? (this.#isLost ? LOST : null);
@@ -57,8 +57,9 @@ export class Ownership {
 
 const LOST = "this node's data directory was emptied, and it copies the data again: use another node";
 
-function ownersIn(state: ControlState, cluster: ClusterConfig): Owner[] {
-  return ownersOf(state).map((id) => {
+/** These members, as the owners of a replica. */
+export function ownersAmong(state: ControlState, ids: readonly string[], cluster: ClusterConfig): Owner[] {
+  return ids.map((id) => {
     const { region } = present(state.members.get(id), "owners are members");
     const peer = peerAddressIn(state, id, cluster);
     return { id: parseNodeId(id), region: parseRegion(region), ...(peer && { peer }) };
@@ -76,7 +77,7 @@ export function peerAddressIn(
   return committed === null ? configured : parseAddress(committed);
 }
 
-function isSame(a: readonly Owner[], b: readonly Owner[]): boolean {
+export function isSame(a: readonly Owner[], b: readonly Owner[]): boolean {
   const text = (owners: readonly Owner[]): string => JSON.stringify([...owners].sort((x, y) => (x.id < y.id ? -1 : 1)));
   return text(a) === text(b);
 }

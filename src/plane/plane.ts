@@ -26,19 +26,12 @@ import { type StateTag, tagOf, tagsOf } from "./neighbours.ts";
 import type { PlaneOptions } from "./options.ts";
 import { Outside } from "./outside.ts";
 import { Ownership, peerAddressIn } from "./ownership.ts";
+import { EARLY_LOOK_MS, EARLY_MS, LOOK_MS, STEWARD_TIMEOUT_MS } from "./paces.ts";
 import { Residence } from "./residence.ts";
 import { Seat } from "./seat.ts";
 import { Steward } from "./steward.ts";
 import { untilSettled } from "./trying.ts";
 import { Waits } from "./waits.ts";
-
-/** How often the node checks what to do about its seat. */
-const LOOK_MS = 1_000;
-/** Shorter interval for a node that waits for something soon after its start: mostly it waits for nodes that start with it. */
-const EARLY_LOOK_MS = 200;
-const EARLY_MS = 15_000;
-/** Time limit for the steward's own proposals. Its next look comes a second later anyway. */
-const STEWARD_TIMEOUT_MS = 5_000;
 
 /** A node's part in what the cluster agrees on: its seat in the Raft group, the latest committed state, and what follows from that state
  *  here. No read or write of data depends on it (I10). */
@@ -104,9 +97,7 @@ export class ControlPlane implements PlaneApi {
       propose: (wish, timeoutMs) => this.propose(wish, timeoutMs),
     });
     this.#residence = new Residence({
-      self: config.node.id,
-      world,
-      copy,
+      ...{ self: config.node.id, world, copy, hasShards: options.hasShards },
       state: () => this.state,
       isSettled: () => this.#seat.why === null,
       isNeeded: () => this.#raft.status().leader !== null && this.#isInGroup(config.node.id),
@@ -319,6 +310,11 @@ export class ControlPlane implements PlaneApi {
     return present(this.state, "a group that answers has been founded");
   }
 
+  /** Fetches the state of a node that was seen to have a newer one. Never rejects. */
+  learnFrom(node: string): Promise<void> {
+    return this.#outside.learnFrom(node);
+  }
+
   preview(wish: Wish): Result {
     return this.#machine.preview(commandOf(wish, this.state?.version ?? 0, this.#o.world));
   }
@@ -362,8 +358,9 @@ export class ControlPlane implements PlaneApi {
     if (isAboutMembers || state === null) this.#ownership.follow(state);
     if (state === null) return;
     this.#keeper.changed(state, () => this.#machine.tell(0));
+    // A start asks the saved state who owns the data, and where buckets live.
+    if (isAboutMembers || before?.sharding?.version !== state.sharding?.version) void this.#keeper.save();
     if (isAboutMembers) {
-      void this.#keeper.save(); // a start asks it who owns the data
       this.#links?.keepOnly(new Set(state.members.keys()));
       if (before !== null && before.cluster.incarnation !== state.cluster.incarnation) this.#links?.reopen();
       if (this.#host !== null) {

@@ -28,6 +28,8 @@ export interface ResidenceOptions {
   readonly self: string;
   readonly world: World;
   readonly copy: CopyProgress;
+  /** True while this node has a folder of a shard, or the table gives it one. */
+  readonly hasShards: () => boolean;
   readonly state: () => ControlState | null;
   /** True if the cluster has agreed on this node's log, or if the node doesn't wait for that. */
   readonly isSettled: () => boolean;
@@ -117,9 +119,10 @@ export class Residence {
   async #depart(cluster: string, { role }: Readonly<Member>, forMs: number): Promise<void> {
     const { self, copy } = this.#o;
     const isSeen = forMs >= DRAIN_MS_MIN;
-    if (isSeen && copy.hasHandedOn()) this.#toHandOver ??= copy.written();
+    if (isSeen && !this.#o.hasShards() && copy.hasHandedOn()) this.#toHandOver ??= copy.written();
     // What is written after that is handed over when it has left, and takes no more.
     if (!isSeen) this.why = "balancers are to see that it isn't ready";
+    else if (this.#o.hasShards()) this.why = "other nodes have to take its shards: see `starling rebalance status`";
     else if (this.#toHandOver === undefined) this.why = "others take over what it holds of counters with bounds";
     else if (!copy.isHandedOver(this.#toHandOver)) this.why = "handing over what others lack";
     else if (role !== "none") this.why = "autopilot has to choose who takes its place in the Raft group";

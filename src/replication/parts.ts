@@ -10,6 +10,7 @@ import { CopyServer } from "./copy/serving.ts";
 import { Lives } from "./ends/lives.ts";
 import { Sure } from "./ends/sure.ts";
 import { COPY_SIZES, type CopySizes } from "./exchange/copy-sizes.ts";
+import { OtherRegions } from "./exchange/other-regions.ts";
 import { Durability } from "./holders/durability.ts";
 import { Peers } from "./holders/peers.ts";
 import { DiskRoom } from "./limits/disk-room.ts";
@@ -28,6 +29,10 @@ import type { Published } from "./writing/pipeline.ts";
 import { Pipeline } from "./writing/pipeline.ts";
 import { Stamping } from "./writing/stamping.ts";
 
+const TAIL_BYTES = 16 * 2 ** 20;
+/** A node has many shards. */
+const SHARD_TAIL_BYTES = 2 ** 20;
+
 export interface ReplicaOptions {
   readonly config: Config;
   readonly owners: Owners;
@@ -42,6 +47,16 @@ export interface ReplicaOptions {
   /** Storage failed or a state was impossible: the process must stop (I13). */
   readonly onFailure: (reason: string) => void;
   readonly tuning?: Tuning;
+  /** Absent for the data that every node holds. */
+  readonly shard?: { readonly number: number; readonly ofNode: OfNode };
+}
+
+/** What a node has once, for all its replicas. */
+export interface OfNode {
+  readonly stamping: Stamping;
+  readonly otherRegions: OtherRegions;
+  /** All nodes that own data. Their clocks confirm this node's clock, also for a shard with one holder. */
+  readonly owners: Pick<Owners, "others">;
 }
 
 /** Settings that must be the same on all nodes of a cluster. */
@@ -83,6 +98,16 @@ export interface Parts {
   readonly stamping: Stamping;
   readonly sharing: Sharing;
   readonly upkeep: Upkeep;
+  readonly ofNode: OfNode;
+}
+
+function ofNodeIn({ shard, world, config, owners }: ReplicaOptions): OfNode {
+  if (shard) return shard.ofNode;
+  return {
+    stamping: new Stamping(world, config.clock.maxDriftMs),
+    otherRegions: new OtherRegions(world, config),
+    owners,
+  };
 }
 
 /** Makes the parts of a replica and connects them. Everything that changes data goes through the one pipeline. */
@@ -96,7 +121,8 @@ export function makeParts(
   const { config, owners, policies, world, store } = options;
   const { limits, replication } = config;
   const [{ salt }, { maxDriftMs }] = [config.cluster, config.clock];
-  const stamping = new Stamping(world, maxDriftMs);
+  const ofNode = ofNodeIn(options);
+  const { stamping, otherRegions } = ofNode;
   const lives = new Lives(() => stamping.nowMs(), owners);
   const context = { partitions, sha256: world.sha256, salt, layout, limits, maxDriftMs, owners, policies, lives };
   const room = new DiskRoom(world, store);
@@ -104,6 +130,7 @@ export function makeParts(
     ...context,
     nextStamp: (last) => stamping.next(last),
     room,
+    tailBytes: options.shard ? SHARD_TAIL_BYTES : TAIL_BYTES,
     node: config.node.id,
     store,
     world,
@@ -130,12 +157,8 @@ export function makeParts(
   const catchUp = new CatchUp({ ...repairOptions, nearestFirst: () => peers.nearestFirst(), isNear }, repair);
   const retention = new Retention({ ...repairOptions, replication, owners }, repair);
   const peers: Peers = new Peers({
-    config,
-    owners,
-    world,
-    store,
-    partitions,
-    layout,
+    ...{ config, owners, world, store, partitions, layout, otherRegions },
+    shard: options.shard?.number,
     heartbeatMs: options.tuning?.heartbeatMs ?? HEARTBEAT_MS,
     pipeline,
     repair,
@@ -161,10 +184,10 @@ export function makeParts(
     peers: () => peers.nearestFirst(),
   });
   const sharing = new Sharing({ ...options, node: config.node.id, pipeline, waiting, room, peers, reading, saved });
-  const clocks = { ...context, world, sureMs: (isAlone: boolean) => stamping.sureMs(isAlone) };
+  const clocks = { ...context, world, sureMs: () => stamping.sureMs(ofNode.owners.others.length === 0) };
   const sure = new Sure({ ...clocks, replication });
   const sweeper = new Sweeper({ ...context, world, store, pipeline, sure, clocks, onOver: events.onOver });
   const upkeep = new Upkeep({ ...repairOptions, ...clocks, peers, reading, retention, replication, sweeper });
   const seen = { sharing, reading, waiting, durability, lives };
-  return { ...seen, upkeep, pipeline, room, repair, catchUp, copies, retention, peers, stamping };
+  return { ...seen, upkeep, pipeline, room, repair, catchUp, copies, retention, peers, stamping, ofNode };
 }

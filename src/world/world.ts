@@ -301,8 +301,13 @@ export interface HttpLimits {
 }
 
 export interface Disk {
-  /** Opens or creates the store in a data directory. Rejects with an InputError that says what to do. */
-  openStore(dataDir: string): Promise<Store>;
+  /** Opens or creates the store in a data directory. Rejects with an InputError that says what to do.
+   *  @param use a node has many stores of shards, so each of them takes less memory and room */
+  openStore(dataDir: string, use?: "shard"): Promise<Store>;
+  /** Returns the names of the data directories in a folder; none if the folder doesn't exist. */
+  listStores(folder: string): Promise<readonly string[]>;
+  /** Removes a data directory whose store is closed. After a crash, the directory is there as a whole or not at all. */
+  removeStore(dataDir: string): Promise<void>;
   /** Opens a member's Raft state in a data directory, and creates nothing there yet. Rejects with an InputError that says what to do. */
   openRaftStore(dataDir: string): Promise<RaftStore>;
   /** Reads a small file that the platform provides (a token, a certificate). Rejects with an Error that says why. */

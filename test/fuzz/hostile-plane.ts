@@ -80,6 +80,7 @@ export class HostilePlane {
       addresses: () => null,
       gossipedAddress: () => null,
       neighbours: () => [],
+      hasShards: () => false,
       onGone: (why) => this.#fail(`gone: ${why}`),
       onFailure: (why) => this.#fail(why),
     }).then((plane) => {

@@ -49,7 +49,13 @@ export class HostileWorld {
           return Promise.reject(new InputError("unreachable", "nobody is there"));
         },
       },
-      disk: { openStore: never, openRaftStore: () => Promise.resolve(this.raft), readText: never },
+      disk: {
+        openStore: never,
+        listStores: never,
+        removeStore: never,
+        openRaftStore: () => Promise.resolve(this.raft),
+        readText: never,
+      },
       sha256,
       aead: { seal: never, open: never } as unknown as World["aead"],
       secretBytes: (length) => new Uint8Array(length).fill(7),

@@ -222,6 +222,7 @@ export class SimCluster {
       ...node.world.disk,
       openStore: async (dataDir) => {
         const store = await node.world.disk.openStore(dataDir);
+        if (dataDir !== DATA_DIR) return store;
         observer.opened(node.name, present(node.disk.snapshot(dataDir), "an open store has an image"));
         return observeCommits(store, observer, node.name);
       },

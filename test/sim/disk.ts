@@ -60,6 +60,13 @@ export class SimDisk implements DiskPace {
     this.#stores.delete(dataDir);
     this.#images.delete(dataDir);
     this.#rafts.delete(dataDir);
+    for (const name of this.storesIn(dataDir)) this.empty(`${dataDir}/${name}`);
+  }
+
+  /** The paths of the stores below a folder, from that folder on. */
+  storesIn(folder: string): string[] {
+    const below = [...this.#stores.keys(), ...this.#images.keys()].filter((path) => path.startsWith(`${folder}/`));
+    return [...new Set(below)].map((path) => path.slice(folder.length + 1)).sort();
   }
 
   /** What a member's Raft state is on disk now; undefined when nobody opened one. */
@@ -94,6 +101,10 @@ export class SimDisk implements DiskPace {
     this.#hasFailed = false;
     return {
       openStore: (dataDir) => this.#open(life, dataDir),
+      listStores: async (folder) => this.storesIn(folder),
+      removeStore: async (dataDir) => {
+        if (life.alive) this.empty(dataDir);
+      },
       openRaftStore: (dataDir) => this.#openRaft(life, dataDir),
       readText: (path) => Promise.reject(new Error(`cannot read ${path}: there are no files in the simulation`)),
     };

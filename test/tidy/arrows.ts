@@ -208,6 +208,19 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/world/world.ts",
   ],
 
+  // Homes: which shards this node holds, and its ways to all others.
+  "src/placement": [
+    ...["src/kernel", "crdt/index.ts", "src/config/types.ts", "src/conflicts", "src/control", "src/peer", "src/plane"],
+    ...[
+      "src/replication",
+      "src/documents",
+      "src/gateways",
+      "src/storage/store.ts",
+      "src/storage/closing.ts",
+      "src/world",
+    ],
+  ],
+
   // What the store answers (RowKey, journal records) comes through the replica unchanged.
   "src/http": [
     "src/kernel",
@@ -230,6 +243,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "type src/queries/api.ts",
     // What may be asked of the control plane, and the state that it answers with.
     "src/plane/api.ts",
+    ...["src/placement", "src/peer"],
     "src/control",
     "src/joining",
     "src/observability",
@@ -320,7 +334,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/postgres",
     "src/http",
     "type src/joining",
-    "src/members.ts",
+    ...["src/members.ts", "src/hearing.ts", "src/placement"],
     "src/gossip-memory.ts",
     "src/telling.ts",
     "src/reloading.ts",
@@ -328,6 +342,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/world/shaping.ts",
     "src/world/within.ts",
   ],
+  "src/hearing.ts": ["src/kernel", "gossip/drivers", "src/replication", "src/members.ts", "src/gossip-memory.ts"],
   "src/telling.ts": [
     "src/config",
     "type src/http/deps.ts",
@@ -375,26 +390,3 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   bench: ["crdt", "gossip", "src"],
   test: ["crdt", "gossip", "src", "examples", "bench", "vitest.config.ts"],
 };
-
-const isUnder = (path: string, name: string): boolean => path === name || path.startsWith(`${name}/`);
-
-/** The part a file belongs to; null for files that are in none. */
-export function partOf(path: string): string | null {
-  const names = Object.keys(ARROWS).filter((name) => isUnder(path, name));
-  return names.sort((a, b) => b.length - a.length)[0] ?? null;
-}
-
-/** May `from` import `to`? */
-export function isAllowed(from: string, to: string, typeOnly: boolean): boolean {
-  const part = partOf(from);
-  const target = partOf(to);
-  if (part === null || target === null) return false;
-  if (part === target) return true;
-  const typesWillDo = typeOnly || from.endsWith(".test-kit.ts");
-  const listed = (ARROWS[part] ?? [])
-    .filter((entry) => typesWillDo || !entry.startsWith("type "))
-    .map((entry) => entry.replace("type ", ""))
-    .filter((name) => isUnder(to, name));
-  // A part inside a listed folder (the real World in the World's) is listed by its own name; tests and benches reach in.
-  return part === "test" || part === "bench" ? listed.length > 0 : listed.some((name) => isUnder(name, target));
-}

@@ -16,9 +16,11 @@ export const FLOORS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["rows"],
     ["terms"],
   ],
+  "src/placement": [["."], ["moving", "planning"], ["load"], ["sending"], ["holding"], ["map.ts"]],
   "src/http": [
     ["."],
-    ["streams"],
+    ["streams", "placement"],
+    ["homes"],
     ["documents", "conflicts", "queries", "security"],
     ["cluster"],
     ["records"],

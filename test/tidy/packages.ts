@@ -102,6 +102,8 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     why: "What comes from outside, as precise types; peer of @hono/zod-openapi",
     insteadOf: "valibot (thinner OpenAPI bridge)",
     where: [
+      "src/peer/channels.ts",
+      "src/placement",
       "src/peer/frames.ts",
       "src/replication/exchange/bodies.ts",
       "src/control",

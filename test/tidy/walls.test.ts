@@ -3,7 +3,7 @@ import { cpSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, w
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { isAllowed } from "./arrows.ts";
+import { isAllowed } from "./parts.ts";
 import { ROOT } from "./tree.ts";
 
 /** What must not pass, where it is written, and who stops it: a rule of Biome, an error of `tsc`. */

@@ -1,9 +1,12 @@
 import { hashKey, partitionOf, slotOf, type VersionVector } from "../../../crdt/index.ts";
 import type { AuditEvent } from "../../audit/line.ts";
 import { Policies } from "../../conflicts/policy.ts";
+import { homeOf, isInside } from "../../control/homes.ts";
 import { needsLevel } from "../../control/state.ts";
 import { LoadWatch } from "../../observability/load-watch.ts";
 import { RequestFigures } from "../../observability/request-figures.ts";
+import type { HeldShard } from "../../placement/holding/held-shard.ts";
+import { EVERYWHERE, type Shard } from "../../placement/map.ts";
 import type { PartitionSeen } from "../../replication/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { WholeAnswer } from "../../world/world.ts";
@@ -26,6 +29,8 @@ export type HeaderMap = Record<string, string>;
 
 /** The parts that all routes share. */
 export interface Api extends HttpDeps {
+  /** Which replica `replica` is. */
+  readonly shard: Shard;
   readonly access: Access;
   readonly tokens: Tokens;
   readonly idempotency: Idempotency;
@@ -46,22 +51,40 @@ export interface Api extends HttpDeps {
 
 export function makeApi(deps: HttpDeps): Api {
   const { config, world } = deps;
-  const { sha256 } = world;
-  const { endedRuns } = deps.replica.owners;
-  const tokens = new Tokens({ sha256, salt: config.cluster.salt, clusterId: config.cluster.id, endedRuns });
   const policies = new Policies(() => deps.plane.state);
   const requests = new RequestFigures();
-  const facts = makeFacts({ sha256, salt: config.cluster.salt, tokens }, policies);
   return {
     ...deps,
     access: new Access(config, deps),
-    tokens,
-    idempotency: new Idempotency(sha256, () => needsLevel(deps.plane.state, 2, "requests with an Idempotency-Key")),
-    deletions: new Deletions(deps),
+    idempotency: new Idempotency(world.sha256, () =>
+      needsLevel(deps.plane.state, 2, "requests with an Idempotency-Key"),
+    ),
     requests,
     load: new LoadWatch(requests, deps.replica, world.clock),
     startedMs: world.clock.wallMs(),
     policies,
+    ...ofReplica(deps, policies, EVERYWHERE),
+  };
+}
+
+/** The same API over one shard of this node. The node that sends a call here has chosen this holder, so no read is passed on again. */
+export function apiOfShard(api: Api, { shard, replica, documents, hub, bucketKeys }: HeldShard): Api {
+  const others = { ...api.others, read: async () => null };
+  const over = { ...api, replica, documents, hub, bucketKeys, others, idempotency: api.idempotency.of(shard.number) };
+  return { ...over, ...ofReplica(over, api.policies, shard) };
+}
+
+type OfReplica = "shard" | "tokens" | "deletions" | "factsOf" | "writtenFactsOf" | "wholeOf" | "staleness";
+
+function ofReplica(deps: HttpDeps, policies: Policies, shard: Shard): Pick<Api, OfReplica> {
+  const { sha256 } = deps.world;
+  const { salt, id: clusterId } = deps.config.cluster;
+  const tokens = new Tokens({ sha256, salt, clusterId, endedRuns: deps.replica.owners.endedRuns, shard });
+  const facts = makeFacts({ sha256, salt, tokens }, policies);
+  return {
+    shard,
+    tokens,
+    deletions: new Deletions(deps),
     factsOf: facts.read,
     writtenFactsOf: facts.written,
     wholeOf: makeWhole(deps),
@@ -121,15 +144,28 @@ export function problemAnswer(api: Api, call: Call, error: unknown, more: Header
   if (known && REFUSED.has(known.problem.status)) noteRefusal(api, call, known.problem.type);
   if (known) return sendProblem(api, call, known.problem, { ...known.headers, ...more });
   const failure = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  api.world.log.error("http.failed", { request: call.id, method: call.method, path: call.path, failure });
+  api.world.log.error("http.failed", { request: call.id, method: call.method, path: pathToKeep(api, call), failure });
   return sendProblem(api, call, INTERNAL, more);
 }
 
 /** The caller is unknown, lacks a right, or asks too often. */
 const REFUSED: ReadonlySet<number> = new Set([401, 403, 429]);
 
-function noteRefusal({ world, audit }: Api, { id, caller, from, method, path }: Call, why: string): void {
-  const said = { request: id, by: caller.name, from, method, path };
+const WITH_KEY = /^(\/v1\/\w+\/([^/]+))\//;
+
+/** A call's path as logs may have it. Outside a home's regions no file has a key of that home. */
+function pathToKeep({ plane, replica }: Api, { path }: Call): string {
+  const [, upToBucket, bucket = ""] = WITH_KEY.exec(path) ?? [];
+  if (upToBucket === undefined || !plane.state || plane.state.homes.size === 0) return path;
+  const home = homeOf(plane.state, bucket);
+  // A bucket's name needs no escape, but it may have one.
+  return bucket.includes("%") || (home && !isInside(home, replica.region)) ? upToBucket : path;
+}
+
+function noteRefusal(api: Api, call: Call, why: string): void {
+  const { world, audit } = api;
+  const { id, caller, from, method } = call;
+  const said = { request: id, by: caller.name, from, method, path: pathToKeep(api, call) };
   if (why === "forbidden") world.log.info("http.forbidden", said);
   audit.refused({ ...said, why, by: caller === STRANGER ? null : caller.name });
 }

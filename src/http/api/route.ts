@@ -21,3 +21,21 @@ export interface Route {
   /** @param id the value of the path's `{id}` or `{bucket}` */
   readonly handle: (call: Call, id: string) => Response | Promise<Response>;
 }
+
+/** What a change of the configuration may be answered with. */
+export const REFUSED = {
+  307: "with Starling-Forward: no, at a node that doesn't lead: the leader's address",
+  503: "no leader, or no quorum: see Retry-After",
+  504: "`outcome-unknown`: nobody can say whether it was done",
+};
+
+export function get(path: string, summary: string, handle: Route["handle"]): Route {
+  return { method: "get", path, summary, answers: { 200: summary }, handle };
+}
+
+/** A route for a change. Its parameters and headers say how long it may take, why it is made, and which version it expects. */
+export function change(method: Method, path: string, summary: string, handle: Route["handle"]): Route {
+  const headers = ["If-Match", "Starling-Reason", "Starling-Forward"];
+  const answers = { 200: summary, 412: "`version-mismatch`", ...REFUSED };
+  return { method, path, summary, query: ["timeoutMs"], headers, answers, handle };
+}

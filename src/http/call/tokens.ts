@@ -11,12 +11,19 @@ import {
 import { InputError } from "../../kernel/assert.ts";
 import { EMPTY_BYTES, fromBase64Url, Reader, utf8, Writer } from "../../kernel/bytes.ts";
 import type { Sha256 } from "../../kernel/hashing.ts";
-import type { ActorId } from "../../kernel/ids.ts";
-import { parseActorId } from "../../kernel/ids.ts";
 import { equalMacs, MAC_BYTES, Mac } from "../../kernel/mac.ts";
 import { EndedRuns, type PartitionSeen, type RunsBefore } from "../../replication/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { rowMark } from "./etag.ts";
+import {
+  BAD_SESSION,
+  type Entries,
+  readSeen,
+  renumbered,
+  SHARD_PARTITIONS,
+  writeOneSeen,
+  writeSeen,
+} from "./seen-bytes.ts";
 
 /** The longest context or session token, in characters of base64url. A higher limit would fit more conflicts and partitions, but
  *  proxies drop requests with large headers. */
@@ -50,6 +57,10 @@ export class Tokens {
   /** The first bytes of the messages from which MACs are made, by purpose. */
   readonly #begun: Readonly<Record<Purpose, Uint8Array>>;
   readonly #endedRuns: EndedRuns;
+  /** What this replica's partitions are numbered from in sessions and receipts. */
+  readonly #base: number;
+  /** Begins each context of a home: its dots mean nothing in another home. */
+  readonly #home: string;
 
   constructor(parts: {
     readonly sha256: Sha256;
@@ -57,7 +68,12 @@ export class Tokens {
     readonly clusterId: string;
     /** Runs that have ended. If absent, tokens name all runs. */
     readonly endedRuns?: EndedRuns;
+    /** The shard that makes and reads the tokens. If absent, they are those of the data that every node holds. */
+    readonly shard?: { readonly number: number; readonly index: number };
   }) {
+    const { number = 0, index = 0 } = parts.shard ?? {};
+    this.#base = number * SHARD_PARTITIONS;
+    this.#home = number === 0 ? "" : `${number - index}${HOME_MARK}`;
     this.#endedRuns = parts.endedRuns ?? new EndedRuns();
     this.#sha256 = parts.sha256;
     this.#salt = parts.salt;
@@ -77,6 +93,14 @@ export class Tokens {
    *  read. Null if even that is too long.
    *  @param mark the row's mark, if a value is live there: it serves as the MAC, and the answer has it anyway */
   context(key: RowKey, row: Row, mark?: string): string | null {
+    return this.#ofHome(this.#context(key, row, mark));
+  }
+
+  #ofHome(token: string | null): string | null {
+    return token === null || this.#home === "" ? token : this.#home + token;
+  }
+
+  #context(key: RowKey, row: Row, mark: string | undefined): string | null {
     const token = mark === undefined ? this.#listed(key, (out) => writeLiveDots(out, row)) : markedToken(row, mark);
     if (token !== null) return token;
     const vector = new VersionVector();
@@ -89,7 +113,7 @@ export class Tokens {
   /** A token for a client that knows only these dots of a row. Null if there are too many: a vector would cover dots that the
    *  client doesn't know. */
   contextOfDots(key: RowKey, dots: readonly Dot[]): string | null {
-    return this.#listed(key, (out) => writeDots(out, dots));
+    return this.#ofHome(this.#listed(key, (out) => writeDots(out, dots)));
   }
 
   #listed(key: RowKey, write: (out: Writer) => void): string | null {
@@ -99,7 +123,9 @@ export class Tokens {
   }
 
   /** Reads a context token. Throws InputError `bad-context` for anything that no node of this cluster made for this key. */
-  openContext(key: RowKey, text: string): Context {
+  openContext(key: RowKey, whole: string): Context {
+    const text = whole.slice(whole.indexOf(HOME_MARK) + 1);
+    if (this.#home + text !== whole) throw new InputError("bad-context", OTHER_HOME);
     const markAt = text.indexOf(MARK);
     if (markAt >= 0) return { dots: this.#openMarked(key, text.slice(0, markAt), text.slice(markAt + 1)) };
     const input = this.#open("context", contextScope(key), text, MAX_TOKEN_CHARS);
@@ -134,14 +160,19 @@ export class Tokens {
     const token = this.#draft("session", "");
     const out = token.out.u8(VERSION);
     const only = seen.length === 1 ? seen[0] : undefined;
-    if (only) writeOneSeen(out, only.partition, this.#endedRuns.unended(only.vector));
+    if (only) writeOneSeen(out, only.partition ^ this.#base, this.#unended(only));
     else
       writeSeen(
         out,
-        seen,
-        seen.map(({ vector }) => this.#endedRuns.unended(vector)),
+        renumbered(seen, this.#base),
+        seen.map((one) => this.#unended(one)),
       );
     return this.#sealFitting(token, MAX_TOKEN_CHARS);
+  }
+
+  /** A run that has ended here may still have entries under way in another replica. */
+  #unended({ partition, vector }: PartitionSeen): Entries {
+    return partition < SHARD_PARTITIONS ? this.#endedRuns.unended(vector) : vector.entries();
   }
 
   /** A token for the changes that a reader has received. Null if it is too long. */
@@ -181,14 +212,14 @@ export class Tokens {
   /** A token for writes made at `atMs`: it names what an owner must have. Null if it is too long. */
   receipt(wrote: readonly PartitionSeen[], atMs: number): string | null {
     const token = this.#draft("receipt", "");
-    writeSeen(token.out.u8(VERSION), wrote);
+    writeSeen(token.out.u8(VERSION), renumbered(wrote, this.#base));
     token.out.uint(Math.max(0, Math.floor(atMs)));
     return this.#sealFitting(token, MAX_RECEIPT_CHARS);
   }
 
   openReceipt(text: string): { readonly wrote: PartitionSeen[]; readonly atMs: number } {
     const input = this.#open("receipt", "", text, MAX_RECEIPT_CHARS);
-    const wrote = readSeen(input);
+    const wrote = renumbered(readSeen(input), this.#base);
     const atMs = input.uint();
     input.end();
     return { wrote, atMs };
@@ -211,7 +242,7 @@ export class Tokens {
     const input = this.#open("session", "", text, MAX_TOKEN_CHARS);
     const seen = readSeen(input);
     input.end();
-    return seen;
+    return renumbered(seen, this.#base);
   }
 
   /** A token for the place where a listing goes on. `scope` says what is listed: the cursor of another listing is refused. */
@@ -265,6 +296,11 @@ export class Tokens {
  *  character. */
 const MARK = ".";
 
+/** Separates the number of a context's home from the rest. Base64url doesn't use this character. */
+const HOME_MARK = "~";
+const OTHER_HOME =
+  "Starling-Context is from another home than the one that this bucket has now: read the record again, and send that context";
+
 function markedToken(row: Row, mark: string): string | null {
   const out = new Writer();
   writeLiveDots(out, row);
@@ -289,7 +325,7 @@ type Purpose = "context" | "session" | "cursor" | "feed" | "receipt";
 
 const WHAT_TO_DO: Readonly<Record<Purpose, string>> = {
   context: "Starling-Context is not one that this cluster made for this key: send the one of your last read, or none",
-  session: "Starling-Session is not one that this cluster made: send the one of your last request, or none",
+  session: BAD_SESSION,
   feed: "since is not a token of this cluster's streams of changes: leave it out to begin anew",
   receipt: "this is no receipt that this cluster gave: take it from the answer to the write as it stands there",
   cursor: "this cursor does not belong to this listing: start again without one",
@@ -306,39 +342,6 @@ export function joinSeen(seen: readonly PartitionSeen[]): PartitionSeen[] {
   return [...joined].sort(([a], [b]) => a - b).map(([partition, vector]) => ({ partition, vector }));
 }
 
-type Entries = readonly (readonly [ActorId, number])[];
-
-/** @param vectors the entries to write for each partition, if not all of them */
-function writeSeen(
-  out: Writer,
-  seen: readonly PartitionSeen[],
-  vectors: readonly Entries[] = seen.map(({ vector }) => vector.entries()),
-): void {
-  const actors = actorsOf(vectors);
-  out.uint(actors.length);
-  for (const actor of actors) out.text(actor);
-  out.uint(seen.length);
-  seen.forEach(({ partition }, i) => {
-    const entries = vectors[i] ?? [];
-    out.uint(partition).uint(entries.length);
-    for (const [actor, seq] of entries) out.uint(actors.indexOf(actor)).uint(seq);
-  });
-}
-
-/** Writes the same bytes as `writeSeen` for one partition, whose entries are sorted already. Most sessions have seen only one. */
-function writeOneSeen(out: Writer, partition: number, entries: Entries): void {
-  out.uint(entries.length);
-  for (const entry of entries) out.text(entry[0]);
-  out.uint(1).uint(partition).uint(entries.length);
-  let index = 0;
-  for (const entry of entries) out.uint(index++).uint(entry[1]);
-}
-
-/** All actors in these entries, sorted. */
-function actorsOf(vectors: readonly Entries[]): ActorId[] {
-  return [...new Set(vectors.flatMap((entries) => entries.map(([actor]) => actor)))].sort();
-}
-
 function base64Url({ buffer, byteOffset, length }: Uint8Array, from: number): string {
   return Buffer.from(buffer, byteOffset + from, length - from).toString("base64url");
 }
@@ -353,23 +356,4 @@ function tryBase64Url(text: string): Uint8Array {
   } catch {
     return new Uint8Array(0); // refused like any other forgery
   }
-}
-
-/** @param before what the token covers in addition, by partition */
-function readSeen(input: Reader, before: readonly VersionVector[] | null = null): PartitionSeen[] {
-  const actors = Array.from({ length: input.count(2) }, () => parseActorId(input.text()));
-  return Array.from({ length: input.count(2) }, () => {
-    const partition = input.uint();
-    return { partition, vector: readIndexed(input, actors, before?.[partition]?.copy() ?? new VersionVector()) };
-  });
-}
-
-function readIndexed(input: Reader, actors: readonly ActorId[], vector: VersionVector): VersionVector {
-  for (let left = input.count(2); left > 0; left--) {
-    const actor = actors[input.uint()];
-    const seq = input.uint();
-    if (actor === undefined || seq <= vector.seq(actor)) throw new InputError("bad-session", WHAT_TO_DO.session);
-    vector.rise(actor, seq);
-  }
-  return vector;
 }

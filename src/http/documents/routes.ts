@@ -62,6 +62,11 @@ export function documentRoutes(api: Api): Route[] {
   return described().map((route) => ({ ...route, handle }));
 }
 
+/** The key of the document that a call is about. */
+export function documentKeyOf(api: Api, call: Call): RowKey {
+  return keyOf({ ...call, path: cut(call).path }, DOCUMENTS, api.config.limits.keyBytes).key;
+}
+
 const ESCAPING = `in a key that ends in /${PARTS.join(", /")}, write the slash as %2F`;
 
 /** The last segment may name a part of the document. A slash in the key itself can be written as %2F, and usually is. */

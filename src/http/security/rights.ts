@@ -87,6 +87,10 @@ const OWN_RIGHTS: Readonly<Record<string, Right>> = {
   "get /v1/partitions": "known",
   "get /v1/partitions/{id}": "known",
 
+  "get /cluster/homes": "known",
+  // A home decides on whose disks data lies.
+  "put /cluster/homes/{id}": "admin",
+
   "get /cluster/debug": "operate",
   "get /cluster/debug/{id}": "operate",
   "post /cluster/sync": "operate",

@@ -12,7 +12,7 @@ export interface SureOptions {
   /** `historyMs`: how long to wait for owners that can't be reached. */
   readonly replication: Pick<Config["replication"], "historyMs">;
   /** The time that has certainly come (wall ms); -Infinity if nobody can tell. */
-  readonly sureMs: (isAlone: boolean) => number;
+  readonly sureMs: () => number;
 }
 
 const NEVER = Number.NEGATIVE_INFINITY;
@@ -40,7 +40,7 @@ export class Sure {
 
   now(partition: number): SureTimes {
     const { owners, replication, sureMs } = this.#o;
-    const nowMs = owners.notServing === null ? Math.floor(sureMs(owners.others.length === 0)) : NEVER;
+    const nowMs = owners.notServing === null ? Math.floor(sureMs()) : NEVER;
     if (nowMs === NEVER) return { nowMs, removableMs: NEVER };
     return {
       nowMs,

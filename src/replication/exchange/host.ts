@@ -1,7 +1,7 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import type { SyncHost } from "../../../gossip/antientropy/session.ts";
 import type { NodeId } from "../../kernel/ids.ts";
-import type { Hello, Traffic } from "../../peer/frames.ts";
+import type { Hello } from "../../peer/frames.ts";
 import type { ClockExchange, Link } from "../../peer/link.ts";
 import type { LogRecord, Store } from "../../storage/store.ts";
 import type { Address, World } from "../../world/world.ts";
@@ -32,7 +32,7 @@ export interface PeerHost {
   readonly heartbeatMs: number;
   readonly otherRegions: OtherRegions;
   partition(id: number): Partition;
-  hello(traffic: Traffic): Hello;
+  hello(traffic: "delta" | "bulk"): Hello;
   /** The newest address that gossip knows, else the configured one. */
   addressOf(node: NodeId): Address | null;
   linkChanged(node: NodeId, state: PeerSync["link"], reason: string | undefined): void;
@@ -61,6 +61,8 @@ export interface PeerHost {
   compareLeaves(peer: BulkSource, partition: number, leaves: readonly number[]): Promise<void>;
   /** Is this node an owner, so that others push to it? */
   isOwner(): boolean;
+  /** True if this node only hands over what it has, and fetches nothing. */
+  readonly isLeft: boolean;
   /** Is this record one of this node's own entries (of any run)? The node pushes only those. */
   isOwn(record: LogRecord): boolean;
 }

@@ -9,7 +9,7 @@ import { concatBytes } from "../../kernel/bytes.ts";
 import type { NodeId } from "../../kernel/ids.ts";
 import { nodeOfActor } from "../../kernel/ids.ts";
 import { PeerDoor } from "../../peer/door.ts";
-import type { Hello, Traffic } from "../../peer/frames.ts";
+import type { Hello } from "../../peer/frames.ts";
 import { makeHello } from "../../peer/hello.ts";
 import type { ClockExchange } from "../../peer/link.ts";
 import { READS_PACKED } from "../../peer/packing.ts";
@@ -21,7 +21,7 @@ import { checkGroup, decodeInParts } from "../exchange/entries.ts";
 import type { BulkSource, PeerHost } from "../exchange/host.ts";
 import type { Answers } from "../exchange/incoming.ts";
 import { IncomingPeers } from "../exchange/incoming.ts";
-import { OtherRegions } from "../exchange/other-regions.ts";
+import type { OtherRegions } from "../exchange/other-regions.ts";
 import { OutgoingPeer } from "../exchange/outgoing.ts";
 import type { Repair } from "../repair/repair.ts";
 import type { LogTail } from "../rows/log-tail.ts";
@@ -42,6 +42,9 @@ export interface PeersOptions {
   readonly partitions: readonly Partition[];
   readonly layout: Layout;
   readonly heartbeatMs: number;
+  /** The number of the shard that this replica is; undefined for the data that every node holds. */
+  readonly shard: number | undefined;
+  readonly otherRegions: OtherRegions;
   readonly pipeline: Pipeline;
   readonly repair: Repair;
   readonly catchUp: CatchUp;
@@ -93,7 +96,7 @@ export class Peers implements PeerHost {
     const { cluster, node } = options.config;
     const features = world.packing ? [READS_PACKED] : [];
     this.#mine = { ...makeHello({ cluster, node, layout }, world.sha256), features };
-    this.otherRegions = new OtherRegions(world, options.config);
+    this.otherRegions = options.otherRegions;
     this.door = new PeerDoor({ world, mine: this.#mine, heartbeatMs, attribute });
     this.door.serve(["delta", "bulk"], new IncomingPeers(this, this.#answers()));
     this.#follow();
@@ -169,7 +172,9 @@ export class Peers implements PeerHost {
     const ids = this.#o.owners.others.map(({ id }) => id);
     const left: PartitionSeen[] = [];
     for (const { partition, vector } of seen) {
-      const acks = ids.map((id) => this.partitions[partition]?.acks.get(id));
+      const held = this.partitions[partition];
+      // Nothing is known here about the partitions of other replicas.
+      const acks = held ? ids.map((id) => held.acks.get(id)) : [undefined];
       const entries = vector.entries().filter(([actor, seq]) => acks.some((known) => (known?.seq(actor) ?? 0) < seq));
       if (entries.length > 0) left.push({ partition, vector: new VersionVector(entries) });
     }
@@ -208,8 +213,10 @@ export class Peers implements PeerHost {
     return present(this.partitions[id], "a partition of the layout");
   }
 
-  hello(traffic: Traffic): Hello {
-    return { ...this.#mine, traffic, keys: this.door.agreedKeys() };
+  hello(traffic: "delta" | "bulk"): Hello {
+    const { shard } = this.#o;
+    const hello = { ...this.#mine, traffic, keys: this.door.agreedKeys() };
+    return shard === undefined ? hello : { ...hello, traffic: `shard-${traffic}`, shard };
   }
 
   addressOf(node: NodeId): Address | null {
@@ -283,6 +290,10 @@ export class Peers implements PeerHost {
   isOwner(): boolean {
     const { owners } = this.#o;
     return owners.find(owners.self) !== undefined;
+  }
+
+  get isLeft(): boolean {
+    return this.#o.owners.isLeft;
   }
 
   isOwn(record: LogRecord): boolean {

@@ -193,6 +193,14 @@ export class Readiness {
     return level.length === peers.length ? level.length > 0 : level.some(({ node }) => this.hearsay.isReady(node));
   }
 
+  /** For a node that is to hold a shard: a write at `quorum` is on more than half of the holders, so this node needs what more than half
+   *  of them have. */
+  isCaughtUpWithMost(): boolean {
+    const peers = this.peers();
+    if (peers.length === 0) return true;
+    return this.isCaughtUp() && 2 * peers.filter(({ node }) => this.#levelled.has(node)).length > peers.length;
+  }
+
   #isWaitedFor(peer: OutgoingPeer): boolean {
     return !this.#isLevel(peer) && !this.#isAway(peer);
   }

@@ -4,6 +4,7 @@ import type { NodeId, Region } from "../../kernel/ids.ts";
 import type { Address } from "../../world/world.ts";
 import { AwaitedKeys } from "./awaited-keys.ts";
 import { EndedRuns } from "./ended-runs.ts";
+import type { WriteRequest } from "./records.ts";
 import { Unavailable } from "./unavailable.ts";
 
 export interface Owner {
@@ -13,10 +14,10 @@ export interface Owner {
   readonly peer?: Address;
 }
 
-/** Each owner costs a link, a vector of acknowledgements and metrics. More owners would need partial placement. */
+/** Each owner costs a link, a vector of acknowledgements and metrics. */
 export const OWNERS_MAX = 128;
 
-/** The nodes that own the data; each owner holds all partitions. Owners change while the node runs. Code that keeps something for each
+/** The nodes that own a replica's data; each owner holds all its partitions. Owners change while the node runs. Code that keeps something for each
  *  owner listens with `onChange`; all other code asks when it needs to know. */
 export class Owners {
   readonly self: NodeId;
@@ -38,6 +39,10 @@ export class Owners {
   readonly endedRuns: EndedRuns = new EndedRuns();
   /** Why this node's copy may not be read (the node is joining, or no longer a member). Null while it may be read. */
   notServing: string | null = null;
+  /** True if this node has held the replica and no longer does. It hands over what it has, and fetches nothing more. */
+  isLeft = false;
+  /** Throws if a write belongs to another replica. Null while the cluster has no homes. */
+  fence: ((request: WriteRequest) => void) | null = null;
 
   constructor(self: NodeId, all: readonly Owner[]) {
     this.self = self;

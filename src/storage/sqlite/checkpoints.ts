@@ -17,10 +17,11 @@ const FREE_PAGES_MIN = 2048;
 const FREE_SHARE_MIN = 0.25;
 const VACUUM_PAGES = 256;
 
-/** The limit of the WAL in pages, on a disk of this size. */
-export function backstopPages(diskBytes: number): number {
+/** The limit of the WAL in pages, on a disk of this size.
+ *  @param part the store gets only this part of the limit: 16 stands for a sixteenth */
+export function backstopPages(diskBytes: number, part = 1): number {
   const share = Math.floor((DISK_SHARE_MAX * diskBytes) / PAGE_BYTES);
-  return Math.max(BACKSTOP_PAGES_MIN, Math.min(BACKSTOP_PAGES, share));
+  return Math.max(BACKSTOP_PAGES_MIN, Math.floor(Math.min(BACKSTOP_PAGES, share) / part));
 }
 
 /** Copies as much of the WAL into the database as possible. A connection that writes must do this itself, with SQLite's

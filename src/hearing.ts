@@ -1,0 +1,35 @@
+import type { GossipHost, MemberEvent } from "../gossip/drivers/gossip-host.ts";
+import type { GossipMemory } from "./gossip-memory.ts";
+import type { NodeId } from "./kernel/ids.ts";
+import type { Members } from "./members.ts";
+import type { Hearsay } from "./replication/holders/readiness.ts";
+import type { Conditions } from "./replication/neighbours/conditions.ts";
+
+// What the parts of a node hear from gossip.
+
+/** What a starting node hears about the others before it has caught up with them. */
+export function hearsayOf(gossip: GossipHost, conditions: Conditions): Hearsay {
+  const isAlive = (node: string): boolean => gossip.member(node)?.state === "alive";
+  const isOtherReady = (): boolean => [...conditions.told].some(([node, { ready }]) => ready && isAlive(node));
+  return { isAlive, isOtherReady, isReady: (node) => conditions.isReady(node) };
+}
+
+interface Hearers {
+  readonly members: Members;
+  readonly memory: GossipMemory;
+  /** The replicas, which dial a node as soon as they hear of it. */
+  readonly diallers: readonly { seen(node: NodeId): void }[];
+  readonly gossip: () => GossipHost | null;
+  readonly fail: (reason: string) => void;
+}
+
+/** Passes gossip's events to the parts of the node. */
+export function hear(event: MemberEvent, { members, memory, diallers, gossip, fail }: Hearers): void {
+  members.onEvent(event);
+  if (event.kind === "keys-changed") memory.keysChanged(gossip()?.ownKeys() ?? []);
+  else memory.membersChanged(() => members.othersAlive());
+  if (event.kind === "member-up" || event.kind === "member-update" || event.kind === "refuted")
+    for (const dialler of diallers) dialler.seen(event.name as NodeId);
+  if (event.kind === "conflict" && event.role === "second")
+    fail(`another living node is called ${event.name}: give each node a node.id of its own`);
+}

@@ -1,0 +1,71 @@
+import { VersionVector } from "../../../crdt/index.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { Reader, Writer } from "../../kernel/bytes.ts";
+import { type ActorId, parseActorId } from "../../kernel/ids.ts";
+import type { PartitionSeen } from "../../replication/api.ts";
+
+// How tokens hold the version vectors of partitions.
+
+export const BAD_SESSION =
+  "Starling-Session is not one that this cluster made: send the one of your last request, or none";
+
+/** In sessions and receipts, each shard has this many numbers for its partitions. The data that every node holds has the first ones. */
+export const SHARD_PARTITIONS: number = 2 ** 16;
+
+/** Turns a replica's numbers of partitions into those of tokens, or back. The replica's own partitions trade places with the first
+ *  ones. So each replica counts its partitions from 0, and passes along those of other replicas under numbers that it doesn't have. */
+export function renumbered<Seen extends readonly PartitionSeen[]>(seen: Seen, base: number): Seen | PartitionSeen[] {
+  return base === 0 ? seen : seen.map(({ partition, vector }) => ({ partition: partition ^ base, vector }));
+}
+
+export type Entries = readonly (readonly [ActorId, number])[];
+
+/** @param vectors the entries to write for each partition, if not all of them */
+export function writeSeen(
+  out: Writer,
+  seen: readonly PartitionSeen[],
+  vectors: readonly Entries[] = seen.map(({ vector }) => vector.entries()),
+): void {
+  const actors = actorsOf(vectors);
+  out.uint(actors.length);
+  for (const actor of actors) out.text(actor);
+  out.uint(seen.length);
+  seen.forEach(({ partition }, i) => {
+    const entries = vectors[i] ?? [];
+    out.uint(partition).uint(entries.length);
+    for (const [actor, seq] of entries) out.uint(actors.indexOf(actor)).uint(seq);
+  });
+}
+
+/** Writes the same bytes as `writeSeen` for one partition, whose entries are sorted already. Most sessions have seen only one. */
+export function writeOneSeen(out: Writer, partition: number, entries: Entries): void {
+  out.uint(entries.length);
+  for (const entry of entries) out.text(entry[0]);
+  out.uint(1).uint(partition).uint(entries.length);
+  let index = 0;
+  for (const entry of entries) out.uint(index++).uint(entry[1]);
+}
+
+/** All actors in these entries, sorted. */
+function actorsOf(vectors: readonly Entries[]): ActorId[] {
+  return [...new Set(vectors.flatMap((entries) => entries.map(([actor]) => actor)))].sort();
+}
+
+/** @param before what the token covers in addition, by partition */
+export function readSeen(input: Reader, before: readonly VersionVector[] | null = null): PartitionSeen[] {
+  const actors = Array.from({ length: input.count(2) }, () => parseActorId(input.text()));
+  return Array.from({ length: input.count(2) }, () => {
+    const partition = input.uint();
+    return { partition, vector: readIndexed(input, actors, before?.[partition]?.copy() ?? new VersionVector()) };
+  });
+}
+
+function readIndexed(input: Reader, actors: readonly ActorId[], vector: VersionVector): VersionVector {
+  for (let left = input.count(2); left > 0; left--) {
+    const actor = actors[input.uint()];
+    const seq = input.uint();
+    if (actor === undefined || seq <= vector.seq(actor)) throw new InputError("bad-session", BAD_SESSION);
+    vector.rise(actor, seq);
+  }
+  return vector;
+}

@@ -1,0 +1,198 @@
+import { z } from "@hono/zod-openapi";
+import { EMPTY_BYTES, utf8 } from "../../kernel/bytes.ts";
+import type { Channel, Message } from "../../peer/channels.ts";
+import { parseBody } from "../../peer/frames.ts";
+import { LinkError } from "../../peer/link.ts";
+import type { HeaderView, WholeAnswer } from "../../world/world.ts";
+import type { Call } from "../call/call.ts";
+import { grantsFrom, grantsText, Principal } from "../call/principal.ts";
+
+// How a call and its answer travel on a channel between two nodes.
+
+/** A whole answer, or one whose body is a stream. */
+export type Answer = WholeAnswer | Response;
+
+/** The request headers on which an answer about data depends. Tokens and cookies stay at the node that admitted the client. */
+export const CARRIED_HEADERS: readonly string[] = [
+  ...["accept", "content-encoding", "content-length", "content-type", "idempotency-key", "if-match", "if-none-match"],
+  ...["last-event-id", "prefer", "starling-context", "starling-reason", "starling-session"],
+];
+
+const callHead = z.object({
+  /** Which handler answers: a route as `get /v1/kv/{bucket}`, or the name of a call that only nodes make. */
+  route: z.string(),
+  named: z.string(),
+  method: z.string(),
+  path: z.string(),
+  search: z.string(),
+  headers: z.record(z.string(), z.string()),
+  id: z.string(),
+  from: z.string(),
+  caller: z.string(),
+  grants: z.string().nullable(),
+});
+const answerHead = z.object({ status: z.int().min(200).max(599), headers: z.record(z.string(), z.string()) });
+
+/** A call and the handler that is to answer it. */
+export interface Addressed {
+  readonly call: Call;
+  readonly route: string;
+  /** The value of the path's `{id}` or `{bucket}`. */
+  readonly named: string;
+}
+
+export function headOf({ call, route, named }: Addressed): z.infer<typeof callHead> {
+  const { method, path, search, id, from, caller } = call;
+  const headers: Record<string, string> = {};
+  for (const name of CARRIED_HEADERS) {
+    const value = call.headers.get(name);
+    if (value !== null) headers[name] = value;
+  }
+  return { route, named, method, path, search, headers, id, from, caller: caller.name, grants: grantsText(caller) };
+}
+
+/** The call that a channel's first message begins. The other node has admitted the client, so only the client's rights limit the call. */
+export function callOn(channel: Channel, first: Message): Addressed {
+  const { route, named, headers, caller, grants, ...rest } = parseBody(callHead, first.head);
+  const stream = { method: "POST", body: first.isLast ? null : streamOf(channel), duplex: "half" } as const;
+  const call: Call = {
+    ...rest,
+    headers: viewOf(headers),
+    // A copy: the value stays in memory with its row, and the rest of the frame must not stay with it.
+    body: first.isLast ? new Uint8Array(first.bytes ?? EMPTY_BYTES) : undefined,
+    source: first.isLast ? null : new Request("http://localhost/", stream),
+    ...{ authority: "localhost", isSecure: false, connection: null },
+    caller: new Principal(caller, grantsFrom(grants ?? undefined)),
+  };
+  return { call, route, named };
+}
+
+function viewOf(headers: Readonly<Record<string, string>>): HeaderView {
+  const has = (name: string): boolean => Object.hasOwn(headers, name);
+  return { has, get: (name) => (has(name) ? (headers[name] ?? null) : null) };
+}
+
+/** What a call for one shard has instead of the client's call. A header that is null is left out. */
+export interface CallChanges extends Partial<Pick<Call, "method" | "path" | "search">> {
+  readonly headers?: Readonly<Record<string, string | null>>;
+  readonly body?: Uint8Array | string;
+}
+
+export function callWith(call: Call, { headers = {}, body, ...rest }: CallChanges): Call {
+  const own = body === undefined ? headers : { "content-length": null, ...headers };
+  const get = (name: string): string | null =>
+    Object.hasOwn(own, name) ? ((own as typeof headers)[name] ?? null) : call.headers.get(name);
+  const view: HeaderView = { get, has: (name) => get(name) !== null };
+  if (body === undefined) return { ...call, ...rest, headers: view };
+  return { ...call, ...rest, headers: view, body: typeof body === "string" ? utf8(body) : body, source: null };
+}
+
+const STREAMS = /^(?:text\/event-stream|application\/x-ndjson)/;
+
+export function isStream(answer: Answer): answer is Response & { readonly body: ReadableStream<Uint8Array> } {
+  return !isWhole(answer) && answer.body !== null && STREAMS.test(answer.headers.get("content-type") ?? "");
+}
+
+/** By shape, because the real World has a `Response` of its own. */
+function isWhole(answer: Answer): answer is WholeAnswer {
+  return !("arrayBuffer" in answer);
+}
+
+export function responseOf(answer: Answer): Response {
+  return isWhole(answer) ? new Response(answer.body, { status: answer.status, headers: answer.headers }) : answer;
+}
+
+/** Reads the answer to its end. */
+export async function wholeOf(answer: Answer): Promise<WholeAnswer> {
+  if (isWhole(answer)) return answer;
+  const body = answer.body === null ? null : new Uint8Array(await answer.arrayBuffer());
+  return { status: answer.status, headers: Object.fromEntries(answer.headers), body };
+}
+
+export async function sendAnswer(channel: Channel, answer: Answer): Promise<void> {
+  if (isStream(answer)) {
+    channel.send({ head: { status: answer.status, headers: Object.fromEntries(answer.headers) } });
+    return sendStream(channel, answer.body);
+  }
+  const { status, headers, body } = await wholeOf(answer);
+  channel.send({
+    head: { status, headers },
+    bytes: typeof body === "string" ? utf8(body) : (body ?? undefined),
+    isLast: true,
+  });
+}
+
+/** Sends a body as fast as the other side reads it. If the body breaks off, the channel is closed. Never rejects. */
+export async function sendStream(channel: Channel, body: ReadableStream<Uint8Array>): Promise<void> {
+  const reader = body.getReader();
+  const cancel = (): void => void reader.cancel().catch(() => {}); // the stream had ended by itself
+  channel.onEnd = cancel;
+  try {
+    for (;;) {
+      await channel.room();
+      const { done, value } = await reader.read();
+      channel.send({ bytes: value, isLast: done });
+      if (done) return;
+    }
+  } catch (error) {
+    cancel();
+    channel.close(error instanceof Error ? error.message : "the body broke off");
+  }
+}
+
+/** The answer that this message begins. */
+export function answerOn(channel: Channel, { head, bytes = EMPTY_BYTES, isLast }: Message): Answer {
+  const { status, headers } = parseBody(answerHead, head);
+  if (!isLast) return new Response(streamOf(channel), { status, headers });
+  return { status, headers, body: bytes.length === 0 && [204, 205, 304].includes(status) ? null : bytes };
+}
+
+function streamOf(channel: Channel): ReadableStream<Uint8Array> {
+  return new ReadableStream<Uint8Array>(
+    {
+      async pull(controller) {
+        for (;;) {
+          const { bytes = EMPTY_BYTES, isLast } = await channel.next();
+          if (bytes.length > 0) controller.enqueue(bytes);
+          if (isLast) controller.close();
+          if (isLast || bytes.length > 0) return;
+        }
+      },
+      cancel: () => channel.close("the reader has left"),
+    },
+    { highWaterMark: 0 },
+  );
+}
+
+/** Lets a streamed answer break off as soon as `onEnd` calls back. */
+export function untilEnd(answer: Response & { readonly body: ReadableStream<Uint8Array> }, onEnd: OnEnd): Response {
+  const reader = answer.body.getReader();
+  let stop: (() => void) | null = null;
+  let isCut = false;
+  const body = new ReadableStream<Uint8Array>(
+    {
+      async pull(controller) {
+        stop ??= onEnd(() => {
+          isCut = true;
+          void reader.cancel().catch(() => {}); // the stream had ended by itself
+        });
+        const { done, value } = await reader.read().catch((error: unknown) => {
+          stop?.();
+          throw error;
+        });
+        if (!done) return controller.enqueue(value);
+        stop();
+        if (isCut) throw new LinkError("the node no longer holds this shard");
+        controller.close();
+      },
+      cancel(reason) {
+        stop?.();
+        return reader.cancel(reason);
+      },
+    },
+    { highWaterMark: 0 },
+  );
+  return new Response(body, answer);
+}
+
+type OnEnd = (listener: () => void) => () => void;

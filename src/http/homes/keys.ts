@@ -1,0 +1,61 @@
+import { EVERYWHERE, type Shard, shardNumbered } from "../../placement/map.ts";
+import { Moved } from "../../placement/sending/sending-on.ts";
+import { SHARD_PARTITIONS } from "../call/seen-bytes.ts";
+import { keyOf } from "../call/target.ts";
+import { documentKeyOf } from "../documents/routes.ts";
+import type { Addressed, Answer } from "./carried.ts";
+import { type ShardCalls, withBody } from "./shard-calls.ts";
+import type { Subject, Way } from "./way.ts";
+
+// Calls about one key go to its shard as they are.
+
+/** Lets the shard that `find` returns answer. If the bucket has just moved, the call goes to its new shard. */
+export async function sendWhole(calls: ShardCalls, asked: Addressed, find: () => Shard): Promise<Answer> {
+  const shard = find();
+  const isHere = calls.placement.shards.find(shard.number)?.isReady;
+  // A body that was read can't be read again from its request.
+  if (!isHere) calls.mustBeAllowed(shard, asked.call);
+  const kept = isHere || asked.call.body ? asked : { ...asked, call: await withBody(asked.call) };
+  try {
+    return await calls.ask(find(), kept);
+  } catch (error) {
+    if (!(error instanceof Moved)) throw error;
+    return calls.ask(find(), kept);
+  }
+}
+
+function byShard(find: (calls: ShardCalls, asked: Addressed) => Shard): Way {
+  return (calls, asked) =>
+    find(calls, asked) === EVERYWHERE ? null : sendWhole(calls, asked, () => find(calls, asked));
+}
+
+function byKeyUnder(family: string): Way {
+  return byShard(({ api, placement }, { call }) =>
+    placement.shardOf(keyOf(call, family, api.config.limits.keyBytes).key),
+  );
+}
+
+const ofDocument = byShard(({ api, placement }, { call }) => placement.shardOf(documentKeyOf(api, call)));
+
+/** The numbers of a receipt's partitions name its shard. */
+const ofReceipt = byShard(({ api }, { named }) => {
+  const [first] = api.tokens.openReceipt(named).wrote;
+  const number = Math.floor((first?.partition ?? 0) / SHARD_PARTITIONS);
+  return (api.plane.state && shardNumbered(api.plane.state, number)) ?? EVERYWHERE;
+});
+
+const DOCUMENT = "/v1/documents/{bucket}/{key}";
+
+export const KEYS: Subject = {
+  ways: () => ({
+    "post /v1/ops/{bucket}/{key}": byKeyUnder("/v1/ops"),
+    "post /v1/holds/{bucket}/{key}": byKeyUnder("/v1/holds"),
+    "get /v1/explain/{bucket}/{key}": byKeyUnder("/v1/explain"),
+    "get /v1/history/{bucket}/{key}": byKeyUnder("/v1/history"),
+    "get /v1/receipts/{id}": ofReceipt,
+    ...Object.fromEntries(["get", "post", "put", "delete"].map((method) => [`${method} ${DOCUMENT}`, ofDocument])),
+    [`get ${DOCUMENT}/history`]: ofDocument,
+    [`post ${DOCUMENT}/undo`]: ofDocument,
+    [`get ${DOCUMENT}/events`]: ofDocument,
+  }),
+};

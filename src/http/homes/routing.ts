@@ -1,0 +1,86 @@
+import { homeOf } from "../../control/homes.ts";
+import type { ControlState } from "../../control/state.ts";
+import type { Placement } from "../../placement/placement.ts";
+import type { WholeAnswer } from "../../world/world.ts";
+import type { Api } from "../api/api.ts";
+import type { Route } from "../api/route.ts";
+import type { Call } from "../call/call.ts";
+import { checkKey, targetOf } from "../call/target.ts";
+import { KV, kv, OPS, ops } from "../records/kv.ts";
+import { type Addressed, responseOf, wholeOf } from "./carried.ts";
+import { sendWhole } from "./keys.ts";
+import { type Handler, ShardCalls } from "./shard-calls.ts";
+import { SUBJECTS } from "./subjects.ts";
+import type { Way } from "./way.ts";
+
+const nameOf = ({ method, path }: Route): string => `${method} ${path}`;
+
+/** Decides once for each call which replicas answer it. While a cluster has no homes, each route's own handler does. */
+export class Routing {
+  readonly calls: ShardCalls;
+  /** The node's routes, with the ways to other replicas. */
+  readonly routes: readonly Route[];
+  readonly #api: Api;
+  readonly #ways: ReadonlyMap<string, Way>;
+
+  /** @param routesOf makes the routes over one replica */
+  constructor(api: Api, placement: Placement, routesOf: (api: Api) => readonly Route[]) {
+    this.#api = api;
+    const own = routesOf(api);
+    let everywhere: ReadonlyMap<string, Handler> | undefined;
+    const ofEverywhere = (): ReadonlyMap<string, Handler> => {
+      everywhere ??= handlersOf(api, own);
+      return everywhere;
+    };
+    this.calls = new ShardCalls(api, placement, (one) => handlersOf(one, routesOf(one)), ofEverywhere);
+    this.#ways = new Map(SUBJECTS.flatMap(({ ways }) => Object.entries(ways(this.calls))));
+    this.routes = own.map((route) => this.#withWay(route));
+  }
+
+  /** The state, if the cluster has homes. */
+  get #state(): ControlState | null {
+    const { state } = this.#api.plane;
+    return state !== null && state.homes.size > 0 ? state : null;
+  }
+
+  #withWay(route: Route): Route {
+    const name = nameOf(route);
+    const way = this.#ways.get(name);
+    if (!way) return route;
+    const handle: Route["handle"] = (call, named) => {
+      const state = this.#state;
+      const answer = state && way(this.calls, { call, route: name, named }, state);
+      return answer ? answer.then(responseOf) : route.handle(call, named);
+    };
+    return { ...route, handle };
+  }
+
+  /** The answer to a call under `/v1/kv` or `/v1/ops`; null if only the data that every node holds is asked for. */
+  onKeys(call: Call, isOps: boolean): Promise<WholeAnswer> | null {
+    const state = this.#state;
+    if (!state) return null;
+    const { bucket, key } = targetOf(call, isOps ? OPS : KV);
+    const method = call.method === "HEAD" ? "get" : call.method.toLowerCase();
+    if (bucket === null) return isOps ? null : this.#onMany({ call, route: `${method} ${KV}`, named: "" }, state);
+    if (!homeOf(state, bucket)) return null;
+    call.caller.must(method === "get" ? "read" : "write", bucket);
+    if (key === null)
+      return isOps ? null : this.#onMany({ call, route: `${method} ${KV}/{bucket}`, named: bucket }, state);
+    const target = { bucket, key: checkKey(key, this.#api.config.limits.keyBytes) };
+    const asked = { call, route: isOps ? "ops" : "kv", named: "" };
+    return sendWhole(this.calls, asked, () => this.calls.placement.shardOf(target)).then(wholeOf);
+  }
+
+  #onMany(asked: Addressed, state: ControlState): Promise<WholeAnswer> | null {
+    return this.#ways.get(asked.route)?.(this.calls, asked, state)?.then(wholeOf) ?? null;
+  }
+}
+
+function handlersOf(api: Api, routes: readonly Route[]): ReadonlyMap<string, Handler> {
+  return new Map<string, Handler>([
+    ...routes.map((route) => [nameOf(route), route.handle] as const),
+    ["kv", (call) => kv(api, call)],
+    ["ops", (call) => ops(api, call)],
+    ...SUBJECTS.flatMap(({ handlers }) => Object.entries(handlers?.(api) ?? {})),
+  ]);
+}

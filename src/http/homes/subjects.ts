@@ -1,0 +1,5 @@
+import { KEYS } from "./keys.ts";
+import type { Subject } from "./way.ts";
+
+/** Each subject of the API whose calls are about data. */
+export const SUBJECTS: readonly Subject[] = [KEYS];

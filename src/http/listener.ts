@@ -1,0 +1,30 @@
+import type { Config } from "../config/types.ts";
+import type { HttpLimits, Listener, World } from "../world/world.ts";
+import type { App } from "./app.ts";
+
+/** An editor sends its whole document in one message. Messages that are somewhat too large are read as well, because only then can the
+ *  editor be told which document is refused. */
+const MESSAGE_DOCUMENTS = 4;
+/** Room for the document's address in the protocol, and for the sender. */
+const MESSAGE_ADDRESS_BYTES = 64 * 2 ** 10;
+
+/** Opens the client port. */
+export function serveClients({ client, limits }: Config, { network }: World, app: App): Promise<Listener> {
+  // The listener must see limits that a reload has changed.
+  const present: HttpLimits = {
+    headerBytes: limits.headerBytes,
+    get requestTimeoutMs() {
+      return limits.requestTimeoutMs;
+    },
+    get idleTimeoutMs() {
+      return limits.idleTimeoutMs;
+    },
+    get connections() {
+      return limits.connections;
+    },
+    get messageBytes() {
+      return MESSAGE_DOCUMENTS * limits.documentBytes + MESSAGE_ADDRESS_BYTES;
+    },
+  };
+  return network.serveHttp(client.bind, app.fetch, present, app.answer, app.sockets);
+}

@@ -1,0 +1,40 @@
+import type { Config } from "../../config/types.ts";
+import type { World } from "../../world/world.ts";
+import type { Shard } from "../map.ts";
+
+// The folders of shards in a data directory. Each has the same files as the data directory itself.
+
+/** The setting in a shard's store that says which shard it is: a folder that was put in another's place is refused. */
+export const SHARD_NOTE = "shard";
+/** The setting that is "yes" once the folder has had all data of its shard. */
+export const WHOLE_NOTE = "shard.whole";
+
+const FOLDER = /^([a-z0-9][a-z0-9-]{0,31})\.(0|[1-9]\d{0,2})$/;
+
+export function shardsFolder({ node }: Pick<Config, "node">): string {
+  return `${node.dataDir}/shards`;
+}
+
+export function folderOf(config: Pick<Config, "node">, name: string): string {
+  return `${shardsFolder(config)}/${name}`;
+}
+
+export function markOf({ cluster }: Pick<Config, "cluster">, { name, number }: Shard): string {
+  return `${name} ${number} ${cluster.id}`;
+}
+
+/** The shard whose data a folder has; "empty" if the folder was made and never used; null if it has something else. */
+export async function shardInFolder(
+  config: Pick<Config, "node" | "cluster">,
+  { disk }: Pick<World, "disk">,
+  name: string,
+): Promise<Shard | "empty" | null> {
+  const [, home, index] = FOLDER.exec(name) ?? [];
+  if (home === undefined) return null;
+  const store = await disk.openStore(folderOf(config, name), "shard");
+  const { settings, lastPos, vectors } = await store.load().finally(() => store.close());
+  const mark = settings.get(SHARD_NOTE);
+  if (mark === undefined) return lastPos === 0 && vectors.length === 0 ? "empty" : null;
+  const shard = { home, index: Number(index), name, number: Number(mark.split(" ")[1]) };
+  return markOf(config, shard) === mark ? shard : null;
+}

@@ -1,0 +1,230 @@
+import type { Config } from "../../config/types.ts";
+import type { Policies } from "../../conflicts/policy.ts";
+import type { Holders } from "../../control/homes.ts";
+import { type ControlState, ttlsOf } from "../../control/state.ts";
+import type { Documents } from "../../documents/documents.ts";
+import type { Engines } from "../../documents/engines.ts";
+import type { Hub } from "../../gateways/hub.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { NodeId } from "../../kernel/ids.ts";
+import type { PlaneApi } from "../../plane/api.ts";
+import { isSame, ownersAmong } from "../../plane/ownership.ts";
+import type { ReplicaOptions } from "../../replication/parts.ts";
+import { Replica } from "../../replication/replica.ts";
+import { LateRows } from "../../replication/rows/late-rows.ts";
+import { BucketKeys } from "../../replication/sealing/bucket-keys.ts";
+import { Settler } from "../../replication/settling/settler.ts";
+import { Owners } from "../../replication/terms/owners.ts";
+import { type Closer, closeAll } from "../../storage/closing.ts";
+import type { Store } from "../../storage/store.ts";
+import type { World } from "../../world/world.ts";
+import { holdersOf, type Shard } from "../map.ts";
+import { openEditing } from "./editing.ts";
+import { fenceOf } from "./fence.ts";
+import { folderOf, markOf, SHARD_NOTE, WHOLE_NOTE } from "./folders.ts";
+import { keysOf } from "./keys.ts";
+import { OtherHolders } from "./other-holders.ts";
+
+/** A node has many shards, so each has fewer leaves, and compares less often. Pushes don't wait for comparisons. */
+const LEAF_BITS_MAX = 8;
+const SYNC_SLOWER = 5;
+
+/** What the shards of a node have in common. */
+export interface ShardParts extends Pick<ReplicaOptions, "gossipedAddress" | "gossipedLoss" | "attribute" | "tuning"> {
+  /** With the portions of one shard. */
+  readonly config: Config;
+  readonly world: World;
+  readonly everywhere: Replica;
+  readonly plane: Pick<PlaneApi, "state" | "onChange" | "propose" | "read">;
+  readonly policies: Policies;
+  readonly engines: Engines | undefined;
+  /** Does gossip report this node as alive? */
+  readonly isAlive: (node: NodeId) => boolean;
+  readonly onFailure: (reason: string) => void;
+}
+
+/** `left`: the table no longer names this node, and its folder is still there. */
+export type Role = "coming" | "holds" | "going" | "left";
+
+export function roleIn(holders: Holders | undefined, node: string): Role {
+  if (holders?.change?.node === node) return holders.change.kind;
+  return holders?.holds.includes(node) ? "holds" : "left";
+}
+
+interface Opened {
+  readonly config: Config;
+  readonly store: Store;
+  readonly replica: Replica;
+  readonly bucketKeys: BucketKeys;
+  readonly closers: Closer[];
+}
+
+/** One shard at this node: a replica in a folder of its own, with everything that a replica needs around it. */
+export class HeldShard {
+  readonly shard: Shard;
+  readonly config: Config;
+  /** The store below the one that opens encrypted buckets. */
+  readonly store: Store;
+  readonly replica: Replica;
+  readonly bucketKeys: BucketKeys;
+  readonly documents: Documents;
+  readonly hub: Hub;
+  readonly others: OtherHolders;
+  /** Run in reverse order when the shard closes. */
+  readonly closers: Closer[];
+  readonly #parts: ShardParts;
+  readonly #endListeners = new Set<() => void>();
+  role: Role = "coming";
+  /** Requests that were admitted and have no answer yet. */
+  busy = 0;
+  #isWhole: boolean;
+  #isSealed = false;
+  #isEnded = false;
+  #followed: ControlState | null = null;
+
+  /** Rejects with InputError `wrong-shard` if the folder has the data of another shard. */
+  static async open(parts: ShardParts, shard: Shard, state: ControlState): Promise<HeldShard> {
+    const closers: Closer[] = [];
+    try {
+      const opened = await openReplica(parts, shard, state, closers);
+      const held = new HeldShard(parts, shard, opened);
+      await held.#mark(state);
+      held.follow(parts.plane.state ?? state);
+      closers.push(parts.everywhere.door.passTo(shard.number, held.replica.door));
+      held.replica.start();
+      return held;
+    } catch (error) {
+      await closeAll(closers.reverse(), [error]);
+      throw error;
+    }
+  }
+
+  private constructor(parts: ShardParts, shard: Shard, { config, store, replica, bucketKeys, closers }: Opened) {
+    const { world, plane, policies, engines } = parts;
+    this.#parts = parts;
+    this.shard = shard;
+    this.config = config;
+    this.store = store;
+    this.replica = replica;
+    this.bucketKeys = bucketKeys;
+    this.closers = closers;
+    this.#isWhole = replica.remembered.get(WHOLE_NOTE) === "yes";
+    this.others = new OtherHolders(replica, parts.isAlive);
+    const settler = new Settler({ replica, policies, world });
+    closers.push(() => settler.stop());
+    ({ documents: this.documents, hub: this.hub } = openEditing({ config, world, replica, plane, engines }, closers));
+  }
+
+  async #mark(state: ControlState): Promise<void> {
+    const { replica, shard, config } = this;
+    const [mark, found] = [markOf(config, shard), replica.remembered.get(SHARD_NOTE)];
+    if (found !== undefined && found !== mark)
+      throw new InputError(
+        "wrong-shard",
+        `${folderOf(config, shard.name)} has the data of another shard (${found}): move that folder away, and this node copies the shard again`,
+      );
+    if (found === undefined && !(await replica.remember(SHARD_NOTE, mark))) throw noRoom(shard);
+    if (holdersOf(state, shard)?.unopened?.includes(replica.node) && !(await this.noteWhole())) throw noRoom(shard);
+    this.bucketKeys.serve(replica, keysOf(this.#parts.plane, shard.home, this.closers));
+  }
+
+  /** False until this folder has once had all data of the shard. */
+  get isWhole(): boolean {
+    return this.#isWhole;
+  }
+
+  /** Resolves with false if the disk has no room for the note. */
+  async noteWhole(): Promise<boolean> {
+    this.#isWhole ||= await this.replica.remember(WHOLE_NOTE, "yes");
+    this.#serveOrNot();
+    return this.#isWhole;
+  }
+
+  /** May requests come here? The copy may still be behind, after a start. */
+  get isServing(): boolean {
+    return !this.#isEnded && this.replica.owners.notServing === null;
+  }
+
+  get isReady(): boolean {
+    return this.isServing && this.replica.readiness.check().ready;
+  }
+
+  /** Calls `listener` when this node stops serving the shard for good. A stream that went on would miss all later changes. */
+  onEnd(listener: () => void): () => void {
+    if (this.#isEnded) listener();
+    else this.#endListeners.add(listener);
+    return () => void this.#endListeners.delete(listener);
+  }
+
+  /** Applies a state of the cluster. A shard that this node has left stays left: if the table names the node again, it is opened anew. */
+  follow(state: ControlState): void {
+    if (state === this.#followed) return;
+    const { owners, node } = this.replica;
+    const { world, config } = this.#parts;
+    const holders = holdersOf(state, this.shard);
+    if (state.buckets !== this.#followed?.buckets) owners.ttls = ttlsOf(state);
+    this.#followed = state;
+    if (this.role !== "left") this.role = roleIn(holders, node);
+    owners.agree(state.featureLevel);
+    owners.fence = fenceOf(state, { sha256: world.sha256, salt: config.cluster.salt }, this.shard);
+    owners.isLeft = this.role === "left";
+    const next = ownersAmong(state, holders?.holds ?? [], config.cluster);
+    if (!isSame(next, owners.all)) owners.set(next);
+    this.#serveOrNot();
+    if (this.role === "left") this.#end();
+  }
+
+  /** Takes no more writes, so that what the shard has now is all that it must hand over. */
+  seal(): void {
+    this.#isSealed = true;
+    this.#serveOrNot();
+  }
+
+  #serveOrNot(): void {
+    const { name } = this.shard;
+    const { owners } = this.replica;
+    if (this.#isSealed) owners.notServing = `this node no longer holds shard ${name}: ask again`;
+    else if (this.role === "coming" || !this.#isWhole) owners.notServing = `this node is still copying shard ${name}`;
+    else owners.notServing = null;
+  }
+
+  #end(): void {
+    this.#isEnded = true;
+    const listeners = [...this.#endListeners];
+    this.#endListeners.clear();
+    for (const listener of listeners) listener();
+  }
+
+  close(): Promise<void> {
+    this.#end();
+    return closeAll(this.closers.splice(0).reverse());
+  }
+}
+
+function noRoom({ name }: Shard): InputError {
+  return new InputError("disk-full", `the disk has no room to begin shard ${name}`);
+}
+
+async function openReplica(parts: ShardParts, shard: Shard, state: ControlState, closers: Closer[]): Promise<Opened> {
+  const { everywhere, tuning, policies, gossipedAddress, gossipedLoss, attribute } = parts;
+  const world = { ...parts.world, log: parts.world.log.child({ shard: shard.name }) };
+  const { replication, cluster } = parts.config;
+  const slower = { syncIntervalMs: { get: () => SYNC_SLOWER * replication.syncIntervalMs } };
+  const config: Config = { ...parts.config, replication: Object.create(replication, slower) };
+  const folder = folderOf(config, shard.name);
+  const onFailure = (reason: string): void => parts.onFailure(`shard ${shard.name} in ${folder}: ${reason}`);
+  const owners = new Owners(config.node.id, ownersAmong(state, holdersOf(state, shard)?.holds ?? [], cluster));
+  owners.notServing = `this node is opening shard ${shard.name}`;
+  const store = new LateRows(await world.disk.openStore(folder, "shard"), owners);
+  closers.push(() => store.close());
+  const bucketKeys = new BucketKeys(world, onFailure);
+  const { partitionBits, leafBits } = everywhere.layout;
+  const replica = await Replica.open({
+    ...{ config, owners, policies, world, gossipedAddress, gossipedLoss, attribute, onFailure },
+    store: bucketKeys.over(store),
+    tuning: { ...tuning, layout: { partitionBits, leafBits: Math.min(leafBits, LEAF_BITS_MAX) } },
+    shard: { number: shard.number, ofNode: everywhere.ofNode },
+  });
+  closers.push(() => replica.stop());
+  return { config, store, replica, bucketKeys, closers };
+}

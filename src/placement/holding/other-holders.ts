@@ -1,0 +1,60 @@
+import type { NodeId } from "../../kernel/ids.ts";
+import type { Replica } from "../../replication/replica.ts";
+import { ignorePassing } from "../../replication/terms/passing.ts";
+
+const QUESTION = "is-ready";
+const ASK_MS = 2_000;
+/** How long one try to hand over waits. The next look tries again. */
+const HAND_OVER_MS = 2_000;
+
+type Mark = ReturnType<Replica["written"]>;
+
+/** What one holder of a shard finds out about the other holders, while it comes, starts or goes. No call waits for an answer: a holder
+ *  that is away must not hold up the node's other shards. */
+export class OtherHolders {
+  readonly #replica: Replica;
+  readonly #ready = new Set<NodeId>();
+  #isAsking = false;
+  #isHandingOver = false;
+  /** The owners that were found to have a mark. */
+  #handedTo: { readonly mark: Mark; readonly owners: Replica["owners"]["all"] } | null = null;
+
+  constructor(replica: Replica, isAlive: (node: NodeId) => boolean) {
+    this.#replica = replica;
+    const isReady = (node: NodeId): boolean => this.#ready.has(node);
+    replica.readiness.hearsay = { isAlive, isReady, isOtherReady: () => [...this.#ready].some(isAlive) };
+    replica.door.answerTo(QUESTION, async () => replica.readiness.check().ready);
+  }
+
+  /** Compares with the other holders now, and asks whether they are ready. By itself a shard compares only seldom. */
+  hurry(): void {
+    if (this.#isAsking) return;
+    this.#isAsking = true;
+    const asked = this.#replica.readiness.peers().map(async (peer) => {
+      if ((await peer.ask(QUESTION, null, ASK_MS).catch(ignorePassing)) === true) this.#ready.add(peer.node);
+      else this.#ready.delete(peer.node);
+    });
+    void Promise.all([...asked, this.#replica.syncNow()]).then(() => {
+      this.#isAsking = false;
+    });
+  }
+
+  /** Has each other holder everything up to this mark? If that isn't known yet, this node gives them what they lack. */
+  haveAll(mark: Mark): boolean {
+    const { owners, durability } = this.#replica;
+    if (owners.others.length === 0) return mark.every(({ size }) => size === 0);
+    if (this.#handedTo?.mark === mark && this.#handedTo.owners === owners.all) return true;
+    if (this.#isHandingOver) return false;
+    this.#isHandingOver = true;
+    const asked = { mark, owners: owners.all };
+    const seen = mark.flatMap((vector, partition) => (vector.size > 0 ? [{ partition, vector }] : []));
+    void durability
+      .reach(seen, { among: "owners", amount: "all" }, HAND_OVER_MS)
+      .catch(ignorePassing)
+      .then((isMet) => {
+        this.#isHandingOver = false;
+        if (isMet) this.#handedTo = asked;
+      });
+    return false;
+  }
+}

@@ -1,0 +1,28 @@
+import type { Config } from "../../config/types.ts";
+
+/** Divides a node's memory for rows, and its room for logs, among its replicas. The data that every node holds keeps one half, and the
+ *  shards share the other half. Without this, 16 shards would take 16 times what the settings allow. */
+export class Portions {
+  /** How many shards are open at this node. */
+  shards = 0;
+  readonly everywhere: Config;
+  readonly ofShard: Config;
+
+  constructor(config: Config) {
+    this.everywhere = portionOf(config, () => (this.shards === 0 ? 1 : 2));
+    this.ofShard = portionOf(config, () => 2 * Math.max(1, this.shards));
+  }
+}
+
+/** Reads each setting when it is needed, because a reload changes settings in place. */
+function portionOf(config: Config, parts: () => number): Config {
+  const divided = <T extends object>(whole: T, names: readonly (keyof T)[]): T => {
+    const getters = names.map((name) => [name, { get: () => Math.ceil(Number(whole[name]) / parts()) }]);
+    return Object.create(whole, Object.fromEntries(getters));
+  };
+  return {
+    ...config,
+    limits: divided(config.limits, ["cacheBytes"]),
+    replication: divided(config.replication, ["logMaxBytes", "journalMaxBytes"]),
+  };
+}

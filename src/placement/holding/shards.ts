@@ -1,0 +1,231 @@
+import { isInside } from "../../control/homes.ts";
+import type { ControlState } from "../../control/state.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { NodeId } from "../../kernel/ids.ts";
+import { OutcomeUnknown } from "../../plane/api.ts";
+import { Looks } from "../../plane/looks.ts";
+import { closeAll } from "../../storage/closing.ts";
+import { DiskFullError } from "../../storage/store.ts";
+import { allShards, EVERYWHERE, holdersOf, type Shard } from "../map.ts";
+import { fenceOf } from "./fence.ts";
+import { folderOf, shardInFolder, shardsFolder } from "./folders.ts";
+import { HeldShard, roleIn, type ShardParts } from "./held-shard.ts";
+import type { Portions } from "./portions.ts";
+import { type Due, Tenure } from "./tenure.ts";
+
+/** How often the node looks at its shards while one of them waits for something, and otherwise. */
+const BUSY_LOOK_MS = 250;
+const LOOK_MS = 2_000;
+const AGREE_TIMEOUT_MS = 2_000;
+/** Errors of a store that end when the disk has room again. */
+const NO_ROOM = new Set(["disk-full"]);
+
+/** The shards of this node. It opens those that the table gives it, reports when it has come or can go, and erases those that it has
+ *  left. A cluster without homes costs it nothing. */
+export class Shards {
+  readonly #parts: ShardParts;
+  readonly #portions: Portions;
+  readonly #tenures = new Map<number, Tenure>();
+  readonly #listeners: ((held: HeldShard) => void)[] = [];
+  readonly #looks: Looks;
+  readonly #stopFollowing: () => void;
+  /** Folders that were found at the start, and are not open yet. Null before the first look. */
+  #found: Map<number, Shard> | null = null;
+  #looking: Promise<number> = Promise.resolve(0);
+  #sharding: ControlState["sharding"];
+  #isStopped = false;
+  /** What each shard waits for, by its name. */
+  readonly waits = new Map<string, string>();
+
+  constructor(parts: ShardParts, portions: Portions) {
+    this.#parts = parts;
+    this.#portions = portions;
+    this.#looks = new Looks(parts.world, () => {
+      this.#looking = this.#lookOrFail();
+      return this.#looking;
+    });
+    this.#stopFollowing = parts.plane.onChange(() => this.#follow());
+    this.#follow();
+  }
+
+  /** The open shard with this number, whatever this node's role is. */
+  find(number: number): HeldShard | undefined {
+    return this.#tenures.get(number)?.held;
+  }
+
+  get all(): HeldShard[] {
+    return [...this.#tenures.values()].map(({ held }) => held);
+  }
+
+  /** True if this node has no folder of a shard, and the table gives it none. */
+  get isEmpty(): boolean {
+    const { state } = this.#parts.plane;
+    if (!state?.sharding) return true;
+    return this.#found?.size === 0 && this.#tenures.size === 0 && this.#wanted(state).length === 0;
+  }
+
+  /** Calls `listener` for each shard that is open or opens. The listener adds what it begins to the shard's `closers`. */
+  onOpen(listener: (held: HeldShard) => void): void {
+    this.#listeners.push(listener);
+    for (const held of this.all) listener(held);
+  }
+
+  /** To be called when gossip hears of a node. */
+  seen(node: NodeId): void {
+    for (const { held } of this.#tenures.values()) held.replica.seen(node);
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#stopFollowing();
+    this.#looks.stop();
+    await this.#looking;
+    const closed = await Promise.allSettled(this.all.map((held) => this.#close(held)));
+    const failures = closed.flatMap((one) => (one.status === "rejected" ? [one.reason] : []));
+    await closeAll([], failures);
+  }
+
+  #follow(): void {
+    const { plane, everywhere, world, config } = this.#parts;
+    const { state } = plane;
+    if (!state?.sharding) return;
+    everywhere.owners.fence = fenceOf(state, { sha256: world.sha256, salt: config.cluster.salt }, EVERYWHERE);
+    for (const { held } of this.#tenures.values()) held.follow(state);
+    if (state.sharding.version !== this.#sharding?.version) this.#looks.within(0);
+    this.#sharding = state.sharding;
+  }
+
+  /** The shards that the table gives this node. The node checks the region itself: no mistake of a leader puts data outside its home. */
+  #wanted(state: ControlState): Shard[] {
+    const { id, region } = this.#parts.config.node;
+    return allShards(state).filter((shard) => {
+      const home = state.homes.get(shard.home);
+      const mayOpen =
+        this.#tenures.has(shard.number) || this.#found?.has(shard.number) || (home && isInside(home, region));
+      return mayOpen && roleIn(holdersOf(state, shard), id) !== "left";
+    });
+  }
+
+  async #lookOrFail(): Promise<number> {
+    try {
+      await this.#look();
+      return this.waits.size > 0 ? BUSY_LOOK_MS : LOOK_MS;
+    } catch (error) {
+      const reason = error instanceof Error ? error.message : String(error);
+      if (!this.#isStopped) this.#parts.onFailure(reason);
+      return LOOK_MS;
+    }
+  }
+
+  async #look(): Promise<void> {
+    this.#found ??= await this.#findFolders();
+    const problems = await this.#openAll();
+    const dues: [Tenure, Due][] = [];
+    for (const tenure of [...this.#tenures.values()]) dues.push([tenure, await this.#dueOf(tenure)]);
+    this.waits.clear();
+    for (const [name, why] of problems) this.waits.set(name, why);
+    for (const [{ held }, due] of dues)
+      if (due.kind !== "nothing")
+        this.waits.set(held.shard.name, due.kind === "waits" ? due.why : "the cluster has to agree");
+    if (this.#isStopped) return;
+    await this.#report(dues).catch(withoutLeader);
+    await this.#erase(dues.filter(([, { kind }]) => kind === "erase").map(([tenure]) => tenure));
+  }
+
+  async #findFolders(): Promise<Map<number, Shard>> {
+    const { world, config } = this.#parts;
+    const found = new Map<number, Shard>();
+    for (const name of await world.disk.listStores(shardsFolder(config))) {
+      const shard = await shardInFolder(config, world, name);
+      if (shard === "empty") await world.disk.removeStore(folderOf(config, name));
+      else if (shard) found.set(shard.number, shard);
+      else world.log.warn("shard.foreign-folder", { folder: folderOf(config, name) });
+    }
+    return found;
+  }
+
+  /** Opens the folders that are there, and makes those that the table asks for. Returns why some can't be opened now, by name. */
+  async #openAll(): Promise<Map<string, string>> {
+    const { plane } = this.#parts;
+    const problems = new Map<string, string>();
+    for (const shard of [...(this.#found?.values() ?? []), ...(plane.state ? this.#wanted(plane.state) : [])]) {
+      const { state } = plane;
+      if (this.#isStopped || !state) break;
+      // This node's state may be older than its folders after a crash.
+      if (shard.number > (state.sharding?.made ?? 0)) continue;
+      const known = this.find(shard.number);
+      if (known && (known.role !== "left" || roleIn(holdersOf(state, shard), known.replica.node) === "left")) continue;
+      if (known) await this.#close(known);
+      const other = this.all.find((held) => held.shard.name === shard.name);
+      const why = other
+        ? "the folder of an earlier home with this name is still there"
+        : await this.#open(shard, state);
+      if (why !== null) problems.set(shard.name, why);
+    }
+    return problems;
+  }
+
+  /** Returns why the shard can't be opened now; null if it is open. */
+  async #open(shard: Shard, state: ControlState): Promise<string | null> {
+    try {
+      const held = await HeldShard.open(this.#parts, shard, state);
+      this.#found?.delete(shard.number);
+      this.#tenures.set(shard.number, new Tenure(held));
+      this.#portions.shards = this.#tenures.size;
+      held.follow(this.#parts.plane.state ?? state);
+      for (const listener of this.#listeners) listener(held);
+      this.#parts.world.log.info("shard.opened", { shard: shard.name, role: held.role });
+      return null;
+    } catch (error) {
+      if (error instanceof DiskFullError || (error instanceof InputError && NO_ROOM.has(error.slug)))
+        return error.message;
+      throw error;
+    }
+  }
+
+  async #dueOf(tenure: Tenure): Promise<Due> {
+    const { state } = this.#parts.plane;
+    const holders = state && holdersOf(state, tenure.held.shard);
+    // Without holders the home was removed, which the cluster agrees to only for an empty one.
+    return holders ? tenure.look(holders) : { kind: "erase" };
+  }
+
+  async #report(dues: readonly [Tenure, Due][]): Promise<void> {
+    const { plane, config } = this.#parts;
+    const opened = dues.flatMap(([{ held }, { kind }]) => (kind === "opened" ? [held.shard.number] : []));
+    const done = dues.flatMap(([{ held }, due]) =>
+      due.kind === "done" ? [{ shard: held.shard.number, since: due.since }] : [],
+    );
+    if (opened.length + done.length === 0) return;
+    const member = config.node.id;
+    const said = { by: member, reason: null, ifVersion: null };
+    await plane.propose({ kind: "holder-report", member, opened, done, ...said }, AGREE_TIMEOUT_MS);
+  }
+
+  /** Erases only by a state that the leader confirms. By an old state, two former holders could hand over to each other, and both erase. */
+  async #erase(tenures: readonly Tenure[]): Promise<void> {
+    const { plane, world, config } = this.#parts;
+    if (tenures.length === 0 || !(await plane.read(AGREE_TIMEOUT_MS).catch(withoutLeader))) return;
+    for (const tenure of tenures) {
+      const { held } = tenure;
+      const isDue = (await this.#dueOf(tenure)).kind === "erase";
+      if (!isDue || !plane.state || roleIn(holdersOf(plane.state, held.shard), config.node.id) !== "left") continue;
+      await this.#close(held);
+      await world.disk.removeStore(folderOf(config, held.shard.name));
+      this.waits.delete(held.shard.name);
+      world.log.info("shard.erased", { shard: held.shard.name });
+    }
+  }
+
+  #close(held: HeldShard): Promise<void> {
+    this.#tenures.delete(held.shard.number);
+    this.#portions.shards = this.#tenures.size;
+    return held.close();
+  }
+}
+
+/** The next look asks again. */
+function withoutLeader(error: unknown): null {
+  if (error instanceof InputError || error instanceof OutcomeUnknown) return null;
+  throw error;
+}

@@ -1,0 +1,75 @@
+import type { Holders } from "../../control/homes.ts";
+import type { HeldShard } from "./held-shard.ts";
+
+/** What is due for a shard at this node. */
+export type Due =
+  | { readonly kind: "nothing" }
+  | { readonly kind: "waits"; readonly why: string }
+  /** Tell the cluster that the folder of a new shard is there. */
+  | { readonly kind: "opened" }
+  /** Tell the cluster that this node has come, or can go. */
+  | { readonly kind: "done"; readonly since: number }
+  | { readonly kind: "erase" };
+
+const waits = (why: string): Due => ({ kind: "waits", why });
+
+/** One node's time as a holder of one shard. The node comes when it has what more than half of the holders have. It goes when each other
+ *  holder has all that it has. It erases its folder only after the same was found again, once nothing can be written here any more. */
+export class Tenure {
+  readonly held: HeldShard;
+  /** What the other holders must have, and for which step. */
+  #mark: { readonly step: number | "left"; readonly vectors: ReturnType<HeldShard["replica"]["written"]> } | null =
+    null;
+
+  constructor(held: HeldShard) {
+    this.held = held;
+  }
+
+  async look(holders: Holders): Promise<Due> {
+    const { role, replica, others } = this.held;
+    if (role === "left") return this.#afterLeaving();
+    const { change, unopened } = holders;
+    if (!this.held.isReady) others.hurry();
+    if (role === "coming" && change) {
+      if (!replica.readiness.isCaughtUpWithMost()) return waits("copying from more than half of the holders");
+      return (await this.held.noteWhole()) ? { kind: "done", since: change.since } : waits("the disk is full");
+    }
+    if (!this.held.isWhole) return this.#afterLoss();
+    if (unopened?.includes(replica.node)) return { kind: "opened" };
+    if (role === "going" && change) return this.#handOver(change.since) ?? { kind: "done", since: change.since };
+    return this.held.isReady ? { kind: "nothing" } : waits("catching up with the other holders");
+  }
+
+  /** The table names this node, and its folder is new: the disk was emptied. Records that are not copied yet would look deleted. */
+  async #afterLoss(): Promise<Due> {
+    const { owners, readiness } = this.held.replica;
+    if (owners.others.length === 0 || readiness.isCaughtUp()) await this.held.noteWhole();
+    return waits("copying the shard again, because its folder was emptied");
+  }
+
+  /** Null once the other holders have all that was here when this step began. */
+  #handOver(step: number | "left"): Due | null {
+    const { replica, others } = this.held;
+    if (this.#mark?.step !== step) {
+      if (this.held.isWhole && !this.#hasHandedOn())
+        return waits("others take over its shares of counters with bounds");
+      if (step === "left") {
+        if (this.held.busy > 0) return waits("answering its last requests");
+        this.held.seal();
+        if (replica.status().queueDepth > 0) return waits("committing its last writes");
+      }
+      this.#mark = { step, vectors: replica.written() };
+    }
+    return others.haveAll(this.#mark.vectors) ? null : waits("handing over what other holders lack");
+  }
+
+  #hasHandedOn(): boolean {
+    const { replica } = this.held;
+    return replica.owners.notServing !== null || replica.hasHandedOn();
+  }
+
+  /** A holder that was given up may come back with acknowledged writes that no other node has. */
+  #afterLeaving(): Due {
+    return this.#handOver("left") ?? { kind: "erase" };
+  }
+}

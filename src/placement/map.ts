@@ -1,0 +1,71 @@
+import { hashKey } from "../../crdt/index.ts";
+import { EVERYWHERE_NAME, type Holders, type Home, type HomeMap, homeOf } from "../control/homes.ts";
+import { sorted } from "../control/state.ts";
+import type { Sha256 } from "../kernel/hashing.ts";
+import type { RowKey } from "../storage/store.ts";
+
+// Pure: in which shard a key is.
+
+/** One replica of the cluster: a shard of a home, or the data that every node holds. */
+export interface Shard {
+  readonly home: string;
+  /** Counts from 0 in each home. */
+  readonly index: number;
+  /** `eu.7`: for people, and for the shard's folder. */
+  readonly name: string;
+  /** No other shard of this cluster ever has this number. */
+  readonly number: number;
+}
+
+export const EVERYWHERE: Shard = { home: EVERYWHERE_NAME, index: 0, name: EVERYWHERE_NAME, number: 0 };
+
+export interface Hashing {
+  readonly sha256: Sha256;
+  readonly salt: Uint8Array;
+}
+
+export function shardAt({ home, first }: Pick<Home, "home" | "first">, index: number): Shard {
+  return { home, index, name: `${home}.${index}`, number: first + index };
+}
+
+export function shardsOf(home: Readonly<Home>): Shard[] {
+  return home.holders.map((_, index) => shardAt(home, index));
+}
+
+/** The shards of all homes, by the homes' names. EVERYWHERE is not among them. */
+export function allShards({ homes }: HomeMap): Shard[] {
+  return sorted(homes).flatMap(shardsOf);
+}
+
+/** The shards in which keys of this bucket can be. */
+export function shardsOfBucket(map: HomeMap, bucket: string): Shard[] {
+  const home = homeOf(map, bucket);
+  return home ? shardsOf(home) : [EVERYWHERE];
+}
+
+export function shardOfKey(map: HomeMap, hashing: Hashing, key: RowKey): Shard {
+  const home = homeOf(map, key.bucket);
+  return home ? shardIn(home, hashing, key) : EVERYWHERE;
+}
+
+/** The first four bytes of a key's hash choose its partition, so the fifth chooses its shard. */
+export function shardIn(home: Readonly<Home>, { sha256, salt }: Hashing, { bucket, key }: RowKey): Shard {
+  if (home.shards === 1) return shardAt(home, 0);
+  const { together } = home;
+  const hash =
+    together === null ? hashKey(sha256, salt, bucket, key) : hashKey(sha256, salt, "", key.split(together, 1)[0] ?? "");
+  return shardAt(home, ((hash[4] ?? 0) * home.shards) >> 8);
+}
+
+/** Undefined if no home has such a shard. */
+export function shardNumbered({ homes }: HomeMap, number: number): Shard | undefined {
+  if (number === EVERYWHERE.number) return EVERYWHERE;
+  for (const home of homes.values()) if (home.holders[number - home.first]) return shardAt(home, number - home.first);
+  return undefined;
+}
+
+/** Undefined if the shard's home is not among these: it was removed, or is newer. */
+export function holdersOf({ homes }: HomeMap, shard: Shard): Holders | undefined {
+  const home = homes.get(shard.home);
+  return home?.holders[shard.number - home.first];
+}

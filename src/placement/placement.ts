@@ -1,0 +1,46 @@
+import type { NodeId } from "../kernel/ids.ts";
+import { peerAddressIn } from "../plane/ownership.ts";
+import type { ControlPlane } from "../plane/plane.ts";
+import type { Closer } from "../storage/closing.ts";
+import type { RowKey } from "../storage/store.ts";
+import type { Address } from "../world/world.ts";
+import type { ShardParts } from "./holding/held-shard.ts";
+import type { Portions } from "./holding/portions.ts";
+import { Shards } from "./holding/shards.ts";
+import { EVERYWHERE, type Shard, shardOfKey } from "./map.ts";
+import { ClientLinks } from "./sending/client-links.ts";
+import { HolderOrder } from "./sending/holder-order.ts";
+import { SendingOn } from "./sending/sending-on.ts";
+
+export interface PlacementParts extends Omit<ShardParts, "config"> {
+  readonly plane: ControlPlane;
+  readonly portions: Portions;
+}
+
+/** A node's part in homes: the shards that it holds, and its ways to the holders of all others. */
+export interface Placement {
+  readonly shards: Shards;
+  /** For questions about a shard. */
+  readonly sending: SendingOn;
+  /** For questions to a certain node that are about no shard. */
+  readonly links: ClientLinks;
+  readonly order: HolderOrder;
+  /** The shard of a key, by this node's present state. */
+  shardOf(key: RowKey): Shard;
+}
+
+export function openPlacement({ portions, ...given }: PlacementParts, closers: Closer[]): Placement {
+  const config = portions.ofShard;
+  const { world, plane, everywhere, gossipedAddress, onFailure } = given;
+  const shards = new Shards({ ...given, config }, portions);
+  closers.push(() => shards.stop());
+  const addressOf = (node: string): Address | null =>
+    gossipedAddress(node as NodeId) ?? peerAddressIn(plane.state, node, config.cluster);
+  const links = new ClientLinks({ world, door: everywhere.door, addressOf, onFailure });
+  closers.push(() => links.stop());
+  const order = new HolderOrder({ world, everywhere });
+  const sending = new SendingOn({ world, self: config.node.id, plane, shards, links, order });
+  const hashing = { sha256: world.sha256, salt: config.cluster.salt };
+  const shardOf = (key: RowKey): Shard => (plane.state ? shardOfKey(plane.state, hashing, key) : EVERYWHERE);
+  return { shards, sending, links, order, shardOf };
+}

@@ -1,0 +1,71 @@
+import { present } from "../kernel/assert.ts";
+import { RefusedItem, type WriteRequest, type WriteResult } from "./api.ts";
+import { checkRequest } from "./limits/admission.ts";
+import type { Parts, ReplicaOptions } from "./parts.ts";
+import type { ShownElsewhere } from "./reading/shown-elsewhere.ts";
+import { mayNeedShares } from "./shares/sharing.ts";
+import type { Accepted } from "./writing/jobs.ts";
+import { isLacking, writeAgain } from "./writing/patient-writes.ts";
+import { resultOf } from "./writing/write-result.ts";
+
+type Options = Pick<ReplicaOptions, "owners" | "config">;
+
+/** The way of clients' writes into a replica: admission, then shares and waiting if the write needs them, then the pipeline. */
+export class ClientWrites {
+  readonly #o: Options;
+  readonly #parts: Parts;
+  readonly #shownElsewhere: ShownElsewhere;
+
+  constructor(options: Options, parts: Parts, shownElsewhere: ShownElsewhere) {
+    this.#o = options;
+    this.#parts = parts;
+    this.#shownElsewhere = shownElsewhere;
+  }
+
+  #admit(request: WriteRequest): void {
+    const { owners, config } = this.#o;
+    owners.mustServe(request.bucket);
+    owners.fence?.(request);
+    owners.keys.mustHaveSome();
+    checkRequest(request, config.limits);
+    this.#parts.room.admit(request);
+  }
+
+  async #write(requests: readonly WriteRequest[], isAtomic: boolean): Promise<(Accepted | Error)[]> {
+    const { sharing, waiting } = this.#parts;
+    if (this.#shownElsewhere.hasAny()) await this.#shownElsewhere.arrived(requests);
+    const results = await sharing.write(requests, isAtomic);
+    if (!isLacking(results)) return results;
+    const write = (late: readonly WriteRequest[]): ReturnType<typeof sharing.write> => sharing.write(late, isAtomic);
+    return writeAgain(write, waiting, { requests, isAtomic, results });
+  }
+
+  async write(request: WriteRequest): Promise<WriteResult> {
+    this.#admit(request);
+    const isPlain = !request.mark && !this.#shownElsewhere.hasAny() && !mayNeedShares(request);
+    const [result] = await (isPlain ? this.#parts.pipeline.write([request]) : this.#write([request], false));
+    if (result instanceof Error) throw result;
+    return resultOf(present(result, "one request has one result"), this.#parts.lives);
+  }
+
+  async writeAll(requests: readonly WriteRequest[], isAtomic: boolean): Promise<(WriteResult | Error)[]> {
+    const refused = new Map<number, Error>();
+    const good = requests.filter((request, i) => {
+      try {
+        this.#admit(request);
+        return true;
+      } catch (error) {
+        if (!(error instanceof Error)) throw error;
+        refused.set(i, error);
+        return false;
+      }
+    });
+    const [first] = refused;
+    if (isAtomic && first) return requests.map(() => new RefusedItem(...first));
+    const results = (good.length > 0 ? await this.#write(good, isAtomic) : []).values();
+    return requests.map((_, i) => {
+      const result = refused.get(i) ?? present(results.next().value, "each accepted request has a result");
+      return result instanceof Error ? result : resultOf(result, this.#parts.lives);
+    });
+  }
+}
