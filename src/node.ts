@@ -127,7 +127,7 @@ export async function startNode(config: Config, outerWorld: World, extras: NodeE
     });
     obey(policies, plane, replica, world, closers);
     const below = { config, world, extras, replica, plane, bucketKeys, gossip: () => gossip };
-    const served: Served = openServed({ ...below, policies, portions, reach, fail }, closers);
+    const served: Served = openServed({ ...below, policies, portions, reach, store, fail }, closers);
     const { placement } = served;
     const audit = await openAudit({ config, world, extras }, closers);
     const backups = openBackups({ config, world, replica, plane, bucketKeys }, store, closers);
@@ -201,7 +201,10 @@ function openServed(parts: ServedParts, closers: Closer[]): Served {
   const editing = openEditing({ config, world, replica, plane, engines }, closers);
   const isAlive = (node: NodeId): boolean => gossip()?.member(node)?.state === "alive";
   const shared = { world, plane, policies, portions, engines, isAlive, ...reach, ...(tuning && { tuning }) };
-  const placement = openPlacement({ ...shared, everywhere: replica, onFailure: fail }, closers);
+  const placement = openPlacement(
+    { ...shared, everywhere: replica, usage: () => parts.store.usage(), onFailure: fail },
+    closers,
+  );
   const queries = extras.queries ? new Queries({ ...extras.queries, replica, policies, plane, world }) : null;
   closers.push(async () => queries?.stop());
   return { ...editing, placement, queries };
@@ -215,6 +218,7 @@ interface ServedParts
   readonly policies: Policies;
   readonly portions: Portions;
   readonly reach: Reach;
+  readonly store: LateRows;
   readonly fail: (reason: string) => void;
 }
 

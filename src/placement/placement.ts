@@ -7,12 +7,13 @@ import type { Address } from "../world/world.ts";
 import type { ShardParts } from "./holding/held-shard.ts";
 import type { Portions } from "./holding/portions.ts";
 import { Shards } from "./holding/shards.ts";
+import { Reports, type ReportsOptions } from "./load/reports.ts";
 import { EVERYWHERE, type Shard, shardOfKey } from "./map.ts";
 import { ClientLinks } from "./sending/client-links.ts";
 import { HolderOrder } from "./sending/holder-order.ts";
 import { SendingOn } from "./sending/sending-on.ts";
 
-export interface PlacementParts extends Omit<ShardParts, "config"> {
+export interface PlacementParts extends Omit<ShardParts, "config">, Pick<ReportsOptions, "usage"> {
   readonly plane: ControlPlane;
   readonly portions: Portions;
 }
@@ -25,6 +26,7 @@ export interface Placement {
   /** For questions to a certain node that are about no shard. */
   readonly links: ClientLinks;
   readonly order: HolderOrder;
+  readonly reports: Reports;
   /** The shard of a key, by this node's present state. */
   shardOf(key: RowKey): Shard;
 }
@@ -38,9 +40,11 @@ export function openPlacement({ portions, ...given }: PlacementParts, closers: C
     gossipedAddress(node as NodeId) ?? peerAddressIn(plane.state, node, config.cluster);
   const links = new ClientLinks({ world, door: everywhere.door, addressOf, onFailure });
   closers.push(() => links.stop());
+  const reports = new Reports({ ...given, shards });
+  closers.push(() => reports.stop());
   const order = new HolderOrder({ world, everywhere });
   const sending = new SendingOn({ world, self: config.node.id, plane, shards, links, order });
   const hashing = { sha256: world.sha256, salt: config.cluster.salt };
   const shardOf = (key: RowKey): Shard => (plane.state ? shardOfKey(plane.state, hashing, key) : EVERYWHERE);
-  return { shards, sending, links, order, shardOf };
+  return { shards, sending, links, order, reports, shardOf };
 }

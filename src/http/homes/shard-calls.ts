@@ -128,6 +128,8 @@ export class ShardCalls {
   }
 
   async #answerHere(held: HeldShard, asked: Addressed): Promise<Answer> {
+    const { route, call } = asked;
+    held.load.note(isRead(call.method), route === "kv" || route === "ops" ? call.path : null);
     held.busy += 1;
     const answer = await answerAt(this.#siteOf(held), asked);
     held.busy -= 1;

@@ -24,6 +24,7 @@ import { fenceOf } from "./fence.ts";
 import { folderOf, markOf, SHARD_NOTE, WHOLE_NOTE } from "./folders.ts";
 import { keysOf } from "./keys.ts";
 import { OtherHolders } from "./other-holders.ts";
+import { ShardLoad } from "./shard-load.ts";
 
 /** A node has many shards, so each has fewer leaves, and compares less often. Pushes don't wait for comparisons. */
 const LEAF_BITS_MAX = 8;
@@ -70,6 +71,7 @@ export class HeldShard {
   readonly documents: Documents;
   readonly hub: Hub;
   readonly others: OtherHolders;
+  readonly load: ShardLoad = new ShardLoad();
   /** Run in reverse order when the shard closes. */
   readonly closers: Closer[];
   readonly #parts: ShardParts;

@@ -1,0 +1,180 @@
+import { z } from "zod";
+import { SHARDS_MAX } from "../../control/homes.ts";
+import { count, parseBody } from "../../peer/frames.ts";
+import type { PlaneApi } from "../../plane/api.ts";
+import type { Replica } from "../../replication/replica.ts";
+import { ignorePassing } from "../../replication/terms/passing.ts";
+import type { Timer, World } from "../../world/world.ts";
+import type { HeldShard } from "../holding/held-shard.ts";
+import type { Shards } from "../holding/shards.ts";
+
+const QUESTION = "shards";
+/** How many heartbeats lie between two reports. Longer: the steward and operators see changes later; shorter: more small messages. */
+const TELL_EVERY = 5;
+const TIMEOUT_MS = 5_000;
+/** Counting many conflicts takes the store some time, so it is done for one report in this many. */
+const COUNT_EVERY = 4;
+const WAITS_CHARS = 300;
+
+const rate = z.number().min(0);
+const shardReport = z.object({
+  shard: count,
+  /** The shard's files, its log included. */
+  bytes: count,
+  records: count,
+  conflicts: count,
+  /** Requests and writes a second that this holder has answered and made. */
+  reads: rate,
+  writes: rate,
+  /** Equal at all holders that have the same data. */
+  digest: z.string().max(64),
+  damagedLeaves: count,
+  isReady: z.boolean(),
+  /** What the holder waits for while it comes, starts or goes. */
+  waits: z.string().max(WAITS_CHARS).nullable(),
+});
+export type ShardReport = z.infer<typeof shardReport>;
+
+const reportBody = z.object({
+  freeBytes: count.nullable(),
+  totalBytes: count.nullable(),
+  shards: z.array(shardReport).max(SHARDS_MAX),
+});
+type ReportBody = z.infer<typeof reportBody>;
+
+/** What a node has said about its disk and its shards. It names no key, so it may leave a home's regions. */
+export interface NodeReport extends Omit<ReportBody, "shards"> {
+  /** When this node heard it (monotonic ms). */
+  readonly atMs: number;
+  /** By the shard's number. */
+  readonly shards: ReadonlyMap<number, ShardReport>;
+}
+
+export interface ReportsOptions {
+  readonly world: World;
+  readonly everywhere: Replica;
+  readonly plane: Pick<PlaneApi, "state" | "onChange">;
+  readonly shards: Shards;
+  /** Asks about the disk of the data directory. */
+  readonly usage: HeldShard["store"]["usage"];
+}
+
+interface Counted {
+  readonly atMs: number;
+  readonly reads: number;
+  readonly writes: number;
+  readonly conflicts: number;
+}
+
+/** Lets all nodes of a cluster with homes tell each other how large and how busy their shards are. One question serves both nodes. */
+export class Reports {
+  readonly #o: ReportsOptions;
+  readonly #reports = new Map<string, NodeReport>();
+  readonly #counted = new WeakMap<HeldShard, Counted>();
+  readonly #stopFollowing: () => void;
+  #own: ReportBody = { freeBytes: null, totalBytes: null, shards: [] };
+  #rounds = 0;
+  #timer: Timer | null = null;
+  #isStopped = false;
+
+  constructor(options: ReportsOptions) {
+    this.#o = options;
+    const { everywhere, plane } = options;
+    everywhere.door.answerTo(QUESTION, async (body, { node }) => {
+      this.#keep(node, parseBody(reportBody, body));
+      return this.#own;
+    });
+    this.#stopFollowing = plane.onChange(() => this.#begin(0));
+    this.#begin(0);
+  }
+
+  /** Undefined if the node has not reported since this node started. */
+  of(node: string): NodeReport | undefined {
+    return this.#reports.get(node);
+  }
+
+  /** The time between two reports of a node. */
+  get everyMs(): number {
+    return TELL_EVERY * this.#o.everywhere.door.heartbeatMs;
+  }
+
+  /** A node's report, unless the node has missed some rounds. */
+  freshOf(node: string): NodeReport | undefined {
+    const report = this.#reports.get(node);
+    return report && this.#o.world.clock.monotonicMs() - report.atMs < 3 * this.everyMs ? report : undefined;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#stopFollowing();
+    this.#timer?.cancel();
+  }
+
+  #begin(afterMs: number): void {
+    if (this.#timer || this.#isStopped || !this.#o.plane.state?.homes.size) return;
+    this.#timer = this.#o.world.timers.after(afterMs, () => {
+      void this.#round().then(() => {
+        this.#timer = null;
+        this.#begin(this.everyMs);
+      });
+    });
+  }
+
+  async #round(): Promise<void> {
+    const { everywhere, plane, world } = this.#o;
+    await this.#measure().catch(ignorePassing);
+    for (const node of this.#reports.keys()) if (!plane.state?.members.has(node)) this.#reports.delete(node);
+    const sinceMs = world.clock.monotonicMs() - this.everyMs / 2;
+    for (const peer of everywhere.readiness.peers()) {
+      if (!peer.isUp || (this.#reports.get(peer.node)?.atMs ?? sinceMs) > sinceMs) continue;
+      void peer
+        .ask(QUESTION, this.#own, TIMEOUT_MS)
+        .then((body) => this.#keep(peer.node, parseBody(reportBody, body)))
+        .catch(ignorePassing);
+    }
+  }
+
+  async #measure(): Promise<void> {
+    const { shards, usage, everywhere } = this.#o;
+    const countsConflicts = this.#rounds++ % COUNT_EVERY === 0;
+    const told: ShardReport[] = [];
+    for (const held of shards.all) {
+      // The shard may have been closed meanwhile.
+      const report =
+        shards.find(held.shard.number) && (await this.#reportOf(held, countsConflicts).catch(ignorePassing));
+      if (report) told.push(report);
+    }
+    if (this.#isStopped) return;
+    const { freeBytes, totalBytes } = await usage();
+    const known = (bytes: number): number | null => (Number.isFinite(bytes) ? Math.floor(bytes) : null);
+    this.#own = { freeBytes: known(freeBytes), totalBytes: known(totalBytes), shards: told };
+    this.#keep(everywhere.node, this.#own);
+  }
+
+  async #reportOf(held: HeldShard, countsConflicts: boolean): Promise<ShardReport> {
+    const { shard, replica, store, load } = held;
+    const before = this.#counted.get(held);
+    const [{ dataBytes }, conflicts] = await Promise.all([
+      store.usage(),
+      before && !countsConflicts ? before.conflicts : replica.countConflicts(),
+    ]);
+    const { records, digest, partitions, writes } = replica.status();
+    const now = { atMs: this.#o.world.clock.monotonicMs(), reads: load.reads, writes, conflicts };
+    const perSecond = (of: "reads" | "writes"): number =>
+      before && now.atMs > before.atMs ? (1_000 * (now[of] - before[of])) / (now.atMs - before.atMs) : 0;
+    this.#counted.set(held, now);
+    load.turn();
+    return {
+      ...{ shard: shard.number, bytes: dataBytes, records, conflicts, digest, isReady: held.isReady },
+      reads: perSecond("reads"),
+      writes: perSecond("writes"),
+      damagedLeaves: partitions.reduce((sum, { damagedLeaves }) => sum + damagedLeaves, 0),
+      waits: this.#o.shards.waits.get(shard.name)?.slice(0, WAITS_CHARS) ?? null,
+    };
+  }
+
+  #keep(node: string, { shards, ...disk }: ReportBody): void {
+    const atMs = this.#o.world.clock.monotonicMs();
+    this.#reports.set(node, { ...disk, atMs, shards: new Map(shards.map((one) => [one.shard, one])) });
+  }
+}
