@@ -6,6 +6,7 @@ import type { Control, RecentCommand, Result } from "./apply.ts";
 import { RECENT_MAX } from "./apply.ts";
 import { type Command, commandSchema } from "./commands.ts";
 import { HOMES_BYTES_MAX, HOMES_MAX, homeSchema, shardingSchema } from "./homes.ts";
+import { MOVES_BYTES_MAX, MOVES_MAX, moveSchema, PINS_MAX, pinSchema } from "./moves.ts";
 import { REFUSALS, type Slug } from "./refusals.ts";
 import {
   accessRoleSchema,
@@ -44,7 +45,7 @@ import { agreedTextSchema, TEXTS_BYTES_MAX, TEXTS_MAX } from "./texts.ts";
 /** The longest text takes half of this, if each of its characters is escaped. Commands about many shards may take all of it, all others
  *  less than 4 KiB. */
 export const COMMAND_BYTES_MAX = 131_072;
-export const STATE_BYTES_MAX: number = 7 * 2 ** 20 + TEXTS_BYTES_MAX + HOMES_BYTES_MAX;
+export const STATE_BYTES_MAX: number = 7 * 2 ** 20 + TEXTS_BYTES_MAX + HOMES_BYTES_MAX + MOVES_BYTES_MAX;
 /** Limit for the state together with the recent commands. */
 export const SNAPSHOT_BYTES_MAX: number = STATE_BYTES_MAX + 2 ** 20;
 
@@ -96,6 +97,8 @@ const stateSchema = z.strictObject({
   /** Left out if there are none: nodes of level 2 don't know them. */
   homes: z.array(homeSchema).min(1).max(HOMES_MAX).exactOptional(),
   sharding: shardingSchema.exactOptional(),
+  pins: z.array(pinSchema).min(1).max(PINS_MAX).exactOptional(),
+  moves: z.array(moveSchema).min(1).max(MOVES_MAX).exactOptional(),
   buckets: z.array(bucketSchema).max(MANY_MAX),
   policies: z.array(bucketPolicySchema).max(MANY_MAX),
   /** From feature level 2 on. Left out if there are none, because nodes of level 1 can't read it. */
@@ -118,7 +121,8 @@ const stateSchema = z.strictObject({
 type PlainState = z.infer<typeof stateSchema>;
 
 /** The state with its tables as lists, sorted by key. */
-function plainOf({ tables, limits, bucketKeys, endedRuns, texts, homes, ...state }: ControlState): PlainState {
+function plainOf(whole: ControlState): PlainState {
+  const { tables, limits, bucketKeys, endedRuns, texts, homes, pins, moves, ...state } = whole;
   return {
     ...state,
     ...(tables.size > 0 && { tables: sorted(tables) }),
@@ -127,6 +131,8 @@ function plainOf({ tables, limits, bucketKeys, endedRuns, texts, homes, ...state
     ...(endedRuns.size > 0 && { endedRuns: sorted(endedRuns) }),
     ...(texts.size > 0 && { texts: sorted(texts) }),
     ...(homes.size > 0 && { homes: sorted(homes) }),
+    ...(pins.size > 0 && { pins: sorted(pins) }),
+    ...(moves.size > 0 && { moves: sorted(moves) }),
     members: sorted(state.members),
     removed: { ids: sorted(state.removed.ids), floorMs: state.removed.floorMs },
     buckets: sorted(state.buckets),
@@ -144,6 +150,8 @@ function stateOf(plain: PlainState): ControlState {
     members: new Map(plain.members.map((one) => [one.id, one])),
     removed: { ids: new Map(plain.removed.ids.map((one) => [one.id, one])), floorMs: plain.removed.floorMs },
     homes: new Map(plain.homes?.map((one) => [one.home, one])),
+    pins: new Map(plain.pins?.map((one) => [one.bucket, one])),
+    moves: new Map(plain.moves?.map((one) => [one.bucket, one])),
     buckets: new Map(plain.buckets.map((one) => [one.bucket, one])),
     policies: new Map(plain.policies.map((one) => [placeOfPolicy(one), one])),
     tables: new Map(plain.tables?.map((one) => [one.table, one])),

@@ -24,11 +24,19 @@ export function setHome(state: ControlState, command: CommandOf<"set-home">, ver
   const homes = new Map(state.homes);
   if (settings === null) {
     if (!homes.delete(name)) refuse("no-such-home", `there is no home ${name}: see \`starling home ls\``);
+    mustBeUnnamed(state, name);
     return remapped(withHomes(state, homes, version), version);
   }
   mustBeSound(state, name, settings);
   const home = old ? changed(old, settings, version) : made(state, command, settings, version);
   return remapped(withHomes(state, homes.set(name, home), version), version);
+}
+
+function mustBeUnnamed({ pins, moves }: ControlState, name: string): void {
+  const move = sorted(moves).find(({ from, to }) => from === name || to === name);
+  if (move) refuse("home-in-use", `bucket ${move.bucket} moves from ${move.from} to ${move.to}: wait, or cancel that`);
+  const pin = sorted(pins).find(({ home }) => home === name);
+  if (pin) refuse("home-in-use", `bucket ${pin.bucket} was moved to home ${name}: move it to another home first`);
 }
 
 function mustBeSound(state: ControlState, name: string, { buckets, regions }: HomeSettings): void {
@@ -80,15 +88,20 @@ function made(state: ControlState, command: CommandOf<"set-home">, settings: Hom
 /** The state after buckets may have got another home. */
 export function remapped(state: ControlState, version: number): ControlState {
   const { made = 0 } = state.sharding ?? {};
+  return { ...withKeysFollowing(state), sharding: { ...state.sharding, made, version, mapVersion: version } };
+}
+
+/** The state in which each key names the home of its bucket, and the home to which the bucket moves. */
+export function withKeysFollowing(state: ControlState): ControlState {
   const bucketKeys = new Map([...state.bucketKeys].map(([bucket, key]) => [bucket, following(state, key)]));
-  return { ...state, bucketKeys, sharding: { ...state.sharding, made, version, mapVersion: version } };
+  return { ...state, bucketKeys };
 }
 
 /** A replica never forgets a key, because peers compare how many they have. So a key names each home that its bucket has had. */
 function following(state: ControlState, key: Readonly<BucketKey>): Readonly<BucketKey> {
   const known = homesOfKey(key).filter((home) => home === EVERYWHERE_NAME || state.homes.has(home));
   const now = homeOf(state, key.bucket)?.home ?? EVERYWHERE_NAME;
-  const homes = known.includes(now) ? known : [...known, now];
+  const homes = [...new Set([...known, now, state.moves.get(key.bucket)?.to ?? now])];
   return key.homes === undefined && homes.length === 1 ? key : { ...key, homes };
 }
 

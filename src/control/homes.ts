@@ -1,4 +1,5 @@
 import { z } from "zod";
+import type { Pin } from "./moves.ts";
 import { count, MAX, name, text } from "./schemas.ts";
 
 // Homes: where buckets live, and which nodes hold each shard (docs/internals.md, Homes and shards). From feature level 3 on.
@@ -88,10 +89,14 @@ export type Sharding = z.infer<typeof shardingSchema>;
 /** The part of the agreed state that says where buckets live. */
 export interface HomeMap {
   readonly homes: ReadonlyMap<string, Readonly<Home>>;
+  /** The key is a bucket that has moved, or moves now. */
+  readonly pins?: ReadonlyMap<string, Readonly<Pin>>;
 }
 
 /** The home of a bucket; null if the bucket lives everywhere. */
-export function homeOf({ homes }: HomeMap, bucket: string): Readonly<Home> | null {
+export function homeOf({ homes, pins }: HomeMap, bucket: string): Readonly<Home> | null {
+  const pin = pins?.get(bucket);
+  if (pin) return homes.get(pin.home) ?? null;
   let found: Readonly<Home> | null = null;
   let longest = 0;
   for (const home of homes.values())

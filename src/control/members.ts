@@ -33,6 +33,8 @@ export function found({ cluster, partitionBits, founders, atMs }: CommandOf<"ini
     removed: { ids: new Map(), floorMs: 0 },
     placement: { kind: "everywhere", minOwners: null },
     homes: new Map(),
+    pins: new Map(),
+    moves: new Map(),
     buckets: new Map(),
     policies: new Map(),
     tables: new Map(),

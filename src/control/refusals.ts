@@ -51,6 +51,10 @@ export const REFUSALS = {
   "prefix-taken": 409,
   "outside-home": 409,
   "holds-shards": 409,
+  "home-in-use": 409,
+  "no-such-move": 404,
+  "bucket-moves": 409,
+  "same-home": 409,
 } as const;
 
 export type Slug = keyof typeof REFUSALS;

@@ -72,6 +72,8 @@ function setBucketKey(state: ControlState, command: CommandOf<"set-bucket-key">)
     refuse("wrong-key", old ? `bucket ${bucket} has another key` : `bucket ${bucket} isn't encrypted`);
   const table = sorted(state.tables).find(({ declaration }) => declaration.bucket === bucket);
   if (table) refuse("has-table", `table ${table.table} has bucket ${bucket}'s values in plain text: drop it first`);
+  if (!old && state.moves.has(bucket))
+    refuse("bucket-moves", `bucket ${bucket} moves to another home: encrypt it when the move has ended`);
   const home = homeOf(state, bucket);
   const next = { ...(old ?? (home && { homes: [home.home] })), bucket, fingerprint, wrapped };
   return { ...state, bucketKeys: put(state.bucketKeys, bucket, next, MAX.bucketKeys, "encrypted buckets") };

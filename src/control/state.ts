@@ -2,6 +2,7 @@ import type { z } from "zod";
 import { InputError } from "../kernel/assert.ts";
 import { compareText } from "../kernel/bytes.ts";
 import type { Home, Sharding } from "./homes.ts";
+import type { Move, Pin } from "./moves.ts";
 import type {
   AccessRole,
   AgreedSecurity,
@@ -38,6 +39,9 @@ export interface ControlState {
   readonly placement: Placement;
   readonly homes: ReadonlyMap<string, Readonly<Home>>;
   readonly sharding?: Readonly<Sharding>;
+  /** The key of both is a bucket. */
+  readonly pins: ReadonlyMap<string, Readonly<Pin>>;
+  readonly moves: ReadonlyMap<string, Readonly<Move>>;
   readonly buckets: ReadonlyMap<string, Readonly<Bucket>>;
   /** The key is made by `placeOfPolicy`. */
   readonly policies: ReadonlyMap<string, Readonly<BucketPolicy>>;

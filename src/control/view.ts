@@ -27,6 +27,7 @@ export function viewOf(state: ControlState): Tree {
     placement: { ...state.placement },
     // Holders change often, and GET /cluster/homes shows them.
     ...(state.homes.size > 0 && { homes: treeOf(state.homes, ({ holders: _, ...shown }) => shown) }),
+    ...(state.pins.size > 0 && { pins: treeOf(state.pins, (pin) => ({ ...pin })) }),
     buckets: treeOf(state.buckets, (bucket) => ({ ...bucket })),
     policies: treeOf(state.policies, (policy) => ({ ...policy })),
     tables: treeOf(state.tables, (table) => ({ ...table }) as unknown as Tree),
