@@ -80,7 +80,7 @@ function ofReplica(deps: HttpDeps, policies: Policies, shard: Shard): Pick<Api, 
   const { sha256 } = deps.world;
   const { salt, id: clusterId } = deps.config.cluster;
   const tokens = new Tokens({ sha256, salt, clusterId, endedRuns: deps.replica.owners.endedRuns, shard });
-  const facts = makeFacts({ sha256, salt, tokens }, policies);
+  const facts = makeFacts({ sha256, salt, tokens, shard }, policies);
   return {
     shard,
     tokens,
@@ -187,6 +187,11 @@ function sendProblem(api: Api, call: Call, problem: Problem, more: HeaderMap): W
 
 export function toResponse({ status, headers, body }: WholeAnswer): Response {
   return new Response(body, { status, headers });
+}
+
+/** False for a bucket of which this replica has only a copy: the bucket is moving here, or has moved away. */
+export function livesHere({ plane, shard }: Pick<Api, "plane" | "shard">, bucket: string): boolean {
+  return ((plane.state && homeOf(plane.state, bucket))?.home ?? EVERYWHERE.home) === shard.home;
 }
 
 // ---- sessions

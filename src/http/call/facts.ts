@@ -6,6 +6,7 @@ import { project, type Shown, typeShown } from "../../conflicts/projection.ts";
 import { present } from "../../kernel/assert.ts";
 import type { Sha256 } from "../../kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
+import { idIn } from "./conflict-ids.ts";
 import { etag, recordTag, rowMark } from "./etag.ts";
 import { type Answer, answerOf } from "./respond.ts";
 import { SetTexts } from "./set-texts.ts";
@@ -16,6 +17,8 @@ interface FactsParts {
   readonly sha256: Sha256;
   readonly salt: Uint8Array;
   readonly tokens: Tokens;
+  /** The replica that has the records. */
+  readonly shard: Parameters<typeof idIn>[0];
   readonly sets: SetTexts;
 }
 
@@ -127,10 +130,13 @@ export class Facts {
 
   /** The id of the record's conflict; null if it has none. */
   get conflict(): string | null {
-    if (this.#conflict === undefined)
-      this.#conflict =
-        this.conflicts.length === 0 ? null : conflictId(this.#parts.sha256, this.#found.keyHash, this.conflicts);
+    if (this.#conflict === undefined) this.#conflict = this.conflicts.length === 0 ? null : this.#makeConflictId();
     return this.#conflict;
+  }
+
+  #makeConflictId(): string {
+    const { shard, sha256 } = this.#parts;
+    return idIn(shard, conflictId(sha256, this.#found.keyHash, this.conflicts));
   }
 }
 

@@ -15,7 +15,10 @@ const NEWLINE = 10;
 /** Splits a text into lines and leaves out blank ones. Each list holds the lines of one received chunk. The function keeps one
  *  chunk and at most `maxLineBytes` of an incomplete line in memory. It reads on only when asked, so a slow consumer slows the
  *  sender. Throws InputError `not-text`. */
-export async function* linesOf(body: ReadableStream<Uint8Array>, maxLineBytes: number): AsyncGenerator<Line[]> {
+export async function* linesOf(
+  body: { getReader(): ReadableStreamDefaultReader<Uint8Array> },
+  maxLineBytes: number,
+): AsyncGenerator<Line[]> {
   const reader = body.getReader();
   const text = new SavedText();
   let held: Uint8Array[] = [];

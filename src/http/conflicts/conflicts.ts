@@ -2,11 +2,12 @@ import { TYPE_NAMES } from "../../../crdt/index.ts";
 import { tagOf } from "../../conflicts/opening.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { ConflictChange, ReadResult } from "../../replication/api.ts";
-import type { OpeningPlace, OpeningRange, RowKey } from "../../storage/store.ts";
-import { type Api, jsonResponse, rfc3339 } from "../api/api.ts";
+import type { OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../../storage/store.ts";
+import { type Api, jsonResponse, livesHere, rfc3339 } from "../api/api.ts";
 import { EventQueue } from "../api/event-queue.ts";
 import { eventStream, MAX_STREAMS } from "../api/sse.ts";
 import { type Call, checkParameters, integerOf, parseQuery, type Query } from "../call/call.ts";
+import { idIn } from "../call/conflict-ids.ts";
 import type { Facts } from "../call/facts.ts";
 import type { View } from "../call/json.ts";
 import type { Principal } from "../call/principal.ts";
@@ -21,41 +22,64 @@ import { findConflict } from "./open-conflict.ts";
 
 /** The parameters that filter a list of conflicts, or choose the conflicts to settle together. */
 export const CONFLICT_FILTERS = ["bucket", "prefix", "region", "author", "type", "olderThanMs"];
-const PAGE = ["order", "cursor", "limit"];
+export const PAGE: readonly string[] = ["order", "cursor", "limit"];
 const AGE_MS_MAX = 1e14;
 
 export interface ConflictsPage {
   readonly rows: readonly { readonly row: RowKey & ReadResult; readonly facts: Facts; readonly openedMs: number }[];
+  /** The place after which the next page begins; null if there is none. */
+  readonly next: OpeningPlace | null;
   /** The cursor of the next page; undefined if there is none. */
   readonly cursor: string | undefined;
 }
 
-/** One page of the conflicts that a request's parameters select. */
-export async function conflictsPage(api: Api, { caller }: Call, query: Query): Promise<ConflictsPage> {
+/** How a request's parameters cut a list of conflicts into pages. */
+export interface Paging {
+  readonly order: "key" | "age";
+  readonly limit: number;
+  readonly after: OpeningPlace | null;
+  cursorAt(place: OpeningPlace): string;
+}
+
+export function pagingOf({ tokens }: Api, query: Query): Paging {
   const order = query.get("order") ?? "key";
   if (order !== "key" && order !== "age") throw new InputError("bad-parameter", "order is key or age");
   const limit = integerOf(query, "limit", { min: 1, max: 1_000, otherwise: 100 });
-  const filter = filterOf(api, query);
   // Cursors of the first version of this program must stay valid, so newer filters are part of their scope only if they are used.
   const more = [...CONFLICT_FILTERS.slice(1), "order"].flatMap((name) => query.get(name) ?? "");
   const isPlain = more.every((value) => value === "");
   const scope = `conflicts\0${query.get("bucket") ?? ""}${isPlain ? "" : `\0${JSON.stringify(more)}`}`;
   const cursor = query.get("cursor");
-  const after = cursor === undefined ? null : placeOf(api.tokens.openCursor(scope, cursor));
+  const after = cursor === undefined ? null : placeOf(tokens.openCursor(scope, cursor));
+  return {
+    order,
+    limit,
+    after,
+    cursorAt: ({ bucket, key, openedMs }) => tokens.cursor(scope, [bucket, key, String(openedMs)]),
+  };
+}
+
+/** One page of the conflicts that a request's parameters select. */
+export async function conflictsPage(api: Api, { caller }: Call, query: Query): Promise<ConflictsPage> {
+  const filter = filterOf(api, query);
+  const { order, limit, after, cursorAt } = pagingOf(api, query);
   const walk = await walkOf(api, caller, filter.bucket, after);
-  if (walk === null) return { rows: [], cursor: undefined };
+  if (walk === null) return { rows: [], next: null, cursor: undefined };
   const found = await api.replica.conflicts({ order, ...filter, limit, maxBytes: PAGE_BYTES, ...walk.range });
   const openedMs = new Map(found.rows.map((row) => [`${row.bucket}/${row.key}`, row.openedMs]));
   const opened = ({ bucket, key }: RowKey): number => openedMs.get(`${bucket}/${key}`) ?? 0;
-  const { rows, next } = await wholePage(api, found);
+  const { rows, next: last } = await wholePage(api, found);
+  const following = walk.following === undefined ? null : { bucket: walk.following, key: "", openedMs: 0 };
+  const next = last ? { bucket: last.bucket, key: last.key, openedMs: opened(last) } : following;
   return {
     // A damaged row is listed by its earlier state. It may have been repaired since, and then have no conflict.
     rows: rows
-      .filter(({ row, facts }) => facts.conflict !== null && caller.may("read", row.bucket))
+      .filter(
+        ({ row, facts }) => facts.conflict !== null && caller.may("read", row.bucket) && livesHere(api, row.bucket),
+      )
       .map((one) => ({ ...one, openedMs: opened(one.row) })),
-    cursor: next
-      ? api.tokens.cursor(scope, [next.bucket, next.key, String(opened(next))])
-      : walk.following && api.tokens.cursor(scope, [walk.following, "", "0"]),
+    next,
+    cursor: next ? cursorAt(next) : undefined,
   };
 }
 
@@ -82,7 +106,7 @@ function placeOf([bucket, key, openedMs]: readonly string[]): OpeningPlace {
   return { bucket, key, openedMs: Number(openedMs ?? 0) };
 }
 
-function filterOf(api: Api, query: Query): Pick<OpeningRange, "bucket" | "prefix" | "tags" | "openedBeforeMs"> {
+export function filterOf(api: Api, query: Query): Pick<OpeningRange, "bucket" | "prefix" | "tags" | "openedBeforeMs"> {
   const [bucket, prefix, type] = ["bucket", "prefix", "type"].map((name) => query.get(name));
   if (bucket !== undefined) checkBucket(bucket);
   else if (prefix !== undefined)
@@ -111,7 +135,7 @@ export async function listConflicts(api: Api, call: Call): Promise<Response> {
   return jsonResponse(api, call, { conflicts, cursor });
 }
 
-function summaryView(
+export function summaryView(
   api: Api,
   key: RowKey,
   facts: Facts,
@@ -130,12 +154,14 @@ function summaryView(
   };
 }
 
-async function groupsOf(api: Api, caller: Principal): ReturnType<Api["replica"]["conflictCounts"]> {
-  return (await api.replica.conflictCounts()).filter(({ bucket }) => caller.may("read", bucket));
+export async function groupsOf(api: Api, caller: Principal): ReturnType<Api["replica"]["conflictCounts"]> {
+  return (await api.replica.conflictCounts()).filter(
+    ({ bucket }) => caller.may("read", bucket) && livesHere(api, bucket),
+  );
 }
 
-async function countOf(api: Api, caller: Principal): Promise<number> {
-  if (caller.may("read", "")) return api.replica.countConflicts();
+export async function countOf(api: Api, caller: Principal): Promise<number> {
+  if (caller.may("read", "") && !api.plane.state?.sharding) return api.replica.countConflicts();
   return (await groupsOf(api, caller)).reduce((sum, { open }) => sum + open, 0);
 }
 
@@ -146,13 +172,18 @@ const GROUPS_MAX = 1_000;
 export async function summarizeConflicts(api: Api, call: Call): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const { caller } = call;
-  const groups = await groupsOf(api, caller);
+  return jsonResponse(api, call, summaryOf(await groupsOf(api, caller), await countOf(api, caller)));
+}
+
+export function summaryOf(
+  groups: readonly OpeningCount[],
+  open: number,
+): { readonly complete: boolean; readonly [name: string]: View } {
   const byBucket = new Map<string, number>();
   for (const group of groups) byBucket.set(group.bucket, (byBucket.get(group.bucket) ?? 0) + group.open);
   const counted = groups.reduce((sum, group) => sum + group.open, 0);
-  const open = await countOf(api, caller);
   const largestFirst = [...groups].sort((a, b) => b.open - a.open);
-  return jsonResponse(api, call, {
+  return {
     open,
     byBucket,
     complete: counted >= open && groups.length <= GROUPS_MAX,
@@ -160,7 +191,7 @@ export async function summarizeConflicts(api: Api, call: Call): Promise<Response
     groups: largestFirst
       .slice(0, GROUPS_MAX)
       .map(({ oldestMs, ...group }) => ({ ...group, oldest: rfc3339(oldestMs) })),
-  });
+  };
 }
 
 /** `GET /v1/conflicts/{id}`: the conflict, with the value before it and the proposal that follows from that. If the id is
@@ -194,19 +225,20 @@ export function makeConflictEvents(api: Api): (call: Call) => Response {
     const query = parseQuery(call.search);
     checkParameters(query, ["bucket", "prefix"]);
     const { bucket, prefix = "" } = filterOf(api, query);
-    if (streams >= MAX_STREAMS)
-      throw new ProblemError(
-        "too-many-streams",
-        `this node serves at most ${MAX_STREAMS} streams of conflicts: close one, or ask another node`,
-      );
+    if (streams >= MAX_STREAMS) throw tooManyStreams();
     const isWanted = (key: RowKey): boolean =>
       bucket === undefined ? call.caller.may("read", key.bucket) : key.bucket === bucket && key.key.startsWith(prefix);
     const queue = new EventQueue(api.world.timers, (push) => {
       streams += 1;
       const stop = api.replica.subscribe((event) => {
-        if (event.kind !== "conflict" || !isWanted(event.change)) return;
+        if (event.kind !== "conflict" || !isWanted(event.change) || !livesHere(api, event.change.bucket)) return;
         const { bucket: at, key, before, id } = event.change;
-        push(nameOf(event.change), { bucket: at, key, before, id });
+        push(nameOf(event.change), {
+          bucket: at,
+          key,
+          before: before && idIn(api.shard, before),
+          id: id && idIn(api.shard, id),
+        });
       });
       // A client that reads the list after this event misses no conflict.
       void countOf(api, call.caller).then(
@@ -222,6 +254,14 @@ export function makeConflictEvents(api: Api): (call: Call) => Response {
     });
     return eventStream(api, call, queue.body);
   };
+}
+
+export function tooManyStreams(): ProblemError {
+  const advice = "close one, or ask another node";
+  return new ProblemError(
+    "too-many-streams",
+    `this node serves at most ${MAX_STREAMS} streams of conflicts: ${advice}`,
+  );
 }
 
 function nameOf({ before, id }: ConflictChange): "opened" | "changed" | "settled" {

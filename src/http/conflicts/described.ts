@@ -41,12 +41,19 @@ const conflict = z
     places: z.array(place),
   })
   .openapi("Conflict");
+/** In a cluster with homes, an answer about all buckets says what it lacks. */
+const lacking = {
+  missing: z.array(z.string()).optional().openapi({ description: "Shards of which no holder could be reached." }),
+  elsewhere: z.array(z.string()).optional().openapi({ description: "Homes that only nodes in their regions show." }),
+};
+
 export const conflictPage = z
-  .object({ conflicts: z.array(conflict), cursor: z.string().optional() })
+  .object({ conflicts: z.array(conflict), cursor: z.string().optional(), ...lacking })
   .openapi("ConflictPage");
 
 export const conflictSummary = z
   .object({
+    ...lacking,
     open: count,
     byBucket: z.record(z.string(), count),
     complete: z.boolean().openapi({ description: "True if all open conflicts were counted by bucket." }),
@@ -117,6 +124,7 @@ export const resolvedAll = z
       .array(z.object({ ...named, why: z.string(), detail: z.string() }))
       .openapi({ description: "Conflicts that the rule leaves to a person, or that changed meanwhile." }),
     cursor: z.string().optional(),
+    ...lacking,
   })
   .openapi("ResolvedAll");
 

@@ -2,8 +2,9 @@ import type { Row } from "../../../crdt/index.ts";
 import { conflictId, conflictsOf, keyHashOfConflict, type Settling } from "../../conflicts/conflict.ts";
 import type { ReadResult, WriteRequest } from "../../replication/api.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { Api } from "../api/api.ts";
+import { type Api, livesHere } from "../api/api.ts";
 import type { Call } from "../call/call.ts";
+import { bareId, idIn } from "../call/conflict-ids.ts";
 import type { Facts } from "../call/facts.ts";
 import { ProblemError } from "../call/problem.ts";
 
@@ -17,10 +18,10 @@ export interface OpenConflict {
 /** Finds the conflict that an id names, or the present conflict of the same key. Throws `unknown` (also if the caller may not see
  *  the record) and `settled`. */
 export async function findConflict(api: Api, { caller }: Call, id: string): Promise<OpenConflict> {
-  const row = await api.replica.findByHash(keyHashOfConflict(id));
+  const row = await api.replica.findByHash(keyHashOfConflict(bareId(id)));
   let facts = row ? api.factsOf(row, row) : null;
   if (row && facts?.lacksDocument) ({ facts } = await api.wholeOf(row, { read: row, facts }));
-  if (!row || !facts || !caller.may("read", row.bucket))
+  if (!row || !facts || !caller.may("read", row.bucket) || !livesHere(api, row.bucket))
     throw new ProblemError("unknown", "no record here has this conflict's key: it never had, or it was deleted");
   if (facts.conflict === null)
     throw new ProblemError("settled", `the conflict of ${row.bucket}/${row.key} is settled`, {
@@ -61,6 +62,6 @@ export function settlingRequest(
 function mustStillBe(api: Api, id: string, keyHash: Uint8Array, row: Row): void {
   const conflicts = conflictsOf(row);
   if (conflicts.length === 0) throw new ProblemError("settled", "the conflict was settled meanwhile");
-  const current = conflictId(api.world.sha256, keyHash, conflicts);
+  const current = idIn(api.shard, conflictId(api.world.sha256, keyHash, conflicts));
   if (current !== id) throw changed(current);
 }

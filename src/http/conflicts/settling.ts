@@ -4,7 +4,7 @@ import { type Api, jsonResponse, noteAct } from "../api/api.ts";
 import { mustBeReadable } from "../api/readable.ts";
 import { type ResolveBody, resolveAllSchema, resolveSchema } from "../api/schemas.ts";
 import { checkType, readJson } from "../call/body.ts";
-import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts";
+import { type Call, checkParameters, flagOf, parseQuery, type Query } from "../call/call.ts";
 import { check } from "../call/check.ts";
 import type { View } from "../call/json.ts";
 import { problemOf } from "../call/problem.ts";
@@ -94,17 +94,39 @@ interface Planned {
  *  those that a person must decide, and those that changed meanwhile. */
 export async function resolveConflicts(api: Api, call: Call): Promise<Response> {
   const query = parseQuery(call.search);
-  checkParameters(query, [...CONFLICT_FILTERS, "order", "cursor", "limit", "dryRun"]);
-  const isDryRun = flagOf(query, "dryRun");
-  const { take, reason: said } = check(resolveAllSchema, await jsonBody(api, call), "bad-resolve");
-  const reason = whyOf(call, said);
+  const rule = await ruleOf(api, call, query);
   await mustBeReadable(api);
   const { rows, cursor } = await conflictsPage(api, call, query);
+  const open = rows.map(({ row, facts }) => ({ row, facts, id: facts.conflict ?? "" }));
+  const { settled, left } = await settleByRule(api, call, open, rule);
+  return jsonResponse(api, call, { dryRun: rule.isDryRun ? true : undefined, settled, left, cursor });
+}
+
+/** How many conflicts are to be settled at once. */
+export interface Rule {
+  readonly take: Take;
+  readonly reason: string | undefined;
+  readonly isDryRun: boolean;
+}
+
+export async function ruleOf(api: Api, call: Call, query: Query): Promise<Rule> {
+  checkParameters(query, [...CONFLICT_FILTERS, "order", "cursor", "limit", "dryRun"]);
+  const isDryRun = flagOf(query, "dryRun");
+  const { take, reason } = check(resolveAllSchema, await jsonBody(api, call), "bad-resolve");
+  return { take, reason: whyOf(call, reason), isDryRun };
+}
+
+export async function settleByRule(
+  api: Api,
+  call: Call,
+  open: readonly OpenConflict[],
+  { take, reason, isDryRun }: Rule,
+): Promise<{ readonly settled: readonly View[]; readonly left: readonly View[] }> {
   const planned: Planned[] = [];
   const settled: View[] = [];
   const left: View[] = [];
-  for (const { row, facts } of rows) {
-    const found = { row, facts, id: facts.conflict ?? "" };
+  for (const found of open) {
+    const { row } = found;
     const plan = call.caller.may("resolve", row.bucket)
       ? await planFor(api, found, take)
       : call.caller.lacks("resolve", `bucket ${row.bucket}`);
@@ -123,7 +145,7 @@ export async function resolveConflicts(api: Api, call: Call): Promise<Response> 
   const done = planned.filter((_, i) => !(results[i] instanceof Error)).map(({ found }) => nameView(found));
   if (done.length > 0)
     noteAct(api, call, "conflict.settled", { conflicts: done.slice(0, NOTED_MAX), settled: done.length });
-  return jsonResponse(api, call, { dryRun: isDryRun ? true : undefined, settled, left, cursor });
+  return { settled, left };
 }
 
 async function planFor(api: Api, found: OpenConflict, take: Take): Promise<Settling | Error> {

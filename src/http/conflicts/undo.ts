@@ -12,6 +12,7 @@ import { mustBeReadable } from "../api/readable.ts";
 import { bringBackSchema } from "../api/schemas.ts";
 import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts";
 import { check } from "../call/check.ts";
+import { bareId } from "../call/conflict-ids.ts";
 import { isObject, member, parseJson } from "../call/json.ts";
 import { ProblemError } from "../call/problem.ts";
 import { checkReason } from "../call/reason.ts";
@@ -36,7 +37,8 @@ interface Settled {
 }
 
 /** Finds the journal record of a write that settled the conflict, or a part of it. Null if this node's journal has none. */
-async function findSettled(api: Api, id: string): Promise<Settled | null> {
+async function findSettled(api: Api, named: string): Promise<Settled | null> {
+  const id = bareId(named);
   const row = await api.replica.findByHash(keyHashOfConflict(id));
   const [key, most] = row ? [{ bucket: row.bucket, key: row.key }, RECORDS_OF_KEY] : [undefined, RECORDS_OF_ALL];
   let beforeSeq: number | undefined;

@@ -1,5 +1,6 @@
+import { CONFLICTS } from "./conflicts/ways.ts";
 import { KEYS } from "./keys.ts";
 import type { Subject } from "./way.ts";
 
 /** Each subject of the API whose calls are about data. */
-export const SUBJECTS: readonly Subject[] = [KEYS];
+export const SUBJECTS: readonly Subject[] = [KEYS, CONFLICTS];

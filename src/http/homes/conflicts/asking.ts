@@ -1,0 +1,96 @@
+import { isInside } from "../../../control/homes.ts";
+import type { ControlState } from "../../../control/state.ts";
+import { fromUtf8 } from "../../../kernel/bytes.ts";
+import { allShards, EVERYWHERE, type Shard, shardsOfBucket } from "../../../placement/map.ts";
+import { Unavailable } from "../../../replication/api.ts";
+import { type Api, baseHeaders } from "../../api/api.ts";
+import type { Call } from "../../call/call.ts";
+import { toJson, type View } from "../../call/json.ts";
+import { ProblemError } from "../../call/problem.ts";
+import { JSON_TYPE } from "../../call/values.ts";
+import { type Addressed, type Answer, wholeOf } from "../carried.ts";
+import type { ShardCalls } from "../shard-calls.ts";
+
+/** The replicas in which a call looks for conflicts. */
+export interface Scope {
+  readonly shards: readonly Shard[];
+  /** True if the call names a bucket: then each shard must answer. Otherwise a cut must not hide the conflicts that can be reached. */
+  readonly isWhole: boolean;
+  /** Homes whose conflicts only nodes in their regions show. */
+  readonly elsewhere: readonly string[];
+}
+
+export function scopeOf({ api }: ShardCalls, state: ControlState, bucket: string | undefined): Scope {
+  if (bucket !== undefined) return { shards: shardsOfBucket(state, bucket), isWhole: true, elsewhere: [] };
+  const closed = [...state.homes.values()].filter(
+    (home) => home.outside === "refuse" && !isInside(home, api.replica.region),
+  );
+  const elsewhere = closed.map(({ home }) => home).sort();
+  return {
+    shards: [EVERYWHERE, ...allShards(state).filter(({ home }) => !elsewhere.includes(home))],
+    isWhole: false,
+    elsewhere,
+  };
+}
+
+/** The members of an answer that say what it lacks. */
+export function lackingView({ elsewhere }: Scope, missing: ReadonlySet<string>): Record<string, View | undefined> {
+  return {
+    missing: missing.size > 0 ? [...missing].sort() : undefined,
+    elsewhere: elsewhere.length > 0 ? elsewhere : undefined,
+  };
+}
+
+/** The JSON that one replica answers. Throws the replica's problem as if it were this node's. */
+export async function jsonFrom<T>(calls: ShardCalls, shard: Shard, asked: Addressed): Promise<T> {
+  const answer = await calls.ask(shard, asked);
+  await mustBeAnswered(answer);
+  return JSON.parse(await textOf(answer)) as T;
+}
+
+export async function mustBeAnswered(answer: Answer): Promise<void> {
+  if (answer.status < 400) return;
+  const { type, title: _, status, detail, instance: __, ...members } = JSON.parse(await textOf(answer));
+  throw new ProblemError(type, detail, { status, members });
+}
+
+async function textOf(answer: Answer): Promise<string> {
+  const { body } = await wholeOf(answer);
+  return typeof body === "string" ? body : fromUtf8(body ?? new Uint8Array(0));
+}
+
+/** True for the errors of a replica that can't answer now. */
+export function isAway(error: unknown): boolean {
+  return error instanceof Unavailable || (error instanceof ProblemError && (error.status ?? 0) >= 503);
+}
+
+/** Asks these replicas at once. Those that can't answer are added to `missing`, unless the scope needs all. */
+export async function askAll<T>(
+  calls: ShardCalls,
+  { shards, isWhole }: Pick<Scope, "shards" | "isWhole">,
+  asked: Addressed,
+  missing: Set<string>,
+): Promise<{ readonly shard: Shard; readonly said: T }[]> {
+  const answers = shards.map(async (shard) => {
+    try {
+      return [{ shard, said: await jsonFrom<T>(calls, shard, asked) }];
+    } catch (error) {
+      if (isWhole || !isAway(error)) throw error;
+      missing.add(shard.name);
+      return [];
+    }
+  });
+  return (await Promise.all(answers)).flat();
+}
+
+export function jsonAnswer(api: Api, call: Call, view: View): Answer {
+  return { status: 200, headers: { ...baseHeaders(api, call), "content-type": JSON_TYPE }, body: toJson(view) };
+}
+
+/** The query with these parameters set, or left out if they are undefined. */
+export function searchWith(query: ReadonlyMap<string, string>, changes: Record<string, string | undefined>): string {
+  const all = [...new Map([...query, ...Object.entries(changes)])];
+  return all
+    .flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`]))
+    .join("&");
+}

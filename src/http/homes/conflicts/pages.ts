@@ -1,0 +1,87 @@
+import { compareBytes, compareText, utf8 } from "../../../kernel/bytes.ts";
+import type { Shard } from "../../../placement/map.ts";
+import type { OpeningPlace } from "../../../storage/store.ts";
+import type { Api } from "../../api/api.ts";
+import { mustBeReadable } from "../../api/readable.ts";
+import { type Call, parseQuery, type Query } from "../../call/call.ts";
+import { toJson } from "../../call/json.ts";
+import { conflictsPage, pagingOf, summaryView } from "../../conflicts/conflicts.ts";
+import { PAGE_BYTES } from "../../records/listing.ts";
+import { type Answer, callWith } from "../carried.ts";
+import type { ShardCalls } from "../shard-calls.ts";
+import { askAll, jsonAnswer, type Scope, searchWith } from "./asking.ts";
+
+export const PAGE_OF_SHARD = "conflicts-page";
+/** How often the replicas are asked for one page. Each time they are asked for twice as much, in case few of them have conflicts. */
+const ROUNDS_MAX = 6;
+
+export interface Listed extends OpeningPlace {
+  readonly id: string;
+  /** The conflict as a list shows it. Text, so that values keep all their digits. */
+  readonly json: string;
+}
+
+interface ShardPage {
+  readonly items: readonly Listed[];
+  /** The replica has told all its conflicts up to this place. Null: it has no more. */
+  readonly next: OpeningPlace | null;
+}
+
+/** One replica's part of a page. */
+export async function pageOfShard(api: Api, call: Call): Promise<Answer> {
+  await mustBeReadable(api);
+  const { rows, next } = await conflictsPage(api, call, parseQuery(call.search));
+  const items = rows.map(({ row, facts, openedMs }) => {
+    const { bucket, key } = row;
+    return { bucket, key, openedMs, id: facts.conflict, json: toJson(summaryView(api, row, facts, openedMs)) };
+  });
+  return jsonAnswer(api, call, { items, next: next && { ...next } });
+}
+
+export interface MergedPage {
+  readonly items: readonly (Listed & { readonly shard: Shard })[];
+  readonly cursor: string | undefined;
+  readonly missing: Set<string>;
+}
+
+/** One page of the conflicts of several replicas. A cursor is a place in the order of all of them, so each replica understands it. */
+export async function mergedPage(calls: ShardCalls, call: Call, query: Query, scope: Scope): Promise<MergedPage> {
+  const { limit, order, cursorAt } = pagingOf(calls.api, query);
+  const compare = order === "key" ? byKey : query.has("bucket") || call.caller.may("read", "") ? byAge : byBucketAndAge;
+  const items: MergedPage["items"][number][] = [];
+  const missing = new Set<string>();
+  let [{ shards }, cursor, bytes] = [scope, query.get("cursor"), 0];
+  for (let round = 0; round < ROUNDS_MAX && items.length < limit && bytes < PAGE_BYTES; round++) {
+    const left = limit - items.length;
+    const each = Math.min(left, (Math.ceil(left / shards.length) + 2) * 2 ** round);
+    const search = searchWith(query, { cursor, limit: String(each), dryRun: undefined });
+    const asked = { call: callWith(call, { method: "GET", search, body: "" }), route: PAGE_OF_SHARD, named: "" };
+    const pages = await askAll<ShardPage>(calls, { ...scope, shards }, asked, missing);
+    // Beyond the first place at which a replica has stopped, that replica may have more.
+    const [known] = pages.flatMap(({ said }) => said.next ?? []).sort(compare);
+    const told = pages.flatMap(({ shard, said }) => said.items.map((item) => ({ ...item, shard }))).sort(compare);
+    const sure = told.filter((item) => !known || compare(item, known) <= 0);
+    items.push(...sure.slice(0, left));
+    bytes = items.reduce((sum, { json }) => sum + json.length, 0);
+    const reached = sure.length > left ? sure[left - 1] : known;
+    cursor = reached && cursorAt(reached);
+    if (!reached) break;
+    const hasMore = ({ items: own, next }: ShardPage): boolean =>
+      next !== null || own.some((item) => compare(item, reached) > 0);
+    shards = pages.flatMap(({ shard, said }) => (hasMore(said) ? [shard] : []));
+  }
+  return { items, cursor, missing };
+}
+
+function byKey(a: OpeningPlace, b: OpeningPlace): number {
+  return compareText(a.bucket, b.bucket) || compareBytes(utf8(a.key), utf8(b.key));
+}
+
+function byAge(a: OpeningPlace, b: OpeningPlace): number {
+  return a.openedMs - b.openedMs || byKey(a, b);
+}
+
+/** A caller that may not read all buckets gets its own buckets one by one. */
+function byBucketAndAge(a: OpeningPlace, b: OpeningPlace): number {
+  return compareText(a.bucket, b.bucket) || byAge(a, b);
+}
