@@ -23,6 +23,7 @@ import { addHints, addNamesElsewhere } from "./names-elsewhere.ts";
 import type { RunNode, WaitFor } from "./node-command.ts";
 import { nodeCommand } from "./node-command.ts";
 import { queryCommand } from "./query-command.ts";
+import { rebalanceCommand } from "./rebalance-command.ts";
 import type { Recover } from "./recover-command.ts";
 import { reloadCommand } from "./reload-command.ts";
 import { restoreCommand } from "./restore-command.ts";
@@ -83,6 +84,7 @@ export function makeProgram(parts: ProgramParts): Command {
   program.addCommand(reloadCommand());
   program.addCommand(keysCommand());
   program.addCommand(alarmsCommand());
+  program.addCommand(rebalanceCommand());
   program.addCommand(backupCommand(parts.openRestoring));
   program.addCommand(restoreCommand(parts.openRestoring));
   for (const command of [...clusterCommands(), ...memberCommands(), ...controlCommands(parts.recover, parts.version)])

@@ -102,14 +102,6 @@ export const CALLS: Readonly<Record<string, { readonly as: string } | { readonly
   "put /cluster/routing": {
     instead: "every node takes every request: put a balancer before them that asks GET /health/ready",
   },
-  "post /cluster/rebalance": {
-    instead:
-      "every node holds all data, so there is nothing to move. Autopilot spreads the voters: GET /cluster/consensus",
-  },
-  "get /cluster/rebalance/status": {
-    instead: "every node holds all data: GET /cluster/sync/status says who lacks something",
-  },
-  "post /cluster/rebalance/cancel": { instead: "every node holds all data, so nothing is being moved" },
 };
 
 /** What calls of ours say to a body as other systems take it. */

@@ -5,6 +5,7 @@ import { endRuns } from "./ended-runs.ts";
 import { changeHolders, reportHolder } from "./holder-commands.ts";
 import { setHome } from "./home-commands.ts";
 import { found, MEMBER_COMMANDS } from "./members.ts";
+import { rebalance } from "./rebalance-commands.ts";
 import { REFUSALS, Refusal, refuse, type Slug } from "./refusals.ts";
 import { SETTING_COMMANDS } from "./settings.ts";
 import { type ControlState, placeOfPolicy } from "./state.ts";
@@ -64,6 +65,7 @@ const HANDLERS: { readonly [K in Exclude<Kind, "init">]: Handler<K> } = {
   "set-home": setHome,
   "change-holders": changeHolders,
   "holder-report": reportHolder,
+  rebalance,
   ...ACCESS_COMMANDS,
 };
 

@@ -1,7 +1,7 @@
 import { answers, type GroupView } from "./group.ts";
 import { shardsByNode } from "./homes.ts";
 import type { Slug } from "./refusals.ts";
-import { type ControlState, ownersOf, votersWanted } from "./state.ts";
+import { type ControlState, ownersOf, sorted, votersWanted } from "./state.ts";
 
 /** A reason why a member may not go now, and what to do about it. */
 export interface Obstacle {
@@ -25,6 +25,7 @@ export function obstaclesTo(
     lastNode(state, id),
     going === "leave" || going === "remove" ? lastVoter(state, id) : null,
     going === "remove" ? null : tooFewCopies(state, id),
+    going === "drain" || going === "decommission" ? tooFewHolders(state, id) : null,
     going === "leave" ? holdsShards(state, id) : null,
     evidence && quorumLost(evidence.group, id, evidence.nowMs, going === "leave" || going === "remove"),
   ];
@@ -54,6 +55,23 @@ function tooFewCopies(state: ControlState, id: string): Obstacle | null {
     `without ${id} there would be ${left} copies of the data, and the placement wants ${wanted}: ` +
     `let another node join and become active first; or, if fewer will do, stop ${id} when the others have all that it has, and remove it`;
   return { slug: "too-few-copies", message };
+}
+
+/** The drain would never end, because no node could take the member's shards. */
+function tooFewHolders(state: ControlState, id: string): Obstacle | null {
+  const owners = ownersOf(state);
+  const region = owners.includes(id) ? state.members.get(id)?.region : undefined;
+  const left = owners.filter((other) => other !== id && state.members.get(other)?.region === region).length;
+  for (const { home, regions } of sorted(state.homes)) {
+    const copies = regions.find((one) => one.region === region)?.copies ?? 0;
+    const wanted = copies === "all" ? 1 : copies;
+    if (left >= wanted) continue;
+    const message =
+      `without ${id} region ${region} would have ${left} of the ${wanted} nodes that home ${home} needs there: ` +
+      "let another node join there first, or change the home's regions";
+    return { slug: "too-few-copies", message };
+  }
+  return null;
 }
 
 function holdsShards(state: ControlState, id: string): Obstacle | null {

@@ -1,6 +1,7 @@
 import { compareText } from "../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
 import { type Holders, type Home, isInside, nodesOf, SHARDS_OF_NODE_MAX, shardsByNode } from "./homes.ts";
+import { withNewcomer, withoutAsked, withoutNewcomers } from "./rebalance-commands.ts";
 import { refuse } from "./refusals.ts";
 import type { ControlState } from "./state.ts";
 
@@ -16,14 +17,24 @@ export function changeHolders(
   version: number,
 ): ControlState {
   let { homes } = state;
+  const begun = { since: version, atMs: command.atMs };
   for (const step of command.steps) {
-    const next = withHolders(homes, step.shard, (holders, home) => stepped(state, home, holders, step, version));
+    const next = withHolders(homes, step.shard, (holders, home) => stepped(state, home, holders, step, begun));
     homes = next ?? refuse("no-such-home", `no home has a shard with the number ${step.shard}`);
   }
-  return homes === state.homes ? state : withHomes(state, homes, version);
+  if (homes === state.homes) return state;
+  const come = command.steps.flatMap(({ step, shard, node }) => (step === "come" ? [{ shard, to: node }] : []));
+  // A holder that was given up gets its share again if it comes back.
+  const givenUp = command.steps.flatMap(({ step, node }) => (step === "give-up" ? [node] : []));
+  return givenUp.reduce(withNewcomer, withoutAsked(withHomes(state, homes, version), come));
 }
 
-function stepped(state: ControlState, home: Readonly<Home>, holders: Holders, step: Step, since: number): Holders {
+interface Begun {
+  readonly since: number;
+  readonly atMs: number;
+}
+
+function stepped(state: ControlState, home: Readonly<Home>, holders: Holders, step: Step, begun: Begun): Holders {
   const { node } = step;
   const { change, ...settled } = holders;
   const shard = `${home.home}.${step.shard - home.first}`;
@@ -38,8 +49,9 @@ function stepped(state: ControlState, home: Readonly<Home>, holders: Holders, st
     refuse("too-few-copies", `${node} has the last copy of shard ${shard}: let another holder come first`);
   if (step.step === "give-up") return withoutHolder(holders, node);
   if (change) refuse("wrong-state", `${change.node} is still ${change.kind} at shard ${shard}: one change at a time`);
-  if (step.step !== "come") return { ...settled, change: { kind: "going", node, since } };
-  return { ...settled, change: { kind: "coming", node, instead: step.instead, since } };
+  const cause = step.cause && { cause: step.cause };
+  if (step.step !== "come") return { ...settled, change: { kind: "going", node, since: begun.since, ...cause } };
+  return { ...settled, change: { kind: "coming", node, instead: step.instead, ...begun, ...cause } };
 }
 
 /** Ignores what the table no longer waits for: a change may have been cancelled while the report was under way. */
@@ -65,9 +77,9 @@ function done(holders: Holders, node: string, since: number, version: number): H
   // The others may have been removed by force meanwhile.
   if (change.kind === "going") return settled.holds.length === 1 ? settled : withoutHolder(holders, node);
   const holds = [...settled.holds, node].sort(compareText);
-  const { instead } = change;
-  const isReplaced = instead !== null && settled.holds.includes(instead);
-  return { ...settled, holds, ...(isReplaced && { change: { kind: "going", node: instead, since: version } }) };
+  const { instead, cause } = change;
+  if (instead === null || !settled.holds.includes(instead)) return { ...settled, holds };
+  return { ...settled, holds, change: { kind: "going", node: instead, since: version, ...(cause && { cause }) } };
 }
 
 function withoutHolder(holders: Holders, node: string): Holders {
@@ -78,7 +90,8 @@ function withoutHolder(holders: Holders, node: string): Holders {
 }
 
 /** The state without a former member among the holders. A shard whose last copy was there has no holder afterwards. */
-export function withoutNode(state: ControlState, node: string, version: number): ControlState {
+export function withoutNode(before: ControlState, node: string, version: number): ControlState {
+  const state = withoutNewcomers(before, [node]);
   if (!shardsByNode(state).has(node)) return state;
   const left = (one: Holders): Holders => (nodesOf(one).includes(node) ? withoutHolder(one, node) : one);
   const homes = [...state.homes].map(([name, home]) => [name, { ...home, holders: home.holders.map(left) }] as const);

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import type { Pin } from "./moves.ts";
-import { count, MAX, name, text } from "./schemas.ts";
+import { causeSchema, rebalancingFields } from "./rebalancing.ts";
+import { count, MAX, name, text, timeMs } from "./schemas.ts";
 
 // Homes: where buckets live, and which nodes hold each shard (docs/internals.md, Homes and shards). From feature level 3 on.
 
@@ -47,11 +48,12 @@ export type HomeSettings = z.infer<typeof homeSettingsSchema>;
 export const nodesSchema = z.array(name).max(MAX.owners);
 
 /** `since` is the version in which the change began. It tells this change from an earlier one of the same node. */
+const ofChange = { node: name, since: count, cause: causeSchema.exactOptional() };
 const changeSchema = z.discriminatedUnion("kind", [
   /** The node copies the shard, and holds nothing yet. `instead`: the holder that goes afterwards. */
-  z.strictObject({ kind: z.literal("coming"), node: name, instead: name.nullable(), since: count }),
+  z.strictObject({ kind: z.literal("coming"), ...ofChange, instead: name.nullable(), atMs: timeMs }),
   /** The node still holds the shard, until each other holder has all that the node has. */
-  z.strictObject({ kind: z.literal("going"), node: name, since: count }),
+  z.strictObject({ kind: z.literal("going"), ...ofChange }),
 ]);
 
 const holdersSchema = z.strictObject({
@@ -83,6 +85,7 @@ export const shardingSchema = z.strictObject({
   version: count,
   /** The version in which the home of some bucket changed last. */
   mapVersion: count,
+  ...rebalancingFields,
 });
 export type Sharding = z.infer<typeof shardingSchema>;
 

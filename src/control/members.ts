@@ -4,6 +4,7 @@ import { equalMacs } from "../kernel/mac.ts";
 import { type Going, obstaclesTo } from "./checks.ts";
 import type { CommandOf } from "./commands.ts";
 import { withoutNode } from "./holder-commands.ts";
+import { withNewcomer } from "./rebalance-commands.ts";
 import { Refusal, refuse } from "./refusals.ts";
 import { type JoinToken, MAX, type Member, type NewMember, type Removed } from "./schemas.ts";
 import { rankedBySpread } from "./spread.ts";
@@ -155,7 +156,7 @@ function activate(state: ControlState, { member: id }: CommandOf<"activate">): C
   if (member.state === "active") return state;
   mustBe(member, ["joining"], "only a joining member becomes active");
   mayOwn(state);
-  return withMember(state, { ...member, state: "active" });
+  return withMember(withNewcomer(state, id), { ...member, state: "active" });
 }
 
 function updateMember(state: ControlState, command: CommandOf<"update-member">): ControlState {
@@ -208,7 +209,7 @@ function drainCancel(state: ControlState, { member: id }: CommandOf<"drain-cance
   const member = memberOf(state, id);
   mustBe(member, ["draining"], "there is no drain to cancel");
   mayOwn(state);
-  return withMember(state, { ...member, state: "active", afterDrain: null });
+  return withMember(withNewcomer(state, id), { ...member, state: "active", afterDrain: null });
 }
 
 function maintenance(state: ControlState, { member: id, on }: CommandOf<"maintenance">): ControlState {

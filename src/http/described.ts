@@ -8,6 +8,7 @@ import { lastHour, loadOfNodes, performance } from "./cluster/described-load.ts"
 import * as conflicts from "./conflicts/described.ts";
 import * as documents from "./documents/described.ts";
 import * as placement from "./placement/described.ts";
+import { rebalance } from "./placement/rebalance-described.ts";
 import * as queries from "./queries/described.ts";
 import * as data from "./records/described.ts";
 import { security } from "./security/described.ts";
@@ -205,6 +206,11 @@ const OWN_OPERATIONS: Readonly<Record<string, Described>> = {
   "get /livez": { id: "isLiveToo" },
   "get /cluster/homes": { id: "listHomes", json: placement.homes },
   "put /cluster/homes/{id}": { id: "setHome", json: placement.homeSet, headers: VERSION },
+  "post /cluster/rebalance": { id: "rebalance", json: rebalance },
+  "get /cluster/rebalance/status": { id: "getRebalance", json: rebalance },
+  "post /cluster/rebalance/pause": { id: "pauseRebalance", json: rebalance },
+  "post /cluster/rebalance/resume": { id: "resumeRebalance", json: rebalance },
+  "post /cluster/rebalance/cancel": { id: "cancelRebalance", json: rebalance },
   "get /health/ready": { id: "isReady", json: { 200: cluster.readiness, 503: cluster.readiness } },
   "get /readyz": { id: "isReadyToo", json: { 200: cluster.readiness, 503: cluster.readiness } },
   "get /metrics": { id: "getMetrics" },

@@ -9,6 +9,7 @@ import type { Portions } from "./holding/portions.ts";
 import { Shards } from "./holding/shards.ts";
 import { Reports, type ReportsOptions } from "./load/reports.ts";
 import { EVERYWHERE, type Shard, shardOfKey } from "./map.ts";
+import { ShardSteward } from "./planning/steward.ts";
 import { ClientLinks } from "./sending/client-links.ts";
 import { HolderOrder } from "./sending/holder-order.ts";
 import { SendingOn } from "./sending/sending-on.ts";
@@ -27,6 +28,7 @@ export interface Placement {
   readonly links: ClientLinks;
   readonly order: HolderOrder;
   readonly reports: Reports;
+  readonly steward: ShardSteward;
   /** The shard of a key, by this node's present state. */
   shardOf(key: RowKey): Shard;
 }
@@ -42,9 +44,11 @@ export function openPlacement({ portions, ...given }: PlacementParts, closers: C
   closers.push(() => links.stop());
   const reports = new Reports({ ...given, shards });
   closers.push(() => reports.stop());
+  const steward = new ShardSteward({ ...given, config, reports, isAlive: (node) => given.isAlive(node as NodeId) });
+  closers.push(async () => steward.stop());
   const order = new HolderOrder({ world, everywhere });
   const sending = new SendingOn({ world, self: config.node.id, plane, shards, links, order });
   const hashing = { sha256: world.sha256, salt: config.cluster.salt };
   const shardOf = (key: RowKey): Shard => (plane.state ? shardOfKey(plane.state, hashing, key) : EVERYWHERE);
-  return { shards, sending, links, order, reports, shardOf };
+  return { shards, sending, links, order, reports, steward, shardOf };
 }

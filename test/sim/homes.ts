@@ -68,13 +68,12 @@ export async function setHome(c: SimCluster, home: string, settings: unknown): P
   await settled(c);
 }
 
-/** Begins changes of holders, as the steward does. */
+/** Begins changes of holders, as the steward does. The steward is paused first, or it would undo them. */
 export async function takeSteps(c: SimCluster, ...steps: Step[]): Promise<void> {
   const { plane } = runningAt(c, present(running(c)[0], "a node runs"));
-  const result = await plane.propose(
-    { kind: "change-holders", steps, by: "tester", reason: null, ifVersion: null },
-    20_000,
-  );
+  const said = { by: "tester", reason: null, ifVersion: null };
+  await plane.propose({ kind: "rebalance", order: { what: "pause" }, ...said }, 20_000);
+  const result = await plane.propose({ kind: "change-holders", steps, ...said }, 20_000);
   if (!result.ok) throw new Error(result.message);
 }
 

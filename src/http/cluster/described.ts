@@ -1,4 +1,5 @@
 import { z } from "@hono/zod-openapi";
+import { transfer } from "../placement/rebalance-described.ts";
 import { vectorOfPartition } from "../records/described.ts";
 import { load } from "./described-load.ts";
 
@@ -246,6 +247,9 @@ export const operation = z
       total: count.optional(),
       unit: z.string().optional(),
       lagEntries: known.optional(),
+      shardsLeft: count.optional(),
+      bytesLeft: count.optional(),
+      transfers: z.array(transfer).optional(),
     }),
     problems: z.array(z.string()),
     note: z.string().optional(),
@@ -353,7 +357,12 @@ const trial = {
 };
 export const leavingTrial = z.object({ ...trial, outcome: z.string() }).openapi("LeavingTrial");
 export const leaving = operation.extend({ version: count }).openapi("Leaving");
-const mayBeLost = z.object({ lastHeardAt: time.nullable(), entriesKnownMissing: known, sentence: z.string() });
+const mayBeLost = z.object({
+  lastHeardAt: time.nullable(),
+  entriesKnownMissing: known,
+  shards: z.array(z.string()).optional(),
+  sentence: z.string(),
+});
 export const removal = z
   .union([z.object({ removed: z.string(), mayBeLost, version: count }), z.object({ ...trial, mayBeLost })])
   .openapi("Removal");

@@ -17,6 +17,7 @@ import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts"
 import { check } from "../call/check.ts";
 import type { View } from "../call/json.ts";
 import { ProblemError } from "../call/problem.ts";
+import { lastCopiesAt, shardsOfDrain } from "../placement/rebalance-leaving.ts";
 import { deletionView } from "../records/deleting.ts";
 
 // Ways for members to leave the cluster: after handing over their data (drain, decommission, leave), or by force (remove).
@@ -148,8 +149,9 @@ function lossOf(api: Api, id: string): Tree {
       : `${node} knows of ${entriesKnownMissing} entries that ${id} has and it lacks`;
   const since =
     heardAtMs === null ? `it never heard of ${id} as alive` : `it last heard of ${id} at ${rfc3339(heardAtMs)}`;
-  const sentence = `${lacks}; ${since}: writes that ${id} took and passed on to nobody are lost with it, unless its data comes back`;
-  return { lastHeardAt: heardAtMs === null ? null : rfc3339(heardAtMs), entriesKnownMissing, sentence };
+  const { shards, sentence: ofShards } = lastCopiesAt(stateOf(api), id);
+  const sentence = `${lacks}; ${since}: writes that ${id} took and passed on to nobody are lost with it, unless its data comes back${ofShards}`;
+  return { lastHeardAt: heardAtMs === null ? null : rfc3339(heardAtMs), entriesKnownMissing, shards, sentence };
 }
 
 // ---- obstacles
@@ -223,7 +225,8 @@ export function operationOf(api: Api, id: string): Tree | null {
   const node = id.startsWith(PREFIX) ? id.slice(PREFIX.length) : "";
   const departure = departureOf(api, node);
   const member = api.plane.state?.members.get(node);
-  if (member && departure)
+  if (member && departure) {
+    const { progress, problems } = shardsOfDrain(api, node);
     return {
       id,
       kind: member.afterDrain === "remove" ? "decommission" : "drain",
@@ -231,9 +234,10 @@ export function operationOf(api: Api, id: string): Tree | null {
       node,
       started: null,
       finished: null,
-      progress: { lagEntries: departure.lagEntries ?? null },
-      problems: [],
+      progress: { lagEntries: departure.lagEntries ?? null, ...progress },
+      problems,
     };
+  }
   const former = member ? undefined : api.plane.state?.removed.ids.get(node);
   if (!former) return null;
   const isForced = former.how === "removed" || former.how === "replaced";

@@ -91,6 +91,12 @@ const OWN_RIGHTS: Readonly<Record<string, Right>> = {
   // A home decides on whose disks data lies.
   "put /cluster/homes/{id}": "admin",
 
+  "get /cluster/rebalance/status": "known",
+  "post /cluster/rebalance": "operate",
+  "post /cluster/rebalance/pause": "operate",
+  "post /cluster/rebalance/resume": "operate",
+  "post /cluster/rebalance/cancel": "operate",
+
   "get /cluster/debug": "operate",
   "get /cluster/debug/{id}": "operate",
   "post /cluster/sync": "operate",

@@ -1,23 +1,24 @@
-import { type HomeSettings, shardsByNode } from "../../control/homes.ts";
-import { type ControlState, sorted } from "../../control/state.ts";
+import type { Home, HomeSettings } from "../../control/homes.ts";
+import type { ControlState } from "../../control/state.ts";
+import { Board } from "./board.ts";
+import { addMissing, addToAll } from "./duties.ts";
+import { withAllPresent } from "./facts.ts";
+
+/** No home can have this name. */
+const NEW_HOME = "";
 
 /** The holders of each shard of a new home: in different zones where there are several, and as even as the nodes' weights ask for. */
-export function firstHolders(state: ControlState, { regions, shards }: HomeSettings): string[][] {
-  const counts = shardsByNode(state);
-  const active = sorted(state.members).filter((member) => member.state === "active");
-  return Array.from({ length: shards }, () =>
-    regions.flatMap(({ region, copies }) => {
-      const left = active.filter((member) => member.region === region);
-      const chosen: typeof left = [];
-      const inZone = (zone: string): number => chosen.filter((one) => one.zone === zone).length;
-      const load = ({ id, weight }: (typeof left)[number]): number => ((counts.get(id) ?? 0) + 1) / weight;
-      while (copies === "all" || chosen.length < copies) {
-        const next = left.sort((a, b) => inZone(a.zone) - inZone(b.zone) || load(a) - load(b)).shift();
-        if (!next) break;
-        chosen.push(next);
-        counts.set(next.id, (counts.get(next.id) ?? 0) + 1);
-      }
-      return chosen.map(({ id }) => id);
-    }),
-  );
+export function firstHolders(state: ControlState, settings: HomeSettings): string[][] {
+  const holders = Array.from({ length: settings.shards }, () => ({ holds: [] }));
+  const home: Home = { ...settings, home: NEW_HOME, version: 0, first: (state.sharding?.made ?? 0) + 1, holders };
+  const facts = withAllPresent({ ...state, homes: new Map(state.homes).set(NEW_HOME, home) }, { of: () => undefined });
+  // The command refuses a node with too many shards and says why. A limit here would silently leave copies out.
+  const board = new Board(facts, { countsLoad: false, shardsOfNodeMax: Number.POSITIVE_INFINITY });
+  return board.pieces
+    .filter((piece) => piece.home === home)
+    .map((piece) => {
+      addMissing(board, piece);
+      addToAll(board, piece);
+      return [...piece.sites].map(({ id }) => id);
+    });
 }

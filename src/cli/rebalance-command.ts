@@ -1,0 +1,107 @@
+import { Command } from "commander";
+import { contextOf, withExamples } from "./context.ts";
+import { CliError, EXIT } from "./exit.ts";
+import { formatBytes, formatCount, formatSpan } from "./format.ts";
+import type { Output } from "./output.ts";
+import { writeHeaders } from "./write-options.ts";
+
+interface Transfer {
+  readonly shard: string;
+  readonly from: string | null;
+  readonly to: string | null;
+  readonly state: string;
+  readonly why: string;
+  readonly waits: string | null;
+  readonly bytesLeft: number;
+}
+
+interface Rebalance {
+  readonly state: keyof typeof STATES;
+  readonly dryRun?: boolean;
+  readonly transfers: readonly Transfer[];
+  readonly bytesLeft: number;
+  readonly leftMs: number | null;
+  readonly notes: readonly string[];
+}
+
+interface Options {
+  readonly dryRun?: boolean;
+  readonly reason?: string;
+}
+
+const PATH = "/cluster/rebalance";
+const REASON = "the reason for the change, which is stored with it";
+
+const STATES = {
+  idle: null,
+  moving: null,
+  paused: "paused: no transfer begins, and no missing copy is made, until `starling rebalance resume`",
+  cancelled:
+    "cancelled: the transfers that the cluster needs begin again in 10 minutes, or at `starling rebalance resume`",
+} as const;
+
+const ORDERS = {
+  pause: ["let no more shards begin to move; those under way go on", "during the busiest hours"],
+  resume: ["end a pause, or the rest after a cancel", "let shards move again"],
+  cancel: ["take back the copies under way, and drop the transfers that only even out", "keep today's holders"],
+} as const;
+
+export function rebalanceCommand(): Command {
+  const command = new Command("rebalance")
+    .description("move shards of homes, so that the nodes' bytes and load are even")
+    .option("--dry-run", "only print what would move")
+    .option("--reason <text>", REASON)
+    .action(async (options: Options, self: Command) => {
+      const { out, client } = contextOf(self);
+      const asked = { dryRun: options.dryRun === true };
+      show(out, await client.json<Rebalance>("POST", PATH, asked, { headers: writeHeaders(options) }));
+    });
+  const status = new Command("status")
+    .description("print which shards move, why, what they wait for, and for how long still")
+    .action(async (_options, self: Command) => {
+      const { out, client } = contextOf(self);
+      show(out, await client.get<Rebalance>(`${PATH}/status`));
+    });
+  command.addCommand(withExamples(status, ["while a node joins or drains", "rebalance status"]));
+  for (const [order, [about, example]] of Object.entries(ORDERS))
+    command.addCommand(withExamples(orderCommand(order).description(about), [example, `rebalance ${order}`]));
+  return withExamples(command, ["what would move", "rebalance --dry-run"], ["move it", "rebalance"]);
+}
+
+function orderCommand(order: string): Command {
+  return new Command(order).option("--reason <text>", REASON).action(async (_options, self: Command) => {
+    const { out, client } = contextOf(self);
+    // The parent takes the options that it knows, also after the name of a subcommand.
+    const options = self.optsWithGlobals<Options>();
+    if (options.dryRun) throw new CliError(EXIT.usage, `rebalance ${order} has no dry run: leave --dry-run out`);
+    show(out, await client.json<Rebalance>("POST", `${PATH}/${order}`, undefined, { headers: writeHeaders(options) }));
+  });
+}
+
+function show(out: Output, answer: Rebalance): void {
+  out.result(answer, () => {
+    const { transfers, state, notes } = answer;
+    if (transfers.length > 0)
+      out.table(
+        ["shard", "from", "to", "state", "left", "why", "waits"],
+        transfers.map((one) => [
+          one.shard,
+          one.from,
+          one.to,
+          one.state,
+          formatBytes(one.bytesLeft),
+          one.why,
+          one.waits,
+        ]),
+      );
+    out.line(summaryOf(answer));
+    for (const line of [STATES[state] ?? [], notes].flat()) out.line(out.color.yellow(line));
+  });
+}
+
+function summaryOf({ transfers: { length }, bytesLeft, leftMs, dryRun }: Rebalance): string {
+  if (length === 0) return dryRun ? "no shard would move" : "no shard moves";
+  const count = `${formatCount(length)} ${length === 1 ? "transfer" : "transfers"}`;
+  if (dryRun) return `${count} would copy ${formatBytes(bytesLeft)}`;
+  return `${count}, ${formatBytes(bytesLeft)} left to copy${leftMs ? `, about ${formatSpan(leftMs)}` : ""}`;
+}

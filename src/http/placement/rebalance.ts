@@ -1,0 +1,98 @@
+import { z } from "@hono/zod-openapi";
+import type { Order } from "../../control/rebalancing.ts";
+import { askedIn, type Plan, plan } from "../../placement/planning/planner.ts";
+import { type Moving, type Progress, progressOf } from "../../placement/planning/progress.ts";
+import { type Api, jsonResponse } from "../api/api.ts";
+import { agree, checkWrite, elsewhere, readSmallJsonIfAny, stateOf } from "../api/control.ts";
+import { change, get, type Route } from "../api/route.ts";
+import { type Call, checkParameters, parseQuery } from "../call/call.ts";
+import { check } from "../call/check.ts";
+import type { View } from "../call/json.ts";
+
+// The calls by which operators see and steer the moving of shards between nodes.
+
+const rebalanceRequest = z.strictObject({ dryRun: z.boolean().exactOptional() });
+
+const ORDERS = {
+  pause: "Lets no more shards begin to move; those under way go on",
+  resume: "Ends a pause, or the rest after a cancel",
+  cancel: "Takes back the copies under way, and drops the transfers that only even out",
+} as const;
+
+export function rebalanceRoutes(api: Api): Route[] {
+  const summary = "Evens out the nodes' bytes and load, or shows what that would move";
+  return [
+    {
+      ...change("post", "/cluster/rebalance", summary, (call) => beginRebalance(api, call)),
+      body: { "application/json": rebalanceRequest },
+    },
+    get("/cluster/rebalance/status", "Says which shards move, why, and for how long still", (call) => {
+      checkParameters(parseQuery(call.search), []);
+      return jsonResponse(api, call, statusView(api, outlook(api, false)));
+    }),
+    ...(["pause", "resume", "cancel"] as const).map((what) =>
+      change("post", `/cluster/rebalance/${what}`, ORDERS[what], (call) => steer(api, call, what)),
+    ),
+  ];
+}
+
+async function beginRebalance(api: Api, call: Call): Promise<Response> {
+  checkWrite(call);
+  const other = elsewhere(api, call);
+  if (other) return other;
+  const { dryRun = false } = check(rebalanceRequest, await readSmallJsonIfAny(call), "bad-rebalance");
+  const seen = outlook(api, true);
+  if (dryRun) return jsonResponse(api, call, { ...statusView(api, seen), dryRun });
+  const version = await agreeOn(api, call, { what: "begin", asked: askedIn(seen.plan) });
+  return jsonResponse(api, call, { ...statusView(api, outlook(api, false)), dryRun, version });
+}
+
+async function steer(api: Api, call: Call, what: keyof typeof ORDERS): Promise<Response> {
+  checkWrite(call);
+  const other = elsewhere(api, call);
+  if (other) return other;
+  const version = await agreeOn(api, call, { what });
+  return jsonResponse(api, call, { ...statusView(api, outlook(api, false)), version });
+}
+
+function agreeOn(api: Api, call: Call, order: Order): Promise<number> {
+  return agree(api, call, { kind: "rebalance", order });
+}
+
+interface Outlook extends Progress {
+  readonly plan: Plan;
+}
+
+const NO_PLAN: Plan = { corrections: [], transfers: [], notes: [], served: [], obsolete: [] };
+
+/** Each node has the table and the reports, so it plans as the leader does. */
+export function outlook(api: Api, isAsked: boolean): Outlook {
+  const state = stateOf(api);
+  if (state.homes.size === 0 || !api.placement) return { plan: NO_PLAN, moving: [], bytesLeft: 0, leftMs: 0 };
+  const facts = api.placement.steward.facts(state);
+  const planned = plan(facts, isAsked);
+  return { plan: planned, ...progressOf(facts, planned, api.world.clock.wallMs()) };
+}
+
+function statusView(api: Api, { plan, moving, bytesLeft, leftMs }: Outlook) {
+  const { version, sharding, homes } = stateOf(api);
+  const corrections = plan.corrections.map(({ step, shard, node, why }) =>
+    step === "cancel"
+      ? `${shard.name}: the steward cancels the change, because ${why}`
+      : `${shard.name}: the steward gives ${node} up, once the leader itself has missed it for homes.give_up_after`,
+  );
+  const noHomes = homes.size === 0 ? ["there is no home, so no shard moves: every node holds all data"] : [];
+  const halt = sharding?.halt?.kind;
+  return {
+    version,
+    state: halt ?? (moving.length > 0 ? "moving" : "idle"),
+    transfers: moving.map(transferView),
+    bytesLeft,
+    leftMs: halt && moving.some(({ state }) => state === "planned") ? null : leftMs,
+    notes: [...noHomes, ...corrections, ...plan.notes],
+  };
+}
+
+export function transferView({ shard, from, to, state, cause, why, waits, bytes, bytesLeft }: Moving): View {
+  return { shard: shard.name, from, to, state, cause, why, waits, bytes, bytesLeft };
+}

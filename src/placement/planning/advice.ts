@@ -1,0 +1,91 @@
+import type { Home } from "../../control/homes.ts";
+import type { Member } from "../../control/schemas.ts";
+import { type ControlState, sorted } from "../../control/state.ts";
+import { staysMember } from "./board.ts";
+import { TAKES_ABOVE, type Tellings } from "./facts.ts";
+import { byZone, fairShares, sum } from "./shares.ts";
+
+// Pure: says in advance when a home needs another node.
+
+/** With less free disk than this share, an operator should add a node, so that the node is there before shards can't move any more. */
+const WARNS_BELOW = 0.25;
+/** A zone is small if it must hold this many times the share that its weight asks for. */
+const SMALL_ZONE = 2;
+
+export interface Advice {
+  readonly home: string;
+  readonly region: string;
+  /** The zone that needs the node; null if any zone will do. */
+  readonly zone: string | null;
+  readonly kind: "too-few-nodes" | "disks-filling" | "zone-filling" | "zone-small";
+  readonly message: string;
+}
+
+type Nodes = readonly Readonly<Member>[];
+type Found = Pick<Advice, "zone" | "kind" | "message">;
+type Wish = Home["regions"][number];
+
+/** Empty if every home has the nodes that it needs. */
+export function adviceFor(state: ControlState, reports: Tellings): Advice[] {
+  const members = sorted(state.members).filter(staysMember);
+  return sorted(state.homes).flatMap(({ home, regions }) =>
+    regions.flatMap((wish) => {
+      const nodes = members.filter(({ region }) => region === wish.region);
+      const found = [...tooFew(home, wish, nodes), ...tooFull(home, wish, nodes, reports)];
+      return found.map((one) => ({ home, region: wish.region, ...one }));
+    }),
+  );
+}
+
+function tooFew(home: string, { region, copies }: Wish, nodes: Nodes): Found[] {
+  const wanted = copies === "all" ? 1 : copies;
+  if (nodes.length >= wanted) return [];
+  const message = `home ${home} wants ${counted(wanted, "copy", "copies")} in region ${region}, which has ${counted(nodes.length, "node", "nodes")}: add ${wanted - nodes.length} there`;
+  return [{ zone: null, kind: "too-few-nodes", message }];
+}
+
+function tooFull(home: string, { region, copies }: Wish, nodes: Nodes, reports: Tellings): Found[] {
+  // Where each node holds everything, the fullest disk is the limit, and no other node can relieve it.
+  const holdsAll = copies === "all" || nodes.length <= copies;
+  const free = holdsAll ? Math.min(...nodes.map((node) => freeShare([node], reports))) : freeShare(nodes, reports);
+  if (free < WARNS_BELOW) {
+    const what = holdsAll ? `a disk in region ${region} has` : `the disks of region ${region} have`;
+    const cure = copies === "all" ? "enlarge the disk, or give the home a number of copies" : "add a node there";
+    const message = `${what} ${percent(free)} free, and below ${percent(TAKES_ABOVE)} no shard of home ${home} can come: ${cure}`;
+    return [{ zone: null, kind: "disks-filling", message }];
+  }
+  const zones = byZone(nodes);
+  // With more zones than copies, shards can leave a zone for another one.
+  if (holdsAll || zones.size < 2 || zones.size > copies) return [];
+  const shares = fairShares(nodes, copies);
+  return [...zones].flatMap(([zone, some]): Found[] => {
+    const must = `zone ${zone} of region ${region} must hold a copy of all of home ${home}`;
+    const left = freeShare(some, reports);
+    if (left < WARNS_BELOW)
+      return [{ zone, kind: "zone-filling", message: `${must}, and has ${percent(left)} free: add a node there` }];
+    const times = sum(some.map(({ id }) => shares.get(id) ?? 0)) / copies / (weightOf(some) / weightOf(nodes));
+    const message = `${must}, which is ${times.toFixed(1)} times its share by weight: add a node there`;
+    return times >= SMALL_ZONE ? [{ zone, kind: "zone-small", message }] : [];
+  });
+}
+
+/** 1 if no node has told the size of its disk. */
+function freeShare(nodes: Nodes, reports: Tellings): number {
+  const disks = nodes.flatMap(({ id }) => {
+    const { freeBytes = null, totalBytes = null } = reports.of(id) ?? {};
+    return freeBytes === null || !totalBytes ? [] : [{ freeBytes, totalBytes }];
+  });
+  return disks.length === 0 ? 1 : sum(disks.map((one) => one.freeBytes)) / sum(disks.map((one) => one.totalBytes));
+}
+
+function weightOf(nodes: Nodes): number {
+  return sum(nodes.map(({ weight }) => weight));
+}
+
+function percent(share: number): string {
+  return `${Math.floor(100 * share)} %`;
+}
+
+function counted(count: number, one: string, many: string): string {
+  return `${count} ${count === 1 ? one : many}`;
+}

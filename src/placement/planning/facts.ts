@@ -1,0 +1,63 @@
+import { type Holders, nodesOf } from "../../control/homes.ts";
+import type { ControlState } from "../../control/state.ts";
+import type { NodeReport, ShardReport } from "../load/reports.ts";
+
+// What the planner knows of a cluster.
+
+/** Less free disk than this share of the whole: no shard comes to the node. */
+export const TAKES_ABOVE = 0.15;
+/** Less than this: shards go, if another node has room. */
+export const SHEDS_BELOW = 0.08;
+/** A node that is away for longer than this is not restarting: no copy waits for it any more. */
+const RESTART_MS_MAX = 5 * 60_000;
+
+export type ToldShard = Pick<ShardReport, "bytes" | "reads" | "writes" | "isReady" | "waits">;
+
+export interface Told extends Pick<NodeReport, "freeBytes" | "totalBytes"> {
+  readonly shards: ReadonlyMap<number, ToldShard>;
+}
+
+/** The last report of each node. */
+export interface Tellings {
+  of(node: string): Told | undefined;
+}
+
+export interface Presence {
+  /** For how long gossip or the node's reports have been missing. 0: both come, and the node is *living*. */
+  readonly absentMs: number;
+  /** For how long both have certainly been missing. */
+  readonly silentMs: number;
+}
+
+export interface Facts {
+  readonly state: ControlState;
+  readonly reports: Tellings;
+  readonly presenceOf: (node: string) => Presence;
+  readonly giveUpAfterMs: number;
+}
+
+export const PRESENT: Presence = { absentMs: 0, silentMs: 0 };
+
+/** The facts of a cluster in which all nodes live. */
+export function withAllPresent(state: ControlState, reports: Tellings): Facts {
+  return { state, reports, presenceOf: () => PRESENT, giveUpAfterMs: Number.POSITIVE_INFINITY };
+}
+
+export function isLiving({ presenceOf }: Facts, node: string): boolean {
+  return presenceOf(node).absentMs === 0;
+}
+
+export function isAway({ presenceOf, giveUpAfterMs }: Facts, node: string): boolean {
+  return presenceOf(node).absentMs >= Math.min(RESTART_MS_MAX, giveUpAfterMs);
+}
+
+/** A member in maintenance is never lost, because its silence was announced. */
+export function isLost({ state, presenceOf, giveUpAfterMs }: Facts, node: string): boolean {
+  return presenceOf(node).silentMs >= giveUpAfterMs && state.members.get(node)?.state !== "maintenance";
+}
+
+/** The size of the shard's largest copy; null if no node has told one. */
+export function bytesOf(reports: Tellings, shard: number, holders: Holders): number | null {
+  const told = nodesOf(holders).flatMap((node) => reports.of(node)?.shards.get(shard)?.bytes ?? []);
+  return told.length === 0 ? null : Math.max(...told);
+}

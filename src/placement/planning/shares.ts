@@ -1,0 +1,64 @@
+// Pure: how much of a home each node of a region should hold.
+
+export interface Sharer {
+  readonly id: string;
+  readonly zone: string;
+  readonly weight: number;
+}
+
+interface Part {
+  readonly weight: number;
+  readonly least: number;
+  readonly most: number;
+}
+
+/** Halvings of the search in `divide`: more than a number has digits for. */
+const HALVINGS = 60;
+
+/** Each node's share, where 1 is a copy of every shard. Shares follow the weights, but copies are spread over the zones as evenly as
+ *  possible, and a node holds a shard once. */
+export function fairShares(nodes: readonly Sharer[], copies: number): Map<string, number> {
+  const zones = [...byZone(nodes).values()];
+  const wanted = Math.min(copies, nodes.length);
+  const room = (each: number): number => sum(zones.map(({ length }) => Math.min(length, each)));
+  let each = 0;
+  while (each < wanted && room(each + 1) <= wanted) each++;
+  const parts = zones.map((some) => ({
+    weight: sum(some.map(({ weight }) => weight)),
+    least: Math.min(some.length, each),
+    most: Math.min(some.length, each + 1),
+  }));
+  const ofZones = divide(wanted, parts);
+  const shares = new Map<string, number>();
+  for (const [z, some] of zones.entries()) {
+    const ofNodes = divide(
+      ofZones[z] ?? 0,
+      some.map(({ weight }) => ({ weight, least: 0, most: 1 })),
+    );
+    for (const [i, { id }] of some.entries()) shares.set(id, ofNodes[i] ?? 0);
+  }
+  return shares;
+}
+
+export function byZone<T extends Pick<Sharer, "zone">>(nodes: readonly T[]): Map<string, T[]> {
+  const zones = new Map<string, T[]>();
+  for (const node of nodes) zones.set(node.zone, [...(zones.get(node.zone) ?? []), node]);
+  return zones;
+}
+
+/** Divides `total` by weight, within the bounds of each part. */
+function divide(total: number, parts: readonly Part[]): number[] {
+  const given = (perWeight: number): number[] =>
+    parts.map(({ weight, least, most }) => Math.min(most, Math.max(least, perWeight * weight)));
+  let [low, high] = [0, total];
+  for (let i = 0; i < HALVINGS; i++) {
+    const middle = (low + high) / 2;
+    if (sum(given(middle)) < total) low = middle;
+    else high = middle;
+  }
+  return given(high);
+}
+
+export function sum(numbers: readonly number[]): number {
+  return numbers.reduce((total, one) => total + one, 0);
+}

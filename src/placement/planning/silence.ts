@@ -1,0 +1,68 @@
+import { isInside, nodesOf } from "../../control/homes.ts";
+import type { Shard } from "../map.ts";
+import { type Board, type Piece, type Site, staysMember } from "./board.ts";
+import { copiesIn, sitesOf, wantsAll } from "./duties.ts";
+import { isAway, isLost } from "./facts.ts";
+
+// What the planner does about changes that can't end, and about holders that don't answer.
+
+/** A step that takes effect at once, because nothing is copied or handed over. */
+export interface Correction {
+  readonly step: "cancel" | "give-up";
+  readonly shard: Shard;
+  readonly node: string;
+  readonly why: string;
+}
+
+export function cancelHopeless(board: Board, piece: Piece): Correction[] {
+  const { change } = piece.holders;
+  const site = change && board.sites.get(change.node);
+  const why = site && (change.kind === "coming" ? whyNotToCome(board, site) : whyToStay(board, piece, site));
+  if (!why) return [];
+  board.takeBack(piece);
+  return [{ step: "cancel", shard: piece.shard, node: site.id, why }];
+}
+
+function whyNotToCome(board: Board, site: Site): string | null {
+  if (!staysMember(site)) return `${site.id} is ${site.state}`;
+  return isAway(board.facts, site.id) ? `${site.id} is silent` : null;
+}
+
+/** A drain may have been cancelled, or a home changed back. */
+function whyToStay(board: Board, piece: Piece, site: Site): string | null {
+  const { region } = site;
+  if (!staysMember(site) || !site.isLiving) return null;
+  const isNeeded = wantsAll(piece, region) || sitesOf(board, piece, region).length < copiesIn(piece, region);
+  return isNeeded ? `${site.id} is needed as a holder again` : null;
+}
+
+/** Gives up the holders that have been silent for too long. */
+export function giveUpLost(board: Board, piece: Piece): Correction[] {
+  const lost = lostHolders(board, piece).filter((site) => whyNotToGiveUp(board, piece, site) === null);
+  for (const site of lost) board.drop(piece, site);
+  return lost.map(({ id }) => ({ step: "give-up", shard: piece.shard, node: id, why: `${id} is silent` }));
+}
+
+export function lostHolders(board: Board, { holders }: Piece): Site[] {
+  return holders.holds.flatMap((node) => (isLost(board.facts, node) ? (board.sites.get(node) ?? []) : []));
+}
+
+/** Silence may be a cut, behind which the holder goes on taking writes. So a holder is given up only if that makes its shard safer. */
+export function whyNotToGiveUp(board: Board, piece: Piece, lost: Site): string | null {
+  const { region } = lost;
+  const living = board.sitesIn(region).filter(({ isLiving }) => isLiving);
+  if (living.length === 0) return `no node of region ${region} is heard, which may be a cut`;
+  const hasCopy = (node: string): boolean =>
+    board.sites.get(node)?.isLiving === true &&
+    board.facts.reports.of(node)?.shards.get(piece.shard.number)?.isReady === true;
+  if (!piece.holders.holds.some(hasCopy)) return "no living holder has a whole copy";
+  if (!isInside(piece.home, region)) return null;
+  const staying = living.filter((site) => staysMember(site) && piece.sites.has(site));
+  const isReplaced = staying.length >= copiesIn(piece, region);
+  if (wantsAll(piece, region))
+    return isReplaced && !staysMember(lost) ? null : `every node of region ${region} is to hold the home`;
+  const isComing = (site: Site): boolean =>
+    nodesOf(piece.holders).includes(site.id) && !piece.holders.holds.includes(site.id);
+  if (isReplaced || staying.some(isComing) || living.some((site) => board.fits(piece, site))) return null;
+  return `no living node of region ${region} can take its place`;
+}

@@ -1,0 +1,171 @@
+import type { Config } from "../../config/types.ts";
+import type { Order } from "../../control/rebalancing.ts";
+import type { ControlState } from "../../control/state.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { OutcomeUnknown, type PlaneApi, type Wish } from "../../plane/api.ts";
+import { Looks } from "../../plane/looks.ts";
+import type { World } from "../../world/world.ts";
+import type { Reports } from "../load/reports.ts";
+import { type Facts, PRESENT, type Presence } from "./facts.ts";
+import { listed } from "./notes.ts";
+import { type Plan, plan } from "./planner.ts";
+import { type Scheduled, schedule, stepsOf } from "./schedule.ts";
+
+/** Delay after a change of the state. Changes that come together are planned for once. */
+const SOON_MS = 100;
+const AGREE_TIMEOUT_MS = 3_000;
+/** After a cancel the steward begins nothing for this long, so that the operator can remove the cause, or pause. */
+export const REST_MS = 10 * 60_000;
+/** If this many looks are missed, the process was stopped, and it has heard nobody for that reason. */
+const LOOKS_MISSED_MAX = 6;
+/** Longest reason of a command (control/schemas.ts). */
+const REASON_CHARS_MAX = 256;
+
+export interface StewardOptions {
+  readonly world: World;
+  readonly config: Pick<Config, "node" | "settings">;
+  readonly plane: Pick<PlaneApi, "state" | "status" | "onChange" | "propose" | "heardAtMs">;
+  readonly reports: Pick<Reports, "of" | "freshOf" | "everyMs">;
+  /** Does gossip report this node as alive? */
+  readonly isAlive: (node: string) => boolean;
+  readonly onFailure: (reason: string) => void;
+}
+
+/** One time as the leader of a cluster with homes. */
+interface Watch {
+  readonly looks: Looks;
+  /** Since when this node has listened without a break (monotonic ms). */
+  sinceMs: number;
+  lookedMs: number;
+  /** When this leader first saw the cancel of that version. */
+  rest: { readonly version: number; readonly sinceMs: number } | null;
+}
+
+/** Carries out the planner's steps on the leader. All that the next leader needs is in the agreed state; only waiting times begin anew.
+ *  Other nodes, and all nodes of a cluster without homes, have no timer. */
+export class ShardSteward {
+  readonly #o: StewardOptions;
+  readonly #openedMs: number;
+  readonly #stopFollowing: () => void;
+  #watch: Watch | null = null;
+
+  constructor(options: StewardOptions) {
+    this.#o = options;
+    this.#openedMs = options.world.clock.monotonicMs();
+    this.#stopFollowing = options.plane.onChange(() => this.#follow());
+    this.#follow();
+  }
+
+  /** What this node would plan from. Any node can ask, to show a plan. */
+  facts(state: ControlState): Facts {
+    const { reports, config } = this.#o;
+    const presences = new Map([...state.members.keys()].map((node) => [node, this.#presenceOf(node)]));
+    const presenceOf = (node: string): Presence => presences.get(node) ?? PRESENT;
+    return { state, reports, presenceOf, giveUpAfterMs: config.settings["homes.give_up_after"] };
+  }
+
+  stop(): void {
+    this.#stopFollowing();
+    this.#endWatch();
+  }
+
+  /** Silence counts only while this node has listened as the leader: before, it may have been the one that was cut off. */
+  #presenceOf(node: string): Presence {
+    const { world, config, plane, reports, isAlive } = this.#o;
+    if (node === config.node.id) return PRESENT;
+    const [isGossiped, isTelling] = [isAlive(node), reports.freshOf(node) !== undefined];
+    if (isGossiped && isTelling) return PRESENT;
+    const nowMs = world.clock.monotonicMs();
+    const listenedMs = nowMs - (this.#watch?.sinceMs ?? this.#openedMs);
+    const heardAtMs = isGossiped ? null : plane.heardAtMs(node);
+    const gossipMs = isGossiped ? 0 : heardAtMs === null ? listenedMs : world.clock.wallMs() - heardAtMs;
+    const reportMs = isTelling ? 0 : Math.min(listenedMs, nowMs - (reports.of(node)?.atMs ?? this.#openedMs));
+    return { absentMs: Math.max(1, gossipMs, reportMs), silentMs: Math.min(gossipMs, reportMs) };
+  }
+
+  #follow(): void {
+    const { world, plane } = this.#o;
+    if (!plane.state?.homes.size || plane.status().role !== "leader") {
+      this.#endWatch();
+      return;
+    }
+    const nowMs = world.clock.monotonicMs();
+    this.#watch ??= { looks: new Looks(world, () => this.#lookOrFail()), sinceMs: nowMs, lookedMs: nowMs, rest: null };
+    this.#watch.looks.within(SOON_MS);
+  }
+
+  #endWatch(): void {
+    this.#watch?.looks.stop();
+    this.#watch = null;
+  }
+
+  async #lookOrFail(): Promise<number> {
+    const { world, plane, reports, onFailure } = this.#o;
+    const [watch, { state }] = [this.#watch, plane];
+    try {
+      if (watch && state) await this.#look(watch, state);
+    } catch (error) {
+      const reason = error instanceof Error ? error.message : String(error);
+      // Without a quorum nothing is agreed, and the next look decides anew.
+      if (error instanceof InputError || error instanceof OutcomeUnknown)
+        world.log.info("steward.not-done", { reason });
+      else if (this.#watch === watch) onFailure(reason);
+    }
+    return reports.everyMs;
+  }
+
+  async #look(watch: Watch, state: ControlState): Promise<void> {
+    const { world, reports } = this.#o;
+    const nowMs = world.clock.monotonicMs();
+    if (nowMs - watch.lookedMs > LOOKS_MISSED_MAX * reports.everyMs + AGREE_TIMEOUT_MS) watch.sinceMs = nowMs;
+    watch.lookedMs = nowMs;
+    const halt = state.sharding?.halt;
+    if (halt?.kind === "cancelled") {
+      if (watch.rest?.version !== halt.since) watch.rest = { version: halt.since, sinceMs: nowMs };
+      if (nowMs - watch.rest.sinceMs >= REST_MS) await this.#order(state, { what: "resume" }, "the rest is over");
+    }
+    if (!halt) await this.#act(this.facts(state));
+  }
+
+  async #act(facts: Facts): Promise<void> {
+    const { state } = facts;
+    const planned = plan(facts);
+    const scheduled = schedule(facts, planned);
+    const steps = stepsOf(planned, scheduled);
+    const { served, obsolete } = planned;
+    if (steps.length > 0)
+      await this.#propose({ kind: "change-holders", steps, ...said(state, reasonFor(planned, scheduled)) });
+    else if (served.length + obsolete.length > 0)
+      await this.#order(
+        state,
+        { what: "forget", newcomers: [...served], asked: [...obsolete] },
+        "nothing is left to do",
+      );
+  }
+
+  #order(state: ControlState, order: Order, reason: string): Promise<void> {
+    return this.#propose({ kind: "rebalance", order, ...said(state, reason) });
+  }
+
+  async #propose(wish: Wish): Promise<void> {
+    const { world, plane } = this.#o;
+    const result = await plane.propose(wish, AGREE_TIMEOUT_MS);
+    if (result.ok) world.log.info("steward", { kind: wish.kind, why: wish.reason });
+    else if (result.slug !== "version-mismatch") world.log.warn("steward.refused", { reason: result.message });
+  }
+}
+
+/** Steps apply only to the state that they were planned from. So none begins after a pause or a cancel. */
+function said({ version }: ControlState, reason: string): Pick<Wish, "by" | "reason" | "ifVersion"> {
+  return { by: "steward", reason: reason.slice(0, REASON_CHARS_MAX), ifVersion: version };
+}
+
+function reasonFor({ corrections }: Plan, scheduled: readonly Scheduled[]): string {
+  const atOnce = corrections.map(({ step, shard, why }) => `${step} at ${shard.name} (${why})`);
+  const begun = scheduled
+    .filter(({ waits }) => waits === null)
+    .map(
+      ({ shard, from, to, cause }) => `${shard.name}${from ? ` from ${from}` : ""}${to ? ` to ${to}` : ""} (${cause})`,
+    );
+  return listed([...atOnce, ...begun]);
+}
