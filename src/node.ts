@@ -29,8 +29,8 @@ import { EVERYWHERE } from "./placement/map.ts";
 import { openPlacement, type Placement } from "./placement/placement.ts";
 import { ControlPlane } from "./plane/plane.ts";
 import { servePostgres } from "./postgres/listener.ts";
+import { ClusterQueries } from "./queries/homes/cluster-queries.ts";
 import type { QueryMachine } from "./queries/machine.ts";
-import { Queries } from "./queries/queries.ts";
 import { type Asking, reloadOf } from "./reloading.ts";
 import { Conditions } from "./replication/neighbours/conditions.ts";
 import { Forwarding } from "./replication/neighbours/forwarding.ts";
@@ -205,7 +205,9 @@ function openServed(parts: ServedParts, closers: Closer[]): Served {
     { ...shared, everywhere: replica, usage: () => parts.store.usage(), onFailure: fail },
     closers,
   );
-  const queries = extras.queries ? new Queries({ ...extras.queries, replica, policies, plane, world }) : null;
+  const queries = extras.queries
+    ? new ClusterQueries({ ...extras.queries, ...shared, replica, placement, config })
+    : null;
   closers.push(async () => queries?.stop());
   return { ...editing, placement, queries };
 }

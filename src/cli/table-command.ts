@@ -23,12 +23,14 @@ interface Table {
   readonly total: number;
   readonly behind: number;
   readonly problem: string | null;
+  /** Only for a bucket in a home. */
+  readonly keepers?: readonly { readonly node: string; readonly state: string }[];
 }
 
 /** `starling table`: declares tables, which show records as rows for `starling query`. */
 export function tableCommand(): Command {
   return new Command("table")
-    .description("tables: a bucket's records as rows for SQL, on all nodes")
+    .description("tables: a bucket's records as rows for SQL, at any node")
     .addCommand(setCommand())
     .addCommand(listCommand())
     .addCommand(showCommand())
@@ -76,7 +78,7 @@ function setCommand(): Command {
       const headers = writeHeaders({ ...(reason !== undefined && { reason }) });
       const answer = await client.json<Table>("PUT", pathOf(table), declaration, { headers });
       out.result(answer, () =>
-        out.line(`table ${table} shows the records of ${bucket} (version ${answer.version}); each node builds it now`),
+        out.line(`table ${table} shows the records of ${bucket} (version ${answer.version}); it is being built now`),
       );
     });
   return withExamples(
@@ -121,7 +123,12 @@ function listCommand(): Command {
   return withExamples(command, ["all of them", "table ls"]);
 }
 
-function stateOf({ state, done, total, behind, problem }: Table): string {
+function stateOf(table: Table): string {
+  const keepers = table.keepers?.map(({ node, state }) => (state === "ready" ? node : `${node} (${state})`));
+  return keepers ? `${progressOf(table)}; kept by ${keepers.join(", ")}` : progressOf(table);
+}
+
+function progressOf({ state, done, total, behind, problem }: Table): string {
   if (problem !== null) return `waits: ${problem}`;
   if (state === "building") return `building: ${formatCount(done)} of about ${formatCount(total)} records`;
   return behind > 100 ? `${state}, ${formatCount(behind)} records behind` : state;

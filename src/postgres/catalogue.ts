@@ -1,4 +1,4 @@
-import type { TableStatus } from "../queries/api.ts";
+import type { AgreedTable } from "../control/tables.ts";
 import { columnsOf } from "../queries/sqlite/schema.ts";
 import { CATALOGUE } from "./catalogue-columns.ts";
 import type { Kind, Named } from "./sql/kinds.ts";
@@ -78,7 +78,7 @@ export const aliasOf = (name: string): string => `_${name.replace(".", "_")}`;
  *  `firstParam` on. */
 export function catalogueOf(
   sql: string,
-  tables: readonly TableStatus[],
+  tables: readonly AgreedTable[],
   firstParam: number,
 ): { readonly queries: readonly string[]; readonly params: readonly string[] } {
   const named = Object.keys(CATALOGUE).filter((name) => new RegExp(`\\b${aliasOf(name)}\\b`).test(sql));
@@ -98,11 +98,11 @@ export function catalogueOf(
 
 const EMPTY: Readonly<Record<Kind, Cell>> = { text: null, json: null, integer: 0, real: 0, boolean: false };
 
-const oidOf = ({ version }: TableStatus): number => OIDS_FROM + version;
-const indexOf = (table: TableStatus): number => INDEXES_FROM + oidOf(table);
-const keyOf = ({ table }: TableStatus): string => `${table}_pkey`;
+const oidOf = ({ version }: AgreedTable): number => OIDS_FROM + version;
+const indexOf = (table: AgreedTable): number => INDEXES_FROM + oidOf(table);
+const keyOf = ({ table }: AgreedTable): string => `${table}_pkey`;
 
-const ROWS: Readonly<Record<string, (tables: readonly TableStatus[]) => readonly Row[]>> = {
+const ROWS: Readonly<Record<string, (tables: readonly AgreedTable[]) => readonly Row[]>> = {
   pg_namespace: () => Object.entries(SCHEMAS).map(([nspname, oid]) => ({ oid, nspname, nspowner: OWNER })),
   pg_class: (tables) =>
     tables.flatMap((table) => {
@@ -200,7 +200,7 @@ const ROWS: Readonly<Record<string, (tables: readonly TableStatus[]) => readonly
     tables.map((table) => ({ ...placeOf(table.table), ...ruleOf(table), column_name: "key", ordinal_position: 1 })),
 };
 
-function ruleOf(table: TableStatus): Row {
+function ruleOf(table: AgreedTable): Row {
   return { constraint_catalog: DATABASE, constraint_schema: "public", constraint_name: keyOf(table) };
 }
 

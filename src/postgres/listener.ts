@@ -22,7 +22,7 @@ interface Reader {
   may(verb: "read", bucket: string): boolean;
 }
 
-/** Lets clients of Postgres read this node's tables, if a listener is configured. Returns the function that stops it. */
+/** Lets clients of Postgres read tables, if a listener is configured. Returns the function that stops it. */
 export async function servePostgres(
   at: { readonly bind: Address } | undefined,
   { network, timers, log }: Pick<World, "network" | "timers" | "log">,

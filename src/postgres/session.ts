@@ -333,6 +333,10 @@ const STATES: Readonly<Record<string, string>> = {
   "too-many-queries": "53300",
   "table-building": "55000",
   "catching-up": "55000",
+  "table-waits": "55000",
+  "no-keeper": "55000",
+  apart: "0A000",
+  "lives-elsewhere": "42501",
 };
 
 function stateOf({ slug, message }: InputError): string {

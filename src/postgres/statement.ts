@@ -1,5 +1,6 @@
+import type { AgreedTable } from "../control/tables.ts";
 import { InputError } from "../kernel/assert.ts";
-import type { QueriesApi, QueryResult, SqlValue, TableStatus } from "../queries/api.ts";
+import type { QueriesApi, QueryResult, SqlValue } from "../queries/api.ts";
 import type { Field } from "./answers.ts";
 import type { Param } from "./sql/kinds.ts";
 import type { Token } from "./sql/tokens.ts";
@@ -68,7 +69,7 @@ export class Statement {
   }
 
   #translated({ queries, mayRead }: Asked): Translation {
-    const tables: readonly TableStatus[] = queries.tables().filter(({ declaration }) => mayRead(declaration.bucket));
+    const tables: readonly AgreedTable[] = queries.tables().filter(({ declaration }) => mayRead(declaration.bucket));
     const named = tables.map(({ table, version }) => `${table}.${version}`).join();
     if (this.#translation === null || this.#tables !== named)
       this.#translation = translate(this.tokens, tables, this.oids.map(kindSent));

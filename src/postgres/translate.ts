@@ -1,4 +1,5 @@
-import type { QueryResult, TableStatus } from "../queries/api.ts";
+import type { AgreedTable } from "../control/tables.ts";
+import type { QueryResult } from "../queries/api.ts";
 import { columnsOf } from "../queries/sqlite/schema.ts";
 import { aliasOf, catalogueColumns, catalogueOf, DATABASE, TYPES } from "./catalogue.ts";
 import { SETTINGS, SHOWN } from "./settings.ts";
@@ -35,7 +36,7 @@ const FACTS: Facts = {
  *  @param sent the numbers and booleans that the client says it sends as parameters */
 export function translate(
   tokens: readonly Token[],
-  tables: readonly TableStatus[],
+  tables: readonly AgreedTable[],
   sent: readonly (Kind | null)[] = [],
 ): Translation {
   const draft = new Draft(tokens);
@@ -57,7 +58,7 @@ export function translate(
   };
 }
 
-function namesOf(tables: readonly TableStatus[]): Tables {
+function namesOf(tables: readonly AgreedTable[]): Tables {
   return {
     columns(schema, name) {
       const table = schema === null || schema === "public" ? tables.find((one) => one.table === name) : undefined;

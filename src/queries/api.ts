@@ -1,4 +1,5 @@
 import type { AgreedTable, Column } from "../control/tables.ts";
+import { InputError } from "../kernel/assert.ts";
 
 /** A value as SQLite knows it: a boolean is 0 or 1, JSON is text. A bigint is an integer beyond 2^53, with at most 64 bits. */
 export type SqlValue = string | number | bigint | Uint8Array | null;
@@ -50,7 +51,8 @@ export interface LiveQuery {
   end(): void;
 }
 
-export interface TableStatus extends AgreedTable {
+/** How far one node has built a table. */
+export interface TableState {
   /** `building`: the table is built for the first time, or again after its declaration changed. In that case the earlier table
    *  answers until the new one is ready. */
   readonly state: "building" | "ready" | "failed";
@@ -63,11 +65,44 @@ export interface TableStatus extends AgreedTable {
   readonly problem: string | null;
 }
 
-/** Runs SQL over the tables of this node. */
+/** One of the nodes that keep a table of a bucket in a home. */
+export interface KeeperState extends Omit<TableState, "state"> {
+  readonly node: string;
+  readonly state: TableState["state"] | "unreachable";
+}
+
+/** For a bucket in a home, the state is that of the keeper that is furthest. */
+export interface TableStatus extends AgreedTable, TableState {
+  /** Only for a bucket in a home. */
+  readonly kept?: { readonly home: string; readonly keepers: readonly KeeperState[] };
+}
+
+/** A statement needs a table that one node can't read: the node doesn't keep the table, or the table isn't ready there. */
+export class TableMissing extends InputError {
+  readonly table: string;
+  constructor(slug: string, message: string, table: string) {
+    super(slug, message);
+    this.table = table;
+  }
+}
+
+/** A statement needs a table of a home whose values must not pass through this node. */
+export class LivesElsewhere extends InputError {
+  readonly home: string;
+  constructor(message: string, home: string) {
+    super("lives-elsewhere", message);
+    this.home = home;
+  }
+}
+
+/** Runs SQL over the tables of the cluster: at this node, or at a node that keeps them. */
 export interface QueriesApi {
-  tables(): readonly TableStatus[];
+  tables(): readonly AgreedTable[];
+  /** The tables of buckets that the caller may read. Asks the keepers of those in homes. Never rejects. */
+  statuses(mayRead: Query["mayRead"]): Promise<readonly TableStatus[]>;
   /** Runs a statement. Rejects with InputError: `bad-sql`, `bad-params`, `table-building`, `query-too-long`, `too-many-rows`,
-   *  `too-heavy`, `too-many-queries`, `no-queries`, `catching-up`. */
+   *  `too-heavy`, `too-many-queries`, `no-queries`, `catching-up`; with homes also `apart`, `lives-elsewhere`, `table-waits`,
+   *  `no-keeper`. */
   run(query: Query): Promise<QueryResult>;
   /** Starts a live query. Rejects as `run` does if it can't begin. */
   subscribe(query: Query): Promise<LiveQuery>;

@@ -1,32 +1,11 @@
-import type { Policies } from "../conflicts/policy.ts";
-import type { AgreedTable } from "../control/tables.ts";
-import {
-  type ChangedKeys,
-  type Ends,
-  type PartitionSeen,
-  type ReplicaApi,
-  StoreFailedError,
-  Unavailable,
-} from "../replication/api.ts";
+import { type ChangedKeys, type PartitionSeen, StoreFailedError, Unavailable } from "../replication/api.ts";
 import type { OpeningPlace, RowKey } from "../storage/store.ts";
-import type { Timer, World } from "../world/world.ts";
-import { type Copied, type Mark, TableDamaged, type TableFile, type TableFiles } from "./machine.ts";
+import type { Timer } from "../world/world.ts";
+import type { KeeperParts, TableKeeper } from "./keeping.ts";
+import { type Copied, type KeptTable, type Mark, TableDamaged, type TableSink } from "./machine.ts";
 import { seenOf, UNFILLED } from "./marks.ts";
 import { Moment } from "./moment.ts";
 import { type Found, type TableRow, tableRow } from "./rows.ts";
-
-export interface KeeperParts {
-  readonly replica: Pick<ReplicaApi, "changes" | "scan" | "read" | "conflicts" | "buckets" | "owners"> & {
-    readonly ends: Pick<Ends, "nowMs" | "between">;
-    /** Brings all records to their place in the file that `TableFile.copy` reads. */
-    readonly placeRows: () => Promise<void>;
-  };
-  readonly policies: Pick<Policies, "of" | "markOf">;
-  readonly world: Pick<World, "clock" | "timers" | "log">;
-  readonly files: TableFiles;
-  /** Called when the table's rows or its state may have changed. */
-  readonly onChange: (keeper: Keeper) => void;
-}
 
 const PAGE = { limit: 500, maxBytes: 2 ** 20 };
 /** A single change is written at once. Changes within this time after it are written together. */
@@ -36,6 +15,7 @@ const REST = 5;
 /** How often the table's mark is written. After a start, changes since the last mark are read from the log again. */
 const MARK_MS = 5_000;
 const AGAIN_MS = 1_000;
+const MOVED_LOOK_MS = 100;
 /** While nodes compare clocks, the time by which records expire may go back by less than this. */
 const SET_BACK_MS = 1_000;
 /** How far the expiry time in the file may lag behind. Records that expired in between are looked at again after each start. */
@@ -44,11 +24,11 @@ const AHEAD_MS = 30_000;
 const MOMENT_SIZE = 2 ** 24;
 
 /** Keeps one table equal to its records: reads all of them once, then follows their changes. */
-export class Keeper {
-  readonly table: AgreedTable;
+export class Keeper implements TableKeeper {
+  readonly table: KeptTable;
   readonly #o: KeeperParts;
   #changes: ChangedKeys;
-  #file: TableFile | null = null;
+  #file: TableSink | null = null;
   #policies = "";
   /** Records whose rows are out of date: they wait to be read, or are damaged until repair heals them. */
   readonly #stuck = new Map<string, RowKey>();
@@ -75,7 +55,7 @@ export class Keeper {
   done = 0;
   total = 0;
 
-  constructor(parts: KeeperParts, table: AgreedTable) {
+  constructor(parts: KeeperParts, table: KeptTable) {
     this.#o = parts;
     this.table = table;
     this.#changes = parts.replica.changes((key) => this.#wants(key), null);
@@ -139,7 +119,7 @@ export class Keeper {
     await this.#pause(AGAIN_MS);
   }
 
-  async #open(): Promise<TableFile> {
+  async #open(): Promise<TableSink> {
     if (this.#isDamaged) {
       this.#isFilled = false;
       await this.#close();
@@ -155,6 +135,7 @@ export class Keeper {
     this.#policies = mark.policies;
     this.#endedMs = mark.endedMs ?? 0;
     this.#areEndsUnknown = true;
+    for (const key of this.#file.doubted ?? []) this.#stuck.set(key, { bucket: this.table.declaration.bucket, key });
     this.#marked = mark;
     this.#isFilled = true;
     return this.#file;
@@ -174,7 +155,7 @@ export class Keeper {
     await file?.close().catch(() => {}); // closing writes nothing that is needed
   }
 
-  async #follow(file: TableFile): Promise<void> {
+  async #follow(file: TableSink): Promise<void> {
     while (!this.#stopped && !this.#isDamaged)
       // Each read would be refused, and thousands of records may arrive as copies.
       if (this.#o.replica.owners.notServing !== null) await this.#pause(AGAIN_MS);
@@ -190,7 +171,7 @@ export class Keeper {
   }
 
   /** Looks at records that expired unnoticed, and at those that are valid again because the clock was set back. */
-  async #lookAtEnds(file: TableFile): Promise<void> {
+  async #lookAtEnds(file: TableSink): Promise<void> {
     const { ends } = this.#o.replica;
     const [nowMs, endedMs] = [ends.nowMs(), this.#endedMs];
     this.#endedMs = nowMs;
@@ -210,7 +191,7 @@ export class Keeper {
 
   /** Reads all records. Changes that happen from the first page on are applied afterwards, so the table ends in the present
    *  state. Until then its rows show many different moments. */
-  async #fill(file: TableFile): Promise<void> {
+  async #fill(file: TableSink): Promise<void> {
     const { replica } = this.#o;
     const { bucket } = this.table.declaration;
     this.isReady = false;
@@ -246,7 +227,7 @@ export class Keeper {
   }
 
   /** Reads records through the node in small steps, for tables that can't be copied. */
-  async #scanned(file: TableFile, after: string | null): Promise<Copied> {
+  async #scanned(file: TableSink, after: string | null): Promise<Copied> {
     const { bucket, prefix = "" } = this.table.declaration;
     const startedMs = this.#o.world.clock.monotonicMs();
     const page = await this.#o.replica.scan({ bucket, prefix, ...PAGE, ...(after !== null && { after }) });
@@ -269,7 +250,7 @@ export class Keeper {
   }
 
   /** Updates rows after a change of policy. Only records in conflict may show another value. */
-  async #showAnew(file: TableFile): Promise<void> {
+  async #showAnew(file: TableSink): Promise<void> {
     const { bucket, prefix = "" } = this.table.declaration;
     const policies = this.#policiesNow;
     for (let after: OpeningPlace | null | undefined; after !== null && !this.#stopped; ) {
@@ -284,7 +265,7 @@ export class Keeper {
     this.#markedMs = Number.NEGATIVE_INFINITY;
   }
 
-  async #news(file: TableFile): Promise<void> {
+  async #news(file: TableSink): Promise<void> {
     await this.#catchUp(file);
     if (this.#stopped || !this.#changes.reachesBack()) return;
     const mark = this.#stuck.size === 0 ? this.#markIfDue() : null;
@@ -298,7 +279,7 @@ export class Keeper {
 
   /** Takes the table to a later moment in one transaction, so that records which changed together appear together. Records that
    *  change while others are read are read again, until none has changed. */
-  async #catchUp(file: TableFile): Promise<void> {
+  async #catchUp(file: TableSink): Promise<void> {
     let moment = new Moment();
     for (let isWhole = false; !isWhole; ) {
       const { keys, seen } = await this.#changes.take();
@@ -310,6 +291,7 @@ export class Keeper {
         await this.#read(wanted.slice(i, i + PAGE.limit), moment);
         if (this.#stopped) return;
         if (moment.size < MOMENT_SIZE) continue;
+        file.tear?.();
         this.isReady = false;
         await this.#write(file, moment);
         moment = new Moment();
@@ -342,7 +324,12 @@ export class Keeper {
     }
   }
 
-  async #write(file: TableFile, moment: Moment): Promise<void> {
+  async #write(file: TableSink, moment: Moment): Promise<void> {
+    // A table must not show the deletions by which a home drops its copy of a bucket that has moved.
+    while (this.#o.mayHaveMoved?.(this.table) && (!this.isReady || moment.gone.length > 0)) {
+      if (this.#stopped) return;
+      await this.#pause(MOVED_LOOK_MS);
+    }
     if (moment.size === 0 && this.problem === null) return;
     await file.write(moment.rows, moment.gone, this.#markOfEnds());
     for (const { key } of moment.keys) this.#stuck.delete(key);
@@ -364,7 +351,7 @@ export class Keeper {
   }
 
   /** Waits for a change. Also notes what was seen before the log forgets it. */
-  async #quiet(file: TableFile): Promise<void> {
+  async #quiet(file: TableSink): Promise<void> {
     await this.#pause(MARK_MS, true);
     if (this.#changes.isWaiting || !this.#changes.reachesBack()) return;
     const { keys, seen } = await this.#changes.take();

@@ -4,6 +4,12 @@ import type { TableRow } from "./rows.ts";
 
 // The interface to whatever stores tables and runs statements: SQLite (sqlite/), or memory in a simulation.
 
+/** A table as a node stores it. A bucket that moves to another home gets another file. */
+export interface KeptTable extends AgreedTable {
+  /** The number of the first shard of the bucket's home, which no other home ever has. Absent if the bucket has no home. */
+  readonly firstShard?: number;
+}
+
 /** How far a table has followed its records. It is stored with the rows. */
 export interface Mark {
   /** The version vector seen of each partition, as bytes. Empty while the table is being filled. */
@@ -23,10 +29,12 @@ export interface Copied {
   readonly unclear: readonly string[];
 }
 
-/** One table's rows. Each call waits until the one before has ended. */
-export interface TableFile {
+/** Takes the rows that one replica's records make. Each call waits until the one before has ended. */
+export interface TableSink {
   /** Null if the table is new and empty. */
   readonly mark: Mark | null;
+  /** Keys whose rows another replica has written since the mark. This replica may never get those changes. */
+  readonly doubted?: readonly string[];
   /** Replaces the rows after a key (null: from the first one on) by the next records, read directly from the node's data file, so
    *  that the node has no work. Null if that isn't possible: then use `fill`. */
   copy(after: string | null): Promise<Copied | null>;
@@ -34,9 +42,26 @@ export interface TableFile {
   fill(after: string | null, upTo: string | null, rows: readonly TableRow[]): Promise<void>;
   /** Writes and deletes rows in one transaction, together with the mark, if any. */
   write(rows: readonly TableRow[], gone: readonly string[], mark: Mark | null): Promise<void>;
+  /** Says that the next write is only a part of one change. */
+  tear?(): void;
   /** Ends a copy that is being made; `copy` then returns null. */
   endCopy(): void;
   close(): Promise<void>;
+}
+
+/** Texts by name, stored with the rows. Null removes a note. */
+export type Notes = ReadonlyMap<string, string | null>;
+
+/** One table's rows. */
+export interface TableFile extends TableSink {
+  /** The notes as they were when the file was opened. */
+  readonly notes: ReadonlyMap<string, string>;
+  /** Writes and deletes rows in one transaction, together with the notes. */
+  writeNoted(rows: readonly TableRow[], gone: readonly string[], notes: Notes): Promise<void>;
+  /** The next keys after this one (null: from the first one on). */
+  keys(after: string | null, limit: number): Promise<readonly string[]>;
+  /** Makes the indexes that are missing. `fill` does that by itself at the end. */
+  index(): Promise<void>;
 }
 
 /** Thrown if a table's file can't be read or written any more. */
@@ -48,18 +73,18 @@ export interface TableFiles {
   /** With fewer records `fill` is faster, because a copy takes time to start. */
   readonly copiesFrom: number;
   /** Opens a table. A file that can't be used any more is replaced by an empty one. */
-  open(table: AgreedTable): Promise<TableFile>;
+  open(table: KeptTable): Promise<TableFile>;
   /** Removes a table that is damaged or no longer needed. Close it first. */
-  remove(table: AgreedTable): Promise<void>;
+  remove(table: KeptTable): Promise<void>;
   /** Removes all tables but these. */
-  keepOnly(tables: readonly AgreedTable[]): Promise<void>;
+  keepOnly(tables: readonly KeptTable[]): Promise<void>;
 }
 
 export interface Ask {
   readonly sql: string;
   readonly params: readonly SqlValue[];
   /** The tables that the statement can see. */
-  readonly tables: readonly AgreedTable[];
+  readonly tables: readonly KeptTable[];
 }
 
 /** Runs statements outside the node's event loop. */

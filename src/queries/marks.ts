@@ -1,4 +1,6 @@
 import { VersionVector } from "../../crdt/index.ts";
+import { InputError } from "../kernel/assert.ts";
+import { fromBase64Url, toBase64Url } from "../kernel/bytes.ts";
 import type { PartitionSeen } from "../replication/api.ts";
 import type { Mark } from "./machine.ts";
 
@@ -9,4 +11,23 @@ export const UNFILLED: Mark = { seen: [], policies: "" };
 export function seenOf({ seen }: Mark): PartitionSeen[] | null {
   if (seen.length === 0) return null;
   return seen.map(([partition, vector]) => ({ partition, vector: VersionVector.decode(vector) }));
+}
+
+export function markText({ seen, policies, endedMs = 0 }: Mark): string {
+  return JSON.stringify([policies, seen.map(([partition, vector]) => [partition, toBase64Url(vector)]), endedMs]);
+}
+
+export function markFrom(text: string | undefined): Mark | null {
+  if (text === undefined) return null;
+  const [policies, seen, endedMs = 0] = JSON.parse(text) as [string, [number, string][], number?];
+  return { policies, seen: seen.map(([partition, vector]) => [partition, fromBase64Url(vector)]), endedMs };
+}
+
+/** Throws InputError unless the text is a mark. */
+export function checkMark(text: string): void {
+  try {
+    seenOf(markFrom(text) ?? UNFILLED);
+  } catch {
+    throw new InputError("bad-mark", "the mark of a table can't be read");
+  }
 }

@@ -32,7 +32,7 @@ export class Moment {
   }
 }
 
-function sizeOf(key: string, row: TableRow | null | undefined): number {
+export function sizeOf(key: string, row: TableRow | null | undefined): number {
   const values: readonly SqlValue[] = row?.values ?? [];
   return values.reduce<number>(
     (sum, value) => sum + (typeof value === "string" || value instanceof Uint8Array ? value.length : 0),

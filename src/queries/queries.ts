@@ -1,7 +1,7 @@
 import { InputError } from "../kernel/assert.ts";
 import type { ReplicaApi } from "../replication/api.ts";
 import type { Timer, World } from "../world/world.ts";
-import type { LiveEvent, LiveQuery, QueriesApi, Query, QueryResult, TableStatus } from "./api.ts";
+import { type LiveEvent, type LiveQuery, type Query, type QueryResult, TableMissing, type TableStatus } from "./api.ts";
 import type { Engine } from "./machine.ts";
 import { readStatement } from "./statement.ts";
 import { Tables, type TablesParts } from "./tables.ts";
@@ -13,7 +13,7 @@ export interface QueriesParts extends TablesParts {
 
 /** Subscriptions that a node serves. More would allow more live screens; each one runs its statement again after every change of
  *  its tables. */
-const LIVE_MAX = 100;
+export const LIVE_MAX = 100;
 /** How long a subscription rests after its statement, as a multiple of the time that the statement took. Under load all
  *  subscriptions run less often. */
 const REST = 1;
@@ -23,7 +23,7 @@ const WHOLE_WITHIN_MS = 4_000;
 const LOOK_EVERY_MS = 100;
 
 /** SQL over this node's tables. */
-export class Queries implements QueriesApi {
+export class Queries {
   readonly #tables: Tables;
   readonly #engine: Engine | null;
   readonly #world: Pick<World, "clock" | "timers">;
@@ -51,14 +51,14 @@ export class Queries implements QueriesApi {
   async subscribe(query: Query): Promise<LiveQuery> {
     const { words } = readStatement(query.sql, query.params);
     this.#mustBeReady();
-    if (this.#live >= LIVE_MAX)
-      throw new InputError("too-many-streams", `this node serves at most ${LIVE_MAX} live queries`);
+    if (this.#live >= LIVE_MAX) throw tooManyLive();
     const id = ++this.#lastLive;
     this.#live += 1;
     const live = new Live({
       world: this.#world,
       isReady: () => this.#readiness.check(true).ready,
       ask: () => this.#asking(query, (engine, ask) => engine.follow(ask, id)),
+      waitsFor: (error) => !(error instanceof TableMissing && this.#tables.hasHome(error.table)),
       hear: (wake) => this.#tables.onChange((table) => words.has(table) && wake()),
       onEnd: () => {
         this.#live -= 1;
@@ -88,14 +88,20 @@ export class Queries implements QueriesApi {
       return await ask(this.#engine, { sql, params, tables });
     } catch (error) {
       const missing = error instanceof InputError ? /^no such table: (?:\w+\.)?(\w+)$/.exec(error.message)?.[1] : null;
-      const building = this.tables().find(
-        ({ table, declaration }) => table === missing?.toLowerCase() && mayRead(declaration.bucket),
-      );
-      if (!building) throw error;
-      const progress = `${building.done} of about ${building.total} records`;
-      throw new InputError("table-building", `${building.table} is being built (${progress}): try again`);
+      if (!(error instanceof InputError) || !missing) throw error;
+      const name = missing.toLowerCase();
+      const kept = this.tables().find(({ table, declaration }) => table === name && mayRead(declaration.bucket));
+      if (!kept) throw new TableMissing(error.slug, error.message, name);
+      if (kept.problem !== null && this.#tables.hasHome(name))
+        throw new TableMissing("table-waits", `${name} can't be kept up to date: ${kept.problem}`, name);
+      const progress = `${kept.done} of about ${kept.total} records`;
+      throw new TableMissing("table-building", `${name} is being built (${progress}): try again`, name);
     }
   }
+}
+
+export function tooManyLive(): InputError {
+  return new InputError("too-many-streams", `this node serves at most ${LIVE_MAX} live queries`);
 }
 
 function catchingUp(): InputError {
@@ -107,6 +113,8 @@ interface LiveParts {
   /** True if this node has every atomic batch as a whole. */
   readonly isReady: () => boolean;
   readonly ask: () => ReturnType<Engine["follow"]>;
+  /** False if another node may have the table that is being built here. */
+  readonly waitsFor: (error: InputError) => boolean;
   readonly hear: (wake: () => void) => () => void;
   readonly onEnd: () => void;
 }
@@ -180,7 +188,7 @@ class Live implements LiveQuery {
     try {
       return await this.#ask();
     } catch (error) {
-      if (error instanceof InputError && error.slug === "table-building") return null;
+      if (error instanceof InputError && error.slug === "table-building" && this.#o.waitsFor(error)) return null;
       this.end();
       throw error;
     } finally {

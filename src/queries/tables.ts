@@ -6,8 +6,9 @@ import type { ReplicaApi } from "../replication/api.ts";
 import { Turns } from "../storage/turns.ts";
 import type { World } from "../world/world.ts";
 import type { TableStatus } from "./api.ts";
-import { Keeper, type KeeperParts } from "./keeper.ts";
-import type { TableFiles } from "./machine.ts";
+import { Keeper } from "./keeper.ts";
+import { type KeeperParts, stateOf, type TableKeeper } from "./keeping.ts";
+import type { KeptTable, TableFiles } from "./machine.ts";
 
 export interface TablesParts {
   readonly replica: KeeperParts["replica"] & Pick<ReplicaApi, "subscribe">;
@@ -15,12 +16,27 @@ export interface TablesParts {
   readonly plane: { readonly state: Pick<ControlState, "tables"> | null; onChange(listener: () => void): () => void };
   readonly world: Pick<World, "clock" | "timers" | "log">;
   readonly files: TableFiles;
+  /** Without this part the node keeps all tables from its own replica. */
+  readonly homes?: TableHomes;
 }
+
+/** What homes change for the tables of a node. Each method goes by the node's present state. */
+export interface TableHomes extends Required<Pick<KeeperParts, "mayHaveMoved">> {
+  /** The table as this node is to keep it; null if only other nodes keep it. */
+  place(table: AgreedTable): KeptTable | null;
+  /** Begins to keep a table of a bucket in a home. */
+  begin(table: KeptTable, onChange: (keeper: TableKeeper) => void): TableKeeper;
+}
+
+type Wanted = ReadonlyMap<string, KeptTable>;
+
+const isSame = (a: KeptTable, b: KeptTable | undefined): boolean =>
+  a.version === b?.version && a.firstShard === b.firstShard;
 
 /** A table as agreed. Until it is built, its earlier version answers. */
 interface Kept {
-  readonly now: Keeper;
-  readonly before: Keeper | null;
+  readonly now: TableKeeper;
+  readonly before: TableKeeper | null;
 }
 
 /** Keeps the tables on which the cluster has agreed. Without tables this costs nothing. */
@@ -30,7 +46,7 @@ export class Tables {
   readonly #turns = new Turns();
   readonly #listeners = new Set<(table: string) => void>();
   readonly #stopFollowing: () => void;
-  #agreed: ControlState["tables"] | null = null;
+  #wanted: Wanted | null = null;
   #stopHearing: (() => void) | null = null;
 
   constructor(parts: TablesParts) {
@@ -40,22 +56,25 @@ export class Tables {
   }
 
   /** The tables that can answer queries. */
-  get ready(): readonly AgreedTable[] {
-    return [...this.#kept.values()].flatMap(({ now, before }) => {
-      const keeper = now.isReady ? now : before;
-      return keeper?.isReady ? [keeper.table] : [];
+  get ready(): readonly KeptTable[] {
+    return [...(this.#wanted?.values() ?? [])].flatMap(({ table, firstShard }) => {
+      const kept = this.#kept.get(table);
+      const keeper = kept?.now.isReady ? kept.now : kept?.before;
+      return keeper?.isReady && keeper.table.firstShard === firstShard ? [keeper.table] : [];
     });
   }
 
   get statuses(): readonly TableStatus[] {
-    return sorted(this.#kept).map(({ now }) => ({
-      ...now.table,
-      state: now.problem !== null ? "failed" : now.isReady ? "ready" : "building",
-      done: now.done,
-      total: Math.max(now.done, now.total),
-      behind: now.behind,
-      problem: now.problem,
-    }));
+    return sorted(this.#wanted ?? new Map<string, KeptTable>()).map((wanted) => {
+      const { table, version, declaration } = wanted;
+      const now = this.#kept.get(table)?.now;
+      return { table, version, declaration, ...stateOf(now && isSame(wanted, now.table) ? now : null) };
+    });
+  }
+
+  /** True if this node keeps the table for a bucket in a home. */
+  hasHome(name: string): boolean {
+    return this.#wanted?.get(name)?.firstShard !== undefined;
   }
 
   /** Calls `listener` with the name of each table whose rows may have changed, until the returned function is called. */
@@ -81,21 +100,27 @@ export class Tables {
   #look(): void {
     const { state } = this.#o.plane;
     for (const { now } of this.#kept.values()) now.rouse();
-    if (state === null || state.tables === this.#agreed) return;
-    const isFirst = this.#agreed === null;
-    this.#agreed = state.tables;
-    void this.#turns.run(() => this.#become(state.tables, isFirst));
+    if (state === null) return;
+    const { homes } = this.#o;
+    const tables = [...state.tables.values()].flatMap((table) => (homes ? (homes.place(table) ?? []) : table));
+    const known = this.#wanted;
+    if (known?.size === tables.length && tables.every((table) => isSame(table, known.get(table.table)))) return;
+    const wanted = new Map(tables.map((table) => [table.table, table]));
+    this.#wanted = wanted;
+    void this.#turns.run(() => this.#become(wanted, known === null));
   }
 
-  async #become(agreed: ControlState["tables"], isFirst: boolean): Promise<void> {
+  async #become(agreed: Wanted, isFirst: boolean): Promise<void> {
     if (agreed.size > 0) this.#hear();
     if (isFirst) await this.#o.files.keepOnly([...agreed.values()]);
     for (const [name, { now, before }] of this.#kept) {
       const table = agreed.get(name);
-      if (table?.version === now.table.version) continue;
+      if (isSame(now.table, table)) continue;
       this.#kept.delete(name);
-      const last = now.isReady ? now : before;
-      for (const keeper of [now, before]) if (keeper && (keeper !== last || !table)) await this.#end(keeper);
+      // The rows of another home are out of date from now on, and may not be allowed here.
+      const isInSameHome = table !== undefined && table.firstShard === now.table.firstShard;
+      const last = !isInSameHome ? null : now.isReady ? now : before;
+      for (const keeper of [now, before]) if (keeper && keeper !== last) await this.#end(keeper);
       if (table) this.#kept.set(name, { now: this.#begin(table), before: last });
       this.#tell(name);
     }
@@ -106,16 +131,19 @@ export class Tables {
     this.#stopHearing = null;
   }
 
-  #begin(table: AgreedTable): Keeper {
-    return new Keeper({ ...this.#o, onChange: (keeper) => this.#changed(keeper) }, table);
+  #begin(table: KeptTable): TableKeeper {
+    const { homes } = this.#o;
+    const onChange = (keeper: TableKeeper): void => this.#changed(keeper);
+    if (homes && table.firstShard !== undefined) return homes.begin(table, onChange);
+    return new Keeper({ ...this.#o, ...(homes && { mayHaveMoved: homes.mayHaveMoved }), onChange }, table);
   }
 
-  async #end(keeper: Keeper): Promise<void> {
+  async #end(keeper: TableKeeper): Promise<void> {
     await keeper.stop();
     await this.#o.files.remove(keeper.table);
   }
 
-  #changed(keeper: Keeper): void {
+  #changed(keeper: TableKeeper): void {
     const name = keeper.table.table;
     const kept = this.#kept.get(name);
     if (kept?.before && kept.now === keeper && keeper.isReady) {

@@ -92,7 +92,8 @@ const CARTS = {
   indexes: [["total"]],
 };
 const queries: QueriesApi = {
-  tables: () => [
+  tables: () => [{ table: "carts", version: 1, declaration: CARTS }],
+  statuses: async () => [
     { table: "carts", version: 1, declaration: CARTS, state: "ready", done: 1, total: 1, behind: 0, problem: null },
   ],
   run: async () => ({ columns: [{ name: "total", type: "integer" }], rows: [[1], [null]] }),

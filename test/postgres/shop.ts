@@ -62,6 +62,7 @@ export class Shop {
     }));
     this.queries = {
       tables: () => this.#tables,
+      statuses: async () => this.#tables,
       run: (query) => {
         const tables = this.#tables.filter(({ declaration }) => query.mayRead(declaration.bucket));
         return this.#engine.run({ ...query, tables }).catch((error: unknown) => Promise.reject(fromSources(error)));

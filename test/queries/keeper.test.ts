@@ -3,6 +3,7 @@ import { Policies } from "../../src/conflicts/policy.ts";
 import type { AgreedTable } from "../../src/control/tables.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import { Keeper } from "../../src/queries/keeper.ts";
+import type { TableKeeper } from "../../src/queries/keeping.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import { type Member, put, ReplicaCluster } from "../replication/cluster.ts";
 import { SimTables } from "../sim/tables.ts";
@@ -16,7 +17,7 @@ const TABLE: AgreedTable = {
 /** A replica's table, with files that never fail. */
 function keep(
   { replica, node }: Member,
-  onChange: (keeper: Keeper, rows: ReadonlyMap<string, string>) => void = () => {},
+  onChange: (keeper: TableKeeper, rows: ReadonlyMap<string, string>) => void = () => {},
 ): { readonly keeper: Keeper; readonly files: SimTables } {
   const files = new SimTables(seededRng(1), async (range) => {
     const image = node.disk.snapshot("/data");
@@ -26,7 +27,7 @@ function keep(
   const policies = new Policies(() => null);
   const rows = (): ReadonlyMap<string, string> =>
     new Map(files.rowsOf(TABLE).map(({ key, values }) => [key, String(values[0])]));
-  const changed = (one: Keeper): void => onChange(one, rows());
+  const changed = (one: TableKeeper): void => onChange(one, rows());
   const keeper = new Keeper({ replica, policies, world: node.world, files, onChange: changed }, TABLE);
   replica.subscribe((event) => event.kind === "committed" && keeper.note(event.key));
   return { keeper, files };

@@ -6,7 +6,7 @@ import type { Sha256 } from "../../src/kernel/hashing.ts";
 import { parseNodeId, parseRegion } from "../../src/kernel/ids.ts";
 import type { NodeExtras, RunningNode } from "../../src/node.ts";
 import { startNode } from "../../src/node.ts";
-import type { TableFiles } from "../../src/queries/machine.ts";
+import type { Engine, TableFiles } from "../../src/queries/machine.ts";
 import type { Tuning } from "../../src/replication/parts.ts";
 import type { Replica } from "../../src/replication/replica.ts";
 import type { RaftImage } from "../../src/storage/memory/raft-store.ts";
@@ -44,6 +44,8 @@ export interface SimClusterOptions {
   /** Gossip is encrypted, and nodes ask who speaks. */
   readonly secured?: boolean;
   readonly tables?: (name: string) => TableFiles;
+  /** Runs statements over those tables. Without it nodes run none. */
+  readonly engine?: (name: string) => Engine;
   /** More of what a node's process gives it. */
   readonly extras?: (world: World) => NodeExtras;
   /** Hears every log line. */
@@ -169,7 +171,7 @@ export class SimCluster {
     member.failure = null;
     const world = { ...node.world, disk: this.#observed(node), log: this.#heard(node), wrappingKeys: WRAPPING_KEYS };
     const { raft, tables, extras } = this.#options;
-    const queries = tables && { queries: { files: tables(name), engine: null } };
+    const queries = tables && { queries: { files: tables(name), engine: this.#options.engine?.(name) ?? null } };
     const tuning = this.#options.tuning?.(name) ?? {};
     const parts = {
       tuning,

@@ -1,11 +1,20 @@
 import type { AgreedTable } from "../../src/control/tables.ts";
 import type { Rng } from "../../src/kernel/rng.ts";
-import { type Copied, type Mark, TableDamaged, type TableFile, type TableFiles } from "../../src/queries/machine.ts";
+import {
+  type Copied,
+  type KeptTable,
+  type Mark,
+  type Notes,
+  TableDamaged,
+  type TableFile,
+  type TableFiles,
+} from "../../src/queries/machine.ts";
 import { storedRow, type TableRow } from "../../src/queries/rows.ts";
 import type { KeyRange, RowRead } from "../../src/storage/store.ts";
 
 interface Kept {
   readonly rows: Map<string, TableRow>;
+  readonly notes: Map<string, string>;
   mark: Mark | null;
   /** It has the records as they were at one moment: since the mark that followed on looking through them. */
   isWhole: boolean;
@@ -39,10 +48,11 @@ export class SimTables implements TableFiles {
     this.#readStored = readStored;
   }
 
-  async open(table: AgreedTable): Promise<TableFile> {
+  async open(table: KeptTable): Promise<TableFile> {
     const known = this.#kept.get(nameOf(table));
     const isLost = !this.isOver && this.#rng.below(LOST) === 0;
-    const kept: Kept = known && !isLost ? known : { rows: new Map(), mark: null, isWhole: false, user: null };
+    const kept: Kept =
+      known && !isLost ? known : { rows: new Map(), notes: new Map(), mark: null, isWhole: false, user: null };
     this.#kept.set(nameOf(table), kept);
     kept.user = new SimTable(kept, {
       table,
@@ -54,17 +64,22 @@ export class SimTables implements TableFiles {
     return kept.user;
   }
 
-  async remove(table: AgreedTable): Promise<void> {
+  async remove(table: KeptTable): Promise<void> {
     this.#kept.delete(nameOf(table));
   }
 
-  async keepOnly(tables: readonly AgreedTable[]): Promise<void> {
+  async keepOnly(tables: readonly KeptTable[]): Promise<void> {
     const names = tables.map(nameOf);
     for (const name of this.#kept.keys()) if (!names.includes(name)) this.#kept.delete(name);
   }
 
-  /** In the order of their keys' bytes. */
-  rowsOf(table: AgreedTable): readonly TableRow[] {
+  /** The names of all files. */
+  get names(): string[] {
+    return [...this.#kept.keys()].sort();
+  }
+
+  /** In the order of their keys' bytes. The file of a bucket in a home is found by `firstShard`. */
+  rowsOf(table: KeptTable): readonly TableRow[] {
     return [...(this.#kept.get(nameOf(table))?.rows.values() ?? [])].sort((a, b) => compare(a.key, b.key));
   }
 }
@@ -79,6 +94,7 @@ interface Machine {
 
 class SimTable implements TableFile {
   readonly mark: Mark | null;
+  readonly notes: ReadonlyMap<string, string>;
   readonly #kept: Kept;
   readonly #machine: Machine;
 
@@ -86,6 +102,7 @@ class SimTable implements TableFile {
     this.#kept = kept;
     this.#machine = machine;
     this.mark = kept.mark;
+    this.notes = new Map(kept.notes);
   }
 
   async copy(after: string | null): Promise<Copied | null> {
@@ -128,6 +145,23 @@ class SimTable implements TableFile {
     });
   }
 
+  async writeNoted(rows: readonly TableRow[], gone: readonly string[], notes: Notes): Promise<void> {
+    this.#change((kept) => {
+      for (const row of rows) kept.rows.set(row.key, row);
+      for (const key of gone) kept.rows.delete(key);
+      for (const [name, text] of notes)
+        if (text === null) kept.notes.delete(name);
+        else kept.notes.set(name, text);
+    });
+  }
+
+  async keys(after: string | null, limit: number): Promise<readonly string[]> {
+    const later = [...this.#kept.rows.keys()].filter((key) => after === null || compare(key, after) > 0);
+    return later.sort(compare).slice(0, limit);
+  }
+
+  async index(): Promise<void> {}
+
   async expire(nowMs: number): Promise<void> {
     this.#change(({ rows }) => {
       for (const { key, expiresMs } of rows.values()) if (expiresMs !== null && expiresMs <= nowMs) rows.delete(key);
@@ -145,8 +179,8 @@ class SimTable implements TableFile {
   }
 }
 
-function nameOf({ table, version }: AgreedTable): string {
-  return `${table}.${version}`;
+function nameOf({ table, version, firstShard }: KeptTable): string {
+  return firstShard === undefined ? `${table}.${version}` : `${table}.${version}.${firstShard}`;
 }
 
 /** As UTF-8 compares. */

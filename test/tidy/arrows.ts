@@ -143,6 +143,11 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "type src/storage/store.ts",
     "type src/world/world.ts",
   ],
+  // Tables of buckets in homes: who keeps them, how shards feed them, and how statements get there.
+  "src/queries/homes": [
+    ...["src/kernel", "type src/config/types.ts", "src/control", "src/peer", "src/placement", "src/queries"],
+    ...["src/storage/turns.ts", "src/world/within.ts", "type src/world/world.ts"],
+  ],
   // Keeps them in files, and runs statements in a process of their own.
   "src/queries/sqlite": [
     "src/kernel",
@@ -240,7 +245,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "type src/replication/sealing/bucket-keys.ts",
     "src/documents",
     "src/gateways",
-    "type src/queries/api.ts",
+    "src/queries/api.ts",
     // What may be asked of the control plane, and the state that it answers with.
     "src/plane/api.ts",
     ...["src/placement", "src/peer"],
@@ -331,6 +336,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/documents",
     "src/gateways",
     "src/queries",
+    "src/queries/homes",
     "src/postgres",
     "src/http",
     "type src/joining",

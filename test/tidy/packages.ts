@@ -104,6 +104,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     where: [
       "src/peer/channels.ts",
       "src/placement",
+      "src/queries/homes",
       "src/peer/frames.ts",
       "src/replication/exchange/bodies.ts",
       "src/control",

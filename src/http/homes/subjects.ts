@@ -1,6 +1,7 @@
 import { CONFLICTS } from "./conflicts/ways.ts";
 import { KEYS } from "./keys.ts";
+import { QUERIES } from "./queries.ts";
 import type { Subject } from "./way.ts";
 
 /** Each subject of the API whose calls are about data. */
-export const SUBJECTS: readonly Subject[] = [KEYS, CONFLICTS];
+export const SUBJECTS: readonly Subject[] = [KEYS, CONFLICTS, QUERIES];

@@ -5,14 +5,23 @@ const count = z.int().min(0);
 const agreed = { table: z.string(), version: count, ...tableSchema.shape };
 
 export const tableSet = z.object(agreed).openapi("TableSet");
+const built = {
+  state: z.enum(["building", "ready", "failed"]),
+  done: count.openapi({ description: "How many records the table has read so far." }),
+  total: count,
+  behind: count.openapi({ description: "How many records have changed since the table last read them." }),
+  problem: z.string().nullable(),
+};
+const keeper = z.object({ node: z.string(), ...built, state: z.enum([...built.state.options, "unreachable"]) });
+
 export const table = z
   .object({
     ...agreed,
-    state: z.enum(["building", "ready", "failed"]),
-    done: count.openapi({ description: "How many records the table has read so far." }),
-    total: count,
-    behind: count.openapi({ description: "How many records have changed since the table last read them." }),
-    problem: z.string().nullable(),
+    ...built,
+    home: z.string().exactOptional().openapi({ description: "Only for a bucket in a home." }),
+    keepers: z.array(keeper).exactOptional().openapi({
+      description: "The nodes that keep a table of a bucket in a home. The table's state is that of the furthest one.",
+    }),
   })
   .openapi("Table");
 export const tables = z.object({ tables: z.array(table) }).openapi("Tables");

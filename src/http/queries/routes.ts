@@ -25,8 +25,10 @@ export function queryRoutes(api: Api): Route[] {
       body: { [JSON_BODY]: queryRequest },
       answers: {
         200: "columns and rows",
+        400: "`bad-sql`; `apart`: no node keeps all tables of the statement",
+        421: "`lives-elsewhere`",
         413: "`query-too-long`, `too-many-rows`, `too-heavy`: it was ended",
-        503: "`table-building`, `too-many-queries`",
+        503: "`table-building`, `table-waits`, `no-keeper`, `too-many-queries`",
       },
       types: [JSON_BODY, "application/x-ndjson", "text/event-stream"],
       handle: (call) => postQuery(api, call),
@@ -34,7 +36,7 @@ export function queryRoutes(api: Api): Route[] {
     {
       method: "get",
       path: "/v1/tables",
-      summary: "Lists tables, and how far this node has built them",
+      summary: "Lists tables, and how far this node, or their keepers, have built them",
       answers: { 200: "tables" },
       handle: (call) => listTables(api, call),
     },
@@ -51,7 +53,7 @@ export function queryRoutes(api: Api): Route[] {
       summary:
         "Declares a table that shows the records of a bucket as rows. Until it is built, its earlier version answers",
       body: { [JSON_BODY]: tableSchema },
-      answers: { 200: "agreed: every node builds it", 412: "`version-mismatch`" },
+      answers: { 200: "agreed: every node builds it, or the keepers of its home", 412: "`version-mismatch`" },
       handle: (call, id) => putTable(api, call, id),
     },
     {

@@ -10,15 +10,16 @@ import { ProblemError } from "../call/problem.ts";
 /** The longest declaration of a table, with spaces. */
 const BODY_BYTES = 65_536;
 
-/** `GET /v1/tables`: the tables of buckets that the caller may read, and how much of them this node has built. */
-export function listTables(api: Api, call: Call): Response {
+/** `GET /v1/tables`: the tables of buckets that the caller may read, and how much of them this node, or their keepers, have built. */
+export async function listTables(api: Api, call: Call): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
-  return jsonResponse(api, call, { tables: visible(api, call).map(tableView) });
+  return jsonResponse(api, call, { tables: (await visible(api, call)).map(tableView) });
 }
 
-export function getTable(api: Api, call: Call, name: string): Response {
+export async function getTable(api: Api, call: Call, name: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
-  const table = visible(api, call).find(({ table }) => table === name);
+  const bucket = api.queries?.tables().find(({ table }) => table === name)?.declaration.bucket;
+  const table = (await visible(api, call, (one) => one === bucket)).find(({ table }) => table === name);
   if (!table) throw missing(name);
   return jsonResponse(api, call, tableView(table), { headers: { etag: versionTag(table.version) } });
 }
@@ -51,14 +52,19 @@ function missing(name: string): ProblemError {
   return new ProblemError("no-such-table", `there is no table ${JSON.stringify(name.slice(0, 80))}: see /v1/tables`);
 }
 
-function visible({ queries }: Api, call: Call): TableStatus[] {
-  return (queries?.tables() ?? []).filter(({ declaration }) => call.caller.may("read", declaration.bucket));
+async function visible(
+  { queries }: Api,
+  call: Call,
+  wants = (_bucket: string) => true,
+): Promise<readonly TableStatus[]> {
+  return (await queries?.statuses((bucket) => wants(bucket) && call.caller.may("read", bucket))) ?? [];
 }
 
-function tableView({ table, version, declaration, state, done, total, behind, problem }: TableStatus): {
+function tableView({ table, version, declaration, state, done, total, behind, problem, kept }: TableStatus): {
   readonly [name: string]: View;
 } {
-  return { table, version, ...declarationView(declaration), state, done, total, behind, problem };
+  const where = kept && { home: kept.home, keepers: kept.keepers.map((keeper) => ({ ...keeper })) };
+  return { table, version, ...declarationView(declaration), state, done, total, behind, problem, ...where };
 }
 
 function declarationView({ bucket, prefix, columns, indexes }: Declaration): { readonly [name: string]: View } {

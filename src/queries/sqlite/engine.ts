@@ -204,7 +204,8 @@ export class QueryProcess implements Engine {
     if (!this.#stopped) this.#world.log.warn("queries.process-ended", { why });
     for (const { timer, reject } of calls) {
       timer?.cancel();
-      reject(new InputError("too-heavy", `the process of the statements had to be ended (${why}): ask for less`));
+      if (this.#stopped) reject(new InputError("no-queries", why));
+      else reject(new InputError("too-heavy", `the process of the statements had to be ended (${why}): ask for less`));
     }
     this.#pump();
   }

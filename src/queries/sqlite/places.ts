@@ -1,13 +1,14 @@
 import { join } from "node:path";
-import type { AgreedTable } from "../../control/tables.ts";
+import type { KeptTable } from "../machine.ts";
 
 /** The folder with a file for each table and version. So a statement can open only the files of tables that it may read. */
 export function folderOf(dataDir: string): string {
   return join(dataDir, "queries");
 }
 
-export function fileOf(dataDir: string, { table, version }: Pick<AgreedTable, "table" | "version">): string {
-  return join(folderOf(dataDir), `${table}.${version}.sqlite`);
+export function fileOf(dataDir: string, { table, version, firstShard }: Omit<KeptTable, "declaration">): string {
+  const home = firstShard === undefined ? "" : `.home-${firstShard}`;
+  return join(folderOf(dataDir), `${table}.${version}${home}.sqlite`);
 }
 
 /** The file with the node's records (src/storage/sqlite/files.ts). */

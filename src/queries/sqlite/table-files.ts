@@ -1,10 +1,9 @@
 import { mkdir, readdir, readFile, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
-import type { AgreedTable } from "../../control/tables.ts";
-import { fromBase64Url, toBase64Url } from "../../kernel/bytes.ts";
 import type { Connection } from "../../storage/sqlite/connection.ts";
 import type { World } from "../../world/world.ts";
-import type { Copied, Mark, TableFile, TableFiles } from "../machine.ts";
+import type { Copied, KeptTable, Mark, Notes, TableFile, TableFiles } from "../machine.ts";
+import { markFrom, markText } from "../marks.ts";
 import type { TableRow } from "../rows.ts";
 import { Copier } from "./copier.ts";
 import { dataFileOf, fileOf, folderOf } from "./places.ts";
@@ -13,6 +12,8 @@ import { SqliteRows } from "./table-rows.ts";
 
 /** The version of the file format. If it changes, all tables are built again. */
 const FORMAT = 2;
+/** Notes are the facts whose names begin with this. */
+const NOTE = "note ";
 /** Stores tables in SQLite files of their own, beside the data. They can be built again at any time, so writes don't wait for the
  *  disk. After a crash of the machine, which may leave half-written files, they are not used again. */
 export class SqliteTables implements TableFiles {
@@ -25,24 +26,27 @@ export class SqliteTables implements TableFiles {
     this.#log = log;
   }
 
-  async open(table: AgreedTable): Promise<TableFile> {
+  async open(table: KeptTable): Promise<TableFile> {
     const path = fileOf(this.#dataDir, table);
     await mkdir(folderOf(this.#dataDir), { recursive: true, mode: 0o700 });
     const running = await runOfMachine();
+    // The data file has no records of a bucket in a home, or only a copy that the bucket has left behind.
     const beginCopy = (): Copier | null =>
-      Copier.begin({ data: dataFileOf(this.#dataDir), file: path, table }, this.#log);
+      table.firstShard === undefined
+        ? Copier.begin({ data: dataFileOf(this.#dataDir), file: path, table }, this.#log)
+        : null;
     const kept = await SqliteTable.open(path, table, running, beginCopy).catch(() => null);
     if (kept) return kept;
     await this.remove(table);
     return (await SqliteTable.open(path, table, running, beginCopy)) ?? this.open(table);
   }
 
-  async remove(table: AgreedTable): Promise<void> {
+  async remove(table: KeptTable): Promise<void> {
     const path = fileOf(this.#dataDir, table);
     for (const end of ["", "-wal", "-shm"]) await rm(path + end, { force: true });
   }
 
-  async keepOnly(tables: readonly AgreedTable[]): Promise<void> {
+  async keepOnly(tables: readonly KeptTable[]): Promise<void> {
     const kept = tables.map((table) => basename(fileOf(this.#dataDir, table)));
     const folder = folderOf(this.#dataDir);
     const there = await readdir(folder).catch(() => []);
@@ -57,13 +61,16 @@ async function runOfMachine(): Promise<string> {
 
 class SqliteTable implements TableFile {
   readonly mark: Mark | null;
+  readonly notes: ReadonlyMap<string, string>;
   readonly #rows: SqliteRows;
   readonly #beginCopy: () => Copier | null;
   #copier: Copier | null = null;
 
-  private constructor(rows: SqliteRows, mark: Mark | null, beginCopy: () => Copier | null) {
+  private constructor(rows: SqliteRows, facts: ReadonlyMap<string, string>, beginCopy: () => Copier | null) {
     this.#rows = rows;
-    this.mark = mark;
+    this.mark = markFrom(facts.get("mark"));
+    const notes = [...facts].filter(([name]) => name.startsWith(NOTE));
+    this.notes = new Map(notes.map(([name, text]) => [name.slice(NOTE.length), text]));
     this.#beginCopy = beginCopy;
   }
 
@@ -71,7 +78,7 @@ class SqliteTable implements TableFile {
    *  @param running the machine's boot id */
   static async open(
     path: string,
-    table: AgreedTable,
+    table: KeptTable,
     running: string,
     beginCopy: () => Copier | null,
   ): Promise<SqliteTable | null> {
@@ -91,7 +98,7 @@ class SqliteTable implements TableFile {
       }
       await setFact(connection, "format", String(FORMAT));
       await setFact(connection, "open", running === "" ? "yes" : running);
-      return new SqliteTable(new SqliteRows(connection, table), markFrom(facts.get("mark")), beginCopy);
+      return new SqliteTable(new SqliteRows(connection, table), facts, beginCopy);
     } catch (error) {
       await connection.close();
       throw error;
@@ -127,6 +134,29 @@ class SqliteTable implements TableFile {
     );
   }
 
+  writeNoted(rows: readonly TableRow[], gone: readonly string[], notes: Notes): Promise<void> {
+    return this.#rows.together(async () => {
+      await this.#rows.put(rows);
+      await this.#rows.delete(gone);
+      const removed = [...notes].flatMap(([name, text]) => (text === null ? [NOTE + name] : []));
+      const { connection } = this.#rows;
+      if (removed.length > 0)
+        await connection.run(
+          "DELETE FROM _facts WHERE name IN (SELECT value FROM json_each(?))",
+          JSON.stringify(removed),
+        );
+      for (const [name, text] of notes) if (text !== null) await setFact(connection, NOTE + name, text);
+    });
+  }
+
+  keys(after: string | null, limit: number): Promise<readonly string[]> {
+    return this.#rows.keys(after, limit);
+  }
+
+  index(): Promise<void> {
+    return this.#rows.together(() => this.#rows.index());
+  }
+
   async close(): Promise<void> {
     this.endCopy();
     await setFact(this.#rows.connection, "open", "").catch(() => {}); // the table is then built again
@@ -136,14 +166,4 @@ class SqliteTable implements TableFile {
 
 async function setFact(connection: Connection, name: string, value: string): Promise<void> {
   await connection.run("INSERT OR REPLACE INTO _facts VALUES (?, ?)", name, value);
-}
-
-function markText({ seen, policies, endedMs = 0 }: Mark): string {
-  return JSON.stringify([policies, seen.map(([partition, vector]) => [partition, toBase64Url(vector)]), endedMs]);
-}
-
-function markFrom(text: string | undefined): Mark | null {
-  if (text === undefined) return null;
-  const [policies, seen, endedMs = 0] = JSON.parse(text) as [string, [number, string][], number?];
-  return { policies, seen: seen.map(([partition, vector]) => [partition, fromBase64Url(vector)]), endedMs };
 }

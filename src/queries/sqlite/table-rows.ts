@@ -41,8 +41,21 @@ export class SqliteRows {
     await this.together(async () => {
       await this.connection.run(`DELETE FROM ${this.#name} WHERE ${where}`, ...bounds);
       await this.put(rows);
-      if (upTo === null) for (const index of indexesOf(this.#table)) await this.connection.exec(index);
+      if (upTo === null) await this.index();
     });
+  }
+
+  async index(): Promise<void> {
+    for (const index of indexesOf(this.#table)) await this.connection.exec(index);
+  }
+
+  async keys(after: string | null, limit: number): Promise<readonly string[]> {
+    let found: readonly { readonly key: string }[] = [];
+    await this.together(async () => {
+      const sql = `SELECT key FROM ${this.#name} WHERE key > ? ORDER BY key LIMIT ?`;
+      found = await this.connection.all<{ key: string }>(sql, after ?? "", limit); // no key is empty
+    }, true);
+    return found.map(({ key }) => key);
   }
 
   async put(rows: readonly TableRow[]): Promise<void> {

@@ -1,0 +1,127 @@
+import { z } from "zod";
+import { columnSchema } from "../../control/tables.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { Channel, Message } from "../../peer/channels.ts";
+import { count, encodeBody } from "../../peer/frames.ts";
+import type { ClientLinks } from "../../placement/sending/client-links.ts";
+import { type LiveQuery, type Query, type QueryResult, TableMissing, type TableState } from "../api.ts";
+import type { Queries } from "../queries.ts";
+import { bodyOf, progressShape, sqlValues } from "./told.ts";
+
+// How one node lets another one run a statement. That node uses only its own tables, so a statement goes one hop.
+
+const KINDS = { run: "statement", follow: "live-statement", states: "table-states" } as const;
+
+/** `buckets`: those of the statement's tables that the caller may read. */
+const statementSchema = z.object({ sql: z.string(), params: sqlValues, buckets: z.array(z.string()).readonly() });
+export type SentStatement = z.infer<typeof statementSchema>;
+
+const columns = z.array(z.object({ name: z.string(), type: columnSchema.shape.type.nullable() }));
+const resultSchema = z.object({ columns, rows: z.array(sqlValues) });
+const liveRow = z.object({ id: z.string(), values: sqlValues });
+const change = z.union([
+  liveRow.extend({ change: z.enum(["insert", "update"]), at: count }),
+  z.object({ change: z.literal("delete"), id: z.string() }),
+]);
+const eventSchema = z.discriminatedUnion("kind", [
+  z.object({ kind: z.literal("snapshot"), columns, rows: z.array(liveRow) }),
+  z.object({ kind: z.literal("changes"), changes: z.array(change) }),
+]);
+const statesSchema = z.array(
+  z.object({ table: z.string(), version: count, state: z.enum(["building", "ready", "failed"]), ...progressShape }),
+);
+const refusalSchema = z.object({ slug: z.string(), message: z.string(), table: z.string().nullable() });
+/** The head of a message whose body is a refusal. */
+const REFUSED = "refused";
+
+/** Answers the statements of other nodes.
+ *  @param mayPass says whether the values of a bucket may go to a node */
+export function serveStatements(
+  links: Pick<ClientLinks, "serve">,
+  queries: Queries,
+  mayPass: (bucket: string, node: string) => boolean,
+): void {
+  const queryOf = (first: Message, from: string): Query => {
+    const { sql, params, buckets } = bodyOf(statementSchema, first);
+    return { sql, params, mayRead: (bucket) => buckets.includes(bucket) && mayPass(bucket, from) };
+  };
+  links.serve(KINDS.run, (channel, first, from) =>
+    orRefuse(channel, async () => {
+      channel.send({ bytes: encodeBody(await queries.run(queryOf(first, from))), isLast: true });
+    }),
+  );
+  links.serve(KINDS.follow, (channel, first, from) =>
+    orRefuse(channel, async () => sendEvents(channel, await queries.subscribe(queryOf(first, from)))),
+  );
+  links.serve(KINDS.states, async (channel) => {
+    const states = queries.tables().map(({ declaration: _, ...state }) => state);
+    channel.send({ bytes: encodeBody(states), isLast: true });
+  });
+}
+
+async function orRefuse(channel: Channel, answer: () => Promise<void>): Promise<void> {
+  try {
+    await answer();
+  } catch (error) {
+    if (!(error instanceof InputError)) throw error;
+    const refusal = {
+      slug: error.slug,
+      message: error.message,
+      table: error instanceof TableMissing ? error.table : null,
+    };
+    channel.send({ head: REFUSED, bytes: encodeBody(refusal), isLast: true });
+  }
+}
+
+/** Makes each event when the other node asks for it, so that a slow reader gets several changes as one. */
+async function sendEvents(channel: Channel, live: LiveQuery): Promise<void> {
+  channel.onEnd = () => live.end();
+  try {
+    while (!channel.isEnded) {
+      const event = await live.next();
+      if (event === null) break;
+      channel.send({ bytes: encodeBody(event) });
+      await channel.next();
+    }
+    channel.close("the live query has ended");
+  } finally {
+    live.end();
+  }
+}
+
+function answerIn<T>(schema: z.ZodType<T>, message: Message): T {
+  if (message.head !== REFUSED) return bodyOf(schema, message);
+  const { slug, message: text, table } = bodyOf(refusalSchema, message);
+  throw table === null ? new InputError(slug, text) : new TableMissing(slug, text, table);
+}
+
+type Links = Pick<ClientLinks, "open">;
+
+/** Rejects as `Queries.run` does at that node, or with LinkError. */
+export async function runAt(links: Links, node: string, statement: SentStatement): Promise<QueryResult> {
+  const channel = await links.open(node, KINDS.run, { bytes: encodeBody(statement), isLast: true });
+  return answerIn(resultSchema, await channel.next());
+}
+
+/** Rejects as `runAt` does, and so does the query's `next`. */
+export async function followAt(links: Links, node: string, statement: SentStatement): Promise<LiveQuery> {
+  const channel = await links.open(node, KINDS.follow, { bytes: encodeBody(statement) });
+  const unread = [answerIn(eventSchema, await channel.next())];
+  return {
+    async next() {
+      const first = unread.pop();
+      if (first) return first;
+      channel.send({});
+      return answerIn(eventSchema, await channel.next());
+    },
+    end: () => channel.close("the reader has left"),
+  };
+}
+
+export type NamedState = TableState & { readonly table: string; readonly version: number };
+
+/** The tables that a node keeps. Rejects with LinkError. */
+export async function statesAt(links: Links, node: string): Promise<readonly NamedState[]> {
+  const channel = await links.open(node, KINDS.states, { isLast: true });
+  return answerIn(statesSchema, await channel.next());
+}

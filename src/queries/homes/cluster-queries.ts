@@ -1,0 +1,151 @@
+import type { Config } from "../../config/types.ts";
+import { homeOf, isInside } from "../../control/homes.ts";
+import { type ControlState, sorted } from "../../control/state.ts";
+import type { AgreedTable } from "../../control/tables.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { LinkError } from "../../peer/link.ts";
+import type { Placement } from "../../placement/placement.ts";
+import { within } from "../../world/within.ts";
+import type { World } from "../../world/world.ts";
+import type { LiveQuery, QueriesApi, Query, QueryResult, TableStatus } from "../api.ts";
+import type { KeptTable } from "../machine.ts";
+import { LIVE_MAX, Queries, type QueriesParts, tooManyLive } from "../queries.ts";
+import type { TableHomes } from "../tables.ts";
+import { followAt, type NamedState, runAt, type SentStatement, serveStatements, statesAt } from "./asking.ts";
+import { Feeds } from "./feeds.ts";
+import { HomeTable } from "./home-table.ts";
+import { keepersOf, mayHaveMoved } from "./keepers.ts";
+import { type Followed, Lasting } from "./lasting.ts";
+import { mayPass, Search, type SearchParts } from "./search.ts";
+import { statusesIn } from "./statuses.ts";
+
+/** How long a list of tables waits for a keeper. */
+const STATES_MS = 2_000;
+
+export interface ClusterQueriesParts extends Omit<QueriesParts, "homes"> {
+  readonly replica: QueriesParts["replica"] & { readonly node: string; readonly region: string };
+  readonly plane: QueriesParts["plane"] & SearchParts["plane"];
+  readonly placement: Placement;
+  readonly world: World;
+  readonly config: Pick<Config, "cluster">;
+}
+
+/** SQL over all tables of the cluster. This node keeps the tables without a home, and those of the homes whose keeper it is. For the others
+ *  it sends statements on. */
+export class ClusterQueries implements QueriesApi {
+  readonly #o: ClusterQueriesParts;
+  readonly #search: SearchParts;
+  readonly #here: Queries;
+  #live = 0;
+
+  constructor(parts: ClusterQueriesParts) {
+    const { world, plane, replica, placement } = parts;
+    this.#o = parts;
+    this.#search = { world, plane, self: replica.node, region: replica.region, order: placement.order };
+    this.#here = new Queries({ ...parts, homes: tableHomes(parts) });
+    serveStatements(placement.links, this.#here, (bucket, node) =>
+      this.#mayPass(bucket, this.#state?.members.get(node)?.region),
+    );
+  }
+
+  get #state(): ControlState | null {
+    return this.#search.plane.state;
+  }
+
+  tables(): readonly AgreedTable[] {
+    return this.#state ? sorted(this.#state.tables) : [];
+  }
+
+  async statuses(mayRead: Query["mayRead"]): Promise<readonly TableStatus[]> {
+    const { self } = this.#search;
+    return this.#state ? statusesIn(this.#state, { self, mayRead }, (node) => this.#statesAt(node)) : [];
+  }
+
+  run(query: Query): Promise<QueryResult> {
+    if (!this.#state?.sharding) return this.#here.run(query);
+    return new Search(this.#search, query.mayRead).run((node) =>
+      node === this.#search.self ? this.#here.run(query) : runAt(this.#o.placement.links, node, this.#toSend(query)),
+    );
+  }
+
+  async subscribe(query: Query): Promise<LiveQuery> {
+    if (this.#live >= LIVE_MAX) throw tooManyLive();
+    this.#live += 1;
+    const onEnd = (): void => {
+      this.#live -= 1;
+    };
+    const find = (): Promise<Followed> =>
+      new Search(this.#search, query.mayRead).run((node) => this.#followAt(node, query));
+    try {
+      return new Lasting({ world: this.#o.world, find, onEnd }, await find());
+    } catch (error) {
+      onEnd();
+      throw error;
+    }
+  }
+
+  stop(): Promise<void> {
+    return this.#here.stop();
+  }
+
+  async #followAt(node: string, query: Query): Promise<Followed> {
+    if (node === this.#search.self)
+      return { live: await this.#here.subscribe(query), isHere: true, isAllowed: () => true };
+    const statement = this.#toSend(query);
+    const live = await followAt(this.#o.placement.links, node, statement);
+    return { live, isHere: false, isAllowed: () => statement.buckets.every((bucket) => this.#mayGet(query, bucket)) };
+  }
+
+  #toSend(query: Query): SentStatement {
+    const buckets = new Set(this.tables().map(({ declaration }) => declaration.bucket));
+    return { sql: query.sql, params: query.params, buckets: [...buckets].filter((one) => this.#mayGet(query, one)) };
+  }
+
+  /** A keeper of two homes must not join a table that may pass through this node with one that may not. */
+  #mayGet({ mayRead }: Query, bucket: string): boolean {
+    return mayRead(bucket) && this.#mayPass(bucket, this.#search.region);
+  }
+
+  #mayPass(bucket: string, region: string | undefined): boolean {
+    return this.#state !== null && mayPass(homeOf(this.#state, bucket), region);
+  }
+
+  async #statesAt(node: string): Promise<readonly NamedState[] | null> {
+    if (node === this.#search.self) return this.#here.tables();
+    let states: readonly NamedState[] | null = null;
+    const ask = async (): Promise<void> => {
+      try {
+        states = await statesAt(this.#o.placement.links, node);
+      } catch (error) {
+        if (!(error instanceof LinkError || error instanceof InputError)) throw error;
+      }
+    };
+    await within(this.#o.world, STATES_MS, ask());
+    return states;
+  }
+}
+
+function tableHomes(parts: ClusterQueriesParts): TableHomes {
+  const { world, policies, files, config, placement } = parts;
+  const hashing = { sha256: world.sha256, salt: config.cluster.salt };
+  const { node: self, region } = parts.replica;
+  const plane: Pick<QueriesParts["plane"], "onChange"> & SearchParts["plane"] = parts.plane;
+  const hasLeft = (table: KeptTable): boolean => mayHaveMoved(plane.state, table);
+  const feeds = new Feeds({ world, policies, plane, placement, mayHaveMoved: hasLeft });
+  return {
+    mayHaveMoved: hasLeft,
+    place(table) {
+      const { state } = plane;
+      const home = state && homeOf(state, table.declaration.bucket);
+      if (!home) return table;
+      // The node checks its own region too, as it does before it opens a shard.
+      const isKeeper = isInside(home, region) && keepersOf(state.members, home).includes(self);
+      return isKeeper ? { ...table, firstShard: home.first } : null;
+    },
+    begin(table, onChange) {
+      const home = [...(plane.state?.homes.values() ?? [])].find(({ first }) => first === table.firstShard);
+      const { shards } = placement;
+      return new HomeTable({ world, self, plane, shards, feeds, hashing, files, onChange }, table, home);
+    },
+  };
+}

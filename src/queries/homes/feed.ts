@@ -1,0 +1,136 @@
+import type { HeldShard } from "../../placement/holding/held-shard.ts";
+import { Turns } from "../../storage/turns.ts";
+import { Keeper } from "../keeper.ts";
+import { type KeeperParts, stateOf, type TableKeeper } from "../keeping.ts";
+import type { KeptTable, Mark, TableSink } from "../machine.ts";
+import { markFrom, markText, seenOf } from "../marks.ts";
+import type { TableRow } from "../rows.ts";
+import type { Resume, Told } from "./told.ts";
+
+/** How long a holder waits for the changes up to a mark that another holder made. Without them it tells all rows anew. */
+const MARK_WAIT_MS = 2_000;
+
+export interface FeedParts extends Required<Pick<KeeperParts, "policies" | "world" | "mayHaveMoved">> {
+  readonly plane: { onChange(listener: () => void): () => void };
+}
+
+/** True if the shard is up to date, and has every atomic batch as a whole. */
+export function mayFeed(held: HeldShard): boolean {
+  return held.isServing && held.replica.readiness.check(true).ready;
+}
+
+/** Makes the rows of one table from one shard of this node, and tells them to a keeper of the table, which may be this node. A `Keeper`
+ *  does the work, so the rows are those that a table without a home would have. */
+export class Feed implements TableSink {
+  readonly mark: Mark | null;
+  readonly doubted: readonly string[];
+  /** Resolves with the reason when the feed has ended and reads no more. Never rejects. */
+  readonly ended: Promise<string>;
+  readonly #held: HeldShard;
+  readonly #tell: (told: Told) => Promise<void>;
+  readonly #turns = new Turns();
+  #end: (why: string) => void = () => {};
+  #isEnded = false;
+  #seen: Mark["seen"] | undefined;
+  /** The last mark that was told, and how often. A keeper relies on a mark when the next one comes, so each is told twice. */
+  #marked = { text: "", times: 0 };
+  #state = "";
+
+  /** @param tell if it rejects, the feed ends */
+  constructor(
+    parts: FeedParts,
+    held: HeldShard,
+    asked: Resume & { table: KeptTable },
+    tell: (told: Told) => Promise<void>,
+  ) {
+    this.mark = markFrom(asked.mark ?? undefined);
+    this.doubted = asked.doubted;
+    this.#seen = this.mark?.seen;
+    this.#held = held;
+    this.#tell = tell;
+    const asksToEnd = new Promise<string>((resolve) => {
+      this.#end = resolve;
+    });
+    this.ended = this.#run(parts, asked.table, asksToEnd);
+  }
+
+  end(why: string): void {
+    this.#isEnded = true;
+    this.#end(why);
+  }
+
+  async #run({ plane, ...parts }: FeedParts, table: KeptTable, asksToEnd: Promise<string>): Promise<string> {
+    const { replica } = this.#held;
+    const stops = [this.#held.onEnd(() => this.end(`${replica.node} no longer serves the shard`))];
+    const seen = this.mark && seenOf(this.mark);
+    // If the wait fails, the keeper finds what is missing by itself.
+    if (seen) await Promise.race([replica.waitFor(seen, MARK_WAIT_MS).catch(() => {}), asksToEnd]);
+    // The short way reads the node's data file, which has no shards.
+    const files = { copiesFrom: Number.POSITIVE_INFINITY, open: async () => this, remove: async () => {} };
+    const onChange = (one: TableKeeper): void => this.#changed(one);
+    const keeper = this.#isEnded ? null : new Keeper({ ...parts, replica, files, onChange }, table);
+    stops.push(replica.subscribe((event) => event.kind === "committed" && keeper?.note(event.key)));
+    stops.push(plane.onChange(() => keeper?.rouse()));
+    const why = await asksToEnd;
+    for (const stop of stops) stop();
+    await keeper?.stop();
+    return why;
+  }
+
+  #changed(keeper: TableKeeper): void {
+    const { done, total, behind, problem } = stateOf(keeper);
+    const told = { kind: "state", isReady: keeper.isReady, done, total, behind, problem } as const;
+    const text = JSON.stringify(told);
+    if (text !== this.#state) void this.#send(told);
+    this.#state = text;
+  }
+
+  /** Never rejects. */
+  async #send(told: Told | null): Promise<void> {
+    if (!mayFeed(this.#held)) this.end(`${this.#held.replica.node} is catching up`);
+    if (told === null) return;
+    await this.#turns.run(async () => {
+      if (!this.#isEnded) await this.#tell(told).catch((error: unknown) => this.end(reasonOf(error)));
+    });
+  }
+
+  async copy(): Promise<null> {
+    return null;
+  }
+
+  endCopy(): void {}
+
+  /** The keeper has removed the shard's rows when it was told that they come anew. */
+  fill(_after: string | null, _upTo: string | null, rows: readonly TableRow[]): Promise<void> {
+    return this.write(rows, [], null);
+  }
+
+  async write(rows: readonly TableRow[], gone: readonly string[], mark: Mark | null): Promise<void> {
+    if (rows.length + gone.length > 0) {
+      this.#marked.times = 0;
+      await this.#send({ kind: "rows", rows, gone });
+    }
+    if (mark?.seen.length === 0) {
+      this.#marked.times = 0;
+      this.#state = "";
+      return this.#send({ kind: "anew" });
+    }
+    // The earlier mark with a later time of expiry is not needed: the keeper has the rows since its mark read again.
+    if (mark === null || mark.seen === this.#seen) return;
+    this.#seen = mark.seen;
+    const text = markText(mark);
+    this.#marked = { text, times: text === this.#marked.text ? this.#marked.times + 1 : 1 };
+    await this.#send(this.#marked.times > 2 ? null : { kind: "mark", mark: text });
+  }
+
+  tear(): void {
+    this.#state = "";
+    void this.#send({ kind: "torn" });
+  }
+
+  async close(): Promise<void> {}
+}
+
+export function reasonOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -1,0 +1,105 @@
+import { homeOf, isInside } from "../../control/homes.ts";
+import type { ControlState } from "../../control/state.ts";
+import { agreedTableSchema } from "../../control/tables.ts";
+import type { Channel, Message } from "../../peer/channels.ts";
+import { encodeBody, parseBody } from "../../peer/frames.ts";
+import type { HeldShard } from "../../placement/holding/held-shard.ts";
+import type { Shard } from "../../placement/map.ts";
+import type { Placement } from "../../placement/placement.ts";
+import type { KeptTable } from "../machine.ts";
+import { checkMark } from "../marks.ts";
+import { Feed, type FeedParts, mayFeed, reasonOf } from "./feed.ts";
+import { bodyOf, nextTold, type Resume, resumeSchema, sendTold, type Told } from "./told.ts";
+
+const KIND = "table-rows";
+
+export interface FeedsParts extends FeedParts {
+  readonly plane: FeedParts["plane"] & { readonly state: ControlState | null };
+  readonly placement: Pick<Placement, "shards" | "sending">;
+}
+
+/** A holder that tells this node the rows of a shard. */
+export interface Source {
+  readonly node: string;
+  /** Resolves with the reason when nothing more is told. Never rejects. */
+  readonly ended: Promise<string>;
+  end(why: string): void;
+}
+
+/** Takes what a holder tells. The next message waits for it, and the source ends if it rejects. */
+export type Hear = (told: Told) => Promise<void>;
+
+/** Connects the keepers of tables with the holders of shards, in both directions. */
+export class Feeds {
+  readonly #o: FeedsParts;
+  readonly #feeds = new WeakMap<HeldShard, Set<Feed>>();
+
+  constructor(parts: FeedsParts) {
+    this.#o = parts;
+    parts.placement.sending.serve(KIND, (held, channel, first, from) => this.#serve(held, channel, first, from));
+    parts.placement.shards.onOpen((held) => {
+      const feeds = new Set<Feed>();
+      this.#feeds.set(held, feeds);
+      // The shard has ended its feeds by then, and its replica must outlive their last reads.
+      held.closers.push(async () => void (await Promise.all([...feeds].map(({ ended }) => ended))));
+    });
+  }
+
+  /** Finds a holder, and returns the function that lets it begin. Rejects as `SendingOn.ask` does. */
+  async find(table: KeptTable, shard: Shard, resume: Resume): Promise<(hear: Hear) => Source> {
+    const { firstShard: _, ...head } = table;
+    const question = { kind: KIND, head, bytes: encodeBody(resume), mayRepeat: true };
+    const reached = await this.#o.placement.sending.ask(shard, question);
+    if (reached.here === null) return (hear) => sourceOn(reached.node, reached.channel, hear);
+    return (hear) => {
+      const feed = this.#begin(reached.here, { table, ...resume }, hear);
+      return { node: reached.here.replica.node, ended: feed.ended, end: (why) => feed.end(why) };
+    };
+  }
+
+  #begin(held: HeldShard, asked: Resume & { table: KeptTable }, tell: Hear): Feed {
+    const feed = new Feed(this.#o, held, asked, tell);
+    const feeds = this.#feeds.get(held);
+    feeds?.add(feed);
+    void feed.ended.then(() => feeds?.delete(feed));
+    return feed;
+  }
+
+  async #serve(held: HeldShard, channel: Channel, first: Message, from: string): Promise<void> {
+    const table = parseBody(agreedTableSchema, first.head);
+    const { state } = this.#o.plane;
+    const home = state && homeOf(state, table.declaration.bucket);
+    const region = state?.members.get(from)?.region;
+    // The rows go into a file of the asking node, so the holder checks that node's region too.
+    const isAllowed = home?.home === held.shard.home && region !== undefined && isInside(home, region);
+    if (!isAllowed || !mayFeed(held)) return channel.refuse("not-ready");
+    const asked = { table: { ...table, firstShard: home.first }, ...bodyOf(resumeSchema, first) };
+    if (asked.mark !== null) checkMark(asked.mark);
+    channel.send({});
+    const feed = this.#begin(held, asked, (told) => sendTold(channel, told));
+    channel.onEnd = () => feed.end("the keeper has left");
+    if (channel.isEnded) feed.end("the keeper has left");
+    // A feed that waits for room on the channel ends only with the channel.
+    const stop = held.onEnd(() => channel.close(`${held.replica.node} no longer serves the shard`));
+    channel.close(await feed.ended);
+    stop();
+  }
+}
+
+function sourceOn(node: string, channel: Channel, hear: Hear): Source {
+  let isEnded = false;
+  const end = (why: string): void => {
+    isEnded = true;
+    channel.close(why);
+  };
+  const listen = async (): Promise<string> => {
+    try {
+      while (!isEnded) await hear(await nextTold(channel));
+      return "the keeper has left";
+    } catch (error) {
+      end(reasonOf(error));
+      return reasonOf(error);
+    }
+  };
+  return { node, ended: listen(), end };
+}

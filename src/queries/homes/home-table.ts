@@ -1,0 +1,176 @@
+import type { Home } from "../../control/homes.ts";
+import { type Hashing, shardIn, shardsOf } from "../../placement/map.ts";
+import { within } from "../../world/within.ts";
+import type { World } from "../../world/world.ts";
+import type { TableKeeper } from "../keeping.ts";
+import { type KeptTable, TableDamaged, type TableFiles } from "../machine.ts";
+import { reasonOf } from "./feed.ts";
+import { Progress } from "./progress.ts";
+import { ShardRows, type ShardRowsParts } from "./shard-rows.ts";
+import { SharedFile } from "./shared-file.ts";
+
+/** How often the table looks for better holders, and how long it waits after its file has failed. */
+const LOOK_MS = 1_000;
+
+export interface HomeTableParts extends Pick<ShardRowsParts, "self" | "plane" | "shards" | "feeds"> {
+  readonly world: Pick<World, "timers" | "log">;
+  readonly hashing: Hashing;
+  readonly files: TableFiles;
+  readonly onChange: (keeper: TableKeeper) => void;
+}
+
+/** Keeps one table of a bucket in a home whole, from all shards of the home. */
+export class HomeTable implements TableKeeper {
+  readonly table: KeptTable;
+  readonly #o: HomeTableParts;
+  readonly #home: Readonly<Home> | undefined;
+  readonly #ended: Promise<void>;
+  #shards: readonly ShardRows[] = [];
+  #file: SharedFile | null = null;
+  #indexes: "missing" | "begun" | "made" = "missing";
+  /** Why the file was given up last. */
+  #failure: string | null = null;
+  #logged: string | null = null;
+  #isDamaged = false;
+  #isStopped = false;
+  #wake: () => void = () => {};
+
+  /** @param home undefined if the home is gone already: the table is then about to be stopped */
+  constructor(parts: HomeTableParts, table: KeptTable, home: Readonly<Home> | undefined) {
+    this.#o = parts;
+    this.table = table;
+    this.#home = home;
+    this.#ended = this.#keep();
+  }
+
+  get isReady(): boolean {
+    return this.#indexes === "made" && this.#shards.every(({ isReady }) => isReady);
+  }
+
+  get problem(): string | null {
+    const [first, ...others] = this.#shards.flatMap(({ problem }) => problem ?? []);
+    if (first === undefined) return this.#failure;
+    return others.length === 0 ? first : `${first}; ${others.length + 1} of its ${this.#shards.length} shards wait`;
+  }
+
+  get done(): number {
+    return this.#sum("done");
+  }
+
+  get total(): number {
+    return this.#sum("total");
+  }
+
+  get behind(): number {
+    return this.#sum("behind");
+  }
+
+  #sum(figure: "done" | "total" | "behind"): number {
+    return this.#shards.reduce((sum, { told }) => sum + told[figure], 0);
+  }
+
+  /** The records of a home are in none of the commits that are noted here. */
+  note(): void {}
+
+  rouse(): void {}
+
+  damage(): void {
+    this.#fail(new TableDamaged("the table's file can't be read"));
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#leave();
+    await this.#ended;
+  }
+
+  async #keep(): Promise<void> {
+    while (this.#home && !this.#isStopped) {
+      await this.#follow(this.#home).catch((error: unknown) => this.#fail(error));
+      await this.#pause();
+    }
+  }
+
+  /** Returns when the file has failed, or the table is stopped. */
+  async #follow(home: Readonly<Home>): Promise<void> {
+    const { files, hashing } = this.#o;
+    const { table } = this;
+    if (this.#isDamaged) await files.remove(table);
+    this.#isDamaged = false;
+    const opened = await files.open(table);
+    const { bucket } = table.declaration;
+    const file = new SharedFile(opened, (key) => shardIn(home, hashing, { bucket, key }).index);
+    try {
+      if (this.#isStopped) return;
+      const all = shardsOf(home).map((shard) => ({ shard, progress: progressIn(opened.notes, shard.index) }));
+      const onFailure = (error: unknown): void => this.#fail(error);
+      const parts = { ...this.#o, table, file, onChange: () => this.#changed(), onFailure };
+      this.#file = file;
+      this.#shards = all.map(({ shard, progress }) => new ShardRows(parts, shard, progress));
+      while (this.#file === file) {
+        await this.#pause();
+        for (const shard of this.#shards) void shard.look();
+      }
+    } finally {
+      await file.close();
+    }
+  }
+
+  #changed(): void {
+    const file = this.#file;
+    // Indexes are made once all rows are there, because updating them row by row takes three times as long.
+    if (file && this.#indexes === "missing" && this.#shards.every(({ isWhole }) => isWhole)) {
+      this.#indexes = "begun";
+      void this.#index(file);
+    }
+    const { problem } = this;
+    if (problem !== null && this.#logged === null)
+      this.#o.world.log.warn("queries.table-waits", { table: this.table.table, problem });
+    this.#logged = problem;
+    this.#o.onChange(this);
+  }
+
+  async #index(file: SharedFile): Promise<void> {
+    const failed = await file.index().then(
+      () => null,
+      (error: unknown) => ({ error }),
+    );
+    if (this.#file !== file) return;
+    if (failed) return this.#fail(failed.error);
+    this.#indexes = "made";
+    this.#failure = null;
+    this.#changed();
+  }
+
+  /** The table goes on later from the notes in its file. */
+  #fail(error: unknown): void {
+    this.#isDamaged ||= error instanceof TableDamaged;
+    this.#failure = error instanceof TableDamaged ? null : reasonOf(error);
+    this.#leave();
+    this.#changed();
+  }
+
+  #leave(): void {
+    for (const shard of this.#shards) shard.stop();
+    this.#shards = [];
+    this.#file = null;
+    this.#indexes = "missing";
+    this.#wake();
+  }
+
+  async #pause(): Promise<void> {
+    if (this.#isStopped) return;
+    const woken = new Promise<void>((resolve) => {
+      this.#wake = resolve;
+    });
+    await within(this.#o.world, LOOK_MS, woken);
+  }
+}
+
+function progressIn(notes: ReadonlyMap<string, string>, shard: number): Progress {
+  try {
+    return new Progress(shard, notes);
+  } catch (error) {
+    throw new TableDamaged(reasonOf(error));
+  }
+}

@@ -1,0 +1,41 @@
+import { type Home, homeOf } from "../../control/homes.ts";
+import type { Member } from "../../control/schemas.ts";
+import type { ControlState } from "../../control/state.ts";
+import { compareText, utf8 } from "../../kernel/bytes.ts";
+import { fnv1a } from "../../kernel/hashing.ts";
+import type { KeptTable } from "../machine.ts";
+
+// Pure: which nodes keep the tables of a home.
+
+type Candidate = Pick<Member, "id" | "region" | "zone" | "state" | "joinedAtMs">;
+type Held = Pick<Home, "home" | "regions" | "holders">;
+
+/** The nodes that keep all tables of a home: two in each of its regions, sorted. Nodes that hold some of its shards go first, then the
+ *  nodes that have been members for longest. So newcomers, however many, never take the place of both keepers. */
+export function keepersOf(members: ReadonlyMap<string, Readonly<Candidate>>, home: Readonly<Held>): readonly string[] {
+  const holders = new Set(home.holders.flatMap(({ holds }) => holds));
+  const lot = ({ id }: Candidate): number => fnv1a(utf8(`${id} ${home.home}`));
+  // Only owners have the tables without a home, which statements may join.
+  const ranked = [...members.values()]
+    .filter(({ state }) => state === "active" || state === "maintenance")
+    .sort(
+      (a, b) =>
+        Number(holders.has(b.id)) - Number(holders.has(a.id)) ||
+        a.joinedAtMs - b.joinedAtMs ||
+        lot(a) - lot(b) ||
+        compareText(a.id, b.id),
+    );
+  const keepers = home.regions.flatMap(({ region }) => {
+    const [first, ...others] = ranked.filter((member) => member.region === region);
+    const second = others.find(({ id, zone }) => holders.has(id) && zone !== first?.zone) ?? others[0];
+    return [first, second].flatMap((member) => member?.id ?? []);
+  });
+  return keepers.sort(compareText);
+}
+
+/** True if the table's bucket has left the home that the table was begun for, or may have left it. A move switches only after every member
+ *  has seen it closing. But a node may get the deletions of the old home before it gets the state with the switch. */
+export function mayHaveMoved(state: ControlState | null, { declaration: { bucket }, firstShard }: KeptTable): boolean {
+  if (!state?.sharding) return false;
+  return state.moves.get(bucket)?.phase === "closing" || homeOf(state, bucket)?.first !== firstShard;
+}

@@ -1,0 +1,90 @@
+import type { Notes } from "../machine.ts";
+import { checkMark } from "../marks.ts";
+import type { Resume } from "./told.ts";
+
+// Pure: how far a table has followed one shard.
+
+/** The keys that are remembered for one shard, in characters. Beyond this the mark is dropped: if the holder is lost before the next
+ *  mark, the shard's rows come anew. */
+export const DOUBTED_SIZE_MAX: number = 2 ** 22;
+const KEY_SIZE = 32;
+
+/** The keys of one transaction. */
+interface Written {
+  readonly number: number;
+  readonly keys: readonly string[];
+}
+
+const sizeOf = ({ keys }: Written): number => keys.reduce((sum, key) => sum + KEY_SIZE + key.length, 0);
+
+/** The rows of a shard are those of its records at a mark, except for the keys that were written since. A holder that has all changes up
+ *  to the mark reads these keys again, and so corrects what only the holder before had. The mark is the one before the newest, because
+ *  other holders have had some seconds to get its changes. Each method returns the notes that belong in the same transaction as the rows. */
+export class Progress {
+  readonly #name: string;
+  #mark: string | null;
+  #newest: { readonly mark: string; readonly after: number } | null = null;
+  #written: Written[];
+  #size: number;
+  #last: number;
+  /** False if the file never had rows of this shard. */
+  hasRows: boolean;
+
+  /** Throws if a note can't be read. */
+  constructor(shard: number, notes: ReadonlyMap<string, string>) {
+    this.#name = `shard ${shard}`;
+    this.hasRows = notes.has(this.#name);
+    this.#mark = notes.get(this.#name) || null;
+    if (this.#mark !== null) checkMark(this.#mark);
+    const prefix = `${this.#name} `;
+    this.#written = [...notes]
+      .filter(([name]) => name.startsWith(prefix))
+      .map(([name, text]) => ({ number: Number(name.slice(prefix.length)), keys: JSON.parse(text) as string[] }));
+    this.#size = this.#written.reduce((sum, one) => sum + sizeOf(one), 0);
+    this.#last = this.#written.reduce((last, { number }) => Math.max(last, number), 0);
+  }
+
+  get mark(): string | null {
+    return this.#mark;
+  }
+
+  /** Where the next holder goes on. */
+  resume(): Resume {
+    this.#newest = null;
+    return { mark: this.#mark, doubted: [...new Set(this.#written.flatMap(({ keys }) => keys))] };
+  }
+
+  /** The rows belong to no mark any more. */
+  unmarked(): Notes {
+    this.hasRows = true;
+    this.#newest = null;
+    return this.#relyOn(null, this.#last);
+  }
+
+  wrote(keys: readonly string[]): Notes {
+    if (this.#mark === null) return new Map();
+    const written = { number: this.#last + 1, keys };
+    if (this.#size + sizeOf(written) > DOUBTED_SIZE_MAX) return this.unmarked();
+    this.#last = written.number;
+    this.#size += sizeOf(written);
+    this.#written.push(written);
+    return new Map([[`${this.#name} ${written.number}`, JSON.stringify(keys)]]);
+  }
+
+  marked(mark: string): Notes {
+    const newest = { mark, after: this.#last };
+    const before = this.#mark === null ? newest : this.#newest;
+    this.#newest = newest;
+    return before ? this.#relyOn(before.mark, before.after) : new Map();
+  }
+
+  /** @param after the last transaction that the mark covers */
+  #relyOn(mark: string | null, after: number): Notes {
+    const covered = this.#written.filter(({ number }) => number <= after);
+    this.#written = this.#written.filter(({ number }) => number > after);
+    for (const one of covered) this.#size -= sizeOf(one);
+    this.#mark = mark;
+    const notes = new Map<string, string | null>(covered.map(({ number }) => [`${this.#name} ${number}`, null]));
+    return notes.set(this.#name, mark ?? "");
+  }
+}

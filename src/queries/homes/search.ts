@@ -1,0 +1,133 @@
+import { type Home, homeOf, isInside } from "../../control/homes.ts";
+import type { ControlState } from "../../control/state.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { LinkError } from "../../peer/link.ts";
+import { shardAt } from "../../placement/map.ts";
+import type { HolderOrder } from "../../placement/sending/holder-order.ts";
+import { within } from "../../world/within.ts";
+import type { World } from "../../world/world.ts";
+import { LivesElsewhere, type Query, TableMissing } from "../api.ts";
+import { keepersOf } from "./keepers.ts";
+
+/** How long a statement waits for the state of a node that doesn't keep what it should. */
+const LEARN_MS = 1_000;
+/** Refusals that the next keeper may not have. If all keepers refuse, the caller gets the one that comes first here. */
+const PASSING = ["table-building", "table-waits", "too-many-queries", "too-many-streams", "catching-up", "no-queries"];
+
+export function isPassing(error: unknown): error is InputError {
+  return error instanceof InputError && PASSING.includes(error.slug);
+}
+
+/** May the values of a home pass through a node of this region? */
+export function mayPass(home: Readonly<Home> | null, region: string | undefined): boolean {
+  return home?.outside !== "refuse" || (region !== undefined && isInside(home, region));
+}
+
+export interface SearchParts {
+  readonly world: Pick<World, "timers">;
+  readonly self: string;
+  readonly region: string;
+  readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<void> };
+  readonly order: Pick<HolderOrder, "of" | "failed" | "answered">;
+}
+
+/** Finds a node that can run one statement. A word of a statement may be a table, a column or a text, and only SQLite can tell. So this
+ *  node tries first, and each attempt that lacks a table names that table. */
+export class Search {
+  readonly #o: SearchParts;
+  readonly #mayRead: Query["mayRead"];
+  /** The tables that the statement is known to need. */
+  readonly #needed = new Set<string>();
+  /** Why each node could not run the statement; null if it didn't answer. */
+  readonly #refusals = new Map<string, InputError | null>();
+
+  constructor(parts: SearchParts, mayRead: Query["mayRead"]) {
+    this.#o = parts;
+    this.#mayRead = mayRead;
+  }
+
+  /** Rejects as `QueriesApi.run` does. */
+  async run<T>(attempt: (node: string) => Promise<T>): Promise<T> {
+    const { self, order } = this.#o;
+    for (let node = self; ; node = this.#next()) {
+      try {
+        const answer = await attempt(node);
+        if (node !== self) order.answered(node);
+        return answer;
+      } catch (error) {
+        await this.#note(node, error);
+      }
+    }
+  }
+
+  /** Throws the error if no other node would answer differently. */
+  async #note(node: string, error: unknown): Promise<void> {
+    const { world, plane, order, self } = this.#o;
+    if (error instanceof LinkError) {
+      order.failed(node, error.message);
+      this.#refusals.set(node, null);
+      return;
+    }
+    const table = error instanceof TableMissing ? plane.state?.tables.get(error.table) : undefined;
+    const isNeeded = table !== undefined && this.#mayRead(table.declaration.bucket);
+    if (isNeeded) this.#needed.add(table.table);
+    if (isPassing(error)) this.#refusals.set(node, error);
+    else if (!isNeeded) throw error;
+    else {
+      // If the node should keep the table, one of the two nodes has an old state.
+      if (node !== self && this.#keepers()?.includes(node)) await within(world, LEARN_MS, plane.learnFrom(node));
+      const message = `${table.table} is being built (${node} has not begun yet): try again`;
+      this.#refusals.set(node, new InputError("table-building", message));
+    }
+  }
+
+  /** The needed tables that are in homes. */
+  #homes(): { readonly table: string; readonly home: Readonly<Home> }[] {
+    const { state } = this.#o.plane;
+    return [...this.#needed].sort().flatMap((table) => {
+      const bucket = state?.tables.get(table)?.declaration.bucket;
+      const home = state && bucket !== undefined ? homeOf(state, bucket) : null;
+      return home ? [{ table, home }] : [];
+    });
+  }
+
+  /** The nodes that keep all needed tables; null if every node does. Throws `lives-elsewhere` and `apart`. */
+  #keepers(): readonly string[] | null {
+    const { state } = this.#o.plane;
+    const homes = this.#homes();
+    if (!state || homes.length === 0) return null;
+    const walled = homes.find(({ home }) => !mayPass(home, this.#o.region));
+    if (walled) throw livesElsewhere(walled.table, walled.home);
+    const all = homes.map(({ table, home }) => ({ table, home, keepers: keepersOf(state.members, home) }));
+    const common = all.map(({ keepers }) => keepers).reduce((a, b) => a.filter((node) => b.includes(node)));
+    if (common.length > 0 || all.some(({ keepers }) => keepers.length === 0)) return common;
+    const where = all.map(({ table, home, keepers }) => `${table} of home ${home.home} is at ${keepers.join(", ")}`);
+    throw new InputError(
+      "apart",
+      `no node keeps all tables of this statement: ${where.join("; ")}. Ask for them separately, or move their buckets into one home`,
+    );
+  }
+
+  /** Throws if no node is left to ask. */
+  #next(): string {
+    const { plane, order, self } = this.#o;
+    const keepers = this.#keepers() ?? [self];
+    const [first] = this.#homes();
+    const near = plane.state && first ? order.of(plane.state, shardAt(first.home, 0), { holds: [...keepers] }) : [];
+    const node = [...keepers.filter((one) => one === self), ...near].find((one) => !this.#refusals.has(one));
+    if (node !== undefined) return node;
+    const refusals = keepers.flatMap((one) => this.#refusals.get(one) ?? []);
+    const [best] = refusals.sort((a, b) => PASSING.indexOf(a.slug) - PASSING.indexOf(b.slug));
+    if (best) throw best;
+    const whom = keepers.length === 0 ? "its home has no active node" : `it is kept by ${keepers.join(", ")}`;
+    throw new InputError("no-keeper", `no keeper of table ${first?.table} can answer now: ${whom}. Try again`);
+  }
+}
+
+function livesElsewhere(table: string, { home, regions }: Readonly<Home>): LivesElsewhere {
+  const inside = regions.map(({ region }) => region).join(", ");
+  return new LivesElsewhere(
+    `table ${table} lives in home ${home}, and only nodes in ${inside} serve it: ask one of those`,
+    home,
+  );
+}

@@ -1,0 +1,165 @@
+import type { ControlState } from "../../control/state.ts";
+import { assertNever } from "../../kernel/assert.ts";
+import type { Shards } from "../../placement/holding/shards.ts";
+import { holdersOf, type Shard } from "../../placement/map.ts";
+import { within } from "../../world/within.ts";
+import type { Timer, World } from "../../world/world.ts";
+import type { KeptTable } from "../machine.ts";
+import { markFrom, seenOf } from "../marks.ts";
+import { mayFeed, reasonOf } from "./feed.ts";
+import type { Feeds, Source } from "./feeds.ts";
+import type { Progress } from "./progress.ts";
+import type { SharedFile } from "./shared-file.ts";
+import type { Told } from "./told.ts";
+
+/** How long a table answers with the rows that it has, after it has lost the holder of a shard. */
+export const SILENCE_MS = 4_000;
+/** How long to wait before a holder is asked again, if none was found or the last one told nothing. */
+const AGAIN_MS = 500;
+
+export interface ShardRowsParts {
+  readonly world: Pick<World, "timers">;
+  readonly self: string;
+  readonly plane: { readonly state: ControlState | null };
+  readonly shards: Pick<Shards, "find">;
+  readonly feeds: Pick<Feeds, "find">;
+  readonly table: KeptTable;
+  readonly file: SharedFile;
+  /** Called when rows or the state have changed. */
+  readonly onChange: () => void;
+  /** Called when the file can't be written. */
+  readonly onFailure: (error: unknown) => void;
+}
+
+/** Keeps the rows of one shard in a table: it listens to one holder after the other. */
+export class ShardRows {
+  readonly #o: ShardRowsParts;
+  readonly #shard: Shard;
+  readonly #progress: Progress;
+  #source: Source | null = null;
+  #silence: Timer | null = null;
+  /** True while a holder tells each change. */
+  #isHeard = false;
+  #isSilent = false;
+  #why = "no holder has answered yet";
+  #isStopped = false;
+  #wake: () => void = () => {};
+  /** True if the rows show the shard as it was at one moment. */
+  isWhole = false;
+  told: Omit<Extract<Told, { kind: "state" }>, "kind" | "isReady"> = { done: 0, total: 0, behind: 0, problem: null };
+
+  constructor(parts: ShardRowsParts, shard: Shard, progress: Progress) {
+    this.#o = parts;
+    this.#shard = shard;
+    this.#progress = progress;
+    void this.#follow();
+  }
+
+  get isReady(): boolean {
+    return this.isWhole && !this.#isSilent;
+  }
+
+  get problem(): string | null {
+    return this.#isSilent ? `nothing is heard of shard ${this.#shard.name} (${this.#why})` : this.told.problem;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#silence?.cancel();
+    this.#source?.end("the keeper has left");
+    this.#wake();
+  }
+
+  /** Leaves a node that holds the shard no more. Returns to this node's own copy once that is ready, because no cut of the network hides
+   *  its writes. Never rejects. */
+  async look(): Promise<void> {
+    const { plane, shards, self } = this.#o;
+    const source = this.#source;
+    if (!source || source.node === self) return;
+    const holders = plane.state && holdersOf(plane.state, this.#shard);
+    if (!holders?.holds.includes(source.node)) return source.end(`${source.node} holds the shard no more`);
+    const held = shards.find(this.#shard.number);
+    const mark = this.#isHeard && held && mayFeed(held) && markFrom(this.#progress.mark ?? undefined);
+    const missing = mark && (await held.replica.waitFor(seenOf(mark) ?? [], 0).catch(() => null));
+    if (missing && missing.length === 0) source.end("this node's own copy is ready");
+  }
+
+  async #follow(): Promise<void> {
+    const { world, feeds, table } = this.#o;
+    while (!this.#isStopped) {
+      this.#expect();
+      const begin = await feeds.find(table, this.#shard, this.#progress.resume()).catch(reasonOf);
+      this.#source = typeof begin === "string" ? null : begin((told) => this.#hear(told));
+      if (this.#isStopped) this.stop();
+      this.#why = (await this.#source?.ended) ?? String(begin);
+      this.#source = null;
+      const wasHeard = this.#isHeard;
+      this.#isHeard = false;
+      if (wasHeard || this.#isStopped) continue;
+      this.#expect();
+      const stopped = new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+      await within(world, AGAIN_MS, stopped);
+    }
+  }
+
+  #expect(): void {
+    this.#silence ??= this.#o.world.timers.after(SILENCE_MS, () => {
+      this.#isSilent = true;
+      this.#o.onChange();
+    });
+  }
+
+  #endSilence(): void {
+    this.#silence?.cancel();
+    this.#silence = null;
+    this.#isSilent = false;
+  }
+
+  async #hear(told: Told): Promise<void> {
+    if (this.#isStopped) return;
+    try {
+      await this.#take(told);
+    } catch (error) {
+      if (!this.#isStopped) this.#o.onFailure(error);
+      throw error;
+    }
+    if (told.kind !== "mark" && !this.#isStopped) this.#o.onChange();
+  }
+
+  async #take(told: Told): Promise<void> {
+    const { file } = this.#o;
+    const progress = this.#progress;
+    switch (told.kind) {
+      case "anew": {
+        this.#tear();
+        const { hasRows } = progress;
+        await file.write({ rows: [], gone: [], notes: progress.unmarked() });
+        if (hasRows) await file.clear(this.#shard.index);
+        return;
+      }
+      case "torn":
+        return this.#tear();
+      case "rows": {
+        const { rows, gone } = told;
+        return file.write({ rows, gone, notes: progress.wrote([...rows.map(({ key }) => key), ...gone]) });
+      }
+      case "mark":
+        return file.write({ rows: [], gone: [], notes: progress.marked(told.mark) });
+      case "state":
+        this.told = told;
+        if (!told.isReady) return;
+        this.isWhole = true;
+        this.#isHeard = true;
+        return this.#endSilence();
+      default:
+        assertNever(told);
+    }
+  }
+
+  #tear(): void {
+    this.isWhole = false;
+    this.#endSilence();
+  }
+}

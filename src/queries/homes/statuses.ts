@@ -1,0 +1,49 @@
+import { homeOf } from "../../control/homes.ts";
+import { type ControlState, sorted } from "../../control/state.ts";
+import type { AgreedTable } from "../../control/tables.ts";
+import type { KeeperState, Query, TableStatus } from "../api.ts";
+import { stateOf } from "../keeping.ts";
+import type { NamedState } from "./asking.ts";
+import { keepersOf } from "./keepers.ts";
+
+const FURTHEST_FIRST: readonly KeeperState["state"][] = ["ready", "building", "failed", "unreachable"];
+
+/** Returns the tables that a node keeps; null if it can't be reached. */
+export type StatesAt = (node: string) => Promise<readonly NamedState[] | null>;
+
+/** The tables that a caller may read. Each keeper is asked once. */
+export function statusesIn(
+  state: ControlState,
+  { self, mayRead }: { readonly self: string; readonly mayRead: Query["mayRead"] },
+  statesAt: StatesAt,
+): Promise<TableStatus[]> {
+  const asked = new Map<string, ReturnType<StatesAt>>();
+  const stateAt = async (node: string, { table, version }: AgreedTable): Promise<KeeperState> => {
+    if (!asked.has(node)) asked.set(node, statesAt(node));
+    const states = await asked.get(node);
+    if (!states) return { node, ...stateOf(null), state: "unreachable" };
+    const found = states.find((one) => one.table === table && one.version === version) ?? stateOf(null);
+    return {
+      node,
+      state: found.state,
+      done: found.done,
+      total: found.total,
+      behind: found.behind,
+      problem: found.problem,
+    };
+  };
+  const statusOf = async (table: AgreedTable): Promise<TableStatus> => {
+    const home = homeOf(state, table.declaration.bucket);
+    const nodes = home ? keepersOf(state.members, home) : [self];
+    const keepers = await Promise.all(nodes.map((node) => stateAt(node, table)));
+    const kept = home && { kept: { home: home.home, keepers } };
+    const rank = (keeper: KeeperState): number => FURTHEST_FIRST.indexOf(keeper.state);
+    const [best] = [...keepers].sort((a, b) => rank(a) - rank(b) || b.done - a.done);
+    if (!best || best.state === "unreachable")
+      return { ...table, ...stateOf(null), state: "failed", problem: "no keeper can be reached", ...kept };
+    const { node: _, ...progress } = best;
+    return { ...table, ...progress, state: best.state, ...kept };
+  };
+  const readable = sorted(state.tables).filter(({ declaration }) => mayRead(declaration.bucket));
+  return Promise.all(readable.map(statusOf));
+}

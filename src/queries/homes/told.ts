@@ -1,0 +1,85 @@
+import { z } from "zod";
+import { EMPTY_BYTES } from "../../kernel/bytes.ts";
+import type { Channel, Message } from "../../peer/channels.ts";
+import { count, decodeBody, encodeBody, parseBody } from "../../peer/frames.ts";
+import type { SqlValue } from "../api.ts";
+import { sizeOf } from "../moment.ts";
+import type { TableRow } from "../rows.ts";
+
+// What a holder of a shard tells the keeper of a table, and how that travels on a channel.
+
+/** The rows of one message, in characters. One change may take several messages. */
+const PART_SIZE = 2 ** 18;
+
+const isValue = (value: unknown): boolean =>
+  value === null || ["string", "number", "bigint"].includes(typeof value) || value instanceof Uint8Array;
+export const sqlValues = z.custom<readonly SqlValue[]>((all) => Array.isArray(all) && all.every(isValue), "values");
+
+export const progressShape = { done: count, total: count, behind: count, problem: z.string().nullable() };
+
+const row = z.object({ key: z.string(), values: sqlValues, conflict: z.boolean(), expiresMs: z.number().nullable() });
+
+const toldSchema = z.discriminatedUnion("kind", [
+  /** All rows of the shard come anew. */
+  z.object({ kind: z.literal("anew") }),
+  /** The next rows are only a part of one change. */
+  z.object({ kind: z.literal("torn") }),
+  /** One transaction. */
+  z.object({ kind: z.literal("rows"), rows: z.array(row).readonly(), gone: z.array(z.string()).readonly() }),
+  /** The rows show the shard as of this mark (marks.ts). */
+  z.object({ kind: z.literal("mark"), mark: z.string() }),
+  z.object({ kind: z.literal("state"), isReady: z.boolean(), ...progressShape }),
+]);
+export type Told = z.infer<typeof toldSchema>;
+
+/** Where a keeper asks a holder to go on. */
+export const resumeSchema = z.object({
+  /** Null: from the beginning. */
+  mark: z.string().nullable(),
+  /** The keys whose rows were written since the mark. */
+  doubted: z.array(z.string()).readonly(),
+});
+export type Resume = z.infer<typeof resumeSchema>;
+
+export function bodyOf<T>(schema: z.ZodType<T>, { bytes = EMPTY_BYTES }: Message): T {
+  return parseBody(schema, decodeBody(bytes));
+}
+
+/** Rejects with LinkError once the channel has ended. */
+export async function sendTold(channel: Channel, told: Told): Promise<void> {
+  const parts = told.kind === "rows" ? partsOf(told.rows, told.gone) : [told];
+  for (const [i, part] of parts.entries()) {
+    await channel.room();
+    channel.send({ head: i < parts.length - 1, bytes: encodeBody(part) });
+  }
+}
+
+function partsOf(rows: readonly TableRow[], gone: readonly string[]): Told[] {
+  const parts: { readonly kind: "rows"; readonly rows: TableRow[]; readonly gone: string[] }[] = [];
+  let size = 0;
+  const withRoom = (more: number): (typeof parts)[number] => {
+    size += more;
+    const last = parts.at(-1);
+    if (last && size <= PART_SIZE) return last;
+    const part = { kind: "rows" as const, rows: [], gone: [] };
+    parts.push(part);
+    size = more;
+    return part;
+  };
+  for (const one of rows) withRoom(sizeOf(one.key, one)).rows.push(one);
+  for (const key of gone) withRoom(sizeOf(key, null)).gone.push(key);
+  return parts;
+}
+
+/** Returns the parts of one change together. Rejects with LinkError, and with InputError if a message is malformed. */
+export async function nextTold(channel: Channel): Promise<Told> {
+  const parts: Extract<Told, { kind: "rows" }>[] = [];
+  for (;;) {
+    const message = await channel.next();
+    const told = bodyOf(toldSchema, message);
+    if (told.kind !== "rows") return told;
+    parts.push(told);
+    if (message.head === true) continue;
+    return { kind: "rows", rows: parts.flatMap(({ rows }) => rows), gone: parts.flatMap(({ gone }) => gone) };
+  }
+}

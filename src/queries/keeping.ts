@@ -1,0 +1,42 @@
+import type { Policies } from "../conflicts/policy.ts";
+import type { Ends, ReplicaApi } from "../replication/api.ts";
+import type { RowKey } from "../storage/store.ts";
+import type { World } from "../world/world.ts";
+import type { TableState } from "./api.ts";
+import type { KeptTable, TableFiles, TableSink } from "./machine.ts";
+
+/** Keeps one version of one table: from this node's replica (keeper.ts), or from the shards of a home (homes/home-table.ts). */
+export interface TableKeeper extends Omit<TableState, "state"> {
+  readonly table: KeptTable;
+  /** True if the table may answer queries. */
+  readonly isReady: boolean;
+  /** Called when a record of this node's replica was committed or has expired. */
+  note(key: RowKey): void;
+  /** Called when the agreed state has changed. */
+  rouse(): void;
+  /** Called if the table's file can't be read: the table is then built again. */
+  damage(): void;
+  stop(): Promise<void>;
+}
+
+export interface KeeperParts {
+  readonly replica: Pick<ReplicaApi, "changes" | "scan" | "read" | "conflicts" | "buckets" | "owners"> & {
+    readonly ends: Pick<Ends, "nowMs" | "between">;
+    /** Brings all records to their place in the file that `TableSink.copy` reads. */
+    readonly placeRows: () => Promise<void>;
+  };
+  readonly policies: Pick<Policies, "of" | "markOf">;
+  readonly world: Pick<World, "clock" | "timers" | "log">;
+  readonly files: Pick<TableFiles, "copiesFrom" | "remove"> & { open(table: KeptTable): Promise<TableSink> };
+  /** True if the table's bucket has left the replica, or may have left it by a state that this node doesn't know yet. */
+  readonly mayHaveMoved?: (table: KeptTable) => boolean;
+  /** Called when the table's rows or its state may have changed. */
+  readonly onChange: (keeper: TableKeeper) => void;
+}
+
+/** @param keeper null if it has not begun yet */
+export function stateOf(keeper: TableKeeper | null): TableState {
+  const { isReady = false, done = 0, total = 0, behind = 0, problem = null } = keeper ?? {};
+  const state = problem !== null ? "failed" : isReady ? "ready" : "building";
+  return { state, done, total: Math.max(done, total), behind, problem };
+}

@@ -1,0 +1,93 @@
+import { describe, expect, it } from "vitest";
+import { Channel } from "../../src/peer/channels.ts";
+import { keepersOf } from "../../src/queries/homes/keepers.ts";
+import { DOUBTED_SIZE_MAX, Progress } from "../../src/queries/homes/progress.ts";
+import { nextTold, sendTold, type Told } from "../../src/queries/homes/told.ts";
+import type { Notes } from "../../src/queries/machine.ts";
+import { markText } from "../../src/queries/marks.ts";
+
+describe("the keepers of a home", () => {
+  /** A name says region and age; `eu3b` is in zone b. */
+  const keepers = (names: string, holders: string, draining = ""): string => {
+    const members = names.split(" ").map((id) => ({
+      ...{ id, region: id.slice(0, 2), zone: id.slice(3), joinedAtMs: Number(id[2]) },
+      state: id === draining ? ("draining" as const) : ("active" as const),
+    }));
+    const regions = ["eu", "us"].map((region) => ({ region, copies: 1 }));
+    const home = { home: "h", regions, holders: holders.split(" ").map((node) => ({ holds: [node] })) };
+    return keepersOf(new Map(members.map((member) => [member.id, member])), home).join(" ");
+  };
+
+  it("are two in each of its regions, and holders go first", () => {
+    expect(keepers("eu1 eu2 eu3 eu4 us1 ap1", "eu3 eu4")).toBe("eu3 eu4 us1");
+    expect(keepers("eu1 eu2 eu3 eu4", "eu4")).toBe("eu1 eu4");
+  });
+
+  it("stay when nodes come, and only the one that drains is replaced", () => {
+    const all = "eu1 eu2 eu3 eu4 eu5 eu6";
+    expect(keepers(all, all)).toBe("eu1 eu2");
+    expect(keepers(all, all, "eu1")).toBe("eu2 eu3");
+  });
+
+  it("are in two zones if holders are", () => {
+    expect(keepers("eu1a eu2a eu3b", "eu1a eu2a eu3b")).toBe("eu1a eu3b");
+  });
+});
+
+describe("the progress of a shard", () => {
+  const [first = "", second = "", third = ""] = ["1", "2", "3"].map((policies) => markText({ seen: [], policies }));
+
+  function stored() {
+    const notes = new Map<string, string>([["shard 11 1", '["of another shard"]']]);
+    const keep = (changed: Notes): void => {
+      for (const [name, text] of changed)
+        if (text === null) notes.delete(name);
+        else notes.set(name, text);
+    };
+    return { progress: new Progress(1, notes), keep, reopened: () => new Progress(1, notes).resume() };
+  }
+
+  it("goes on from the mark before the newest, with the keys that were written since", () => {
+    const { progress, keep, reopened } = stored();
+    keep(progress.marked(first));
+    keep(progress.wrote(["a"]));
+    keep(progress.marked(second));
+    keep(progress.wrote(["b"]));
+    expect(reopened()).toEqual({ mark: first, doubted: ["a", "b"] });
+    keep(progress.marked(third));
+    expect([reopened(), progress.resume()]).toEqual(Array(2).fill({ mark: second, doubted: ["b"] }));
+  });
+
+  it("drops its mark when too many keys were written since", () => {
+    const { progress, keep, reopened } = stored();
+    keep(progress.marked(first));
+    keep(progress.wrote(["a"]));
+    keep(progress.wrote(["k".repeat(DOUBTED_SIZE_MAX)]));
+    expect(reopened()).toEqual({ mark: null, doubted: [] });
+    keep(progress.marked(second));
+    expect(reopened()).toEqual({ mark: second, doubted: [] });
+  });
+
+  it("refuses a mark that can't be read", () => {
+    expect(() => new Progress(1, new Map([["shard 1", "[1"]]))).toThrow("can't be read");
+  });
+});
+
+it("a large change travels in parts and arrives as one, with all kinds of values", async () => {
+  let notes = 0;
+  const keeper: Channel = new Channel(
+    (note) => holder.take({ id: 1, ...note }),
+    () => {},
+    false,
+  );
+  const toKeeper: ConstructorParameters<typeof Channel>[0] = (note) => {
+    notes += Number(note.head === true);
+    keeper.take({ id: 1, ...note });
+  };
+  const holder = new Channel(toKeeper, () => {}, true);
+  const values = ["x".repeat(10_000), 2n ** 62n, Number.POSITIVE_INFINITY, 1.5, null];
+  const rows = Array.from({ length: 200 }, (_, i) => ({ key: `k${i}`, values, conflict: false, expiresMs: null }));
+  const told: Told = { kind: "rows", rows, gone: ["gone"] };
+  const [heard] = await Promise.all([nextTold(keeper), sendTold(holder, told)]);
+  expect([heard, notes > 4]).toEqual([told, true]);
+});
