@@ -27,7 +27,7 @@ export interface Deletion extends DeletionScope {
 const PAGE = { limit: 200, maxBytes: 2 ** 20 };
 /** Deletions that one node runs at a time. Each one reads a bucket. */
 const RUNNING_MAX = 4;
-const REMEMBERED = 32;
+export const REMEMBERED = 32;
 /** If the node can't write now, it tries a page again after 0.1 s, 0.2 s … 6.4 s. */
 const RETRIES = 7;
 const RETRY_MS = 100;
@@ -56,10 +56,15 @@ export class Deletions {
   }
 
   /** Throws ProblemError `too-many-operations`. */
-  start(scope: DeletionScope, by: Pick<WriteRequest, "author" | "reason" | "requestId">): Deletion {
+  mustHaveRoom(): void {
     const running = [...this.#known.values()].filter(({ state }) => state === "running");
     if (running.length >= RUNNING_MAX)
       throw new ProblemError("too-many-operations", `${RUNNING_MAX} deletions run at this node: wait for one to end`);
+  }
+
+  /** Throws ProblemError `too-many-operations`. */
+  start(scope: DeletionScope, by: Pick<WriteRequest, "author" | "reason" | "requestId">): Deletion {
+    this.mustHaveRoom();
     const id = `delete-${toHex(this.#world.secretBytes(8))}`;
     const { bucket, prefix } = scope;
     const startedMs = this.#world.clock.wallMs();

@@ -1,6 +1,7 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { Reader, Writer } from "../../kernel/bytes.ts";
+import { groupBy } from "../../kernel/group-by.ts";
 import { type ActorId, parseActorId } from "../../kernel/ids.ts";
 import type { PartitionSeen } from "../../replication/api.ts";
 
@@ -16,6 +17,11 @@ export const SHARD_PARTITIONS: number = 2 ** 16;
  *  ones. So each replica counts its partitions from 0, and passes along those of other replicas under numbers that it doesn't have. */
 export function renumbered<Seen extends readonly PartitionSeen[]>(seen: Seen, base: number): Seen | PartitionSeen[] {
   return base === 0 ? seen : seen.map(({ partition, vector }) => ({ partition: partition ^ base, vector }));
+}
+
+/** Splits what a token names by the numbers of the shards. Partitions keep the numbers that they have in tokens. */
+export function byShardNumber(seen: readonly PartitionSeen[]): Map<number, PartitionSeen[]> {
+  return groupBy(seen, ({ partition }) => Math.floor(partition / SHARD_PARTITIONS));
 }
 
 export type Entries = readonly (readonly [ActorId, number])[];

@@ -1,6 +1,5 @@
-import { EVERYWHERE, type Shard, shardNumbered } from "../../placement/map.ts";
+import { EVERYWHERE, type Shard } from "../../placement/map.ts";
 import { Moved } from "../../placement/sending/sending-on.ts";
-import { SHARD_PARTITIONS } from "../call/seen-bytes.ts";
 import { keyOf } from "../call/target.ts";
 import { documentKeyOf } from "../documents/routes.ts";
 import type { Addressed, Answer } from "./carried.ts";
@@ -37,13 +36,6 @@ function byKeyUnder(family: string): Way {
 
 const ofDocument = byShard(({ api, placement }, { call }) => placement.shardOf(documentKeyOf(api, call)));
 
-/** The numbers of a receipt's partitions name its shard. */
-const ofReceipt = byShard(({ api }, { named }) => {
-  const [first] = api.tokens.openReceipt(named).wrote;
-  const number = Math.floor((first?.partition ?? 0) / SHARD_PARTITIONS);
-  return (api.plane.state && shardNumbered(api.plane.state, number)) ?? EVERYWHERE;
-});
-
 const DOCUMENT = "/v1/documents/{bucket}/{key}";
 
 export const KEYS: Subject = {
@@ -52,7 +44,6 @@ export const KEYS: Subject = {
     "post /v1/holds/{bucket}/{key}": byKeyUnder("/v1/holds"),
     "get /v1/explain/{bucket}/{key}": byKeyUnder("/v1/explain"),
     "get /v1/history/{bucket}/{key}": byKeyUnder("/v1/history"),
-    "get /v1/receipts/{id}": ofReceipt,
     ...Object.fromEntries(["get", "post", "put", "delete"].map((method) => [`${method} ${DOCUMENT}`, ofDocument])),
     [`get ${DOCUMENT}/history`]: ofDocument,
     [`post ${DOCUMENT}/undo`]: ofDocument,

@@ -33,7 +33,7 @@ export class Routing {
       return everywhere;
     };
     this.calls = new ShardCalls(api, placement, (one) => handlersOf(one, routesOf(one)), ofEverywhere);
-    this.#ways = new Map(SUBJECTS.flatMap(({ ways }) => Object.entries(ways(this.calls))));
+    this.#ways = waysOf(this.calls);
     this.routes = own.map((route) => this.#withWay(route));
   }
 
@@ -74,6 +74,16 @@ export class Routing {
   #onMany(asked: Addressed, state: ControlState): Promise<WholeAnswer> | null {
     return this.#ways.get(asked.route)?.(this.calls, asked, state)?.then(wholeOf) ?? null;
   }
+}
+
+/** Several subjects may have a way for one route, as for operations: the first way that takes a call answers it. */
+function waysOf(calls: ShardCalls): ReadonlyMap<string, Way> {
+  const all = new Map<string, Way>();
+  for (const [route, way] of SUBJECTS.flatMap(({ ways }) => Object.entries(ways(calls)))) {
+    const first = all.get(route);
+    all.set(route, first ? (...given) => first(...given) ?? way(...given) : way);
+  }
+  return all;
 }
 
 function handlersOf(api: Api, routes: readonly Route[]): ReadonlyMap<string, Handler> {

@@ -1,7 +1,8 @@
 import { CONFLICTS } from "./conflicts/ways.ts";
 import { KEYS } from "./keys.ts";
 import { QUERIES } from "./queries.ts";
+import { RECORDS } from "./records/subject.ts";
 import type { Subject } from "./way.ts";
 
 /** Each subject of the API whose calls are about data. */
-export const SUBJECTS: readonly Subject[] = [KEYS, CONFLICTS, QUERIES];
+export const SUBJECTS: readonly Subject[] = [KEYS, CONFLICTS, QUERIES, RECORDS];

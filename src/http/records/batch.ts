@@ -36,14 +36,48 @@ type ItemResult = { readonly [name: string]: View | undefined };
  *  With `?atomic` either all writes are accepted, and appear together at every node, or none is. Gets are answered after the
  *  writes, and show one moment. */
 export async function batch(api: Api, call: Call): Promise<Response> {
+  return answerBatch(api, call, await readBatch(api, call));
+}
+
+/** The items of a request, or those of them that belong to one replica. */
+export interface Batch {
+  readonly query: Query;
+  readonly items: readonly BatchItem[];
+  /** The number of each item in the client's request, if the request has more items than these. */
+  readonly numbers?: readonly number[];
+  /** The answer shows no more values once it has this many bytes of them. */
+  readonly valueBytes: number;
+}
+
+export async function readBatch(api: Api, call: Call): Promise<Batch> {
   const query = parseQuery(call.search);
   checkParameters(query, ["atomic", "w", "r", "timeoutMs"]);
-  if (query.has("r")) readLevel(api, query, "");
   checkType(call, ["application/json"]);
   const { bodyBytes, batchItems } = api.config.limits;
   const tooMany = (): InputError =>
     new InputError("too-many-items", `a batch has at most ${batchItems} items (limits.batch_items)`);
   const { items } = check(batchSchema, await readList(call, bodyBytes, batchItems, tooMany), "bad-item");
+  return { query, items, valueBytes: PAGE_BYTES };
+}
+
+export interface BatchOutcome {
+  readonly results: readonly ItemResult[];
+  /** What the session had seen before the batch, and what the batch has seen. */
+  readonly before: readonly PartitionSeen[];
+  readonly seen: readonly PartitionSeen[];
+  /** The writes that had to reach a level of several owners. */
+  readonly waits: readonly Wait[];
+}
+
+export interface Wait {
+  readonly level: Awaited;
+  readonly wrote: readonly PartitionSeen[];
+  readonly isMet: boolean;
+}
+
+export async function runBatch(api: Api, call: Call, asked: Batch): Promise<BatchOutcome> {
+  const { query, items } = asked;
+  if (query.has("r")) readLevel(api, query, "");
   const awaited = awaitedBy(api, query, items);
   const reason = reasonOf(call.headers.get("starling-reason"));
   const gets = getsOf(items);
@@ -53,13 +87,31 @@ export async function batch(api: Api, call: Call): Promise<Response> {
   const before = isRead ? await meetAll(api, call, query, items) : sessionOf(api, call);
   const requests = items.map((item) => tryRequest(api, call, item, reason));
   const write = flagOf(query, "atomic") ? writeTogether : writeEach;
-  const outcomes = await write(api, call, items, requests);
-  const late = await untilDurable(api, awaited, items, outcomes);
-  const isMinimal = wantsMinimal(call) && items.some(({ action }) => action === "ops");
-  const { results, seen } = await answer(api, items, requests, outcomes, isMinimal);
-  const headers: HeaderMap = { ...baseHeaders(api, call), "content-type": JSON_TYPE };
-  if (isMinimal) headers["preference-applied"] = MINIMAL;
+  const outcomes = await write(api, call, asked, requests);
+  const waits = await untilDurable(api, awaited, items, outcomes);
+  return { before, waits, ...(await answer(api, asked, requests, outcomes, isMinimal(call, items))) };
+}
+
+function isMinimal(call: Call, items: readonly BatchItem[]): boolean {
+  return wantsMinimal(call) && items.some(({ action }) => action === "ops");
+}
+
+export async function answerBatch(api: Api, call: Call, asked: Batch): Promise<Response> {
+  const { results, before, seen, waits } = await runBatch(api, call, asked);
+  const headers = batchHeaders(api, call, asked);
   addSession(api, headers, before, seen);
+  const [late] = waits.filter(({ isMet }) => !isMet).map(({ level, wrote }) => notMet(api, level, wrote));
+  return batchResponse(call, headers, results, late);
+}
+
+export function batchHeaders(api: Api, call: Call, { items }: Batch): HeaderMap {
+  const headers: HeaderMap = { ...baseHeaders(api, call), "content-type": JSON_TYPE };
+  if (isMinimal(call, items)) headers["preference-applied"] = MINIMAL;
+  return headers;
+}
+
+/** @param late the problem of writes that are not as durable as the request asks */
+export function batchResponse(call: Call, headers: HeaderMap, results: readonly View[], late?: ProblemError): Response {
   if (!late) return new Response(toJson({ results }), { headers });
   // The items' results are still correct.
   const { problem } = present(problemOf(late), "it is an InputError");
@@ -91,13 +143,13 @@ function awaitedBy(api: Api, query: Query, items: readonly BatchItem[]): Readonl
   return new Map([...written].map((bucket) => [bucket, writeLevel(api, query, bucket)]));
 }
 
-/** Waits until all writes are as durable as the request asks. Resolves with null then, else with the problem to answer. */
+/** Waits until all writes are as durable as the request asks, or until its time is over. */
 async function untilDurable(
   api: Api,
   awaited: ReadonlyMap<string, Awaited>,
   items: readonly BatchItem[],
   outcomes: readonly Outcome[],
-): Promise<ProblemError | null> {
+): Promise<Wait[]> {
   const byLevel = new Map<string, { readonly level: Awaited; readonly wrote: Wrote[] }>();
   for (const [i, { bucket }] of items.entries()) {
     const [outcome, level] = [outcomes[i], awaited.get(bucket)];
@@ -114,31 +166,26 @@ async function untilDurable(
       seen,
       wrote.some(({ isNew }) => isNew),
     );
-    return isMet === false ? notMet(api, level, seen) : null;
+    return level.level === "auto" || level.level === "node" ? [] : [{ level, wrote: seen, isMet: isMet !== false }];
   });
-  return (await Promise.all(waits)).find((problem) => problem !== null) ?? null;
+  return (await Promise.all(waits)).flat();
 }
 
 /** Null for a get. */
 type Tried = WriteRequest | Error | null;
 type Outcome = WriteResult | Error | null;
 
-async function writeEach(api: Api, call: Call, _: unknown, tried: readonly Tried[]): Promise<Outcome[]> {
+async function writeEach(api: Api, call: Call, { numbers }: Batch, tried: readonly Tried[]): Promise<Outcome[]> {
   // If the request has an Idempotency-Key, each item counts once.
   const requests = tried.map((request, at) => {
-    const mark = isRequest(request) && api.idempotency.markOf(call, call.caller.name, request, at);
+    const mark = isRequest(request) && api.idempotency.markOf(call, call.caller.name, request, numbers?.[at] ?? at);
     return mark ? { ...request, mark } : request;
   });
   const written = (await api.replica.writeAll(requests.filter(isRequest))).values();
   return requests.map((one) => (isRequest(one) ? present(written.next().value, "each has a result") : one));
 }
 
-async function writeTogether(
-  api: Api,
-  call: Call,
-  items: readonly BatchItem[],
-  tried: readonly Tried[],
-): Promise<Outcome[]> {
+async function writeTogether(api: Api, call: Call, { items }: Batch, tried: readonly Tried[]): Promise<Outcome[]> {
   needsLevel(api.plane.state, 2, "atomic batches");
   for (const [at, request] of tried.entries()) if (request instanceof Error) throw refusedWhole(items, at, request);
   const requests = tried.filter(isRequest);
@@ -215,7 +262,7 @@ const TRIES = 100;
 /** Answers all items. The gets show one moment: they are read again if one of their records changed meanwhile. */
 async function answer(
   api: Api,
-  items: readonly BatchItem[],
+  { items, valueBytes }: Batch,
   requests: readonly Tried[],
   outcomes: readonly Outcome[],
   isMinimal: boolean,
@@ -228,7 +275,7 @@ async function answer(
   try {
     for (let triesLeft = TRIES; ; triesLeft--) {
       hasChanged = false;
-      const answers = new Answers(api, isMinimal);
+      const answers = new Answers(api, isMinimal, valueBytes);
       const results: ItemResult[] = [];
       for (const [i, item] of items.entries())
         results.push(await answers.of(item, outcomes[i] ?? null, requests[i] ?? null));
@@ -257,11 +304,12 @@ class Answers {
   readonly #api: Api;
   readonly seen: PartitionSeen[] = [];
   readonly #isMinimal: boolean;
-  #valueBytes = 0;
+  #bytesLeft: number;
 
   /** @param isMinimal whether operations are answered without the new value */
-  constructor(api: Api, isMinimal: boolean) {
+  constructor(api: Api, isMinimal: boolean, valueBytes: number) {
     this.#api = api;
+    this.#bytesLeft = valueBytes;
     this.#isMinimal = isMinimal;
   }
 
@@ -299,11 +347,11 @@ class Answers {
   }
 
   get #isFull(): boolean {
-    return this.#valueBytes >= PAGE_BYTES;
+    return this.#bytesLeft <= 0;
   }
 
   #valueOf(shown: Shown): View {
-    this.#valueBytes += sizeBytes(shown);
+    this.#bytesLeft -= sizeBytes(shown);
     return shownView(shown);
   }
 }
@@ -322,7 +370,7 @@ function factsResult(
 }
 
 /** Throws internal errors as they are: clients get no details of them. */
-function problemResult(error: Error): ItemResult {
+export function problemResult(error: Error): ItemResult {
   const known = problemOf(error);
   if (!known) throw error;
   const said = Object.entries(known.problem).map(

@@ -1,7 +1,7 @@
 import { InputError } from "../../kernel/assert.ts";
 import type { WholeAnswer } from "../../world/world.ts";
 import { type Api, baseHeaders, noteAct, rfc3339 } from "../api/api.ts";
-import type { Deletion } from "../api/deletions.ts";
+import type { Deletion, DeletionScope } from "../api/deletions.ts";
 import { mustBeReadable } from "../api/readable.ts";
 import { type Call, checkParameters, flagOf, type Query } from "../call/call.ts";
 import { toJson, type View } from "../call/json.ts";
@@ -12,6 +12,18 @@ import { refuseIdempotencyKey } from "./writes.ts";
 /** `DELETE /v1/kv/{bucket}?prefix=` or `?all`: answers 202 with the place where progress is shown. With `?dryRun` it only counts
  *  the records. */
 export async function deleteKeys(api: Api, call: Call, bucket: string, query: Query): Promise<WholeAnswer> {
+  const scope = scopeOf(call, bucket, query);
+  const reason = reasonOf(call.headers.get("starling-reason"));
+  await mustBeReadable(api);
+  if (flagOf(query, "dryRun"))
+    return answer(api, call, 200, { ...scope, dryRun: true, records: await api.deletions.count(scope) });
+  const by = { author: call.caller.name, requestId: call.id, ...(reason !== undefined && { reason }) };
+  const deletion = api.deletions.start(scope, by);
+  noteAct(api, call, "deletion", { ...scope, operation: deletion.id });
+  return answer(api, call, 202, deletionView(deletion), { location: `/v1/operations/${deletion.id}` });
+}
+
+export function scopeOf(call: Call, bucket: string, query: Query): DeletionScope {
   checkParameters(query, ["prefix", "all", "dryRun"]);
   refuseIdempotencyKey(call);
   const prefix = query.get("prefix") ?? "";
@@ -21,15 +33,7 @@ export async function deleteKeys(api: Api, call: Call, bucket: string, query: Qu
       "bad-parameter",
       isAll ? "give a prefix, or all: not both" : "name a prefix; the whole bucket goes only with ?all",
     );
-  const reason = reasonOf(call.headers.get("starling-reason"));
-  await mustBeReadable(api);
-  const scope = { bucket, prefix };
-  if (flagOf(query, "dryRun"))
-    return answer(api, call, 200, { ...scope, dryRun: true, records: await api.deletions.count(scope) });
-  const by = { author: call.caller.name, requestId: call.id, ...(reason !== undefined && { reason }) };
-  const deletion = api.deletions.start(scope, by);
-  noteAct(api, call, "deletion", { ...scope, operation: deletion.id });
-  return answer(api, call, 202, deletionView(deletion), { location: `/v1/operations/${deletion.id}` });
+  return { bucket, prefix };
 }
 
 function answer(

@@ -48,7 +48,16 @@ export const sibling = z
   .openapi("Sibling");
 
 export const buckets = z
-  .object({ buckets: z.array(z.object({ bucket: z.string(), records: count })) })
+  .object({
+    buckets: z.array(z.object({ bucket: z.string(), records: count })),
+    missing: z.array(z.string()).optional().openapi({
+      description: "Shards without a holder that answers. Their records are not counted. Absent if there are none.",
+    }),
+    leftOut: z.array(z.string()).optional().openapi({
+      description:
+        "Homes that only nodes of other regions serve. Their buckets are not listed. Absent if there are none.",
+    }),
+  })
   .openapi("Buckets");
 
 export const keyPage = z
@@ -76,6 +85,10 @@ export const keyPage = z
     ),
     complete: z.boolean().openapi({ description: "True if this is the last page." }),
     cursor: z.string().optional().openapi({ description: "The cursor for the next page; absent on the last page." }),
+    missing: z
+      .array(z.string())
+      .optional()
+      .openapi({ description: "With ?partial: the shards whose keys this page lacks, because no holder answered." }),
   })
   .openapi("KeyPage");
 

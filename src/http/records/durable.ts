@@ -76,16 +76,43 @@ function about(headers: HeaderMap): HeaderMap {
   return Object.fromEntries(Object.entries(headers).filter(([name]) => !name.startsWith("content-")));
 }
 
+/** Which owners have some writes, and how many of each region. */
+export interface Spread {
+  readonly durable: Readonly<Record<string, number>>;
+  readonly have: readonly string[];
+  readonly missing: readonly string[];
+}
+
+export function spreadOf(api: Api, wrote: readonly PartitionSeen[]): Spread {
+  const { durability, owners } = api.replica;
+  const have = durability.holders(wrote).map(({ id }) => id);
+  const missing = owners.all.map(({ id }) => id).filter((id) => !have.includes(id));
+  return { durable: Object.fromEntries(durableByRegion(api, wrote)), have, missing };
+}
+
 /** The 504 for a write that was made and not undone, but is not durable enough yet. */
-export function notMet(api: Api, { name, timeoutMs }: Awaited, wrote: readonly PartitionSeen[]): ProblemError {
-  const { replica, tokens, world, requests } = api;
+export function notMet(api: Api, awaited: Awaited, wrote: readonly PartitionSeen[]): ProblemError {
+  const { replica, tokens, world } = api;
+  return notMetAt(
+    api,
+    awaited,
+    spreadOf(api, wrote),
+    tokens.receipt(replica.notEverywhere(wrote), world.clock.wallMs()),
+  );
+}
+
+export function notMetAt(
+  { requests }: Api,
+  { name, timeoutMs }: Pick<Awaited, "name" | "timeoutMs">,
+  { durable, have, missing }: Spread,
+  receipt: string | null,
+): ProblemError {
   requests.noteNotMet("write", levelName(name));
-  const have = replica.durability.holders(wrote).map(({ id }) => id);
-  const missing = replica.owners.all.map(({ id }) => id).filter((id) => !have.includes(id));
-  const receipt = tokens.receipt(replica.notEverywhere(wrote), world.clock.wallMs());
+  // In a batch over several shards, each holder may lack the writes that another holder took.
+  const where = have.length > 0 ? have.join(", ") : "one holder of each shard";
   return new ProblemError(
     "level-not-met",
-    `the write is on disk at ${have.join(", ")}, and w=${name} was not met within ${timeoutMs} ms: ${missing.join(", ")} did not say so yet. It was not undone, and goes on spreading; /v1/receipts/{receipt} says where it is, and the same request with its Idempotency-Key waits again without writing again`,
-    { members: { written: true, durable: Object.fromEntries(durableByRegion(api, wrote)), have, missing, receipt } },
+    `the write is on disk at ${where}, and w=${name} was not met within ${timeoutMs} ms: ${missing.join(", ")} did not say so yet. It was not undone, and goes on spreading; /v1/receipts/{receipt} says where it is, and the same request with its Idempotency-Key waits again without writing again`,
+    { members: { written: true, durable, have, missing, receipt } },
   );
 }

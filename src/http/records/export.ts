@@ -1,6 +1,7 @@
 import { utf8 } from "../../kernel/bytes.ts";
+import type { ReadResult } from "../../replication/api.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type Api, baseHeaders, noteAct } from "../api/api.ts";
+import { type Api, baseHeaders, type HeaderMap, noteAct } from "../api/api.ts";
 import { mustBeReadable } from "../api/readable.ts";
 import { type Call, checkParameters, parseQuery } from "../call/call.ts";
 import { checkBucket } from "../call/target.ts";
@@ -8,8 +9,8 @@ import { documentLine } from "./document-lines.ts";
 import { recordLine } from "./records.ts";
 
 /** Rows that an export reads at a time. More: fewer reads of the store; fewer: less memory for each export. */
-const PAGE_ROWS = 500;
-const PAGE_BYTES = 2 ** 20;
+export const PAGE_ROWS = 500;
+export const PAGE_BYTES: number = 2 ** 20;
 
 /** `GET /v1/export?bucket`: one line for each record, read from the store page by page, as fast as the client reads. Without a
  *  bucket it exports all buckets. Each page shows its own moment, so records written meanwhile may be missing. */
@@ -22,7 +23,16 @@ export async function exportRecords(api: Api, call: Call): Promise<Response> {
   api.replica.owners.mustServe(named);
   const buckets = named === undefined ? await allBuckets(api, call) : [checkBucket(named)];
   noteAct(api, call, "export", { buckets: buckets.slice(0, 100), prefix });
-  const pages = pagesOf(api, buckets, prefix);
+  return linesResponse(api, call, pagesOf(api, buckets, prefix));
+}
+
+/** Asks for each page only when the client has read the one before. */
+export function linesResponse(
+  api: Api,
+  call: Call,
+  pages: AsyncGenerator<Uint8Array, undefined>,
+  more: HeaderMap = {},
+): Response {
   const body = new ReadableStream<Uint8Array>(
     {
       async pull(controller) {
@@ -36,7 +46,8 @@ export async function exportRecords(api: Api, call: Call): Promise<Response> {
     },
     { highWaterMark: 0 },
   );
-  return new Response(body, { headers: { ...baseHeaders(api, call), "content-type": "application/x-ndjson" } });
+  const headers = { ...baseHeaders(api, call), "content-type": "application/x-ndjson", ...more };
+  return new Response(body, { headers });
 }
 
 async function allBuckets({ replica }: Api, { caller }: Call): Promise<string[]> {
@@ -53,9 +64,8 @@ async function* pagesOf(api: Api, buckets: readonly string[], prefix: string): A
       const { rows, next } = await api.replica.scan(after ? { ...range, after: after.key } : range);
       let lines = "";
       for (const row of rows) {
-        const facts = api.factsOf(row, row);
-        if (!facts) continue;
-        const line = facts.shown.type === "document" ? await documentLine(api, row, facts) : recordLine(row, facts);
+        const made = lineOf(api, row);
+        const line = made instanceof Promise ? await made : made;
         if (line !== null) lines += `${line}\n`;
         if (lines.length < PAGE_BYTES) continue;
         yield utf8(lines);
@@ -66,4 +76,10 @@ async function* pagesOf(api: Api, buckets: readonly string[], prefix: string): A
     }
   }
   return undefined;
+}
+
+/** The line of a row, without the line break; null if the row shows nothing. Only a document must be waited for. */
+export function lineOf(api: Api, row: RowKey & ReadResult): string | null | Promise<string | null> {
+  const facts = api.factsOf(row, row);
+  return facts && (facts.shown.type === "document" ? documentLine(api, row, facts) : recordLine(row, facts));
 }

@@ -2,7 +2,7 @@ import type { Page, ReadResult, ReplicaApi } from "../../replication/api.ts";
 import type { KeyRange } from "../../storage/store.ts";
 
 /** The greatest character. A folder's name with this character sorts after all keys in the folder. */
-const LAST = "\u{10FFFF}";
+export const LAST = "\u{10FFFF}";
 
 export interface FolderPage extends Page {
   readonly folders: readonly string[];

@@ -21,6 +21,7 @@ import { check } from "../call/check.ts";
 import { checkBucket, checkKey, keyOf } from "../call/target.ts";
 import { integerFrom } from "../call/values.ts";
 import { wroteOf } from "../call/wrote.ts";
+import { mustBeTogether } from "./apart.ts";
 import { whenDurable } from "./durable.ts";
 import { sendValue } from "./kv-read.ts";
 import { VALUE_PARAMETERS, WRITE_PARAMETERS, type WriteTerms, writeHeaders, writeTerms } from "./writes.ts";
@@ -54,6 +55,7 @@ async function take(api: Api, call: Call, place: RowKey, { asked, terms }: Take)
   const { bucket, key, path = [] } = asked.counter;
   const counter = { bucket: checkBucket(bucket), key: checkKey(key, api.config.limits.keyBytes), path };
   call.caller.must("write", bucket);
+  mustBeTogether(api, "a hold and its counter", [place, counter]);
   const by = integerFrom(asked.by ?? 1, "by");
   const { life } = terms;
   if (!life || life === "kept" || !("ttlMs" in life))

@@ -5,13 +5,13 @@ import { Unavailable, type WriteRequest, type WriteResult } from "../../replicat
 import { type Api, jsonResponse } from "../api/api.ts";
 import { checkEncoding, checkType } from "../call/body.ts";
 import { type Call, checkParameters, integerOf, parseQuery } from "../call/call.ts";
-import { isObject, type JsonObject, member, parseToStore, type View } from "../call/json.ts";
+import { isObject, type JsonObject, member, parseToStore } from "../call/json.ts";
 import { type Line, linesOf } from "../call/lines.ts";
 import type { Principal } from "../call/principal.ts";
-import { ProblemError } from "../call/problem.ts";
 import { reasonOf } from "../call/reason.ts";
 import { importDocument, isDocumentLine } from "./document-lines.ts";
 import { withValuesMarked, writeRecords, writesOf } from "./import-record.ts";
+import { Tally } from "./import-tally.ts";
 import { type ImportedRecord, recordFrom } from "./records.ts";
 import { mayEnd } from "./ttl.ts";
 
@@ -26,7 +26,6 @@ const BATCH_BYTES = 2 ** 20;
 const BATCHES_IN_FLIGHT = 2;
 /** Documents that are written at once. Each is held in memory as a whole, and is a write of its own. */
 const DOCUMENTS_IN_FLIGHT = 4;
-const ERRORS_KEPT = 100;
 /** If the node can't write now, a batch is tried again after 0.1 s, 0.2 s … 6.4 s, 12.7 s in all. */
 const RETRIES = 7;
 const RETRY_MS = 100;
@@ -36,6 +35,13 @@ const WRITES_OF_LINE = 2 ** 16;
 /** `POST /v1/import`: takes one record a line. Refused lines are counted and named; the others are written. With an
  *  `Idempotency-Key` each line counts once. If a file is sent in parts, `firstLine` says with which of its lines a part begins. */
 export async function importRecords(api: Api, call: Call): Promise<Response> {
+  const linesBefore = checkImport(api, call);
+  mustHaveRoom(api);
+  return importWith(api, call, new ImportRun(api, call), linesBefore);
+}
+
+/** Returns how many lines of the client's file come before this request. */
+export function checkImport(api: Api, call: Call): number {
   const query = parseQuery(call.search);
   checkParameters(query, ["firstLine"]);
   const firstLine = integerOf(query, "firstLine", { min: 1, max: 2 ** 32, otherwise: 1 });
@@ -43,19 +49,51 @@ export async function importRecords(api: Api, call: Call): Promise<Response> {
   api.idempotency.markOf(call, call.caller.name, { bucket: "", key: "", ops: [] });
   checkType(call, NDJSON_TYPES);
   checkEncoding(call);
-  if (api.replica.status().disk.level !== "ample")
+  return firstLine - 1;
+}
+
+export function mustHaveRoom({ replica }: Api): void {
+  if (replica.status().disk.level !== "ample")
     throw new Unavailable("disk-low", "this node's disk has little room left and takes no imports: use another node");
-  const run = new ImportRun(api, call, firstLine - 1);
+}
+
+/** Takes the lines of one import. */
+export interface Importer {
+  readonly tally: Tally;
+  /** The error that stopped the import; null while it goes on. */
+  readonly failure: Error | null;
+  /** @param line has its number in the client's file */
+  take(line: Line): Promise<void>;
+  finish(): Promise<void>;
+  /** The answer to an import that stopped. */
+  stopped(): Promise<Error>;
+}
+
+export async function importWith(api: Api, call: Call, run: Importer, linesBefore: number): Promise<Response> {
   const body = call.source?.body;
+  let isFirst = true;
   if (body)
     for await (const lines of linesOf(body, api.config.limits.lineBytes))
-      for (const line of lines) {
-        await run.take(line);
-        if (run.failure) throw run.stopped();
+      for (const { number, bytes } of lines) {
+        if (isFirst && bytes) checkIsRecord(bytes);
+        isFirst = false;
+        await run.take({ number: linesBefore + number, bytes });
+        if (run.failure) throw await run.stopped();
       }
   await run.finish();
-  if (run.failure) throw run.stopped();
-  return jsonResponse(api, call, run.summary());
+  if (run.failure) throw await run.stopped();
+  return jsonResponse(api, call, run.tally.summary());
+}
+
+/** Throws InputError if the line is no JSON, or names a bucket to which the caller may not write. */
+export function parseLine({ config }: Api, caller: Principal, bytes: Line["bytes"]): unknown {
+  const limit = config.limits.lineBytes;
+  if (bytes === null)
+    throw new InputError("line-too-large", `the line is longer than ${limit} bytes (limits.line_bytes)`);
+  const line = parseToStore(textOfLine(bytes));
+  const bucket = isObject(line) ? member(line, "bucket") : null;
+  if (typeof bucket === "string") caller.must("write", bucket);
+  return line;
 }
 
 interface Held {
@@ -63,62 +101,47 @@ interface Held {
   readonly record: ImportedRecord;
 }
 
-class ImportRun {
+/** Writes lines to one replica. */
+export class ImportRun implements Importer {
   readonly #api: Api;
   readonly #call: Call;
-  readonly #linesBefore: number;
   readonly #caller: Principal;
   readonly #by: Pick<WriteRequest, "author" | "reason" | "requestId">;
   readonly #inFlight = new Set<Promise<void>>();
   /** The keys of each batch that is being written. */
   readonly #writing = new Map<Promise<void>, ReadonlySet<string>>();
-  #isFirst = true;
   #batch: Held[] = [];
   #batchBytes = 0;
   /** The writes in this batch: each concurrent value is a write of its own. */
   #batchWrites = 0;
-  #written = 0;
-  #empty = 0;
-  #refused = 0;
-  readonly #errors: { line: number; slug: string; detail: string }[] = [];
-  /** The error that stopped the import; null while it goes on. */
+  readonly tally: Tally = new Tally();
   failure: Unavailable | Error | null = null;
 
-  constructor(api: Api, call: Call, linesBefore: number) {
+  constructor(api: Api, call: Call) {
     const { caller, headers, id: requestId } = call;
     const reason = reasonOf(headers.get("starling-reason"));
     this.#api = api;
     this.#call = call;
-    this.#linesBefore = linesBefore;
     this.#caller = caller;
     this.#by = { author: caller.name, requestId, ...(reason !== undefined && { reason }) };
   }
 
-  async take({ number: ofPart, bytes }: Line): Promise<void> {
-    const number = this.#linesBefore + ofPart;
-    if (this.#isFirst && bytes) checkIsRecord(bytes);
-    this.#isFirst = false;
+  async take({ number, bytes }: Line): Promise<void> {
     try {
-      if (bytes === null) {
-        const limit = this.#api.config.limits.lineBytes;
-        throw new InputError("line-too-large", `the line is longer than ${limit} bytes (limits.line_bytes)`);
-      }
-      const line = parseToStore(textOfLine(bytes));
-      const bucket = isObject(line) ? member(line, "bucket") : null;
-      if (typeof bucket === "string") this.#caller.must("write", bucket);
+      const line = parseLine(this.#api, this.#caller, bytes);
       if (isDocumentLine(line)) return await this.#takeDocument(number, line);
       const record = recordFrom(withValuesMarked(line), this.#api.policies);
       if (record.life !== undefined) mayEnd(this.#api);
       if (record.life && "untilMs" in record.life && record.life.untilMs <= this.#api.replica.ends.nowMs()) {
-        this.#empty += 1; // the record has expired
+        this.tally.empty += 1; // the record has expired
         return;
       }
       this.#batch.push({ line: number, record });
-      this.#batchBytes += bytes.length;
+      this.#batchBytes += bytes?.length ?? 0;
       this.#batchWrites += 1 + record.siblings.length;
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
-      this.#refuse(number, error);
+      this.tally.refuse(number, error);
     }
     if (this.#batchWrites >= BATCH_WRITES || this.#batchBytes >= BATCH_BYTES) await this.#send();
   }
@@ -127,10 +150,10 @@ class ImportRun {
     while (this.#inFlight.size >= DOCUMENTS_IN_FLIGHT) await Promise.race(this.#inFlight);
     const written: Promise<void> = importDocument(this.#api, line, this.#by)
       .then(() => {
-        this.#written += 1;
+        this.tally.written += 1;
       })
       .catch((error: Error) => {
-        if (error instanceof InputError) this.#refuse(number, error);
+        if (error instanceof InputError) this.tally.refuse(number, error);
         else this.failure = error;
       })
       .finally(() => this.#inFlight.delete(written));
@@ -195,11 +218,11 @@ class ImportRun {
     for (const [i, held] of batch.entries()) {
       const result = results[i];
       if (result instanceof Unavailable && !isLast) waiting.push(held);
-      else if (result instanceof InputError) this.#refuse(held.line, result);
+      else if (result instanceof InputError) this.tally.refuse(held.line, result);
       else if (result instanceof Error) this.failure = result;
       // An empty set counts as an absent key, as everywhere.
-      else if (result?.row.cells.size === 0) this.#empty += 1;
-      else this.#written += 1;
+      else if (result?.row.cells.size === 0) this.tally.empty += 1;
+      else this.tally.written += 1;
     }
     return waiting;
   }
@@ -212,22 +235,9 @@ class ImportRun {
     });
   }
 
-  #refuse(line: number, error: InputError): void {
-    this.#refused += 1;
-    if (this.#errors.length < ERRORS_KEPT) this.#errors.push({ line, slug: error.slug, detail: error.message });
-  }
-
-  summary(): { readonly [name: string]: View } {
-    const errors = this.#errors.sort((a, b) => a.line - b.line);
-    return { written: this.#written, empty: this.#empty, refused: this.#refused, errors };
-  }
-
-  /** The error of an import that stopped. It tells how many records were written before: those stay. */
-  stopped(): Error {
-    if (!(this.failure instanceof Unavailable)) return this.failure ?? new Error("an import stopped without a reason");
-    return new ProblemError("import-stopped", `${this.failure.message}; ${this.#written} records were written before`, {
-      members: { ...this.summary() },
-    });
+  async stopped(): Promise<Error> {
+    if (this.failure instanceof Unavailable) return this.tally.stoppedBy(this.failure);
+    return this.failure ?? new Error("an import stopped without a reason");
   }
 }
 

@@ -1,4 +1,4 @@
-import type { Page } from "../../replication/api.ts";
+import type { Page, PartitionSeen } from "../../replication/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { WholeAnswer } from "../../world/world.ts";
 import { type Api, addSession, baseHeaders } from "../api/api.ts";
@@ -13,7 +13,7 @@ import { factsPage, wholePage } from "./whole-page.ts";
 
 /** A page also ends at this size, whatever its limit, because it is built in memory. */
 export const PAGE_BYTES = 4 * 2 ** 20;
-const LIST_PARAMETERS = ["prefix", "delimiter", "limit", "cursor", "values", "r", "timeoutMs"];
+const LIST_PARAMETERS = ["prefix", "delimiter", "limit", "cursor", "values", "partial", "r", "timeoutMs"];
 
 /** `GET /v1/kv`. */
 export async function listBuckets(api: Api, call: Call, query: Query): Promise<WholeAnswer> {
@@ -25,35 +25,84 @@ export async function listBuckets(api: Api, call: Call, query: Query): Promise<W
   return { status: 200, headers: { ...baseHeaders(api, call), "content-type": JSON_TYPE }, body: toJson(view) };
 }
 
-/** `GET /v1/kv/{bucket}`: keys in the order of their UTF-8 bytes. */
-export async function listKeys(api: Api, call: Call, bucket: string, query: Query): Promise<WholeAnswer> {
+/** What a client asks of a listing. */
+export interface Listing {
+  readonly bucket: string;
+  readonly prefix: string;
+  /** Empty if the listing has no folders. */
+  readonly delimiter: string;
+  readonly limit: number;
+  readonly withValues: boolean;
+  /** True if a page may lack the keys of shards that can't answer. */
+  readonly isPartial: boolean;
+  readonly after: string | undefined;
+}
+
+export function listingOf({ tokens }: Api, bucket: string, query: Query): Listing {
   checkParameters(query, LIST_PARAMETERS);
   const prefix = query.get("prefix") ?? "";
   const limit = integerOf(query, "limit", { min: 1, max: 1_000, otherwise: 100 });
   const withValues = flagOf(query, "values");
   const delimiter = query.get("delimiter") ?? "";
-  const scope = `list\0${bucket}\0${prefix}${delimiter && `\0${delimiter}`}`;
   const cursor = query.get("cursor");
-  const after = cursor === undefined ? undefined : api.tokens.openCursor(scope, cursor)[0];
-  const before = await meetSession(api, call, query, { bucket });
-  const range = { bucket, prefix, limit, maxBytes: PAGE_BYTES };
+  const after = cursor === undefined ? undefined : tokens.openCursor(scopeOf({ bucket, prefix, delimiter }), cursor)[0];
+  return { bucket, prefix, delimiter, limit, withValues, isPartial: flagOf(query, "partial"), after };
+}
+
+function scopeOf({ bucket, prefix, delimiter }: Pick<Listing, "bucket" | "prefix" | "delimiter">): string {
+  return `list\0${bucket}\0${prefix}${delimiter && `\0${delimiter}`}`;
+}
+
+/** One page of a listing in one replica. */
+export interface KeyPage {
+  readonly folders: readonly string[] | undefined;
+  readonly items: readonly { readonly key: string; readonly view: View }[];
+  /** The next page begins after this key; null if this page ends the listing. */
+  readonly next: string | null;
+  readonly seen: readonly PartitionSeen[];
+}
+
+export async function readKeyPage(api: Api, listing: Omit<Listing, "isPartial">, maxBytes: number): Promise<KeyPage> {
+  const { bucket, prefix, delimiter, limit, withValues, after } = listing;
+  const range = { bucket, prefix, limit, maxBytes };
   const from = after === undefined ? range : { ...range, after };
   const found: Page & Partial<FolderPage> =
     delimiter === "" ? await api.replica.scan(from) : await scanFolder(api.replica, from, delimiter);
   const { rows, next } = withValues ? await wholePage(api, found) : factsPage(api, found);
-  const view: View = {
-    bucket,
-    prefix,
+  return {
     folders: found.folders,
-    items: rows.map(({ row, facts }) => itemView(row, facts, withValues)),
-    // This page ends the listing. Every node owns all data, so no part of the listing can be missing.
-    complete: next === null,
-    cursor: next === null ? undefined : api.tokens.cursor(scope, [next.key]),
+    items: rows.map(({ row, facts }) => ({ key: row.key, view: itemView(row, facts, withValues) })),
+    next: next?.key ?? null,
+    seen: rows.map(({ row }) => ({ partition: row.partition, vector: row.sessionVector })),
   };
+}
+
+/** @param missing the shards whose keys the page lacks */
+export function keyPageJson(
+  api: Api,
+  listing: Listing,
+  { folders, items, next }: Omit<KeyPage, "seen">,
+  missing: readonly string[] = [],
+): string {
+  return toJson({
+    bucket: listing.bucket,
+    prefix: listing.prefix,
+    folders,
+    items: items.map(({ view }) => view),
+    complete: next === null,
+    cursor: next === null ? undefined : api.tokens.cursor(scopeOf(listing), [next]),
+    missing: listing.isPartial ? missing : undefined,
+  });
+}
+
+/** `GET /v1/kv/{bucket}`: keys in the order of their UTF-8 bytes. */
+export async function listKeys(api: Api, call: Call, bucket: string, query: Query): Promise<WholeAnswer> {
+  const listing = listingOf(api, bucket, query);
+  const before = await meetSession(api, call, query, { bucket });
+  const page = await readKeyPage(api, listing, PAGE_BYTES);
   const headers = { ...baseHeaders(api, call), "content-type": JSON_TYPE, "starling-staleness": api.staleness() };
-  const seen = rows.map(({ row }) => ({ partition: row.partition, vector: row.sessionVector }));
-  addSession(api, headers, before, seen);
-  return { status: 200, headers, body: toJson(view) };
+  addSession(api, headers, before, page.seen);
+  return { status: 200, headers, body: keyPageJson(api, listing, page) };
 }
 
 function itemView({ key }: RowKey, facts: Facts, withValue: boolean): View {

@@ -1,6 +1,6 @@
 import { type Api, jsonResponse, rfc3339 } from "../api/api.ts";
 import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { durableByRegion } from "./durable.ts";
+import { spreadOf } from "./durable.ts";
 import { timeoutOf } from "./levels.ts";
 
 /** How long to wait for owners. Those that can be reached answer sooner. */
@@ -15,8 +15,5 @@ export async function getReceipt(api: Api, call: Call, id: string): Promise<Resp
   const { durability, owners } = api.replica;
   owners.mustServe();
   await durability.refresh(wrote, timeoutMs);
-  const have = durability.holders(wrote).map((owner) => owner.id);
-  const missing = owners.all.map((owner) => owner.id).filter((node) => !have.includes(node));
-  const durable = Object.fromEntries(durableByRegion(api, wrote));
-  return jsonResponse(api, call, { writtenBefore: rfc3339(atMs), durable, have, missing });
+  return jsonResponse(api, call, { writtenBefore: rfc3339(atMs), ...spreadOf(api, wrote) });
 }

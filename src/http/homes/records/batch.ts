@@ -1,0 +1,164 @@
+import { z } from "@hono/zod-openapi";
+import { InputError, present } from "../../../kernel/assert.ts";
+import { EVERYWHERE, type Shard } from "../../../placement/map.ts";
+import { Moved } from "../../../placement/sending/sending-on.ts";
+import { type Api, addSession } from "../../api/api.ts";
+import { type BatchItem, batchSchema } from "../../api/schemas.ts";
+import { type Call, flagOf, parseQuery } from "../../call/call.ts";
+import { RawJson, toJson, type View } from "../../call/json.ts";
+import type { ProblemError } from "../../call/problem.ts";
+import { checkBucket, checkKey } from "../../call/target.ts";
+import { joinSeen } from "../../call/tokens.ts";
+import { mustBeTogether } from "../../records/apart.ts";
+import {
+  answerBatch,
+  type Batch,
+  batchHeaders,
+  batchResponse,
+  problemResult,
+  readBatch,
+  runBatch,
+} from "../../records/batch.ts";
+import { notMetAt, spreadOf } from "../../records/durable.ts";
+import { sessionOf } from "../../records/session.ts";
+import { type Addressed, type Answer, callWith } from "../carried.ts";
+import { sendWhole } from "../keys.ts";
+import type { ShardCalls } from "../shard-calls.ts";
+import { askPart, asRefusal, type PartCall, type Refusal, seenFrom, unsettledText } from "./parts.ts";
+import { joinSpreads, spreadSchema } from "./receipts.ts";
+
+// `POST /v1/batch` in a cluster with homes: each replica gets its items.
+
+/** Up to this many replicas may each fill an answer with values. More replicas share that room, so that memory has a limit. */
+const FULL_PARTS = 4;
+
+const question = z.object({ items: batchSchema.shape.items, numbers: z.array(z.int()), valueBytes: z.int() });
+const wait = z.object({
+  level: z.object({ name: z.string(), timeoutMs: z.int() }),
+  isMet: z.boolean(),
+  wrote: z.string(),
+  spread: spreadSchema,
+});
+/** Results travel as JSON text, so that each digit of a number stays. */
+const answer = z.object({ results: z.array(z.string()), seen: z.string(), waits: z.array(wait) });
+type Said = z.infer<typeof answer>;
+
+export const BATCH_PART: PartCall<z.infer<typeof question>, Said> = {
+  name: "batch-part",
+  question,
+  answer,
+  async run(api, call, part) {
+    const { results, seen, waits } = await runBatch(api, call, { ...part, query: parseQuery(call.search) });
+    return {
+      results: results.map(toJson),
+      seen: unsettledText(api, joinSeen(seen)),
+      waits: waits.map(({ level: { name, timeoutMs }, isMet, wrote }) => ({
+        ...{ level: { name, timeoutMs }, isMet },
+        ...{ wrote: unsettledText(api, wrote), spread: spreadOf(api, wrote) },
+      })),
+    };
+  },
+};
+
+/** Items of one replica, by their numbers in the client's request. */
+interface Part {
+  readonly shard: Shard;
+  readonly numbers: number[];
+}
+
+interface Done {
+  readonly numbers: readonly number[];
+  readonly said: Said | Refusal;
+}
+
+export async function batchInHomes(calls: ShardCalls, asked: Addressed): Promise<Answer> {
+  const { api } = calls;
+  const { call } = asked;
+  const batch = await readBatch(api, call);
+  const parts = cut(calls, call, batch, [...batch.items.keys()]);
+  if (parts.every(({ shard }) => shard === EVERYWHERE)) return answerBatch(api, call, batch);
+  for (const { shard } of parts) calls.mustBeAllowed(shard, call);
+  if (flagOf(batch.query, "atomic")) return sendAtomic(calls, asked, batch);
+  const before = sessionOf(api, call);
+  const done = await sendParts(calls, call, batch, parts, true);
+  const refusals = done.flatMap(({ said }) => (said instanceof Error ? [said] : []));
+  // All replicas have refused for one reason, such as a bad parameter: that is the answer, as it is without homes.
+  if (refusals.length === done.length && new Set(refusals.map(({ slug }) => slug)).size === 1) throw refusals[0];
+  const answers = done.flatMap(({ said }) => (said instanceof Error ? [] : [said]));
+  const headers = batchHeaders(api, call, batch);
+  const seen = answers.flatMap((said) => seenFrom(said.seen));
+  addSession(api, headers, before, seen);
+  return batchResponse(call, headers, resultsOf(done), lateIn(api, answers));
+}
+
+/** The items that each replica would refuse stay at this node. */
+function cut(calls: ShardCalls, call: Call, { items }: Batch, numbers: readonly number[]): Part[] {
+  const parts = new Map<number, Part>();
+  for (const number of numbers) {
+    const item = present(items[number], "the number is that of an item");
+    const shard = isSound(calls.api, call, item) ? calls.placement.shardOf(item) : EVERYWHERE;
+    const part = parts.get(shard.number) ?? { shard, numbers: [] };
+    parts.set(shard.number, part);
+    part.numbers.push(number);
+  }
+  return [...parts.values()];
+}
+
+function isSound({ config }: Api, { caller }: Call, { action, bucket, key }: BatchItem): boolean {
+  try {
+    checkKey(key, config.limits.keyBytes);
+    return caller.may(action === "get" ? "read" : "write", checkBucket(bucket));
+  } catch (error) {
+    if (error instanceof InputError) return false; // the replica says why
+    throw error;
+  }
+}
+
+function sendAtomic(calls: ShardCalls, asked: Addressed, { items }: Batch): Promise<Answer> {
+  const keys = items.filter((item) => isSound(calls.api, asked.call, item));
+  const find = (): Shard => {
+    mustBeTogether(calls.api, "the keys of an atomic batch", keys);
+    return calls.placement.shardOf(present(keys[0], "an item is in a home"));
+  };
+  return sendWhole(calls, { ...asked, call: callWith(asked.call, { body: JSON.stringify({ items }) }) }, find);
+}
+
+/** @param mayCutAgain true if items whose bucket has just moved may go to their new shards */
+async function sendParts(
+  calls: ShardCalls,
+  call: Call,
+  batch: Batch,
+  parts: readonly Part[],
+  mayCutAgain: boolean,
+): Promise<Done[]> {
+  const valueBytes = Math.ceil(batch.valueBytes * Math.min(1, FULL_PARTS / parts.length));
+  const send = async ({ shard, numbers }: Part): Promise<Done[]> => {
+    const items = numbers.flatMap((number) => batch.items[number] ?? []);
+    const mayRepeat = call.headers.has("idempotency-key") || items.every(({ action }) => action === "get");
+    const question = { items, numbers, valueBytes };
+    const said = await askPart(calls, BATCH_PART, { shard, call, question, mayRepeat }).catch(asRefusal);
+    if (!(said instanceof Moved && mayCutAgain)) return [{ numbers, said }];
+    return sendParts(calls, call, { ...batch, valueBytes }, cut(calls, call, batch, numbers), false);
+  };
+  return (await Promise.all(parts.map(send))).flat();
+}
+
+function resultsOf(done: readonly Done[]): View[] {
+  const results: View[] = [];
+  for (const { numbers, said } of done)
+    for (const [i, number] of numbers.entries())
+      results[number] =
+        said instanceof Error ? problemResult(said) : new RawJson(present(said.results[i], "each item has a result"));
+  return results;
+}
+
+/** The 504 for the first level that some shard has not met. It covers the writes of all shards that waited for this level. */
+function lateIn(api: Api, answers: readonly Said[]): ProblemError | undefined {
+  const waits = answers.flatMap((said) => said.waits);
+  const level = waits.find(({ isMet }) => !isMet)?.level;
+  if (!level) return undefined;
+  const same = waits.filter((one) => one.level.name === level.name);
+  const wrote = joinSeen(same.flatMap((one) => seenFrom(one.wrote)));
+  const receipt = api.tokens.receipt(wrote, api.world.clock.wallMs());
+  return notMetAt(api, level, joinSpreads(same.map(({ spread }) => spread)), receipt);
+}

@@ -1,0 +1,118 @@
+import type { z } from "@hono/zod-openapi";
+import { homeOf } from "../../../control/homes.ts";
+import { utf8 } from "../../../kernel/bytes.ts";
+import type { Shard } from "../../../placement/map.ts";
+import { Moved } from "../../../placement/sending/sending-on.ts";
+import { noteAct } from "../../api/api.ts";
+import { mustBeReadable } from "../../api/readable.ts";
+import { type Call, checkParameters, parseQuery } from "../../call/call.ts";
+import { checkBucket } from "../../call/target.ts";
+import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../records/export.ts";
+import type { ShardCalls } from "../shard-calls.ts";
+import type { Way } from "../way.ts";
+import { bucketsFor } from "./bucket-counts.ts";
+import { rangeSchema, stretchSchema } from "./listing.ts";
+import { type Entry, MergedScan, type Scan, type Stretch } from "./merged-scan.ts";
+import {
+  askPart,
+  fromEach,
+  hasMoved,
+  type PartCall,
+  patiently,
+  prefixToNote,
+  shardsMissing,
+  shardsOfPrefix,
+  stateNow,
+  whileUnmoved,
+} from "./parts.ts";
+
+// `GET /v1/export` in a cluster with homes. Each page is a question of its own, so any holder can answer the next one.
+
+/** A page has rows for up to this many shards, so that a question to one of many shards is still worth its round trip. */
+const FULL_PARTS = 4;
+
+export const EXPORT_PAGE: PartCall<z.infer<typeof rangeSchema>, Stretch> = {
+  name: "export-page",
+  question: rangeSchema,
+  answer: stretchSchema,
+  async run(api, call, { after, ...range }) {
+    call.caller.must("read", range.bucket);
+    await mustBeReadable(api);
+    const { rows, next } = await api.replica.scan(after === undefined ? range : { ...range, after });
+    const entries: Entry[] = [];
+    let bytes = 0;
+    for (const row of rows) {
+      const line = await lineOf(api, row);
+      if (line === null) continue;
+      entries.push([row.key, line]);
+      bytes += line.length;
+      // The size of a document is not that of its row.
+      if (bytes >= range.maxBytes) return { entries, next: row.key };
+    }
+    return { entries, next: next?.key ?? null };
+  },
+};
+
+export const exportOfHomes: Way = (calls, { call }, state) => {
+  const query = parseQuery(call.search);
+  checkParameters(query, ["bucket", "prefix"]);
+  const [named, prefix] = [query.get("bucket"), query.get("prefix") ?? ""];
+  if (named === undefined) return exportAll(calls, call, prefix);
+  return homeOf(state, named) ? exportOne(calls, call, checkBucket(named), prefix) : null;
+};
+
+async function exportOne(calls: ShardCalls, call: Call, bucket: string, prefix: string): Promise<Response> {
+  // Once the answer has begun, it can't name a missing shard any more.
+  const question = { bucket, prefix, limit: 1, maxBytes: 1 };
+  await whileUnmoved(calls, () =>
+    fromEach(shardsOfPrefix(calls, bucket, prefix), (shard) => askPart(calls, EXPORT_PAGE, { shard, call, question })),
+  );
+  return answer(calls, call, { buckets: [bucket], prefix, leftOut: [] });
+}
+
+async function exportAll(calls: ShardCalls, call: Call, prefix: string): Promise<Response> {
+  const { records, missing, leftOut } = await bucketsFor(calls, call);
+  if (missing.size > 0) throw shardsMissing(missing, ", or export the other buckets by name");
+  const buckets = [...records.keys()].filter((bucket) => !calls.api.replica.owners.destroyed.has(bucket));
+  return answer(calls, call, { buckets, prefix, leftOut });
+}
+
+interface Exported {
+  readonly buckets: readonly string[];
+  readonly prefix: string;
+  /** The homes whose buckets this node must not export. */
+  readonly leftOut: readonly string[];
+}
+
+function answer(calls: ShardCalls, call: Call, { buckets, prefix, leftOut }: Exported): Response {
+  noteAct(calls.api, call, "export", { buckets: buckets.slice(0, 100), ...prefixToNote(calls, buckets, prefix) });
+  async function* pages(): AsyncGenerator<Uint8Array, undefined> {
+    for (const bucket of buckets) yield* pagesOf(calls, call, bucket, prefix);
+  }
+  return linesResponse(calls.api, call, pages(), leftOut.length > 0 ? { "starling-left-out": leftOut.join(", ") } : {});
+}
+
+async function* pagesOf(calls: ShardCalls, call: Call, bucket: string, prefix: string): AsyncGenerator<Uint8Array> {
+  let after: string | null | undefined;
+  // If the bucket moves, the export goes on after the same key in the new shards.
+  while (after !== null) {
+    const state = stateNow(calls);
+    const scanOf =
+      (shard: Shard): Scan =>
+      (from, size) => {
+        const question = { bucket, prefix, after: from, ...size };
+        return patiently(calls.api, () => askPart(calls, EXPORT_PAGE, { shard, call, question }));
+      };
+    const shards = shardsOfPrefix(calls, bucket, prefix);
+    const scan: MergedScan = new MergedScan(shards.map(scanOf), after);
+    const parts = Math.min(FULL_PARTS, shards.length);
+    while (after !== null) {
+      const page: Stretch | null = await scan
+        .page({ limit: parts * PAGE_ROWS, maxBytes: parts * PAGE_BYTES })
+        .catch((error: unknown) => (error instanceof Moved && hasMoved(calls, state) ? null : Promise.reject(error)));
+      if (!page || hasMoved(calls, state)) break;
+      if (page.entries.length > 0) yield utf8(page.entries.map(([, line]) => `${line}\n`).join(""));
+      after = page.next;
+    }
+  }
+}

@@ -1,0 +1,235 @@
+import { z } from "@hono/zod-openapi";
+import type { ControlState } from "../../../control/state.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { EMPTY_BYTES, Reader, Writer } from "../../../kernel/bytes.ts";
+import { groupBy } from "../../../kernel/group-by.ts";
+import { UNREAD_BYTES_MAX } from "../../../peer/channels.ts";
+import { EVERYWHERE, type Shard } from "../../../placement/map.ts";
+import { Moved } from "../../../placement/sending/sending-on.ts";
+import { Unavailable } from "../../../replication/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, jsonResponse } from "../../api/api.ts";
+import type { Call } from "../../call/call.ts";
+import { isObject, member } from "../../call/json.ts";
+import type { Line } from "../../call/lines.ts";
+import { Principal } from "../../call/principal.ts";
+import { ProblemError } from "../../call/problem.ts";
+import { reasonOf } from "../../call/reason.ts";
+import { checkImport, type Importer, ImportRun, importWith, mustHaveRoom, parseLine } from "../../records/import.ts";
+import { Tally } from "../../records/import-tally.ts";
+import { callWith } from "../carried.ts";
+import type { ShardCalls } from "../shard-calls.ts";
+import { hasMoved, isPassing, patiently, saidIn, stateNow } from "./parts.ts";
+
+// `POST /v1/import` in a cluster with homes: lines are gathered by replica, and sent in parts.
+
+export const IMPORT_PART = "import-part";
+
+/** A replica's lines are sent when they have this size. Larger parts need fewer round trips; smaller ones keep more shards at work. */
+const PART = { lines: 1_024, bytes: 2 ** 19 };
+/** Lines that one import holds in memory, gathered or under way, besides the line that it reads. */
+export const HELD_BYTES_MAX: number = 8 * 2 ** 20;
+/** What a line takes in memory besides its bytes. */
+const LINE_BYTES = 256;
+/** A part must fit one message between nodes. */
+const SENT_LINE_BYTES_MAX = UNREAD_BYTES_MAX - 4 * PART.bytes;
+
+const outcomeSchema = z.object({
+  written: z.int(),
+  empty: z.int(),
+  refused: z.int(),
+  errors: z.array(z.object({ line: z.int(), slug: z.string(), detail: z.string() })),
+  /** Why the replica has not taken all lines. */
+  failure: z.string().nullable(),
+});
+
+/** Writes the lines of one part. Each line has the number that the client counts, which names it in errors and in named requests. */
+export async function importPart(api: Api, call: Call): Promise<Response> {
+  mustHaveRoom(api);
+  const run = new ImportRun(api, call);
+  for (const input = new Reader(call.body ?? EMPTY_BYTES); input.left > 0 && !run.failure; )
+    await run.take({ number: input.uint(), bytes: input.bytes() });
+  await run.finish();
+  if (run.failure && !(run.failure instanceof Unavailable)) throw run.failure;
+  return jsonResponse(api, call, { ...run.tally.summary(), failure: run.failure?.message ?? null });
+}
+
+export function importInHomes(calls: ShardCalls, call: Call): Promise<Response> {
+  const linesBefore = checkImport(calls.api, call);
+  reasonOf(call.headers.get("starling-reason"));
+  return importWith(calls.api, call, new Gathering(calls, call), linesBefore);
+}
+
+interface Gathered {
+  readonly number: number;
+  readonly bytes: Uint8Array;
+  /** Null if the line names no record: any replica refuses it. */
+  readonly key: RowKey | null;
+}
+
+/** The lines of one replica. One part is under way at a time, so that the lines of a key are written in their order. */
+interface Lane {
+  readonly shard: Shard;
+  lines: Gathered[];
+  bytes: number;
+  sent: Promise<void> | null;
+}
+
+class Gathering implements Importer {
+  readonly tally = new Tally();
+  failure: Error | null = null;
+  readonly #calls: ShardCalls;
+  readonly #call: Call;
+  readonly #lanes = new Map<number, Lane>();
+  /** The state by which the lanes were chosen. */
+  #state: ControlState;
+  #heldBytes = 0;
+
+  constructor(calls: ShardCalls, call: Call) {
+    this.#calls = calls;
+    this.#call = call;
+    this.#state = stateNow(calls);
+  }
+
+  async take({ number, bytes }: Line): Promise<void> {
+    // After a move, a key's later lines are in another lane than its earlier ones. So those are written first.
+    while (hasMoved(this.#calls, this.#state) && !this.failure) {
+      await this.finish();
+      this.#lanes.clear();
+      this.#state = stateNow(this.#calls);
+    }
+    const line = this.#read({ number, bytes });
+    const lane = line && this.#laneOf(this.#shardOf(line));
+    if (!line || !lane) return;
+    lane.lines.push(line);
+    lane.bytes += line.bytes.length + LINE_BYTES;
+    this.#heldBytes += line.bytes.length + LINE_BYTES;
+    if (lane.lines.length >= PART.lines || lane.bytes >= PART.bytes) await this.#send(lane);
+    while (this.#heldBytes > HELD_BYTES_MAX && !this.failure) await this.#makeRoom();
+  }
+
+  /** Null if the line is refused. */
+  #read({ number, bytes }: Line): Gathered | null {
+    try {
+      const line = parseLine(this.#calls.api, this.#call.caller, bytes);
+      if (!bytes || bytes.length > SENT_LINE_BYTES_MAX)
+        throw new InputError(
+          "line-too-large",
+          `in a cluster with homes a line has at most ${SENT_LINE_BYTES_MAX} bytes`,
+        );
+      const [bucket, key] = isObject(line) ? [member(line, "bucket"), member(line, "key")] : [];
+      const isNamed = typeof bucket === "string" && typeof key === "string";
+      // A copy: the bytes belong to the chunk that was received.
+      return { number, bytes: new Uint8Array(bytes), key: isNamed ? { bucket, key } : null };
+    } catch (error) {
+      if (!(error instanceof InputError)) throw error;
+      this.tally.refuse(number, error);
+      return null;
+    }
+  }
+
+  #shardOf({ key }: Gathered): Shard {
+    return key ? this.#calls.placement.shardOf(key) : EVERYWHERE;
+  }
+
+  /** Null if no line of this shard may pass through this node: the import stops then. */
+  #laneOf(shard: Shard): Lane | null {
+    const known = this.#lanes.get(shard.number);
+    if (known) return known;
+    try {
+      this.#calls.mustBeAllowed(shard, this.#call);
+    } catch (error) {
+      this.failure ??= error as Error;
+      return null;
+    }
+    const lane: Lane = { shard, lines: [], bytes: 0, sent: null };
+    this.#lanes.set(shard.number, lane);
+    return lane;
+  }
+
+  /** Sends the longest lanes until half of the held lines are under way, and waits for one part. */
+  async #makeRoom(): Promise<void> {
+    const lanes = [...this.#lanes.values()].sort((a, b) => b.bytes - a.bytes);
+    let gatheredBytes = lanes.reduce((sum, { bytes }) => sum + bytes, 0);
+    for (const lane of lanes) {
+      if (gatheredBytes <= HELD_BYTES_MAX / 2) break;
+      gatheredBytes -= lane.bytes;
+      await this.#send(lane);
+    }
+    const sent = lanes.flatMap((lane) => lane.sent ?? []);
+    if (sent.length > 0) await Promise.race(sent);
+  }
+
+  async finish(): Promise<void> {
+    await Promise.all([...this.#lanes.values()].map((lane) => this.#send(lane)));
+    await this.#arrived();
+  }
+
+  async #arrived(): Promise<void> {
+    await Promise.all([...this.#lanes.values()].map(({ sent }) => sent));
+  }
+
+  /** Resolves when the lane's lines are under way. */
+  async #send(lane: Lane): Promise<void> {
+    const { world } = this.#calls.api;
+    const { lines, bytes } = lane;
+    if (lines.length === 0) return;
+    lane.lines = [];
+    lane.bytes = 0;
+    // An import is slowed down, not refused.
+    const brought = bytes - lines.length * LINE_BYTES;
+    const waitMs = this.#call.caller.meter?.brought(brought, world.clock.monotonicMs()) ?? 0;
+    if (waitMs > 0) await new Promise<void>((resume) => void world.timers.after(waitMs, resume));
+    await lane.sent;
+    if (this.failure) return;
+    lane.sent = this.#write(lines, true)
+      .catch((error: Error) => {
+        this.failure ??= error;
+      })
+      .finally(() => {
+        lane.sent = null;
+        this.#heldBytes -= bytes;
+      });
+  }
+
+  /** @param mayCutAgain true if lines whose bucket has just moved may go to their new shards */
+  async #write(lines: readonly Gathered[], mayCutAgain: boolean): Promise<void> {
+    const isStale = hasMoved(this.#calls, this.#state);
+    const parts = isStale ? [...groupBy(lines, (line) => this.#shardOf(line).number).values()] : [lines];
+    const state = stateNow(this.#calls);
+    for (const part of parts)
+      try {
+        await patiently(this.#calls.api, () => this.#writePart(part, state));
+      } catch (error) {
+        if (!(error instanceof Moved && mayCutAgain)) throw error;
+        await this.#write(part, false);
+      }
+  }
+
+  /** @param state the state in which these lines share a shard */
+  async #writePart(lines: readonly Gathered[], state: ControlState): Promise<void> {
+    const [first] = lines;
+    if (hasMoved(this.#calls, state)) throw new Moved();
+    if (!first) return;
+    const out = new Writer();
+    for (const { number, bytes } of lines) out.uint(number).bytes(bytes);
+    // The lines were counted against the caller's limits already.
+    const caller = new Principal(this.#call.caller.name, this.#call.caller.grants);
+    const asked = { call: { ...callWith(this.#call, { body: out.finish() }), caller }, route: IMPORT_PART, named: "" };
+    const { failure, ...summary } = await saidIn(outcomeSchema, await this.#calls.ask(this.#shardOf(first), asked));
+    this.tally.add(summary);
+    if (failure !== null) throw new Unavailable("import-stopped", failure);
+  }
+
+  async stopped(): Promise<Error> {
+    await this.#arrived();
+    const { failure, tally } = this;
+    if (!(failure instanceof InputError || failure instanceof Unavailable))
+      return failure ?? new Error("an import stopped without a reason");
+    if (failure.slug === "disk-low" && tally.written === 0) return failure;
+    if (isPassing(failure) || !(failure instanceof ProblemError)) return tally.stoppedBy(failure);
+    const { slug, status, members } = failure;
+    const more = { members: { ...members, ...tally.summary() }, ...(status !== null && { status }) };
+    return new ProblemError(slug, tally.stoppedBy(failure).message, more);
+  }
+}

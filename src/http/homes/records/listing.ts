@@ -1,0 +1,106 @@
+import { z } from "@hono/zod-openapi";
+import type { Shard } from "../../../placement/map.ts";
+import type { PartitionSeen } from "../../../replication/api.ts";
+import type { WholeAnswer } from "../../../world/world.ts";
+import { addSession, baseHeaders } from "../../api/api.ts";
+import { mustBeReadable } from "../../api/readable.ts";
+import { type Call, parseQuery } from "../../call/call.ts";
+import { RawJson, toJson } from "../../call/json.ts";
+import { joinSeen } from "../../call/tokens.ts";
+import { JSON_TYPE } from "../../call/values.ts";
+import { keyPageJson, type Listing, listingOf, PAGE_BYTES, readKeyPage } from "../../records/listing.ts";
+import { meetSession, sessionOf } from "../../records/session.ts";
+import type { ShardCalls } from "../shard-calls.ts";
+import type { Way } from "../way.ts";
+import { type Entry, MergedScan, type Scan } from "./merged-scan.ts";
+import {
+  askPart,
+  noteMissing,
+  type PartCall,
+  type Refusal,
+  seenFrom,
+  shardsMissing,
+  shardsOfPrefix,
+  unsettledText,
+  whileUnmoved,
+} from "./parts.ts";
+
+// `GET /v1/kv/{bucket}` for a bucket in a home. A cursor names a key, as for any bucket, so it is valid at each node and after a move.
+
+export const rangeSchema = z.object({
+  bucket: z.string(),
+  prefix: z.string(),
+  after: z.string().optional(),
+  limit: z.int().min(1),
+  maxBytes: z.int().min(1),
+});
+
+/** Values travel as JSON text, so that each digit of a number stays. */
+export const stretchSchema = z.object({
+  entries: z.array(z.tuple([z.string(), z.string().nullable()]).readonly()).readonly(),
+  next: z.string().nullable(),
+});
+
+const question = rangeSchema.extend({ delimiter: z.string(), withValues: z.boolean() });
+const answer = stretchSchema.extend({ seen: z.string(), staleness: z.string() });
+
+export const KEY_PAGE: PartCall<z.infer<typeof question>, z.infer<typeof answer>> = {
+  name: "key-page",
+  question,
+  answer,
+  async run(api, call, { maxBytes, after, ...listing }) {
+    call.caller.must("read", listing.bucket);
+    await mustBeReadable(api);
+    await meetSession(api, call, parseQuery(call.search), listing);
+    const { folders = [], items, next, seen } = await readKeyPage(api, { ...listing, after }, maxBytes);
+    const entries = [
+      ...folders.map((name): Entry => [name, null]),
+      ...items.map(({ key, view }): Entry => [key, toJson(view)]),
+    ];
+    return { entries, next, seen: unsettledText(api, joinSeen(seen)), staleness: api.staleness() };
+  },
+};
+
+export const listKeysOfHome: Way = (calls, { call, named }) => {
+  const listing = listingOf(calls.api, named, parseQuery(call.search));
+  return whileUnmoved(calls, () => mergedPage(calls, call, listing));
+};
+
+async function mergedPage(calls: ShardCalls, call: Call, listing: Listing): Promise<WholeAnswer> {
+  const { api } = calls;
+  const { bucket, prefix, delimiter, withValues, limit } = listing;
+  const before = sessionOf(api, call);
+  const missing = new Map<string, Refusal>();
+  const seen: PartitionSeen[] = [];
+  const ages: string[] = [];
+  const scanOf =
+    (shard: Shard): Scan =>
+    async (after, size) => {
+      const question = { bucket, prefix, delimiter, withValues, after, ...size };
+      const part = await askPart(calls, KEY_PAGE, { shard, call, question }).catch(noteMissing(missing, shard));
+      if (!part) return { entries: [], next: null };
+      seen.push(...seenFrom(part.seen));
+      ages.push(part.staleness);
+      return part;
+    };
+  const scan = new MergedScan(shardsOfPrefix(calls, bucket, prefix).map(scanOf), listing.after);
+  const { entries, next } = await scan.page({ limit, maxBytes: PAGE_BYTES });
+  if (missing.size > 0 && !listing.isPartial)
+    throw shardsMissing(missing, ", or add ?partial to get the keys of the other shards");
+  const folders = delimiter === "" ? undefined : entries.flatMap(([name, text]) => (text === null ? [name] : []));
+  const items = entries.flatMap(([key, text]) => (text === null ? [] : [{ key, view: new RawJson(text) }]));
+  const staleness = missing.size > 0 ? "unknown" : oldestOf(ages);
+  const headers = { ...baseHeaders(api, call), "content-type": JSON_TYPE, "starling-staleness": staleness };
+  addSession(api, headers, before, seen);
+  return {
+    status: 200,
+    headers,
+    body: keyPageJson(api, listing, { folders, items, next }, [...missing.keys()].sort()),
+  };
+}
+
+/** @param ages values of the header `Starling-Staleness` */
+function oldestOf(ages: readonly string[]): string {
+  const oldestMs = Math.max(...ages.map((age) => Number.parseInt(age, 10)));
+  return Number.isNaN(oldestMs) ? "unknown" : `${oldestMs}ms`;
+}

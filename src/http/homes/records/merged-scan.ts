@@ -1,0 +1,120 @@
+import { compareUtf8 } from "../../../storage/key-order.ts";
+import { LAST } from "../../records/folders.ts";
+
+// Pure: makes one sorted scan of the sorted scans of many shards.
+
+/** A key with the text that an answer has for it, or a folder, whose text is null. */
+export type Entry = readonly [name: string, text: string | null];
+
+/** Sorted entries. */
+export interface Stretch {
+  readonly entries: readonly Entry[];
+  /** The scan has reached this key, and goes on after it. Null if nothing is left. */
+  readonly next: string | null;
+}
+
+export interface Size {
+  readonly limit: number;
+  readonly maxBytes: number;
+}
+
+export type Scan = (after: string | undefined, size: Size) => Promise<Stretch>;
+
+/** A page ends early after this many rounds of questions, so that a stretch of expired records doesn't hold up its client. */
+export const ROUNDS_MAX = 10;
+
+interface Source {
+  readonly scan: Scan;
+  /** Undefined before the first key. */
+  next: string | null | undefined;
+}
+
+/** Asks each scan for about its share of a page, and asks again those that run out. Entries beyond a page are kept for the next one. */
+export class MergedScan {
+  readonly #sources: readonly Source[];
+  #entries: Entry[] = [];
+  /** The place of the last entry that a page has had. */
+  #after: string | undefined;
+
+  constructor(scans: readonly Scan[], after: string | undefined) {
+    this.#sources = scans.map((scan) => ({ scan, next: after }));
+    this.#after = after;
+  }
+
+  async page(size: Size): Promise<Stretch> {
+    for (let round = 0; round < ROUNDS_MAX; round++) {
+      const end = this.#endOf(size);
+      const behind = this.#sources.filter(({ next }) => next !== null && (end === undefined || !covers(next, end)));
+      if (behind.length === 0) break;
+      const limit = Math.max(1, size.limit - this.#certain().length);
+      // Keys may be spread unevenly, and one folder is found in many shards. So each round asks for twice as much.
+      const share = {
+        limit: Math.min(limit, shareOf(limit, behind.length) * 2 ** round),
+        maxBytes: Math.ceil(size.maxBytes * Math.min(1, 2 ** (round + 1) / this.#sources.length)),
+      };
+      await Promise.all(behind.map((source) => this.#read(source, share)));
+      this.#sort();
+    }
+    return this.#take(size);
+  }
+
+  async #read(source: Source, size: Size): Promise<void> {
+    const { entries, next } = await source.scan(source.next ?? undefined, size);
+    this.#entries.push(...entries);
+    source.next = next;
+  }
+
+  #sort(): void {
+    const sorted = this.#entries.sort(([a], [b]) => compareUtf8(a, b));
+    this.#entries = sorted.filter(([name], i) => name !== sorted[i - 1]?.[0]);
+  }
+
+  /** The name with which the page would end if no scan had more; undefined if the entries don't fill it. */
+  #endOf({ limit, maxBytes }: Size): string | undefined {
+    let bytes = 0;
+    return this.#entries.find(([name, text], i) => {
+      bytes += (text ?? name).length;
+      return i + 1 >= limit || bytes >= maxBytes;
+    })?.[0];
+  }
+
+  /** The place that all scans have reached. */
+  #reached(): Source["next"] {
+    let least: string | null = null;
+    for (const { next } of this.#sources) {
+      if (next === undefined) return undefined;
+      if (next !== null && (least === null || compareUtf8(next, least) < 0)) least = next;
+    }
+    return least;
+  }
+
+  /** The entries before which no scan can find another one. */
+  #certain(): Entry[] {
+    const reached = this.#reached();
+    return this.#entries.filter(([name]) => covers(reached, name));
+  }
+
+  #take(size: Size): Stretch {
+    const [end, reached, certain] = [this.#endOf(size), this.#reached(), this.#certain()];
+    const entries = end === undefined ? certain : certain.filter(([name]) => covers(end, name));
+    this.#entries = this.#entries.slice(entries.length);
+    if (reached === null && this.#entries.length === 0) return { entries, next: null };
+    const [name, text] = entries.at(-1) ?? [];
+    if (name !== undefined) this.#after = text === null ? name + LAST : name;
+    // The scans may have passed keys that show nothing.
+    const isAllTaken = entries.length === certain.length;
+    if (isAllTaken && typeof reached === "string" && !covers(this.#after, reached)) this.#after = reached;
+    return { entries, next: this.#after ?? "" };
+  }
+}
+
+/** True if a scan that has reached `place` has passed this name. */
+function covers(place: Source["next"], name: string): boolean {
+  return place === null || (place !== undefined && compareUtf8(name, place) <= 0);
+}
+
+/** The mean share of one scan, and two standard deviations more: most pages then need one round. */
+function shareOf(limit: number, scans: number): number {
+  const mean = limit / scans;
+  return Math.ceil(mean + 2 * Math.sqrt(mean)) + 1;
+}

@@ -1,0 +1,37 @@
+import type { Subject } from "../way.ts";
+import { BATCH_PART, batchInHomes } from "./batch.ts";
+import { listBucketsOfHomes, serveBucketCounts } from "./bucket-counts.ts";
+import { DELETION_PROGRESS, DELETION_START, DELETION_TRIAL, SpreadDeletions } from "./deleting.ts";
+import { EXPORT_PAGE, exportOfHomes } from "./export.ts";
+import { IMPORT_PART, importInHomes, importPart } from "./import.ts";
+import { KEY_PAGE, listKeysOfHome } from "./listing.ts";
+import { handlerOf } from "./parts.ts";
+import { getReceiptOfShards } from "./receipts.ts";
+
+/** Calls about many records. Each shard does its part, and the node that took the call joins the answers. */
+export const RECORDS: Subject = {
+  ways(calls) {
+    serveBucketCounts(calls.placement);
+    const deletions = new SpreadDeletions(calls);
+    return {
+      "get /v1/kv": (_, { call }) => listBucketsOfHomes(calls, call),
+      "get /v1/kv/{bucket}": listKeysOfHome,
+      "post /v1/batch": batchInHomes,
+      "get /v1/receipts/{id}": getReceiptOfShards,
+      "post /v1/import": (_, { call }) => importInHomes(calls, call),
+      "get /v1/export": exportOfHomes,
+      "delete /v1/kv/{bucket}": (_, asked) => deletions.begin(asked),
+      "get /v1/operations/{id}": (_, asked) => deletions.show(asked),
+      "delete /v1/operations/{id}": (_, asked) => deletions.cancel(asked),
+    };
+  },
+  handlers: (api) => ({
+    ...handlerOf(api, KEY_PAGE),
+    ...handlerOf(api, BATCH_PART),
+    ...handlerOf(api, EXPORT_PAGE),
+    ...handlerOf(api, DELETION_TRIAL),
+    ...handlerOf(api, DELETION_START),
+    ...handlerOf(api, DELETION_PROGRESS),
+    [IMPORT_PART]: (call) => importPart(api, call),
+  }),
+};

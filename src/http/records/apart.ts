@@ -1,0 +1,33 @@
+import type { RowKey } from "../../storage/store.ts";
+import type { Api } from "../api/api.ts";
+import { ProblemError } from "../call/problem.ts";
+
+/** Shards for which the error names a key. */
+const NAMED_MAX = 8;
+
+/** Throws 400 `apart` unless all keys are in one replica: no transaction spans two.
+ *  @param what the things that need one transaction */
+export function mustBeTogether({ placement, plane }: Api, what: string, keys: readonly RowKey[]): void {
+  if (!placement || !plane.state || plane.state.homes.size === 0) return;
+  const firsts = new Map<string, RowKey & { readonly shard: string }>();
+  const homes = new Set<string>();
+  for (const { bucket, key } of keys) {
+    const { name, home } = placement.shardOf({ bucket, key });
+    if (!firsts.has(name)) firsts.set(name, { bucket, key, shard: name });
+    homes.add(home);
+  }
+  if (firsts.size < 2) return;
+  const named = [...firsts.values()].slice(0, NAMED_MAX);
+  const places = named.slice(0, 2).map(({ bucket, key, shard }) => `${bucket}/${key.slice(0, 80)} is in ${shard}`);
+  const [home = ""] = homes;
+  const together = homes.size === 1 ? (plane.state.homes.get(home)?.together ?? null) : null;
+  const advice =
+    together === null
+      ? 'Keep their buckets in one home that has one shard, or that has the setting `together`: with "together": "/", keys that are equal up to the first / share a shard'
+      : `Home ${home} has "together": ${JSON.stringify(together)}, so give these keys the same beginning, up to the first ${together}`;
+  throw new ProblemError(
+    "apart",
+    `${what} must be in one shard, but ${places.join(", and ")}. Nothing was written. ${advice}`,
+    { members: { keys: named, together } },
+  );
+}

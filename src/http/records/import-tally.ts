@@ -1,0 +1,53 @@
+import type { InputError } from "../../kernel/assert.ts";
+import { ProblemError } from "../call/problem.ts";
+
+const ERRORS_KEPT = 100;
+
+type LineError = { readonly line: number; readonly slug: string; readonly detail: string };
+
+export type Summary = {
+  readonly written: number;
+  readonly empty: number;
+  readonly refused: number;
+  readonly errors: readonly LineError[];
+};
+
+/** Counts the lines of an import by their outcome. */
+export class Tally {
+  written = 0;
+  empty = 0;
+  #refused = 0;
+  #errors: LineError[] = [];
+
+  refuse(line: number, { slug, message: detail }: InputError): void {
+    this.#refused += 1;
+    this.#keep({ line, slug, detail });
+  }
+
+  /** Adds the lines that a shard has taken. */
+  add({ written, empty, refused, errors }: Summary): void {
+    this.written += written;
+    this.empty += empty;
+    this.#refused += refused;
+    for (const error of errors) this.#keep(error);
+  }
+
+  /** Errors become known in any order, and those of the first lines stay. */
+  #keep(error: LineError): void {
+    if (this.#errors.push(error) >= 2 * ERRORS_KEPT) this.#errors = this.#firstErrors();
+  }
+
+  #firstErrors(): LineError[] {
+    return this.#errors.sort((a, b) => a.line - b.line).slice(0, ERRORS_KEPT);
+  }
+
+  summary(): Summary {
+    return { written: this.written, empty: this.empty, refused: this.#refused, errors: this.#firstErrors() };
+  }
+
+  /** The error of an import that stopped. It tells how many records were written before: those stay. */
+  stoppedBy({ message }: Error): ProblemError {
+    const detail = `${message}; ${this.written} records were written before`;
+    return new ProblemError("import-stopped", detail, { members: this.summary() });
+  }
+}
