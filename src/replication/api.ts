@@ -22,6 +22,7 @@ import type { Received } from "./writing/jobs.ts";
 export { StoreFailedError } from "../storage/store.ts";
 export type { Ends } from "./ends/ends.ts";
 export type { ChangedKeys, Reached } from "./reading/changes.ts";
+export { dotsIn } from "./reading/log-places.ts";
 export type { ReplicaEvent } from "./reading/telling.ts";
 export { EndedRuns, type RunsBefore } from "./terms/ended-runs.ts";
 export { type Level, levelName, levelOf } from "./terms/levels.ts";

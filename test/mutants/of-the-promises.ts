@@ -67,7 +67,7 @@ const movedReaders: Mutant = {
       find: "    this.#told = now;\n",
       replace: "    for (const [i, vector] of this.#told.entries()) now[i]?.join(vector);\n    this.#told = now;\n",
     },
-    { file: "src/http/records/changes.ts", find: "await this.#arrival();", replace: "void this.#arrival;" },
+    { file: "src/http/records/feed.ts", find: "await this.#arrival();", replace: "void this.#arrival;" },
   ],
 };
 
@@ -77,7 +77,7 @@ const ofReaders: readonly Mutant[] = [
     "if (this.#wants(key)) changed.set(rowId(key), key);",
     "if (nowMs < 0 && this.#wants(key)) changed.set(rowId(key), key);",
   ]),
-  changes("promise-reader-misses-a-policy", drawn(160), [
+  inFile("src/http/records/feed.ts")("promise-reader-misses-a-policy", drawn(160), [
     "this.#policies = from ? from.policies : this.#policiesNow;",
     "this.#policies = this.#policiesNow;",
   ]),

@@ -209,6 +209,17 @@ export class Tokens {
     return seen;
   }
 
+  /** A token for a reader's places in the shards of a home. Null if it is too long with so many characters more. */
+  homeFeed(places: Uint8Array, moreChars: number): string | null {
+    const token = this.#draft("feed", "home");
+    token.out.u8(VERSION).raw(places);
+    return this.#sealFitting(token, MAX_FEED_CHARS - moreChars);
+  }
+
+  openHomeFeed(text: string): Reader {
+    return this.#open("feed", "home", text, MAX_FEED_CHARS);
+  }
+
   /** A token for writes made at `atMs`: it names what an owner must have. Null if it is too long. */
   receipt(wrote: readonly PartitionSeen[], atMs: number): string | null {
     const token = this.#draft("receipt", "");

@@ -1,6 +1,6 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { utf8 } from "../../kernel/bytes.ts";
+import { type Reader, utf8, Writer } from "../../kernel/bytes.ts";
 import { fnv1a } from "../../kernel/hashing.ts";
 import { parseActorId } from "../../kernel/ids.ts";
 import type { PartitionSeen, Reached } from "../../replication/api.ts";
@@ -52,11 +52,7 @@ export function openFeedToken(tokens: Pick<Tokens, "openFeed">, scope: Scope, te
     (i) => all.find(({ partition }) => partition === FACTS + i)?.vector.seq(NOBODY) ?? 0,
   );
   // Tokens of earlier versions have no such mark.
-  if (mark > 0 && mark !== scopeMark(scope))
-    throw new InputError(
-      "bad-feed",
-      "since is the token of a stream with another bucket or prefix: ask for that one, or leave it out to begin anew",
-    );
+  if (mark > 0) mustBeOf(scope, mark);
   const between = (from: number, to: number): PartitionSeen[] =>
     all.flatMap(({ partition, vector }) =>
       partition >= from && partition < to ? [{ partition: partition - from, vector }] : [],
@@ -64,6 +60,36 @@ export function openFeedToken(tokens: Pick<Tokens, "openFeed">, scope: Scope, te
   const times = { endsMs: Math.floor(endsMs), latestMs: Math.floor(latestMs) };
   const reached = { seen: between(0, AHEAD), ahead: between(AHEAD, FACTS), ...times };
   return { reached, policies: policies > 0 ? policies - 1 : null };
+}
+
+// A token of a bucket in a home says where the reader is in each shard (homes/changes/places.ts).
+
+/** Base64url doesn't use this character. */
+const OF_HOME = "~";
+
+export function isHomeToken(text: string): boolean {
+  return text.startsWith(OF_HOME);
+}
+
+/** Returns null if the token would be too long. */
+export function homeToken(tokens: Pick<Tokens, "homeFeed">, scope: Scope, places: Uint8Array): string | null {
+  const token = tokens.homeFeed(new Writer().uint(scopeMark(scope)).raw(places).finish(), OF_HOME.length);
+  return token === null ? null : OF_HOME + token;
+}
+
+/** Returns a reader of the token's places. Throws InputError `bad-feed` if the text is no token of this stream. */
+export function openHomeToken(tokens: Pick<Tokens, "openHomeFeed">, scope: Scope, text: string): Reader {
+  const input = tokens.openHomeFeed(text.slice(OF_HOME.length));
+  mustBeOf(scope, input.uint());
+  return input;
+}
+
+function mustBeOf(scope: Scope, mark: number): void {
+  if (mark !== scopeMark(scope))
+    throw new InputError(
+      "bad-feed",
+      "since is the token of a stream with another bucket or prefix: ask for that one, or leave it out to begin anew",
+    );
 }
 
 function scopeMark({ bucket, prefix }: Scope): number {

@@ -1,0 +1,116 @@
+import { type Home, homeOf, isInside } from "../../../control/homes.ts";
+import type { ControlState } from "../../../control/state.ts";
+import { present } from "../../../kernel/assert.ts";
+import { holdersOf, type Shard, shardsOf } from "../../../placement/map.ts";
+import { Moved } from "../../../placement/sending/sending-on.ts";
+import type { Call } from "../../call/call.ts";
+import { ProblemError } from "../../call/problem.ts";
+import { type ChangesAsked, changesAnswer, changesAsked, mustHaveRoom } from "../../records/changes.ts";
+import { ANEW, LINES } from "../../records/feed-forms.ts";
+import { homeToken, isHomeToken, openFeedToken, openHomeToken, type Scope } from "../../records/feed-token.ts";
+import type { ShardCalls } from "../shard-calls.ts";
+import type { Subject } from "../way.ts";
+import { MergedFeed } from "./merged-feed.ts";
+import { formsOf, type Resumed, readPlaces, type Told, tellerMark } from "./places.ts";
+import { type ShardFeed, ShardFeeds } from "./shard-feeds.ts";
+
+/** Shards that the readers of one node follow together. Each may take a channel, and a link must have some left for other calls. */
+const FOLLOWED_MAX = 16_000;
+/** What the shards of one reader may send ahead together, and the least that one shard may. More: faster over long distances; less: less
+ *  memory for slow readers. */
+const AHEAD_BYTES = { all: 2 ** 20, each: 2 ** 14 };
+
+/** Serves `/v1/changes` for buckets in homes. */
+class HomeChanges {
+  readonly #calls: ShardCalls;
+  readonly #feeds: ShardFeeds;
+  #readers = 0;
+  #followed = 0;
+
+  constructor(calls: ShardCalls) {
+    this.#calls = calls;
+    this.#feeds = new ShardFeeds(calls);
+  }
+
+  async answer(call: Call, asked: ChangesAsked, home: Readonly<Home>): Promise<Response> {
+    const { api } = this.#calls;
+    const { scope, form } = asked;
+    this.#calls.mustBeAllowed(home, call);
+    const from = this.#startOf(asked, home);
+    this.#admit(home);
+    const feed = new MergedFeed({
+      ...{ world: api.world, scope, form, shards: shardsOf(home) },
+      open: (shard, resumed) => this.#open(asked, home, shard, resumed),
+      tokenOf: (places) => this.#tokenOf(scope, home, places),
+      onEnd: () => {
+        stop();
+        this.#readers -= 1;
+        this.#followed -= home.shards;
+      },
+    });
+    const stop = api.plane.onChange(() => {
+      const { state } = api.plane;
+      if (!state || !this.#isServed(state, scope, home)) feed.end();
+      else feed.leave((shard, node) => !holdersOf(state, shard)?.holds.includes(node));
+    });
+    await feed.begin(from);
+    return changesAnswer(api, call, form, feed);
+  }
+
+  #admit({ shards }: Readonly<Home>): void {
+    mustHaveRoom(this.#readers);
+    if (this.#followed + shards > FOLLOWED_MAX)
+      throw new ProblemError(
+        "too-many-streams",
+        `the readers of changes at this node follow at most ${FOLLOWED_MAX} shards together, and this bucket has ${shards}: ask another node`,
+      );
+    this.#readers += 1;
+    this.#followed += shards;
+  }
+
+  /** False if the bucket has another home by now, or if the home no longer lets its values pass through this node. */
+  #isServed(state: ControlState, { bucket }: Scope, { first }: Readonly<Home>): boolean {
+    const home = homeOf(state, bucket);
+    return home?.first === first && (home.outside !== "refuse" || isInside(home, this.#calls.api.replica.region));
+  }
+
+  /** A token from the time when the bucket lived elsewhere leads to a snapshot. */
+  #startOf({ scope, since }: ChangesAsked, home: Readonly<Home>): Parameters<MergedFeed["begin"]>[0] {
+    const { tokens } = this.#calls.api;
+    if (since === null || since === "now") return since ?? "snapshot";
+    if (isHomeToken(since)) return readPlaces(openHomeToken(tokens, scope, since), home.first) ?? ANEW;
+    openFeedToken(tokens, scope, since);
+    return ANEW;
+  }
+
+  async #open(asked: ChangesAsked, home: Readonly<Home>, shard: Shard, resumed: Resumed): Promise<ShardFeed> {
+    const { state } = this.#calls.api.plane;
+    const { scope, form } = asked;
+    if (!state || !this.#isServed(state, scope, home)) throw new Moved();
+    const pieceBytes = Math.max(AHEAD_BYTES.each, AHEAD_BYTES.all / home.shards);
+    const teller = holdersOf(state, shard)?.holds.find((node) => tellerMark(node) === resumed.teller);
+    return this.#feeds.open(shard, { scope, isLines: form === LINES, start: resumed.start, pieceBytes }, teller);
+  }
+
+  #tokenOf(scope: Scope, { first }: Readonly<Home>, places: readonly Told[]): string {
+    let token: string | null = null;
+    for (const form of formsOf(first, places)) {
+      token = homeToken(this.#calls.api.tokens, scope, form);
+      if (token !== null) break;
+    }
+    return present(token, "the short places of a home fit into a token");
+  }
+}
+
+export const CHANGES: Subject = {
+  ways: (calls) => {
+    const changes = new HomeChanges(calls);
+    return {
+      "get /v1/changes": (_, { call }, state) => {
+        const asked = changesAsked(call);
+        const home = homeOf(state, asked.scope.bucket);
+        return home && changes.answer(call, asked, home);
+      },
+    };
+  },
+};

@@ -1,0 +1,264 @@
+import type { Shard } from "../../../placement/map.ts";
+import type { Timer, World } from "../../../world/world.ts";
+import { HEARTBEAT_MS } from "../../api/sse.ts";
+import { toJson } from "../../call/json.ts";
+import { problemOf } from "../../call/problem.ts";
+import type { Texts } from "../../records/changes.ts";
+import { ANEW, type Form } from "../../records/feed-forms.ts";
+import type { Scope } from "../../records/feed-token.ts";
+import { type Resumed, type Told, tellerMark } from "./places.ts";
+import type { ShardFeed, ShardPiece } from "./shard-feeds.ts";
+
+/** While one shard is in the middle of a group, the others wait this long at most. More: a shard whose records never rest delays the
+ *  others longer; less: under load tokens come less often. */
+const PATIENCE_MS = 250;
+const AGAIN_MS = 250;
+/** A stream ends if one of its shards has had no holder for this time. The reader's next request then gets the reason. */
+const WITHOUT_HOLDER_MS = 30_000;
+
+export interface MergedOptions {
+  readonly world: Pick<World, "timers" | "clock">;
+  readonly scope: Scope;
+  readonly form: Form;
+  readonly shards: readonly Shard[];
+  readonly open: (shard: Shard, from: Resumed) => Promise<ShardFeed>;
+  readonly tokenOf: (places: readonly Told[]) => string;
+  /** Called once. */
+  readonly onEnd: () => void;
+}
+
+/** What the stream knows of one shard. */
+interface Part {
+  readonly shard: Shard;
+  feed: ShardFeed | null;
+  /** Null until the shard's snapshot is complete. */
+  told: Told | null;
+  /** True once the reader has got a record of this shard. */
+  hasSent: boolean;
+  isOver: boolean;
+}
+
+/** One reader's stream of the changes in all shards of a home. It keeps each shard's full place, so another holder can take over at any
+ *  time. It asks a shard for the next piece only when the reader has taken the last one. */
+export class MergedFeed implements Texts {
+  readonly #o: MergedOptions;
+  #parts: readonly Part[] = [];
+  /** Pieces that wait for the reader, with the holders that sent them. */
+  readonly #ready = new Map<Part, { readonly piece: ShardPiece; readonly node: string }>();
+  /** Shards of which the reader may have half a group. A token comes only while there is none. */
+  readonly #unfinished = new Set<Part>();
+  #text = "";
+  #isTokenDue = false;
+  #isBeatDue = false;
+  #wasRead = false;
+  #patience: Timer | "over" | null = null;
+  #heartbeat: Timer | null = null;
+  #wake: (() => void) | null = null;
+  #isEnded = false;
+  #failure: { readonly error: unknown } | null = null;
+
+  constructor(options: MergedOptions) {
+    this.#o = options;
+  }
+
+  /** Resolves when each shard has a holder that tells of it. If one has none, the stream ends and this rejects.
+   *  @param from a place for each shard, or how all begin; ANEW is a snapshot for a reader that has a token */
+  async begin(from: readonly Resumed[] | "now" | "snapshot" | typeof ANEW): Promise<void> {
+    const isSnapshot = from === "snapshot" || from === ANEW;
+    if (isSnapshot) this.#text = this.#snapshot(from === ANEW ? ANEW : null);
+    const startOf = (index: number): Resumed =>
+      (typeof from === "object" ? from[index] : undefined) ?? { start: from === "now" ? "now" : "snapshot" };
+    this.#newParts();
+    try {
+      await Promise.all(this.#parts.map((part, index) => this.#open(part, startOf(index))));
+    } catch (error) {
+      this.end();
+      throw error;
+    }
+    if (!this.#isEnded) this.#beat();
+  }
+
+  async next(): Promise<string | null> {
+    this.#wasRead = true;
+    while (!this.#isEnded) {
+      this.#gather();
+      const text = this.#text || (this.#isBeatDue ? this.#o.form.heartbeat : "");
+      [this.#text, this.#isBeatDue] = ["", false];
+      if (text !== "") return text;
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    }
+    if (this.#failure) throw this.#failure.error;
+    return null;
+  }
+
+  /** Gives up the holders for which `isGone` is true. Others take their places. */
+  leave(isGone: (shard: Shard, node: string) => boolean): void {
+    for (const { shard, feed } of this.#parts) if (feed && isGone(shard, feed.node)) feed.end();
+  }
+
+  end(): void {
+    if (this.#isEnded) return;
+    this.#isEnded = true;
+    this.#endParts();
+    this.#heartbeat?.cancel();
+    this.#o.onEnd();
+    this.#rouse();
+  }
+
+  // ---- towards the reader
+
+  /** Groups that have begun come first, so that a moment comes in which all shards are between two groups. */
+  #gather(): void {
+    const isPatient = this.#patience !== "over";
+    if (this.#unfinished.size > 0) this.#pass((part) => this.#unfinished.has(part));
+    this.#passToken();
+    if (this.#unfinished.size === 0 || !isPatient) {
+      this.#stopWaiting();
+      this.#pass(() => true);
+      this.#passToken();
+    } else if (this.#ready.size > 0)
+      this.#patience ??= this.#o.world.timers.after(PATIENCE_MS, () => {
+        this.#patience = "over";
+        this.#rouse();
+      });
+  }
+
+  #pass(isWanted: (part: Part) => boolean): void {
+    for (const [part, { piece, node }] of [...this.#ready]) {
+      if (part.isOver || !isWanted(part)) continue;
+      this.#ready.delete(part);
+      if (piece.isSnapshot) this.#beginAnew();
+      else this.#passOne(part, piece, tellerMark(node));
+    }
+  }
+
+  #passOne(part: Part, { before, text, after }: ShardPiece, teller: number): void {
+    // Without a text, a holder only says where it has begun: the stream may know that already.
+    if (before && (text !== "" || !part.told)) part.told = { place: before, teller: part.told?.teller ?? teller };
+    // Records that were read by a clock that was set must not come before a token that says so.
+    if (before && text !== "") this.#text += this.#token();
+    this.#text += text;
+    part.hasSent ||= text !== "";
+    if (after) {
+      part.told = { place: after, teller };
+      this.#unfinished.delete(part);
+      this.#isTokenDue = true;
+    } else if (text !== "") this.#unfinished.add(part);
+    this.#run(this.#fetch(part));
+  }
+
+  #passToken(): void {
+    if (!this.#isTokenDue || this.#unfinished.size > 0) return;
+    this.#isTokenDue = false;
+    this.#text += this.#token();
+  }
+
+  #token(): string {
+    const places = this.#parts.flatMap(({ told }) => told ?? []);
+    return places.length < this.#parts.length ? "" : this.#o.form.event("token", "{}", this.#o.tokenOf(places));
+  }
+
+  #snapshot(id: typeof ANEW | null): string {
+    return this.#o.form.event("snapshot", toJson({ ...this.#o.scope }), id);
+  }
+
+  /** A snapshot replaces all that the reader has, so all shards begin anew if one must. */
+  #beginAnew(): void {
+    this.#endParts();
+    this.#text = this.#snapshot(ANEW);
+    this.#newParts();
+    for (const part of this.#parts) this.#run(this.#replace(part));
+    this.#rouse();
+  }
+
+  // ---- towards the holders
+
+  #newParts(): void {
+    this.#parts = this.#o.shards.map((shard) => ({ shard, feed: null, told: null, hasSent: false, isOver: false }));
+    for (const part of this.#parts) this.#unfinished.add(part);
+  }
+
+  #endParts(): void {
+    for (const part of this.#parts) {
+      part.isOver = true;
+      part.feed?.end();
+    }
+    this.#ready.clear();
+    this.#unfinished.clear();
+    this.#stopWaiting();
+  }
+
+  async #open(part: Part, from: Resumed): Promise<void> {
+    const feed = await this.#o.open(part.shard, from);
+    if (part.isOver) return feed.end();
+    part.feed = feed;
+    if (from.start === "snapshot") this.#run(this.#fetch(part));
+    else this.#arrived(part, feed.first, feed);
+  }
+
+  async #fetch(part: Part): Promise<void> {
+    const { feed } = part;
+    const piece = await feed?.next();
+    if (part.isOver) return;
+    if (feed && piece) return this.#arrived(part, piece, feed);
+    part.feed = null;
+    // A holder that fails at once would be asked again without end.
+    await this.#pause();
+    if (part.isOver) return;
+    if (part.told || !part.hasSent) await this.#replace(part);
+    else this.#beginAnew();
+  }
+
+  #arrived(part: Part, piece: ShardPiece, { node }: ShardFeed): void {
+    this.#ready.set(part, { piece, node });
+    this.#rouse();
+  }
+
+  async #replace(part: Part): Promise<void> {
+    const { clock } = this.#o.world;
+    const untilMs = clock.monotonicMs() + WITHOUT_HOLDER_MS;
+    while (!part.isOver)
+      try {
+        return await this.#open(part, { start: part.told?.place ?? "snapshot" });
+      } catch (error) {
+        if (!problemOf(error)) throw error;
+        if (!part.isOver && clock.monotonicMs() >= untilMs) return this.end();
+        await this.#pause();
+      }
+  }
+
+  // ---- waiting
+
+  #run(work: Promise<void>): void {
+    work.catch((error: unknown) => {
+      this.#failure ??= { error };
+      this.end();
+    });
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resume) => void this.#o.world.timers.after(AGAIN_MS, resume));
+  }
+
+  #stopWaiting(): void {
+    if (this.#patience !== "over") this.#patience?.cancel();
+    this.#patience = null;
+  }
+
+  #beat(): void {
+    this.#heartbeat = this.#o.world.timers.after(HEARTBEAT_MS, () => {
+      // A client that has left before the answer began never reads, and never ends the stream.
+      if (!this.#wasRead) return this.end();
+      this.#isBeatDue = true;
+      this.#rouse();
+      this.#beat();
+    });
+  }
+
+  #rouse(): void {
+    this.#wake?.();
+    this.#wake = null;
+  }
+}

@@ -1,0 +1,175 @@
+import { z } from "@hono/zod-openapi";
+import { EMPTY_BYTES, fromUtf8, utf8 } from "../../../kernel/bytes.ts";
+import type { Channel, Message } from "../../../peer/channels.ts";
+import { count, parseBody } from "../../../peer/frames.ts";
+import { LinkError } from "../../../peer/link.ts";
+import type { HeldShard } from "../../../placement/holding/held-shard.ts";
+import type { Shard } from "../../../placement/map.ts";
+import { Unavailable } from "../../../replication/api.ts";
+import { mustBeReadable } from "../../api/readable.ts";
+import { Feed, type FeedOptions, isEmpty, type Piece } from "../../records/feed.ts";
+import { EVENTS, LINES } from "../../records/feed-forms.ts";
+import type { ShardCalls } from "../shard-calls.ts";
+import { fromFull, fromShort, placeSchema, type ShardPlace, type Start, shardPlaceOf, startSchema } from "./places.ts";
+
+const KIND = "changes";
+/** Feeds that a holder serves of one shard, for the readers of all nodes. Each commit is compared with each feed. */
+const FEEDS_MAX = 4_000;
+/** What a piece counts as besides its text. */
+const PIECE_BYTES = 1_024;
+
+const askedSchema = z.object({
+  scope: z.object({ bucket: z.string(), prefix: z.string() }),
+  isLines: z.boolean(),
+  start: startSchema,
+  /** About how long a piece may be, and how much the holder may send before the asking node has passed it on. */
+  pieceBytes: count,
+});
+export type FeedAsked = z.infer<typeof askedSchema>;
+
+const pieceHead = z.object({
+  isSnapshot: z.boolean().optional(),
+  before: placeSchema.optional(),
+  after: placeSchema.optional(),
+});
+
+export type ShardPiece = Piece<ShardPlace>;
+
+interface Pieces {
+  /** Resolves with null once the feed has ended, for whatever reason. No piece is empty. */
+  next(): Promise<ShardPiece | null>;
+  end(): void;
+}
+
+/** What one holder tells of one shard. */
+export interface ShardFeed extends Pieces {
+  readonly node: string;
+  /** Says where the feed begins. `next` gives the pieces after it. */
+  readonly first: ShardPiece;
+}
+
+/** Opens the feeds of shards, here or at a holder, and serves this node's shards to other nodes. */
+export class ShardFeeds {
+  readonly #calls: ShardCalls;
+  readonly #open = new WeakMap<HeldShard, number>();
+
+  constructor(calls: ShardCalls) {
+    this.#calls = calls;
+    calls.placement.sending.serve(KIND, (held, channel, first) => this.#serve(held, channel, first));
+  }
+
+  /** Rejects with a 503 if no holder takes the reader.
+   *  @param preferred the holder to ask first */
+  async open(shard: Shard, asked: FeedAsked, preferred?: string): Promise<ShardFeed> {
+    if (preferred !== undefined)
+      try {
+        return await this.#openAt(shard, asked, preferred);
+      } catch (error) {
+        if (!(error instanceof Unavailable)) throw error;
+      }
+    return this.#openAt(shard, asked, undefined);
+  }
+
+  async #openAt(shard: Shard, asked: FeedAsked, node: string | undefined): Promise<ShardFeed> {
+    const reached = await this.#calls.placement.sending.ask(shard, { kind: KIND, head: asked, mayRepeat: true, node });
+    if (!reached.here) return carriedFeed(reached.node, reached.channel, reached.first);
+    const { here } = reached;
+    if (node !== undefined && !here.isReady) throw new Unavailable("catching-up", `${shard.name} is not ready here`);
+    await mustBeReadable(this.#calls.apiOf(here));
+    if (this.#isFull(here))
+      throw new Unavailable("too-many-streams", `a holder serves at most ${FEEDS_MAX} readers of shard ${shard.name}`);
+    const pieces = await this.#piecesOf(here, asked);
+    const first = await pieces.next();
+    if (!first) throw new Unavailable("moved", `this node no longer serves shard ${shard.name}: try again`);
+    return { ...pieces, node: here.replica.node, first };
+  }
+
+  #isFull(held: HeldShard): boolean {
+    return (this.#open.get(held) ?? 0) >= FEEDS_MAX;
+  }
+
+  async #piecesOf(held: HeldShard, { scope, isLines, start, pieceBytes }: FeedAsked): Promise<Pieces> {
+    const api = this.#calls.apiOf(held);
+    const from = await this.#placeOf(held, start);
+    const feed = new Feed(api, { scope, from, pieceBytes, form: isLines ? LINES : EVENTS });
+    const note = (more: number): void => void this.#open.set(held, (this.#open.get(held) ?? 0) + more);
+    let stop = (): void => {};
+    note(1);
+    feed.onEnd = () => {
+      note(-1);
+      stop();
+    };
+    stop = held.onEnd(() => feed.end());
+    const next = async (): Promise<ShardPiece | null> => {
+      for (;;) {
+        const piece = await feed.next().catch((error: unknown) => this.#failed(held, feed, error));
+        if (!piece) return null;
+        if (isEmpty(piece)) continue;
+        const [before, after] = [piece.before, piece.after].map((one) => one && shardPlaceOf(api.world.sha256, one));
+        return { ...piece, before, after };
+      }
+    };
+    return { next, end: () => feed.end() };
+  }
+
+  /** Another holder may be able to read what this one can't. */
+  #failed(held: HeldShard, feed: Feed, error: unknown): null {
+    feed.end();
+    const { log } = this.#calls.api.world;
+    if (held.isServing && !(error instanceof Unavailable))
+      log.error("changes.failed", { shard: held.shard.name, failure: error instanceof Error ? error.stack : "" });
+    return null;
+  }
+
+  async #placeOf(held: HeldShard, start: Start): Promise<FeedOptions["from"]> {
+    if (typeof start === "string") return start;
+    if ("vectors" in start) return fromFull(start);
+    const seen = await held.replica.seenAtDots(start.dots).catch((error: unknown) => {
+      if (held.isServing) throw error;
+      return null;
+    });
+    return (seen && fromShort(this.#calls.api.world.sha256, start, seen)) ?? "snapshot";
+  }
+
+  /** The asking node answers each piece once it has passed it on. A channel's own window is too wide for a reader of many shards. */
+  async #serve(held: HeldShard, channel: Channel, first: Message): Promise<void> {
+    const asked = parseBody(askedSchema, first.head);
+    if (!held.isReady || this.#isFull(held)) return channel.refuse("not-ready");
+    const pieces = await this.#piecesOf(held, asked);
+    const stop = held.onEnd(() => channel.close("the node no longer holds this shard"));
+    channel.onEnd = () => pieces.end();
+    const unread: number[] = [];
+    try {
+      for (let piece = await pieces.next(); piece && !channel.isEnded; piece = await pieces.next()) {
+        const { text, ...head } = piece;
+        channel.send({ head, bytes: utf8(text) });
+        unread.push(text.length + PIECE_BYTES + (piece.after?.vectors.length ?? 0));
+        while (unread.reduce((sum, bytes) => sum + bytes, 0) > asked.pieceBytes) {
+          await channel.next();
+          unread.shift();
+        }
+      }
+      channel.close("the feed has ended");
+    } finally {
+      pieces.end();
+      stop();
+    }
+  }
+}
+
+function carriedFeed(node: string, channel: Channel, first: Message): ShardFeed {
+  const next = async (): Promise<ShardPiece | null> => {
+    channel.send({});
+    try {
+      return pieceIn(await channel.next());
+    } catch (error) {
+      if (error instanceof LinkError) return null;
+      throw error;
+    }
+  };
+  return { node, first: pieceIn(first), next, end: () => channel.close("the reader has left") };
+}
+
+function pieceIn({ head, bytes = EMPTY_BYTES }: Message): ShardPiece {
+  return { ...parseBody(pieceHead, head), text: fromUtf8(bytes) };
+}

@@ -1,0 +1,33 @@
+// How the events of `/v1/changes` are written.
+
+/** `snapshot`: the records that follow replace all that the reader had of this bucket and prefix. `record`: a record as it is
+ *  now. `deleted`: a record is gone, with what is known about that. `token`: with all that was sent before, the reader has the
+ *  records as they were at one moment, and another stream can go on from there. */
+type Kind = "snapshot" | "record" | "deleted" | "token";
+
+export interface Form {
+  /** Writes one event.
+   *  @param token stands with the last event of a group; else null, or ANEW
+   *  @param id names a change; it stays the same wherever and however often the change is sent. SSE has no place for it, because
+   *  there the event's id is the token */
+  readonly event: (kind: Kind, json: string, token: string | null, id?: string) => string;
+  /** A sign that the node is still there. */
+  readonly heartbeat: string;
+}
+
+/** Stands in place of a token when a reader who had one gets a new snapshot. If its connection ends before the next token, the
+ *  stream must begin anew. */
+export const ANEW = "anew";
+
+export const EVENTS: Form = {
+  event: (kind, json, token) => `${token === null ? "" : `id: ${token}\n`}event: ${kind}\ndata: ${json}\n\n`,
+  heartbeat: ": still here\n\n",
+};
+
+export const LINES: Form = {
+  event: (kind, json, token, id) => {
+    const named = id === undefined ? "" : `,"id":${JSON.stringify(id)}`;
+    return `{"kind":"${kind}"${named}${kind === "token" ? `,"token":${JSON.stringify(token)}` : `,"data":${json}`}}\n`;
+  },
+  heartbeat: "\n",
+};

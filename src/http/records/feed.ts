@@ -1,0 +1,264 @@
+import { homeOf } from "../../control/homes.ts";
+import type { ChangedKeys, Reached, ReadResult } from "../../replication/api.ts";
+import type { OpeningPlace, RowKey } from "../../storage/store.ts";
+import type { Timer } from "../../world/world.ts";
+import type { Api } from "../api/api.ts";
+import { HEARTBEAT_MS } from "../api/sse.ts";
+import type { Facts } from "../call/facts.ts";
+import { toJson } from "../call/json.ts";
+import type { Form } from "./feed-forms.ts";
+import { type FeedPlace, policyMark, type Scope } from "./feed-token.ts";
+import { whyGone } from "./gone.ts";
+import { recordLine } from "./records.ts";
+
+const PAGE = { limit: 200, maxBytes: 2 ** 20 };
+/** If a reader comes from a node that had more changes, this node waits so long for them. Nodes that can reach each other need
+ *  less. More: behind a network partition readers wait longer for news; less: more readers get an earlier value for a moment. */
+const ARRIVAL_MS = 500;
+/** How often a reader whose records don't change gets a new token. With a newer token less must be sent again. */
+const TOKEN_MS = 5 * 60_000;
+
+/** The next part of what a reader is told. A piece that has nothing says that the feed is still there. */
+export interface Piece<Place = FeedPlace> {
+  /** A snapshot begins. */
+  readonly isSnapshot?: boolean | undefined;
+  /** Where a reader goes on that leaves during the text, or after it. */
+  readonly before?: Place | undefined;
+  /** Records and deletions, in the reader's form. */
+  readonly text: string;
+  /** With this text the reader has the records as they were at one moment, and goes on here. */
+  readonly after?: Place | undefined;
+}
+
+const NOTHING: Piece = { text: "" };
+
+export interface FeedOptions {
+  readonly scope: Scope;
+  readonly form: Form;
+  readonly from: FeedPlace | "snapshot" | "now";
+  /** About how long a piece may be. If absent, changes that are known together come in one piece. */
+  readonly pieceBytes?: number;
+}
+
+/** What one replica tells one reader of changes. Each piece is made when the reader asks for it. The feed ends when its bucket gets
+ *  another home. */
+export class Feed {
+  readonly #api: Api;
+  readonly #o: FeedOptions;
+  readonly #page: typeof PAGE;
+  readonly #changes: ChangedKeys;
+  readonly #pieces: AsyncGenerator<Piece, void>;
+  readonly #stops: readonly (() => void)[];
+  /** A mark of the policies under which all records were sent; null if unknown. */
+  #policies: number | null;
+  #placeMs = 0;
+  /** True if the reader has a place to go on from. False while a snapshot is being sent. */
+  #hasPlace = false;
+  #isHeldBack = false;
+  #wake: (() => void) | null = null;
+  #heartbeat: Timer | null = null;
+  #ended = false;
+  onEnd: () => void = () => {};
+
+  constructor(api: Api, options: FeedOptions) {
+    const { scope, pieceBytes = PAGE.maxBytes } = options;
+    this.#api = api;
+    this.#o = options;
+    this.#page = { ...PAGE, maxBytes: Math.min(PAGE.maxBytes, pieceBytes) };
+    const wants = ({ bucket, key }: RowKey): boolean => bucket === scope.bucket && key.startsWith(scope.prefix);
+    const from = typeof options.from === "string" ? null : options.from;
+    this.#changes = api.replica.changes(wants, from?.reached.seen ?? null, from?.reached);
+    const stop = api.replica.subscribe((event) => {
+      if (event.kind !== "committed") return;
+      // While the clock was wrong, this reader may have been told that the record still exists.
+      if (event.isKnown && !this.#changes.wasClockSet()) return;
+      this.#changes.noteCommit(event.key);
+      if (this.#changes.isWaiting && !this.#isHeldBack) this.#rouse();
+    });
+    this.#policies = from ? from.policies : this.#policiesNow;
+    this.#stops = [stop, api.plane.onChange(() => this.#follow())];
+    this.#pieces = this.#tell();
+    this.#beat();
+  }
+
+  /** Resolves with null once the feed has ended. */
+  async next(): Promise<Piece | null> {
+    const { done, value } = await this.#pieces.next();
+    if (this.#hasMoved) this.end();
+    return done || this.#ended ? null : value;
+  }
+
+  end(): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    for (const stop of this.#stops) stop();
+    this.#heartbeat?.cancel();
+    this.onEnd();
+    this.#rouse();
+  }
+
+  #follow(): void {
+    if (this.#hasMoved) this.end();
+    else if (this.#isHeldBack ? !this.#isClosing : this.#isOutdated) this.#rouse();
+  }
+
+  get #hasMoved(): boolean {
+    const { plane, shard } = this.#api;
+    return (
+      plane.state !== null && (homeOf(plane.state, this.#o.scope.bucket)?.first ?? 0) !== shard.number - shard.index
+    );
+  }
+
+  get #isClosing(): boolean {
+    return this.#api.plane.state?.moves.get(this.#o.scope.bucket)?.phase === "closing";
+  }
+
+  async *#tell(): AsyncGenerator<Piece, void> {
+    const { from } = this.#o;
+    if (from === "snapshot") yield* this.#snapshot();
+    else {
+      yield from === "now" ? { text: "", after: this.#place() } : { before: this.#place(), text: "" };
+      await this.#arrival();
+    }
+    while (!this.#ended)
+      if (!this.#changes.reachesBack()) yield* this.#snapshot();
+      else if (this.#isOutdated) yield* this.#shownAnew();
+      else if (this.#hasNews) yield* this.#news();
+      else yield* this.#quiet();
+  }
+
+  get #hasNews(): boolean {
+    return this.#changes.isWaiting || this.#changes.wasClockSet();
+  }
+
+  /** Waits for values that this reader saw at another node: mostly they are on their way here. */
+  async #arrival(): Promise<void> {
+    const { ahead } = this.#changes.reached;
+    if (ahead.length > 0 && !this.#changes.isLost) await this.#api.replica.waitFor(ahead, ARRIVAL_MS);
+  }
+
+  /** Changes are recorded from the moment before the first page on, and sent after the pages. So the reader ends with the present
+   *  state. */
+  async *#snapshot(): AsyncGenerator<Piece, void> {
+    this.#changes.startAnew();
+    this.#hasPlace = false;
+    this.#policies = this.#policiesNow;
+    yield { isSnapshot: true, text: "" };
+    for (let after: RowKey | null | undefined; after !== null; ) {
+      const range = { ...this.#o.scope, ...this.#page };
+      const { rows, next } = await this.#api.replica.scan(after ? { ...range, after: after.key } : range);
+      const texts = rows.map((row) => this.#record(row, this.#api.factsOf(row, row)));
+      this.#changes.wasClockSet(); // the clock may be right again by the next page
+      if (texts.some((text) => text !== "")) yield { text: texts.join("") };
+      after = next;
+    }
+    // If records changed meanwhile, the pages don't show one moment: then the token comes after those changes.
+    if (!this.#hasNews) yield { text: "", after: this.#place() };
+  }
+
+  #record(key: RowKey, facts: Facts | null): string {
+    return facts ? this.#o.form.event("record", recordLine(key, facts), null, facts.tag) : "";
+  }
+
+  async #gone({ bucket, key }: RowKey, read: ReadResult): Promise<string> {
+    const { id, ...more } = await whyGone(this.#api, { bucket, key }, read);
+    return this.#o.form.event("deleted", toJson({ bucket, key, ...more }), null, id);
+  }
+
+  get #policiesNow(): number {
+    return policyMark(this.#api.policies.markOf(this.#o.scope.bucket));
+  }
+
+  get #isOutdated(): boolean {
+    return this.#policies !== this.#policiesNow;
+  }
+
+  /** Sends records again after a change of policy. Only records in conflict may show another value. */
+  async *#shownAnew(): AsyncGenerator<Piece, void> {
+    const { bucket, prefix } = this.#o.scope;
+    const policies = this.#policiesNow;
+    const of = { order: "key", bucket, prefix, tags: [], ...this.#page } as const;
+    for (let after: OpeningPlace | null | undefined; after !== null; ) {
+      const { rows, next } = await this.#api.replica.conflicts({ ...of, ...(after && { after }) });
+      const texts = rows.map((row) => this.#record(row, this.#api.factsOf(row, row)));
+      if (texts.some((text) => text !== "")) yield { text: texts.join("") };
+      after = next;
+    }
+    this.#policies = policies;
+    if (!this.#hasNews) yield { text: "", after: this.#place() };
+  }
+
+  #place(reached: Reached = this.#changes.reached): FeedPlace {
+    this.#placeMs = this.#api.world.clock.monotonicMs();
+    this.#hasPlace = true;
+    return { reached, policies: this.#policies };
+  }
+
+  async *#news(): AsyncGenerator<Piece, void> {
+    const { pieceBytes = Number.POSITIVE_INFINITY } = this.#o;
+    const wasClockSet = this.#changes.wasClockSet();
+    const reached = this.#changes.reached;
+    const { keys } = await this.#changes.take();
+    // A reader that leaves before the next token goes on with an earlier one, which must say by which clock these records were
+    // sent.
+    const before = (): FeedPlace | undefined =>
+      (this.#changes.wasClockSet() || wasClockSet) && this.#hasPlace
+        ? this.#place(this.#changes.partlyTold(reached))
+        : undefined;
+    let text = "";
+    for (const key of keys) {
+      if (text.length >= pieceBytes) {
+        yield { before: before(), text };
+        text = "";
+      }
+      const read = await this.#api.replica.read(key);
+      const facts = this.#api.factsOf(key, read);
+      if (!facts && this.#isClosing) yield* this.#heldBack();
+      text += facts ? this.#record(key, facts) : await this.#gone(key, read);
+    }
+    const isWhole = !this.#changes.wasClockSet() && !this.#changes.hasAnyChanged(keys);
+    const piece = { before: before(), text, after: isWhole ? this.#place() : undefined };
+    if (piece.before || piece.after || text !== "") yield piece;
+  }
+
+  /** After a move the old home deletes its copy, and those deletions may come here before the news of the move. Each node knows of the
+   *  closing before that. So a deletion waits until the closing has ended: in a move, which ends this feed, or in a cancellation. */
+  async *#heldBack(): AsyncGenerator<Piece, void> {
+    this.#isHeldBack = true;
+    while (this.#isClosing && !this.#ended) {
+      await this.#roused();
+      yield NOTHING;
+    }
+    this.#isHeldBack = false;
+  }
+
+  /** Waits for a change. From time to time gives a sign that the node is still there. */
+  async *#quiet(): AsyncGenerator<Piece, void> {
+    await this.#roused();
+    if (this.#hasNews || this.#isOutdated || this.#ended) return;
+    if (this.#api.world.clock.monotonicMs() - this.#placeMs >= TOKEN_MS) yield* this.#news();
+    else yield NOTHING;
+  }
+
+  #beat(): void {
+    this.#heartbeat = this.#api.world.timers.after(HEARTBEAT_MS, () => {
+      this.#rouse();
+      this.#beat();
+    });
+  }
+
+  #roused(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wake = resolve;
+    });
+  }
+
+  #rouse(): void {
+    this.#wake?.();
+    this.#wake = null;
+  }
+}
+
+export function isEmpty({ isSnapshot, before, text, after }: Piece<unknown>): boolean {
+  return !isSnapshot && !before && text === "" && !after;
+}
