@@ -73,6 +73,7 @@ export class PeerDoor {
   stateVersion: () => number = () => 0;
   /** How many buckets have keys. */
   agreedKeys: () => number = () => 0;
+  hasHomes = false;
 
   constructor(options: DoorOptions) {
     this.#o = options;
@@ -96,6 +97,11 @@ export class PeerDoor {
   answerTo(op: string, answer: (body: unknown, caller: Hello) => Promise<unknown>): void {
     assert(!this.#answers.has(op), `two answer to ${op}`);
     this.#answers.set(op, (_, body, caller) => answer(body, caller));
+  }
+
+  /** What a hello or a welcome says of the agreed state: a node must know this much before it takes data. */
+  agreed(): Pick<Hello, "keys" | "hasHomes"> {
+    return { keys: this.agreedKeys(), ...(this.hasHomes && { hasHomes: true }) };
   }
 
   /** Passes the links for a shard to its door, until the returned function is called. */
@@ -186,8 +192,8 @@ export class PeerDoor {
       if (door.#links.size >= MAX_LINKS) throw new InputError("refused", "this node has too many links");
       attribute(stream, hello.region);
       const { node, region, features } = mine;
-      const [vectors, keys] = [service.vectors(), door.agreedKeys()];
-      link.send(FRAME.welcome, { node, region, protocol: PROTOCOL.max, vectors, keys, features });
+      const vectors = service.vectors();
+      link.send(FRAME.welcome, { node, region, protocol: PROTOCOL.max, vectors, ...door.agreed(), features });
       return { door, hello, service };
     } catch (error) {
       if (!(error instanceof InputError)) throw error;

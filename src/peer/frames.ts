@@ -147,6 +147,8 @@ export const helloBody = z.object({
   features: z.array(text).max(64),
   /** How many buckets have keys, as far as the sender knows. */
   keys: count.optional(),
+  /** Only in clusters that have made a home. */
+  hasHomes: z.boolean().optional(),
 });
 export type Hello = z.infer<typeof helloBody>;
 export type Traffic = Hello["traffic"];
@@ -157,6 +159,7 @@ export const welcomeBody = z.object({
   protocol: count,
   vectors: z.array(bytes).max(MAX_PARTITIONS),
   keys: count.optional(),
+  hasHomes: z.boolean().optional(),
   /** Nodes of earlier versions don't send it. */
   features: z.array(text).max(64).optional(),
 });

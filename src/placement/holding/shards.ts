@@ -89,6 +89,8 @@ export class Shards {
     const { plane, everywhere, world, config } = this.#parts;
     const { state } = plane;
     if (!state?.sharding) return;
+    everywhere.owners.homes.areKnown = true;
+    everywhere.door.hasHomes = true;
     everywhere.owners.fence = fenceOf(state, { sha256: world.sha256, salt: config.cluster.salt }, EVERYWHERE);
     for (const { held } of this.#tenures.values()) held.follow(state);
     if (state.sharding.version !== this.#sharding?.version) this.#looks.within(0);

@@ -38,8 +38,8 @@ export interface PeerHost {
   linkChanged(node: NodeId, state: PeerSync["link"], reason: string | undefined): void;
   /** The share of gossip's probes that the node did not answer directly; null if unknown. */
   directLossOf(node: NodeId): number | null;
-  /** Called when a peer says hello: it then tells how many buckets have keys. */
-  keysTold(peer: Pick<Hello, "node" | "keys">): void;
+  /** Called when a peer says hello: it then tells how many buckets have keys, and whether the cluster has homes. */
+  keysTold(peer: Pick<Hello, "node" | "keys" | "hasHomes">): void;
   /** A peer told its time. */
   clockHeard(node: NodeId, exchange: ClockExchange): void;
   /** Notes that a peer has all that this vector covers. */

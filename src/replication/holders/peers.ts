@@ -121,6 +121,7 @@ export class Peers implements PeerHost {
     peer.stop();
     this.#o.catchUp.forget(peer.node);
     this.#o.owners.keys.forget(peer.node);
+    this.#o.owners.homes.told(peer.node);
     this.forgetAcknowledged(peer.node);
     this.#o.onLink(peer.node, "down", "it is no owner any more");
   }
@@ -215,7 +216,7 @@ export class Peers implements PeerHost {
 
   hello(traffic: "delta" | "bulk"): Hello {
     const { shard } = this.#o;
-    const hello = { ...this.#mine, traffic, keys: this.door.agreedKeys() };
+    const hello = { ...this.#mine, traffic, ...this.door.agreed() };
     return shard === undefined ? hello : { ...hello, traffic: `shard-${traffic}`, shard };
   }
 
@@ -231,8 +232,9 @@ export class Peers implements PeerHost {
     this.#o.onLink(node, state, reason);
   }
 
-  keysTold({ node, keys }: Parameters<PeerHost["keysTold"]>[0]): void {
+  keysTold({ node, keys, hasHomes }: Parameters<PeerHost["keysTold"]>[0]): void {
     this.#o.owners.keys.told(node, keys);
+    this.#o.owners.homes.told(node, hasHomes);
   }
 
   clockHeard(node: NodeId, exchange: ClockExchange): void {

@@ -2,6 +2,7 @@ import { COPIES_LEVEL } from "../../../crdt/index.ts";
 import { assert } from "../../kernel/assert.ts";
 import type { NodeId, Region } from "../../kernel/ids.ts";
 import type { Address } from "../../world/world.ts";
+import { AwaitedHomes } from "./awaited-homes.ts";
 import { AwaitedKeys } from "./awaited-keys.ts";
 import { EndedRuns } from "./ended-runs.ts";
 import type { WriteRequest } from "./records.ts";
@@ -35,6 +36,7 @@ export class Owners {
   /** Buckets whose keys are destroyed. This node tells nobody what is left of them. */
   destroyed: ReadonlySet<string> = new Set();
   readonly keys: AwaitedKeys = new AwaitedKeys();
+  readonly homes: AwaitedHomes = new AwaitedHomes();
   /** Runs whose entries all owners have. */
   readonly endedRuns: EndedRuns = new EndedRuns();
   /** Why this node's copy may not be read (the node is joining, or no longer a member). Null while it may be read. */
@@ -89,6 +91,7 @@ export class Owners {
   /** Throws Unavailable if this node's copy may not be read, or if the bucket's key was destroyed. */
   mustServe(bucket?: string): void {
     if (this.notServing !== null) throw new Unavailable("not-serving", this.notServing);
+    this.homes.mustBeKnown();
     if (bucket !== undefined && this.destroyed.has(bucket))
       throw new Unavailable("key-destroyed", `the key of bucket ${bucket} was destroyed: nobody can read it any more`);
   }
