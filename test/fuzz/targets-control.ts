@@ -29,7 +29,7 @@ function lives(): ReturnType<typeof lived>[] {
 }
 
 /** JSON that is wrong by structure, with its spaces and its order right. */
-function jsonMutations(seeds: () => readonly Uint8Array[]): (rng: Rng) => Uint8Array {
+export function jsonMutations(seeds: () => readonly Uint8Array[]): (rng: Rng) => Uint8Array {
   let trees: readonly Tree[] | undefined;
   return (rng) => {
     trees ??= seeds().map((bytes) => treeOf(JSON.parse(fromUtf8(bytes))));

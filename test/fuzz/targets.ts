@@ -2,11 +2,13 @@ import { existsSync, readFileSync } from "node:fs";
 import { fromHex } from "../../src/kernel/bytes.ts";
 import type { Target } from "./target.ts";
 import { BACKUP_TARGETS } from "./targets-backup.ts";
+import { CHANNEL_TARGETS } from "./targets-channels.ts";
 import { CONFIG_TARGETS } from "./targets-config.ts";
 import { CONTROL_TARGETS } from "./targets-control.ts";
 import { CRDT_TARGETS } from "./targets-crdt.ts";
 import { DISCOVERY_TARGETS } from "./targets-discovery.ts";
 import { GOSSIP_TARGETS } from "./targets-gossip.ts";
+import { HOME_TARGETS } from "./targets-homes.ts";
 import { HTTP_TARGETS } from "./targets-http.ts";
 import { JOINING_TARGETS } from "./targets-joining.ts";
 import { MEMBER_TARGETS } from "./targets-member.ts";
@@ -30,6 +32,8 @@ export const TARGETS: readonly Target[] = [
   ...CONFIG_TARGETS,
   ...CONTROL_TARGETS,
   ...PLANE_TARGETS,
+  ...HOME_TARGETS,
+  ...CHANNEL_TARGETS,
   ...HTTP_TARGETS,
   ...JOINING_TARGETS,
   ...POSTGRES_TARGETS,

@@ -1,5 +1,6 @@
 import type { z } from "@hono/zod-openapi";
 import { grantSchema } from "../../control/schemas.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Meter } from "./meter.ts";
 import { ProblemError } from "./problem.ts";
 
@@ -58,11 +59,14 @@ export function grantsText({ grants }: Principal): string | null {
   return grants?.map(({ verb, bucketPrefix }) => `${verb}:${bucketPrefix}`).join(" ") ?? null;
 }
 
+/** Throws InputError if the text names a right that this version doesn't know. */
 export function grantsFrom(text: string | undefined): Grant[] | null {
   if (text === undefined) return null;
   const all = text === "" ? [] : text.split(" ");
   return all.map((one) => {
     const [verb, bucketPrefix] = one.split(":");
-    return grantSchema.parse({ verb, bucketPrefix });
+    const { data } = grantSchema.safeParse({ verb, bucketPrefix });
+    if (!data) throw new InputError("bad-frame", "another node has named a right that this node doesn't know");
+    return data;
   });
 }

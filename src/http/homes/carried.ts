@@ -31,7 +31,12 @@ const callHead = z.object({
   caller: z.string(),
   grants: z.string().nullable(),
 });
-const answerHead = z.object({ status: z.int().min(200).max(599), headers: z.record(z.string(), z.string()) });
+/** Only what HTTP allows: the asking node writes these headers to its client as they are. */
+const answerHead = z.object({
+  status: z.int().min(200).max(599),
+  headers: z.record(z.string().regex(/^[\w!#$%&'*+.^`|~-]+$/), z.string().regex(/^[\t -~\x80-\xff]*$/)),
+});
+const WITHOUT_BODY: ReadonlySet<number> = new Set([204, 205, 304]);
 
 /** A call and the handler that is to answer it. */
 export interface Addressed {
@@ -140,11 +145,16 @@ export async function sendStream(channel: Channel, body: ReadableStream<Uint8Arr
   }
 }
 
-/** The answer that this message begins. */
+/** The answer that this message begins. Throws LinkError if it begins none: the holder may have done what was asked. */
 export function answerOn(channel: Channel, { head, bytes = EMPTY_BYTES, isLast }: Message): Answer {
-  const { status, headers } = parseBody(answerHead, head);
+  const { data } = answerHead.safeParse(head);
+  if (!data || (!isLast && WITHOUT_BODY.has(data.status))) {
+    channel.close("the answer is malformed");
+    throw new LinkError("the holder's answer is malformed");
+  }
+  const { status, headers } = data;
   if (!isLast) return new Response(streamOf(channel), { status, headers });
-  return { status, headers, body: bytes.length === 0 && [204, 205, 304].includes(status) ? null : bytes };
+  return { status, headers, body: WITHOUT_BODY.has(status) ? null : bytes };
 }
 
 function streamOf(channel: Channel): ReadableStream<Uint8Array> {
