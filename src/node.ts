@@ -130,7 +130,7 @@ export async function startNode(config: Config, outerWorld: World, extras: NodeE
     const served: Served = openServed({ ...below, policies, portions, reach, store, fail }, closers);
     const { placement } = served;
     const audit = await openAudit({ config, world, extras }, closers);
-    const backups = openBackups({ config, world, replica, plane, bucketKeys }, store, closers);
+    const backups = openBackups({ ...below, config: portions.everywhere, store, placement }, closers);
     const reload = reloadOf({ config, reread: extras.reread, audit, log: world.log });
     const parts = { ...below, ...served, audit, backups, members, shaped, reload };
     const keeper = keepSecurity(parts, onGone, closers);
@@ -205,6 +205,7 @@ function openServed(parts: ServedParts, closers: Closer[]): Served {
     { ...shared, everywhere: replica, usage: () => parts.store.usage(), onFailure: fail },
     closers,
   );
+  bucketKeys.ofShards = () => placement.shards.all.map((held) => held.bucketKeys);
   const queries = extras.queries
     ? new ClusterQueries({ ...extras.queries, ...shared, replica, placement, config })
     : null;

@@ -4,23 +4,32 @@ import type { Archive, ClusterBackups } from "../backup/archive/archive.ts";
 import { resolveSettings } from "../config/resolve.ts";
 import type { Values } from "../config/settings.ts";
 import { InputError } from "../kernel/assert.ts";
-import { TargetError } from "../world/archives.ts";
+import { type Target, TargetError } from "../world/archives.ts";
 import { readConfigFile } from "./config-sources.ts";
 import { CliError, EXIT } from "./exit.ts";
 import { readIfThere } from "./own-cluster.ts";
 
 export interface OpenedArchive {
+  /** Reads all places as one. */
   readonly archive: Archive;
+  readonly places: ReadonlyMap<string, Target>;
   readonly cluster: { readonly id: string; readonly name: string };
   readonly hasKey: boolean;
   /** All settings, without the options of the command. */
   readonly values: Values;
 }
 
+export function fromOption(): Option {
+  return new Option(
+    "--from <place>",
+    "where the backups are: a directory, or s3://bucket/prefix; repeat it if regions have places of their own (default: backup.to)",
+  ).argParser((place: string, others: readonly string[] | undefined) => [...(others ?? []), place]);
+}
+
 /** Adds the options that say which backups a command reads. */
 export function withArchive(command: Command): Command {
   return command
-    .option("--from <place>", "where the backups are: a directory, or s3://bucket/prefix (default: backup.to)")
+    .addOption(fromOption())
     .option("--key-file <file>", "file with the key that seals the backups (default: backup.key_file)")
     .option("--cluster <name>", "the cluster's name or id, if several clusters have backups there")
     .addOption(new Option("--config <file>", "TOML file with settings, for the defaults").env("STARLING_CONFIG"));
@@ -28,8 +37,9 @@ export function withArchive(command: Command): Command {
 
 /** Opens the archive that the options of a command name. No node is asked. */
 export async function openArchive(command: Command): Promise<OpenedArchive> {
-  const { from, keyFile, cluster, config } =
-    command.opts<Record<"from" | "keyFile" | "cluster" | "config", string | undefined>>();
+  const { from, keyFile, cluster, config } = command.opts<
+    Record<"keyFile" | "cluster" | "config", string | undefined> & { from?: readonly string[] }
+  >();
   const environment = new Map(
     Object.entries(process.env).filter((one): one is [string, string] => one[1] !== undefined),
   );
@@ -38,20 +48,23 @@ export async function openArchive(command: Command): Promise<OpenedArchive> {
     environment,
     flags: new Map(),
   });
-  const place = from ?? values["backup.to"];
-  if (place === "")
+  const named = from ?? [values["backup.to"]];
+  const place = named.join(", ");
+  if (named.includes(""))
     throw new CliError(
       EXIT.usage,
       "say where the backups are: --from /backups, or --config with a file that sets backup.to",
     );
   // Loaded only here: all other commands should start at once.
   const { Archive } = await import("../backup/archive/archive.ts");
+  const { allOf } = await import("../backup/archive/places.ts");
   const { parseBackupKey } = await import("../backup/archive/sealing.ts");
   const { realArchives } = await import("../world/real/archives/archives.ts");
   const { makeAead } = await import("../world/real/aead.ts");
   const text = textIn(keyFile ?? values["backup.key_file"]);
   const key = text === null ? null : parseBackupKey(text);
-  const target = realArchives.open(place);
+  const places = new Map(named.map((one) => [one, realArchives.open(one)]));
+  const target = allOf([...places.values()]);
   const found = await Archive.clusters({ archives: realArchives }, target);
   if (found.length === 0) throw new CliError(EXIT.notFound, `there are no backups in ${place}`);
   const sha256 = (bytes: Uint8Array): Uint8Array => new Uint8Array(createHash("sha256").update(bytes).digest());
@@ -66,7 +79,7 @@ export async function openArchive(command: Command): Promise<OpenedArchive> {
     throw new CliError(EXIT.usage, `choose which backups in ${place} you mean with --cluster: ${names}`);
   }
   const archive = new Archive(world, target, one.id, key, one.folder);
-  return { archive, cluster: { id: one.id, name: one.name }, hasKey: key !== null, values };
+  return { archive, places, cluster: { id: one.id, name: one.name }, hasKey: key !== null, values };
 }
 
 function textIn(path: string): string | null {

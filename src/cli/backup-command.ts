@@ -22,6 +22,7 @@ function listCommand(): Command {
   return withExamples(
     command,
     ["all backups in a directory", "backup ls --from /backups"],
+    ["of a cluster whose regions have places of their own", "backup ls --from s3://birds-eu --from s3://birds-us"],
     ["in the place that a node's configuration names", "backup ls --config starling.toml"],
   );
 }

@@ -17,15 +17,25 @@ interface RunAnswer {
   readonly backup: { readonly name: string; readonly before: string | null } | null;
   readonly without: readonly { readonly node: string; readonly since: string | null }[];
   readonly reason: string | null;
+  readonly shards?: { readonly made: readonly ShardAnswer[] };
+}
+
+interface ShardAnswer {
+  readonly to: string;
+  readonly storedBytes: number;
+  readonly without: readonly string[];
 }
 
 const POLL_MS = 200;
 
-/** `starling backup now`: the asked node makes a backup of its data. */
+/** `starling backup now`: the asked node makes a backup of its data, and asks a holder of each shard for one. */
 export function backupNowCommand(): Command {
   const command = new Command("now")
     .description("let the node make a backup now, and wait for its end")
-    .option("--to <place>", "a directory of the node's machine, or s3://bucket/prefix (default: as backup.to says)")
+    .option(
+      "--to <place>",
+      "a directory of the node's machine, or s3://bucket/prefix (default: as backup.to says). Shards always go where backup.to of their holders says",
+    )
     .action(async ({ to }: { to?: string }, self: Command) => {
       const context = contextOf(self);
       const { out, client } = context;
@@ -43,14 +53,32 @@ export function backupNowCommand(): Command {
           out.note(
             `it may lack what ${node} wrote${since === null ? "" : ` since ${since}`}: later backups have it, once that node can be reached`,
           );
+        tellShards(context, run.shards?.made ?? []);
       });
-      if (run.state === "failed") throw new CliError(EXIT.failed, `there is no backup: ${run.reason}`);
+      if (run.state === "failed")
+        throw new CliError(
+          EXIT.failed,
+          `${run.backup ? "the backup isn't whole" : "there is no backup"}: ${run.reason}`,
+        );
     });
   return withExamples(
     command,
     ["to where backup.to says", "backup now"],
     ["to a directory on the node's machine", "backup now --to /backups"],
   );
+}
+
+function tellShards({ out }: Context, made: readonly ShardAnswer[]): void {
+  for (const to of new Set(made.map((shard) => shard.to))) {
+    const shards = made.filter((shard) => shard.to === to);
+    const bytes = shards.reduce((sum, { storedBytes }) => sum + storedBytes, 0);
+    out.line(`${formatCount(shards.length)} shards in ${to}: ${formatBytes(bytes)}`);
+  }
+  const away = [...new Set(made.flatMap(({ without }) => without))].sort();
+  if (away.length > 0)
+    out.note(
+      `shards may lack the last writes of ${away.join(", ")}: later backups have them, once these nodes can be reached`,
+    );
 }
 
 async function untilDone({ out, client }: Context, started: RunAnswer): Promise<RunAnswer> {

@@ -2,9 +2,12 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Command } from "commander";
+import { timeOfManifest } from "../backup/archive/archive.ts";
 import type { StoredManifest } from "../backup/archive/manifest.ts";
 import { readAll } from "../backup/archive/reading.ts";
-import { type DigestsOf, type Verified, verifyArchive } from "../backup/archive/verify.ts";
+import { coverageOf, type FoundShard, lackingText } from "../backup/archive/shards.ts";
+import type { DigestsOf } from "../backup/archive/verify.ts";
+import { type VerifiedCluster, type VerifiedShard, verifyCluster } from "../backup/archive/verify-all.ts";
 import type { Values } from "../config/settings.ts";
 import { openArchive, readingArchive } from "./archive-options.ts";
 import { outputOf } from "./context.ts";
@@ -20,7 +23,10 @@ export function listBackups(command: Command): Promise<void> {
     const { manifests, damaged } = await readAll(archive);
     const backups = manifests.map(shown);
     const plain = plainBuckets(manifests);
-    out.result({ cluster, backups, plain, damaged: damaged.map(({ file }) => file) }, () => {
+    const { found, lacking } = await coverageOf(archive, manifests);
+    const shards = found.map(shownShard);
+    const ofHomes = found.length + lacking.length > 0 && { shards, lacking: lacking.map(({ name }) => name) };
+    out.result({ cluster, backups, plain, damaged: damaged.map(({ file }) => file), ...ofHomes }, () => {
       out.table(
         ["time (UTC)", "node", "size", "records", "other nodes"],
         backups.map(({ atMs, node, sizeBytes, records, lacks }) => [
@@ -31,6 +37,8 @@ export function listBackups(command: Command): Promise<void> {
           lacks.join(", "),
         ]),
       );
+      if (shards.length > 0) showShards(out, shards);
+      if (lacking.length > 0) out.note(lackingText(lacking));
       for (const { bucket, untilMs } of plain)
         out.note(
           `bucket ${bucket} was encrypted later: backups up to ${timeText(untilMs)} may hold its values in plain text`,
@@ -43,10 +51,10 @@ export function listBackups(command: Command): Promise<void> {
 export function verifyBackups(command: Command, isDeep: boolean, openRestoring: OpenRestoring): Promise<void> {
   return readingArchive(async () => {
     const out = outputOf(command);
-    const { archive, hasKey, values } = await openArchive(command);
+    const { archive, places, hasKey, values } = await openArchive(command);
     if (isDeep && !hasKey && (await archive.newest())?.isSealed)
       throw new CliError(EXIT.usage, "these backups are sealed: name the file with their key, --key-file");
-    const verified = await verifyArchive(archive, isDeep ? digestsBy(openRestoring, values) : null);
+    const verified = await verifyCluster(archive, places, isDeep ? digestsBy(openRestoring, values) : null);
     out.result(verified, () => show(out, verified, isDeep));
     const { length } = verified.findings;
     if (length > 0)
@@ -105,6 +113,38 @@ function shown({ name, atMs, node, files, partitions, owners }: StoredManifest):
   };
 }
 
+interface ShownShard {
+  readonly shard: string;
+  readonly number: number;
+  readonly isRemoved: boolean;
+  readonly backups: number;
+  readonly firstMs: number;
+  /** Null if its manifest is damaged. */
+  readonly newest: Shown | null;
+}
+
+function shownShard({ name, number, isRemoved, names, newest }: FoundShard): ShownShard {
+  const firstMs = timeOfManifest(names[0] ?? "");
+  return { shard: name, number, isRemoved, backups: names.length, firstMs, newest: newest && shown(newest) };
+}
+
+/** One line for each shard, because there may be hundreds. */
+function showShards(out: Output, shards: readonly ShownShard[]): void {
+  out.line("");
+  out.table(
+    ["shard", "backups", "first (UTC)", "newest (UTC)", "node", "records", "other holders"],
+    shards.map(({ shard, isRemoved, backups, firstMs, newest }) => [
+      isRemoved ? `${shard} (removed)` : shard,
+      formatCount(backups),
+      timeText(firstMs),
+      newest ? timeText(newest.atMs) : "damaged",
+      newest?.node ?? null,
+      newest?.records == null ? null : formatCount(newest.records),
+      newest?.lacks.join(", ") ?? "",
+    ]),
+  );
+}
+
 /** Buckets that have a key now, and had none in older backups. The first backup with the key may have log entries from before it. */
 function plainBuckets(manifests: readonly StoredManifest[]): { readonly bucket: string; readonly untilMs: number }[] {
   return (manifests.at(-1)?.bucketKeys ?? []).flatMap(({ bucket }) => {
@@ -125,7 +165,7 @@ function sinceText(ms: number, nowMs: number): string {
 
 function show(
   out: Output,
-  { backups, files, sizeBytes, fromMs, toMs, lost, findings }: Verified,
+  { backups, files, sizeBytes, fromMs, toMs, lost, findings, shards = [] }: VerifiedCluster,
   isDeep: boolean,
 ): void {
   for (const { kind, detail } of findings) out.line(`${out.color.red(kind)}\t${detail}`);
@@ -134,9 +174,30 @@ function show(
   out.line(
     `${formatCount(backups)} backups: all ${formatCount(files)} files (${formatBytes(sizeBytes)}) are ${checked}`,
   );
-  out.line(`data can be restored as of any time from ${timeText(fromMs)} to ${timeText(toMs)} UTC`);
-  for (const gap of lost)
-    out.line(
-      `but not between ${timeText(gap.fromMs)} and ${timeText(gap.toMs)}, nor while a node was cut off just before: the log was cut before a backup had read it`,
+  const data = shards.length === 0 ? "data" : "data outside homes";
+  out.line(`${data} can be restored as of any time from ${timeText(fromMs)} to ${timeText(toMs)} UTC`);
+  for (const gap of lost) out.line(`but not ${lostText(gap)}`);
+  const living = shards.filter(({ isRemoved }) => !isRemoved);
+  const homeOf = ({ shard }: VerifiedShard): string => shard.replace(/\..*/, "");
+  for (const home of new Set(living.map(homeOf)))
+    showHome(
+      out,
+      home,
+      living.filter((shard) => homeOf(shard) === home),
     );
+}
+
+function showHome(out: Output, home: string, shards: readonly VerifiedShard[]): void {
+  const fromMs = Math.max(...shards.flatMap((shard) => shard.fromMs ?? []));
+  const toMs = Math.min(...shards.flatMap((shard) => shard.toMs ?? []));
+  out.line(
+    fromMs < toMs
+      ? `home ${home} can be restored as of any time from ${timeText(fromMs)} to ${timeText(toMs)} UTC`
+      : `home ${home} can be restored without --at; its oldest part is of ${timeText(toMs)} UTC`,
+  );
+  for (const { shard, lost } of shards) for (const gap of lost) out.line(`but ${shard} not ${lostText(gap)}`);
+}
+
+function lostText({ fromMs, toMs }: VerifiedShard["lost"][number]): string {
+  return `between ${timeText(fromMs)} and ${timeText(toMs)}, nor while a node was cut off just before: the log was cut before a backup had read it`;
 }

@@ -14,6 +14,7 @@ import { lineBlocks } from "./import-lines.ts";
 import { importBlocks } from "./import-stream.ts";
 import { preview } from "./output.ts";
 import { noteNewest, type OpenRestoring, type RestoreOptions, timeOf } from "./restore-options.ts";
+import { pastOf } from "./restore-past.ts";
 import { type Changes, RestorePlan } from "./restore-plan.ts";
 import { writeHeaders } from "./write-options.ts";
 
@@ -29,13 +30,14 @@ export async function restoreBucket(open: OpenRestoring, options: BucketOptions,
   const atMs = timeOf(options, Date.now());
   const { archive } = await openArchive(self);
   const restoring = await open(effectiveSettings(self, true).values);
-  const plan = await restoring.plan(archive, atMs);
-  noteNewest(context.out, atMs, plan.newestMs, ": make a backup first (starling backup now), and repeat this");
+  const plans = await restoring.planBucket(archive, atMs, options.bucket);
+  const newestMs = Math.min(...plans.map((plan) => plan.newestMs));
+  noteNewest(context.out, atMs, newestMs, ": make a backup first (starling backup now), and repeat this");
   const dir = mkdtempSync(join(tmpdir(), "starling-restore-"));
   let past: Past | null = null;
   try {
     const scope = { bucket: options.bucket, prefix: options.record ?? options.prefix ?? "" };
-    past = await restoring.past(plan, scope, join(dir, "data"));
+    past = await pastOf(restoring, plans, scope, dir);
     await catchUp(context, options.bucket);
     const changes = await compare(context, past, options, join(dir, "lines"));
     if (options.dryRun !== true) await write(context, options, changes);

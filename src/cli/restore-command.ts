@@ -1,5 +1,5 @@
 import { Command, Option } from "commander";
-import { readingArchive } from "./archive-options.ts";
+import { fromOption, readingArchive } from "./archive-options.ts";
 import { withSettings } from "./config-sources.ts";
 import { withExamples } from "./context.ts";
 import { CliError, EXIT } from "./exit.ts";
@@ -7,22 +7,26 @@ import { restoreBucket } from "./restore-bucket.ts";
 import { restoreInto } from "./restore-into.ts";
 import { restoreOffer } from "./restore-offer.ts";
 import type { OpenRestoring, RestoreOptions } from "./restore-options.ts";
+import { restoreShards } from "./restore-shards.ts";
 
 /** By the option that chooses what to restore: the other options that belong to it. */
 const BELONG = {
-  into: ["at", "tokens", "reopen"],
+  into: ["at", "tokens", "reopen", "later", "without"],
+  shards: ["at", "reopen"],
   bucket: ["at", "prefix", "record", "changed", "exact", "dryRun"],
   offer: [],
 } as const satisfies Record<string, readonly (keyof RestoreOptions)[]>;
 
 const OPTIONS: readonly (readonly [string, string])[] = [
-  ["--from <place>", "where the backups are: a directory, or s3://bucket/prefix (default: backup.to)"],
   ["--at <time>", "as of this time: 2026-05-31T14:03:00Z, or 20m for twenty minutes ago (default: the newest)"],
   ["--cluster <name>", "the cluster's name or id, if several clusters have backups there"],
   ["--key-file <file>", "file with the key that seals the backups (default: backup.key_file)"],
   ["--into <directory>", "make the data directory of the first node of a new cluster"],
   ["--tokens", "with --into: clients' tokens stay valid in the new cluster"],
-  ["--reopen", "with --into: begin counters with bounds anew, at the values that they show"],
+  ["--reopen", "with --into or --shards: begin counters with bounds anew, at the values that they show"],
+  ["--later <shards>", "with --into: homes or shards (us, eu.8-15) that other nodes get, by --shards"],
+  ["--without <shards>", "with --into: homes or shards whose backups are lost. They begin empty"],
+  ["--shards <shards>", "bring what --later has left out to a node of the new cluster (node.data_dir)"],
   ["--bucket <name>", "bring records of this bucket back into the living cluster (--node), as new writes"],
   ["--prefix <text>", "with --bucket: only keys that begin with this text"],
   ["--record <key>", "with --bucket: only this record, also if it was changed since"],
@@ -38,11 +42,13 @@ export function restoreCommand(open: OpenRestoring): Command {
       "restore backups: a whole cluster, records of a bucket, or the last writes of a lost node",
     ),
   );
+  command.addOption(fromOption());
   for (const [flags, about] of OPTIONS) command.addOption(new Option(flags, about));
   command.action(async (options: RestoreOptions, self: Command) => {
     checkTogether(options);
     await readingArchive(async () => {
       if (options.into !== undefined) await restoreInto(open, { ...options, into: options.into }, self);
+      else if (options.shards !== undefined) await restoreShards(open, { ...options, shards: options.shards }, self);
       else if (options.bucket !== undefined) await restoreBucket(open, { ...options, bucket: options.bucket }, self);
       else await restoreOffer(open, self);
     });

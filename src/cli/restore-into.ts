@@ -1,5 +1,7 @@
 import type { Command } from "commander";
 import type { BoundedCounter } from "../backup/restoring/counters.ts";
+import type { RestoredShard } from "../backup/restoring/directory.ts";
+import type { ClusterPlan } from "../backup/restoring/homes.ts";
 import { makeConfig } from "../config/config.ts";
 import { openArchive } from "./archive-options.ts";
 import { effectiveSettings, lineOf } from "./config-sources.ts";
@@ -28,7 +30,8 @@ export async function restoreInto(
   mustNameNoCluster(before, "a restore makes a new cluster");
   const { archive, cluster: from } = await openArchive(self);
   const restoring = await open(before);
-  const plan = await restoring.plan(archive, atMs);
+  const { later, without } = options;
+  const plan = await restoring.plan(archive, atMs, { region: before["node.region"], later, without });
   const isSecured = plan.state.security !== undefined;
   const effective = effectiveSettings(self, isSecured);
   const { values } = effective;
@@ -48,12 +51,23 @@ export async function restoreInto(
     endRestore(dataDir);
     const cluster = { id: own.id, name, from };
     const { digest, records } = made;
-    const facts = { cluster, dataDir, records, digest, counters: counters.length, waiting, refused, authority };
+    const facts = {
+      cluster,
+      dataDir,
+      records,
+      digest,
+      counters: counters.length,
+      waiting,
+      refused,
+      authority,
+      ...homeFacts(plan, made.shards),
+    };
     out.result(facts, () => {
       out.line(
         `${dataDir} has ${formatCount(records)} records of ${from.name}, as the new cluster ${name} (${own.id})`,
       );
       noteNewest(out, atMs, plan.newestMs);
+      tellHomes(out, plan, options);
       if (waiting > 0)
         out.note(`${formatCount(waiting)} changes are left out: they depend on others that no backup has`);
       for (const reason of refused) out.note(`a part of the configuration is missing: ${reason}`);
@@ -70,7 +84,26 @@ export async function restoreInto(
   }
 }
 
-function tellCounters(out: Output, counters: readonly BoundedCounter[], areReopened: boolean): void {
+function homeFacts(plan: ClusterPlan, made: readonly RestoredShard[]): object {
+  if (plan.state.homes.size === 0) return {};
+  const [later, without] = [plan.later, plan.without].map((shards) => shards.map(({ name }) => name));
+  return { shards: made.map(({ shard, records, digest }) => ({ shard, records, digest })), later, without };
+}
+
+function tellHomes(out: Output, { shards, atMs, newestMs }: ClusterPlan, { later, without }: RestoreOptions): void {
+  if (shards.length > 0) out.note(`this node holds ${formatCount(shards.length)} shards alone, until other nodes join`);
+  if (shards.length > 0 && !Number.isFinite(atMs))
+    out.note(`each shard is as of its own newest backup; the oldest part is of ${new Date(newestMs).toISOString()}`);
+  if (without) out.note(`the records of ${without} are left out, and these shards begin empty`);
+  if (!later) return;
+  const at = Number.isFinite(atMs) ? ` --at ${new Date(atMs).toISOString()}` : "";
+  out.note(
+    `calls about ${later} are refused for now. Let a node in their regions join, run there ` +
+      `\`starling restore --from PLACE${at} --shards ${later}\` with that node's settings, and restart it`,
+  );
+}
+
+export function tellCounters(out: Output, counters: readonly BoundedCounter[], areReopened: boolean): void {
   if (counters.length === 0) return;
   const names = counters
     .slice(0, COUNTERS_SHOWN)

@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import { openArchive } from "./archive-options.ts";
 import { effectiveSettings } from "./config-sources.ts";
 import { contextOf } from "./context.ts";
+import { CliError, EXIT } from "./exit.ts";
 import { formatCount } from "./format.ts";
 import type { OpenRestoring } from "./restore-options.ts";
 
@@ -13,9 +14,10 @@ export async function restoreOffer(open: OpenRestoring, self: Command): Promise<
   const offered = await restoring.offer(archive, (method, path, body) =>
     client.request(method, path, body && { body, headers: { "content-type": "application/octet-stream" } }),
   );
+  const { leftOut = [] } = offered;
   out.result(offered, () => {
     out.line(
-      offered.taken === 0
+      offered.taken === 0 && leftOut.length === 0
         ? "the cluster had everything that is in the log of these backups"
         : `the cluster took ${formatCount(offered.taken)} changes that only the backups had`,
     );
@@ -24,5 +26,7 @@ export async function restoreOffer(open: OpenRestoring, self: Command): Promise<
         `${formatCount(offered.waiting)} changes are left out, because they depend on others that are in no log. See what is missing with ` +
           "--bucket NAME --dry-run, which also reads the rows of backups",
       );
+    for (const reason of leftOut) out.note(reason);
   });
+  if (leftOut.length > 0) throw new CliError(EXIT.failed, "some shards were left out (above)");
 }

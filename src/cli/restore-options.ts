@@ -13,6 +13,9 @@ export type OpenRestoring = (values: KeyValues) => Promise<Restoring>;
 export interface RestoreOptions {
   readonly at?: string;
   readonly into?: string;
+  readonly later?: string;
+  readonly without?: string;
+  readonly shards?: string;
   readonly tokens?: boolean;
   readonly reopen?: boolean;
   readonly bucket?: string;

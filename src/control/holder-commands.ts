@@ -43,6 +43,7 @@ function stepped(state: ControlState, home: Readonly<Home>, holders: Holders, st
     const member = state.members.get(node) ?? refuse("unknown-node", `${node} is no member, so it can hold no shard`);
     if (!isInside(home, member.region))
       refuse("outside-home", `${node} is in region ${member.region}, which is no region of home ${home.home}`);
+    if (holders.awaitsRestore) refuse("wrong-state", `shard ${shard} waits for \`starling restore --shards\``);
     if (holders.holds.includes(node)) refuse("wrong-state", `${node} holds shard ${shard} already`);
   } else if (!holders.holds.includes(node)) refuse("wrong-state", `${node} doesn't hold shard ${shard}`);
   else if (holders.holds.length === 1)
@@ -58,7 +59,10 @@ function stepped(state: ControlState, home: Readonly<Home>, holders: Holders, st
 export function reportHolder(state: ControlState, command: CommandOf<"holder-report">, version: number): ControlState {
   const { member } = command;
   let { homes } = state;
-  for (const shard of command.opened) homes = withHolders(homes, shard, (one) => opened(one, member)) ?? homes;
+  const { region = "" } = state.members.get(member) ?? {};
+  const withFolder = (one: Holders, home: Readonly<Home>): Holders =>
+    one.awaitsRestore && isInside(home, region) ? { holds: [member] } : opened(one, member);
+  for (const shard of command.opened) homes = withHolders(homes, shard, withFolder) ?? homes;
   for (const { shard, since } of command.done)
     homes = withHolders(homes, shard, (one) => done(one, member, since, version)) ?? homes;
   return homes === state.homes ? state : withHomes(state, homes, version);

@@ -61,6 +61,8 @@ const holdersSchema = z.strictObject({
   holds: nodesSchema,
   /** First holders of a new home that have not made their folder yet. Any other holder without a folder has lost its copy. */
   unopened: nodesSchema.min(1).exactOptional(),
+  /** The cluster was restored without this shard. No holder begins it empty: the node that gets its folder from a restore holds it. */
+  awaitsRestore: z.literal(true).exactOptional(),
   /** One change at a time, so that majorities before and after the change always share a node. */
   change: changeSchema.exactOptional(),
 });

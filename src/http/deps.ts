@@ -44,7 +44,7 @@ export interface HttpDeps {
   /** The shards that this node holds, and the ways to all others. Absent in an API over one replica alone. */
   readonly placement?: Placement;
   readonly others: Others;
-  readonly bucketKeys: Pick<BucketKeys, "wrap" | "states" | "openEntry">;
+  readonly bucketKeys: Pick<BucketKeys, "wrap" | "mustOpen" | "states" | "openEntry">;
   readonly audit: AuditLog;
   /** Reads this node's settings again, and takes over what can change while it runs. Throws InputError `bad-config`. */
   readonly reload: (asking: { readonly by: string; readonly from: string; readonly request: string }) => Reloaded;

@@ -109,7 +109,7 @@ const OWN_OPERATIONS: Readonly<Record<string, Described>> = {
   "post /cluster/gossip/keys": { id: "changeGossipKeys", json: cluster.gossipKeys },
   "get /cluster/gossip/seeds": { id: "listSeedSources", json: cluster.seedSources },
   "get /cluster/events": { id: "streamEvents" },
-  "post /cluster/offer": { id: "offerEntries", json: cluster.offered },
+  "post /cluster/offer": { id: "offerEntries", json: backup.offered },
   "post /cluster/repair": { id: "startRepair", json: cluster.operation, headers: PROGRESS },
   "get /cluster/repair": { id: "getRepair", json: cluster.operation },
   "get /v1/backup": { id: "getBackup", json: backup.backups },

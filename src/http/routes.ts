@@ -302,7 +302,7 @@ function clusterRoutes(api: Api): Route[] {
       method: "post",
       path: "/cluster/offer",
       summary: "Takes log entries from a backup of this cluster, as `starling restore --offer` sends them",
-      query: ["proof"],
+      query: ["proof", "shard"],
       body: { [OFFER_TYPE]: bytes },
       answers: {
         200: "The entries were taken. `gaps` names entries that must come first.",
@@ -352,7 +352,7 @@ function backupRoutes(api: Api): Route[] {
     {
       method: "post",
       path,
-      summary: "Begins a backup of this node's data, or joins the one that runs",
+      summary: "Begins a backup of this node's data and of all shards, or joins the one that runs",
       body: { [JSON_BODY]: backupSchema },
       answers: { 202: "see Location", 409: "`backup-running`: a backup to another place" },
       handle: (call) => startBackup(api, call),

@@ -79,8 +79,11 @@ export const NODE_METRICS: Metrics = {
 
   // ---- backups
   starling_backup_last_seconds: gauge(
-    "When the cluster's newest backup was made, in seconds since 1970. Each node looks once a minute.",
-    ({ backups }) => (backups?.newest ? backups.newest.atMs / 1_000 : null),
+    "When the cluster's newest backup was made, in seconds since 1970; with homes, that of the shard that has waited longest. Each node looks once a minute.",
+    ({ backups }) => {
+      const ofShards = backups?.shards ? backups.shards.oldest.atMs : Number.POSITIVE_INFINITY;
+      return backups?.newest && ofShards !== null ? Math.min(backups.newest.atMs, ofShards) / 1_000 : null;
+    },
   ),
   starling_backup_late: gauge(
     "1 while the newest backup is older than `backup.every` allows.",

@@ -10,6 +10,8 @@ export interface BackupFigures {
   /** Where they go; empty: nowhere. */
   readonly to: string;
   readonly newest: { readonly atMs: number } | null;
+  /** Absent without homes. `atMs` is null while some shard has no backup. */
+  readonly shards?: { readonly oldest: { readonly atMs: number | null } };
   readonly isLate: boolean;
   readonly failures: number;
 }

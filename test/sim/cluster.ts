@@ -48,6 +48,7 @@ export interface SimClusterOptions {
   readonly engine?: (name: string) => Engine;
   /** More of what a node's process gives it. */
   readonly extras?: (world: World) => NodeExtras;
+  readonly wrappingKeys?: (name: string) => WrappingKeys;
   /** Hears every log line. */
   readonly onLog?: (line: LogLine) => void;
 }
@@ -169,7 +170,8 @@ export class SimCluster {
     member.node = node;
     member.running = null;
     member.failure = null;
-    const world = { ...node.world, disk: this.#observed(node), log: this.#heard(node), wrappingKeys: WRAPPING_KEYS };
+    const wrappingKeys = this.#options.wrappingKeys?.(name) ?? WRAPPING_KEYS;
+    const world = { ...node.world, disk: this.#observed(node), log: this.#heard(node), wrappingKeys };
     const { raft, tables, extras } = this.#options;
     const queries = tables && { queries: { files: tables(name), engine: this.#options.engine?.(name) ?? null } };
     const tuning = this.#options.tuning?.(name) ?? {};

@@ -107,6 +107,8 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "src/queries/homes",
       "src/peer/frames.ts",
       "src/replication/exchange/bodies.ts",
+      "src/replication/sealing/key-questions.ts",
+      "src/backup/making/asking-holders.ts",
       "src/control",
       "src/plane/requests.ts",
       "src/gateways/automerge-repo.ts",

@@ -9,6 +9,22 @@ import { type ArchiveWorld, KEY_BYTES, Sealing } from "./sealing.ts";
 export const FILE_BYTES_MAX: number = 64 * 2 ** 20;
 const MANIFEST = /^(\d{8}T\d{6}\.\d{3}Z)-([a-z0-9-]+)-([0-9a-f]{32})$/;
 
+/** A shard's folder is named by its number, too: a home that is made again has shards with the same names. */
+const SHARD_FOLDER = /^([a-z0-9-]+\.\d+)-(\d+)$/;
+const EVERYWHERE = "everywhere";
+
+export interface ShardName {
+  /** Such as `eu.7`. */
+  readonly name: string;
+  readonly number: number;
+}
+
+/** A shard that has backups in a place. */
+export interface ShardBackups extends ShardName {
+  /** The names of its manifests, the oldest first. */
+  readonly names: readonly string[];
+}
+
 /** A cluster that has backups somewhere. */
 export interface ClusterBackups {
   readonly id: string;
@@ -19,12 +35,14 @@ export interface ClusterBackups {
   readonly lastMs: number;
 }
 
-/** The backups of one cluster in a target: files named by their content, which never change, and a manifest for each backup. */
+/** The backups of one replica of a cluster in a target: files named by their content, which never change, and a manifest for each backup. */
 export class Archive {
   readonly target: Target;
   readonly #world: ArchiveWorld;
   readonly folder: string;
+  readonly #key: Uint8Array | null;
   readonly #sealing: Sealing | null;
+  #replica = EVERYWHERE;
 
   /** @param key 32 bytes, from `backup.key_file`; null: files are only compressed
    *  @param folder if given, an archive that is there already. Without its key, only the manifests of a sealed one can be read */
@@ -32,6 +50,7 @@ export class Archive {
     assert(key === null || key.length === KEY_BYTES, `the key of an archive has ${KEY_BYTES} bytes`);
     this.target = target;
     this.#world = world;
+    this.#key = key;
     this.#sealing = key && new Sealing(world, key);
     this.folder = folder ?? folderOf(clusterId, this.#sealing);
   }
@@ -58,6 +77,39 @@ export class Archive {
     return found.sort((a, b) => b.lastMs - a.lastMs);
   }
 
+  /** `everywhere`, or the name of a shard. */
+  get replica(): string {
+    return this.#replica;
+  }
+
+  /** The archive of one shard of this cluster. Shards lie beside this archive's folder, so that no listing of that folder has their files. */
+  ofShard({ name, number }: ShardName): Archive {
+    const archive = new Archive(this.#world, this.target, "", this.#key, `${this.folder}+shards/${name}-${number}`);
+    archive.#replica = name;
+    return archive;
+  }
+
+  /** The same cluster's archive in another place. */
+  in(target: Target): Archive {
+    return new Archive(this.#world, target, "", this.#key, this.folder);
+  }
+
+  /** Returns the shards of this cluster that have backups here, by their numbers. Their homes may have been removed. */
+  async shards(): Promise<ShardBackups[]> {
+    const found = new Map<string, string[]>();
+    for await (const { name } of this.target.list(`${this.folder}+shards`)) {
+      const [, folder = "", kind, file = ""] = name.split("/");
+      const manifest = file.replace(/\.json\.gz$/, "");
+      if (kind !== "manifest" || !MANIFEST.test(manifest)) continue;
+      if (!found.get(folder)?.push(manifest)) found.set(folder, [manifest]);
+    }
+    const shards = [...found].flatMap(([folder, names]) => {
+      const [, name, number] = SHARD_FOLDER.exec(folder) ?? [];
+      return name === undefined ? [] : [{ name, number: Number(number), names: names.sort(compareText) }];
+    });
+    return shards.sort((a, b) => a.number - b.number);
+  }
+
   /** Returns the names of all manifests, the oldest first. A name begins with the time: `timeOfManifest` reads it. */
   async names(): Promise<string[]> {
     const names: string[] = [];
@@ -77,7 +129,7 @@ export class Archive {
     const isRight = this.#sealing ? this.#sealing.sumOf(bytes) === sum : isPlain;
     const manifest = isRight || !this.#sealing ? await readManifest(this.#world, name, bytes) : null;
     // Without the key, the sum of a sealed manifest can't be checked.
-    if (manifest && (isRight || manifest.isSealed)) return manifest;
+    if (manifest?.replica === this.#replica && (isRight || manifest.isSealed)) return manifest;
     throw new InputError("backup-damaged", `${this.pathOfManifest(name)} is damaged`);
   }
 
@@ -92,14 +144,21 @@ export class Archive {
     return inTurns(await this.names(), (name) => this.manifest(name));
   }
 
-  /** Compresses, seals and stores a file. The same content makes the same file, so nothing is changed that a backup has already. */
-  async put(kind: BackupFile["kind"], plain: Uint8Array, partitions?: readonly number[]): Promise<BackupFile> {
+  /** Compresses, seals and stores a file. The same content makes the same file, so nothing is changed that a backup has already.
+   *  @param kept files that the newest backup names. These aren't stored again */
+  async put(
+    kind: BackupFile["kind"],
+    plain: Uint8Array,
+    partitions?: readonly number[],
+    kept: readonly BackupFile[] = [],
+  ): Promise<BackupFile> {
     assert(plain.length <= FILE_BYTES_MAX, `a file of a backup has at most ${FILE_BYTES_MAX} bytes`);
     const packed = await this.#world.archives.compress(plain);
     const bytes = this.#sealing?.seal(kind, packed) ?? packed;
     const file = { kind, name: toHex(this.#world.sha256(bytes)), sizeBytes: bytes.length };
     // Also if the file is there: an old one that no backup names could be removed at any time.
-    await this.target.put(this.pathOf(file), bytes);
+    if (!kept.some((one) => one.kind === kind && one.name === file.name))
+      await this.target.put(this.pathOf(file), bytes);
     return partitions ? { ...file, partitions } : file;
   }
 

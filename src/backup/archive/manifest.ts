@@ -9,8 +9,8 @@ const FORMAT = 1;
 export interface Manifest {
   readonly format: 1;
   readonly cluster: { readonly id: string; readonly name: string };
-  /** Which replica's data this is. */
-  readonly replica: "everywhere";
+  /** Which replica's data this is: `everywhere`, or a shard such as `eu.7`. */
+  readonly replica: string;
   /** The node that made the backup. */
   readonly node: string;
   readonly atMs: number;
@@ -19,6 +19,8 @@ export interface Manifest {
   readonly featureLevel: number;
   /** Which state of the configuration the backup has. Versions of different foundings can't be compared. Absent in older backups. */
   readonly configuration?: { readonly founding: string; readonly version: number } | undefined;
+  /** The homes in that configuration, each with the number of its first shard. Absent if there are none. */
+  readonly homes?: readonly { readonly home: string; readonly first: number; readonly shards: number }[] | undefined;
   readonly layout: { readonly partitionBits: number; readonly leafBits: number };
   /** By partition. */
   readonly partitions: readonly BackedUpPartition[];
@@ -75,12 +77,16 @@ const vector = z.string().regex(/^[A-Za-z0-9+/]*={0,2}$/);
 const schema = z.object({
   format: z.literal(FORMAT),
   cluster: z.object({ id: text, name: text }),
-  replica: z.literal("everywhere"),
+  replica: text,
   node: text,
   atMs: count,
   before: text.nullable(),
   featureLevel: count,
   configuration: z.object({ founding: text, version: count }).optional(),
+  homes: z
+    .array(z.object({ home: text, first: count, shards: count.max(2 ** 12) }))
+    .max(2 ** 10)
+    .optional(),
   layout: z.object({ partitionBits: count.max(16), leafBits: count.max(16) }),
   partitions: z.array(
     z.object({

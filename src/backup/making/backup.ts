@@ -1,4 +1,5 @@
 import { type Layout, VersionVector } from "../../../crdt/index.ts";
+import { EVERYWHERE_NAME } from "../../control/homes.ts";
 import { present } from "../../kernel/assert.ts";
 import { fromBase64, toBase64 } from "../../kernel/bytes.ts";
 import type { ActorId } from "../../kernel/ids.ts";
@@ -8,7 +9,7 @@ import { writtenMsOf } from "../../replication/sealing/bodies.ts";
 import type { World } from "../../world/world.ts";
 import type { Archive } from "../archive/archive.ts";
 import { type Control, encodeControl } from "../archive/contents.ts";
-import type { BackedUpPartition, Manifest, StoredManifest } from "../archive/manifest.ts";
+import type { BackedUpPartition, BackupFile, Manifest, StoredManifest } from "../archive/manifest.ts";
 import { isFullDue } from "../archive/retention.ts";
 import { FileWriter } from "./files.ts";
 import { Pace } from "./pace.ts";
@@ -35,7 +36,10 @@ export interface Progress {
 export type Circumstances = Pick<Manifest, "cluster" | "node" | "featureLevel" | "owners" | "bucketKeys">;
 
 /** The configuration, and what a manifest says about it. */
-export type NamedControl = Control & Pick<Manifest, "configuration">;
+export interface NamedControl extends Control, Pick<Manifest, "configuration" | "homes"> {
+  /** Changes when a bucket gets another home. */
+  readonly mapVersion?: number | undefined;
+}
 
 export interface BackupOptions {
   readonly data: StoredData;
@@ -93,12 +97,15 @@ class Backup {
   async make(): Promise<StoredManifest> {
     const { data, archive, world, before, progress } = this.#o;
     // First: a node that knows no configuration yet must not read its data for nothing.
-    const { configuration, ...agreed } = this.#o.control();
-    const control = await archive.put("control", encodeControl(agreed));
+    let agreed = this.#o.control();
+    let control = await this.#putControl(agreed);
     const parts = await this.#begin(await data.moment());
     for (const part of parts) if (part.rowsAt) part.from = commonOf(part.from, part.rowsAt);
     const now = await data.moment();
     const atMs = Math.floor(world.clock.wallMs());
+    // Rows may take long, and a restore must know where buckets lived at the time of the backup.
+    const later = this.#o.control();
+    if (later.mapVersion !== agreed.mapVersion) [agreed, control] = [later, await this.#putControl(later)];
     for (const part of parts) {
       await this.#addLog(part, present(now[part.id], "all partitions are there"));
       progress.partitionsDone += 1;
@@ -107,10 +114,11 @@ class Backup {
     const manifest: Manifest = {
       ...this.#o.circumstances(),
       format: 1,
-      replica: "everywhere",
+      replica: archive.replica,
       atMs,
       before: before?.name ?? null,
-      configuration,
+      configuration: agreed.configuration,
+      homes: agreed.homes,
       layout: this.#o.layout,
       partitions: parts.map((part) => told(part, present(now[part.id], "all partitions are there"))),
       files,
@@ -118,6 +126,13 @@ class Backup {
     await this.#step([]);
     // Read again: only what can be read is a backup.
     return archive.manifest(await archive.putManifest(manifest));
+  }
+
+  /** Many shards would store the same configuration again and again. A backup with all rows does, in case the file was lost. */
+  #putControl({ state, salt, bucketKeys }: Control): Promise<BackupFile> {
+    const { archive, before, world } = this.#o;
+    const isKept = archive.replica !== EVERYWHERE_NAME && !isFullDue(before, world.clock.wallMs());
+    return archive.put("control", encodeControl({ state, salt, bucketKeys }), undefined, isKept ? before?.files : []);
   }
 
   /** Decides where each partition goes on from, and stores the rows of those that begin anew. */

@@ -7,7 +7,7 @@ import type { StoredManifest } from "../archive/manifest.ts";
 import { removeOld } from "../archive/retention.ts";
 import { LogGrowth } from "./growth.ts";
 import { type BackupRun, BackupRuns, type Ended, type NewestBackup, type RunOptions, reasonOf } from "./runs.ts";
-import { growthOfTurn, intervalOf, lateAfterMs, turnOf } from "./schedule.ts";
+import { growthOfTurn, intervalOf, lateAfterMs, type Queued, turnOf } from "./schedule.ts";
 
 /** How often each node looks at the newest backup, at least: health and metrics show it. */
 const LOOK_MS = 60_000;
@@ -30,14 +30,33 @@ export interface BackupsView {
   readonly to: string;
   /** The cluster's newest backup there; null if there is none, or if this node could not look yet. */
   readonly newest: NewestBackup | null;
-  /** True if the newest backup is too old. */
+  /** True if the newest backup is too old, or that of a shard. */
   readonly isLate: boolean;
+  /** Absent without homes. */
+  readonly shards?: ShardsView;
   /** The newest backup that this node makes or made. */
   readonly run: BackupRun | null;
   /** Why the last attempt to look for backups, or to make one, failed; null if it did not. */
   readonly trouble: string | null;
   /** Failed attempts since the start. */
   readonly failures: number;
+}
+
+/** What the holders of all shards have told of their backups. */
+export interface ShardsView {
+  readonly count: number;
+  /** The shard whose newest backup is the oldest one. `atMs` is null if no backup of it is known. */
+  readonly oldest: { readonly shard: string; readonly atMs: number | null };
+}
+
+/** What differs for a shard, of which a node has many. */
+export interface AsShard {
+  /** Runs the job when the node has room for another backup. */
+  readonly queue: <T>(job: () => Promise<T>) => Promise<T>;
+  /** See `Turn`. @param lastMs when the newest backup was made */
+  readonly isLast: (lastMs: number) => boolean;
+  /** Called with the time of the newest backup, whenever this node has found or made one. */
+  readonly onNewest: (atMs: number | null) => void;
 }
 
 export interface BackupsOptions extends RunOptions {
@@ -49,9 +68,10 @@ export interface BackupsOptions extends RunOptions {
   readonly logBytes: () => Promise<number>;
   /** All nodes that make backups, this one included. */
   readonly nodes: () => readonly string[];
+  readonly asShard?: AsShard;
 }
 
-/** Makes backups on a schedule, and on request. */
+/** Makes backups of one replica on a schedule, and on request. */
 export class Backups {
   readonly #o: BackupsOptions;
   readonly #world: RunOptions["world"];
@@ -64,6 +84,7 @@ export class Backups {
   /** When this node first looked for backups in the place where they go now. */
   #since: { readonly to: string; readonly atMs: number } | null = null;
   #newest: NewestBackup | null = null;
+  #hurriedMs: number | null = null;
   #trouble: string | null = null;
   #failures = 0;
 
@@ -117,6 +138,27 @@ export class Backups {
     return this.#runs.begin(place);
   }
 
+  /** Makes a backup where backups go on schedule, with all that the replica has now. Resolves when it has ended. */
+  makeOne(): Promise<BackupRun> {
+    return this.#queued(async () => {
+      await this.#runs.idle;
+      if (this.#isStopped) throw new InputError("stopping", "the node or the shard was stopped");
+      const run = this.begin(null);
+      await this.#runs.idle;
+      return run;
+    });
+  }
+
+  /** Makes the next backup due now. */
+  hurry(): void {
+    this.#hurriedMs = Math.floor(this.#world.clock.wallMs());
+    if (this.#timer && !this.#isStopped) void this.#turn();
+  }
+
+  #queued<T>(job: () => Promise<T>): Promise<T> {
+    return this.#o.asShard ? this.#o.asShard.queue(job) : job();
+  }
+
   /** Checks a place that a request names, by its name alone. The node writes there with its own rights, which may be more than those of the
    *  caller. It only adds files, in a folder that has the cluster's id as its name, and never changes or shows the files of others. */
   #checkAsked(place: string): void {
@@ -143,6 +185,7 @@ export class Backups {
         this.#growth.note(this.#world.clock.wallMs(), sizeBytes, config.replication.logMaxBytes);
       } catch (error) {
         // The store reports its failures itself, and a stopping node closes it under this.
+        if (this.#isStopped) return;
         this.#world.log.debug("backup.log-not-measured", { reason: reasonOf(error) });
       }
     if (this.#isStopped) return;
@@ -153,9 +196,21 @@ export class Backups {
 
   get #hasLogGrown(): boolean {
     if (this.#newest === null || this.#settings.to === "") return false;
-    const { config, nodes } = this.#o;
-    const mostBytes = growthOfTurn({ node: config.node.id, nodes: nodes() }, config.replication.logMaxBytes);
+    const mostBytes = growthOfTurn(this.#queue, this.#o.config.replication.logMaxBytes);
     return this.#growth.bytesSince(this.#newest.atMs) >= mostBytes;
+  }
+
+  get #queue(): Queued {
+    const { config, nodes, shard, asShard } = this.#o;
+    const isLast = this.#newest !== null && asShard?.isLast(this.#newest.atMs) === true;
+    return { node: config.node.id, nodes: nodes(), skipped: shard?.number ?? 0, isLast };
+  }
+
+  /** How long until it is this node's turn, by the newest backup that it knows of. */
+  get #leftMs(): number {
+    if (this.#hasLogGrown) return 0;
+    const times = { lastMs: this.#newest?.atMs ?? null, sinceMs: this.#since?.atMs ?? 0, hurriedMs: this.#hurriedMs };
+    return turnOf({ ...this.#queue, ...times, everyMs: this.#settings.everyMs }) - this.#world.clock.wallMs();
   }
 
   /** Looks at the newest backup, and makes one if it is this node's turn. The settings may have changed since the last time. */
@@ -164,32 +219,52 @@ export class Backups {
     this.#timer = null;
     const { to, everyMs } = this.#settings;
     let waitMs = everyMs * AGAIN_PART;
-    if (to !== "") {
-      if (this.#since?.to !== to) [this.#since, this.#newest] = [{ to, atMs: this.#world.clock.wallMs() }, null];
-      try {
-        this.#newest = await this.#runs.newestIn(await this.#runs.open(to));
-        waitMs = (await this.#act(to, this.#since?.atMs ?? 0)) ?? waitMs;
-      } catch (error) {
-        this.#failed(to, reasonOf(error));
-      }
-    }
+    if (to !== "") waitMs = this.#restMs(to) ?? (await this.#queued(() => this.#look(to))) ?? waitMs;
     if (this.#isStopped) return;
     this.#timer = this.#world.timers.after(Math.min(LOOK_MS, Math.max(AGAIN_MS_MIN, waitMs)), () => void this.#turn());
   }
 
+  /** A holder looks into the archive of a shard once, and then only at its turn: each look is a request to S3. Null: look now. */
+  #restMs(to: string): number | null {
+    if (!this.#o.asShard) return null;
+    if (!this.#o.isFit()) return FIT_MS;
+    const leftMs = this.#since?.to === to && this.#trouble === null ? this.#leftMs : 0;
+    return leftMs > 0 ? leftMs : null;
+  }
+
+  async #look(to: string): Promise<number | null> {
+    if (this.#isStopped) return null;
+    if (this.#since?.to !== to) {
+      this.#since = { to, atMs: this.#world.clock.wallMs() };
+      this.#found(null);
+    }
+    try {
+      this.#found(await this.#runs.newestIn(await this.#runs.open(to)));
+      return await this.#act(to);
+    } catch (error) {
+      this.#failed(to, reasonOf(error));
+      return null;
+    }
+  }
+
+  #found(newest: NewestBackup | null): void {
+    this.#newest = newest;
+    this.#o.asShard?.onNewest(newest?.atMs ?? null);
+  }
+
   /** Makes a backup if it is this node's turn. Else returns how long to wait. */
-  async #act(to: string, sinceMs: number): Promise<number | null> {
-    const { config, nodes, isFit } = this.#o;
-    const turn = { node: config.node.id, nodes: nodes(), everyMs: this.#settings.everyMs, sinceMs };
-    const leftMs = turnOf({ ...turn, lastMs: this.#newest?.atMs ?? null }) - this.#world.clock.wallMs();
-    if (leftMs > 0 && !this.#hasLogGrown) {
+  async #act(to: string): Promise<number | null> {
+    const [leftMs, hurriedMs] = [this.#leftMs, this.#hurriedMs];
+    if (leftMs > 0) {
       this.#trouble = null;
       return leftMs;
     }
-    if (!isFit()) return FIT_MS;
+    if (!this.#o.isFit()) return FIT_MS;
     if (this.#runs.isRunning || this.#isStopped) return null;
-    this.#runs.begin(to);
+    const run = this.#runs.begin(to, this.#o.asShard && this.#newest);
     await this.#runs.idle;
+    if (this.#hurriedMs !== hurriedMs) return 0;
+    if (run.ended?.made) this.#hurriedMs = null;
     return null;
   }
 
@@ -199,7 +274,7 @@ export class Backups {
     this.#trouble = null;
     this.#world.log.info("backup.made", { to, name, files: files.length, storedBytes: progress.storedBytes });
     if (to !== this.#settings.to || !archive) return;
-    this.#newest = { name, atMs };
+    this.#found({ name, atMs });
     if (ended.made.partitions.every(({ rowsAt }) => rowsAt !== null)) await this.#removeOld(archive, ended.made);
   }
 

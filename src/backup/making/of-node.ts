@@ -1,70 +1,69 @@
-import type { Config } from "../../config/types.ts";
-import { toHex } from "../../kernel/bytes.ts";
-import type { PlaneApi } from "../../plane/api.ts";
-import { Unavailable } from "../../replication/api.ts";
-import type { Replica } from "../../replication/replica.ts";
-import { readableOf } from "../../replication/sealing/bodies.ts";
-import type { BucketKeys } from "../../replication/sealing/bucket-keys.ts";
+import { type ControlState, sorted } from "../../control/state.ts";
+import type { Placement } from "../../placement/placement.ts";
 import type { Closer } from "../../storage/closing.ts";
-import type { Store } from "../../storage/store.ts";
 import type { World } from "../../world/world.ts";
-import type { Circumstances, NamedControl } from "./backup.ts";
-import { Backups } from "./backups.ts";
-import { configurationOf } from "./configuration.ts";
+import { askHolders } from "./asking-holders.ts";
+import { Backups, type BackupsView } from "./backups.ts";
+import { onOtherText, optionsOf, type ReplicaParts } from "./of-replica.ts";
+import { ShardBackups } from "./of-shards.ts";
+import type { BackupRun } from "./runs.ts";
 
-export interface NodeParts {
-  readonly config: Config;
+export interface NodeParts extends Omit<ReplicaParts, "world"> {
   readonly world: World;
-  readonly replica: Replica;
-  readonly plane: Pick<PlaneApi, "state">;
-  readonly bucketKeys: Pick<BucketKeys, "kept">;
+  readonly placement: Placement;
 }
 
-/** Lets a node make backups. Null in a World without places for them.
- *  @param store the store below the one that opens encrypted buckets */
-export function openBackups(parts: NodeParts, store: Store, closers: Closer[]): Backups | null {
-  const { config, world, replica } = parts;
-  const { archives } = world;
-  if (!archives) return null;
-  const backups = new Backups({
-    config,
-    world: { ...world, archives },
-    layout: replica.layout,
-    data: replica.stored({ store, readable: readableOf }),
-    logBytes: async () => (await store.logSize()).bytes,
-    nodes: () => replica.owners.all.map(({ id }) => id),
-    isFit: () => parts.plane.state !== null && replica.owners.notServing === null && replica.readiness.check().ready,
-    isClockSuspect: () => replica.status().clock.suspect,
-    circumstances: () => circumstancesOf(parts),
-    control: () => controlOf(parts),
-  });
-  closers.push(() => backups.stop());
-  backups.start();
-  return backups;
+/** Lets a node make backups. Null in a World without places for them. */
+export function openBackups(given: NodeParts, closers: Closer[]): NodeBackups | null {
+  const { archives } = given.world;
+  return archives ? new NodeBackups({ ...given, world: { ...given.world, archives } }, closers) : null;
 }
 
-function circumstancesOf({ config, replica, plane }: NodeParts): Circumstances {
-  const peers = new Map(replica.status().peers.map((peer) => [peer.node, peer]));
-  const { id, name } = config.cluster;
-  return {
-    cluster: { id, name: plane.state?.cluster.name ?? name },
-    node: replica.node,
-    featureLevel: replica.owners.featureLevel,
-    owners: replica.owners.others.map(({ id: node, region }) => {
-      const { link, behindEntries = null, heardMs = null } = peers.get(node) ?? {};
-      return { node, region, isLinked: link === "up", behindEntries, heardMs: heardMs && Math.floor(heardMs) };
-    }),
-    bucketKeys: [...(plane.state?.bucketKeys.values() ?? [])].map(({ bucket, fingerprint, wrapped }) => ({
-      bucket,
-      fingerprint: wrapped === null ? null : fingerprint,
-    })),
-  };
+/** A node's part in backups: of the data that every node holds, and of shards. */
+export class NodeBackups {
+  readonly #parts: ReplicaParts & NodeParts;
+  readonly #everywhere: Backups;
+  readonly #shards: ShardBackups;
+  /** The last backup with shards that somebody asked this node for. */
+  #asked: { readonly run: BackupRun; readonly shards: NonNullable<BackupRun["shards"]> } | null = null;
+
+  constructor(parts: ReplicaParts & NodeParts, closers: Closer[]) {
+    this.#parts = parts;
+    this.#everywhere = new Backups(optionsOf(parts));
+    closers.push(() => this.#everywhere.stop());
+    this.#everywhere.start();
+    // Moments between two backups that differ in this can't be restored, so the second one comes at once.
+    closers.push(onOtherText(parts.plane, placesOf, () => this.#everywhere.hurry()));
+    this.#shards = new ShardBackups(parts, closers);
+  }
+
+  view(): BackupsView {
+    const own = this.#everywhere.view();
+    const asked = this.#asked;
+    // Whoever waits for the shards must not lose sight of them when a backup begins on schedule.
+    const isShown = asked && (own.run === asked.run || (asked.shards.endedMs ?? Infinity) >= startOf(own.run));
+    return this.#shards.addTo(isShown ? { ...own, run: { ...asked.run, shards: asked.shards } } : own);
+  }
+
+  /** Begins a backup of all data, or joins the one that runs. Throws InputError if it can't go there.
+   *  @param to where a request wants the data that every node holds; null: where backups go on schedule. Shards never go to the place
+   *    of a request, which may lie outside their regions */
+  begin(to: string | null): BackupRun {
+    const { plane, placement, world } = this.#parts;
+    const run = this.#everywhere.begin(to);
+    if (!plane.state?.homes.size) return run;
+    const { shards: running } = this.#asked ?? {};
+    const parts = { world, plane, sending: placement.sending, here: this.#shards };
+    const shards = running?.endedMs === null ? running : askHolders(parts, plane.state);
+    this.#asked = { run, shards };
+    return { ...run, shards };
+  }
 }
 
-function controlOf({ config, plane, bucketKeys }: NodeParts): NamedControl {
-  if (plane.state === null)
-    throw new Unavailable("no-cluster", "this node has heard of no configuration yet: ask another one, or ask again");
-  const { salt } = config.cluster;
-  const configuration = { founding: plane.state.founding, version: plane.state.version };
-  return { state: configurationOf(plane.state), salt: toHex(salt), bucketKeys: bucketKeys.kept, configuration };
+const startOf = (run: BackupRun | null): number => run?.progress.startedMs ?? 0;
+
+/** Where buckets live, and which of them move. */
+function placesOf({ homes, pins, moves }: ControlState): string {
+  const named = sorted(homes).map(({ first, buckets }) => [first, buckets]);
+  return JSON.stringify([named, sorted(pins), sorted(moves).map(({ since }) => since)]);
 }

@@ -4,7 +4,7 @@ import { InputError, InternalError } from "../../kernel/assert.ts";
 import type { StoredData } from "../../replication/copy/stored.ts";
 import type { Archives } from "../../world/archives.ts";
 import type { World } from "../../world/world.ts";
-import { Archive, timeOfManifest } from "../archive/archive.ts";
+import { Archive, type ShardName, timeOfManifest } from "../archive/archive.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
 import { parseBackupKey } from "../archive/sealing.ts";
 import { type Circumstances, makeBackup, type NamedControl, type Progress } from "./backup.ts";
@@ -19,6 +19,26 @@ export interface BackupRun {
   readonly progress: Progress;
   /** Null while it runs. */
   ended: Ended | null;
+  /** Absent unless somebody asked for this backup in a cluster with homes. */
+  readonly shards?: ShardsRun;
+}
+
+/** The backups of all shards that one request has asked their holders for. */
+export interface ShardsRun {
+  readonly count: number;
+  readonly made: ShardMade[];
+  readonly failed: { readonly shard: string; readonly reason: string }[];
+  /** Null until each shard is among `made` or `failed`. */
+  endedMs: number | null;
+}
+
+export interface ShardMade {
+  readonly shard: string;
+  readonly node: string;
+  readonly to: string;
+  readonly storedBytes: number;
+  /** Holders whose latest changes the backup may lack, because they can't be reached. */
+  readonly without: readonly string[];
 }
 
 export type Ended =
@@ -33,13 +53,15 @@ export interface NewestBackup {
 export interface RunOptions {
   readonly config: Pick<Config, "settings" | "cluster">;
   readonly world: World & { readonly archives: Archives };
+  /** Absent for the data that every node holds. */
+  readonly shard?: ShardName;
   readonly layout: Layout;
   readonly data: StoredData;
   readonly circumstances: () => Circumstances;
   readonly control: () => NamedControl;
 }
 
-/** Makes backups of this node's data, one at a time. */
+/** Makes backups of one replica of this node, one at a time. */
 export class BackupRuns {
   readonly #o: RunOptions;
   #isStopped = false;
@@ -63,8 +85,9 @@ export class BackupRuns {
     this.#isStopped = true;
   }
 
-  /** Begins a backup, or joins the one that runs. Throws InputError if that one goes to another place. */
-  begin(to: string): BackupRun {
+  /** Begins a backup, or joins the one that runs. Throws InputError if that one goes to another place.
+   *  @param newest given if the caller has just looked for the newest backup there */
+  begin(to: string, newest?: NewestBackup | null): BackupRun {
     const { last } = this;
     if (last?.ended === null && last.to === to) return last;
     if (last?.ended === null)
@@ -74,11 +97,11 @@ export class BackupRuns {
     const progress = { startedMs, rows: 0, entries: 0, partitionsDone: 0, partitions, storedBytes: 0 };
     const run: BackupRun = { id: `backup-${startedMs.toString(36)}`, to, progress, ended: null };
     this.last = run;
-    this.idle = this.#make(run);
+    this.idle = this.#make(run, newest);
     return run;
   }
 
-  async #make(run: BackupRun): Promise<void> {
+  async #make(run: BackupRun, newest: NewestBackup | null | undefined): Promise<void> {
     const { world } = this.#o;
     let archive: Archive | null = null;
     let ended: Ended;
@@ -87,23 +110,26 @@ export class BackupRuns {
       const made = await makeBackup({
         ...this.#o,
         archive,
-        before: await this.#before(archive),
+        before: await this.#before(archive, newest === undefined ? await this.newestIn(archive) : newest),
         progress: run.progress,
         isOver: () => this.#isStopped,
       });
       ended = { atMs: world.clock.wallMs(), made };
     } catch (error) {
-      ended = { atMs: world.clock.wallMs(), made: null, reason: reasonOf(error) };
+      // A shard's store may have been closed under the backup.
+      const reason = this.#isStopped ? "the node or the shard was stopped" : reasonOf(error);
+      ended = { atMs: world.clock.wallMs(), made: null, reason };
     }
     run.ended = ended;
     if (!this.#isStopped) await this.onEnd(run, ended, archive);
   }
 
   async open(to: string): Promise<Archive> {
-    const { world, config } = this.#o;
+    const { world, config, shard } = this.#o;
     const file = config.settings["backup.key_file"];
     const key = file === "" ? null : parseBackupKey(await world.disk.readText(file, KEY_FILE_BYTES_MAX));
-    return new Archive(world, world.archives.open(to), config.cluster.id, key);
+    const archive = new Archive(world, world.archives.open(to), config.cluster.id, key);
+    return shard ? archive.ofShard(shard) : archive;
   }
 
   /** The newest backup that any node made; null if there is none. */
@@ -116,8 +142,7 @@ export class BackupRuns {
   }
 
   /** The backup that the next one goes on from. If its manifest can't be read, the next one begins anew. */
-  async #before(archive: Archive): Promise<StoredManifest | null> {
-    const newest = await this.newestIn(archive);
+  async #before(archive: Archive, newest: NewestBackup | null): Promise<StoredManifest | null> {
     if (newest === null) return null;
     try {
       const manifest = await archive.manifest(newest.name);

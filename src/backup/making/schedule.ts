@@ -5,11 +5,25 @@ export interface Turn {
   readonly node: string;
   /** The nodes that make backups, this one included. */
   readonly nodes: readonly string[];
+  /** How many of them, by their ids, let the others go first. Shards differ in this, so that all holders have work. */
+  readonly skipped?: number;
+  /** True if this node lets all others go first. */
+  readonly isLast?: boolean;
   readonly everyMs: number;
   /** When the newest backup was made; null if there is none. */
   readonly lastMs: number | null;
   /** When this node first looked for a backup. */
   readonly sinceMs: number;
+  /** When something happened that the next backup should have at once. */
+  readonly hurriedMs?: number | null;
+}
+
+export type Queued = Pick<Turn, "node" | "nodes" | "skipped" | "isLast">;
+
+function nodesBefore({ node, nodes, skipped = 0, isLast }: Queued): number {
+  if (isLast) return nodes.length;
+  const smaller = nodes.filter((other) => other < node).length;
+  return skipped === 0 || nodes.length === 0 ? smaller : (smaller + (nodes.length - 1) * skipped) % nodes.length;
 }
 
 /** By what part of the interval each further node waits longer than the one before it. */
@@ -17,9 +31,10 @@ const LATER_PART = 1 / 10;
 
 /** Returns the time at which this node makes the next backup, unless another one has made it by then. The node with the smallest id acts
  *  as soon as a backup is due, the next one when it is late by a tenth of the interval, and so on. */
-export function turnOf({ node, nodes, everyMs, lastMs, sinceMs }: Turn): number {
-  const before = nodes.filter((other) => other < node).length;
-  return (lastMs ?? sinceMs - everyMs) + everyMs * (1 + before * LATER_PART);
+export function turnOf({ everyMs, lastMs, sinceMs, hurriedMs = null, ...queued }: Turn): number {
+  const dueMs = lastMs === null ? sinceMs : lastMs + everyMs;
+  const isHurried = hurriedMs !== null && hurriedMs > (lastMs ?? 0);
+  return (isHurried ? Math.min(dueMs, hurriedMs) : dueMs) + everyMs * nodesBefore(queued) * LATER_PART;
 }
 
 const OFTEN_MS_MIN = 60_000;
@@ -37,8 +52,8 @@ const LATER_NODES_MAX = 5;
 
 /** Returns by how many bytes this node's log may grow after a backup until this node makes the next one. The rest of the log is room for
  *  the writes that come until the backup has read it. Nodes take turns as in `turnOf`. */
-export function growthOfTurn({ node, nodes }: Pick<Turn, "node" | "nodes">, logMaxBytes: number): number {
-  const before = Math.min(LATER_NODES_MAX, nodes.filter((other) => other < node).length);
+export function growthOfTurn(queued: Queued, logMaxBytes: number): number {
+  const before = Math.min(LATER_NODES_MAX, nodesBefore(queued));
   return (logMaxBytes / BACKUPS_OF_LOG) * (1 + before * LATER_PART);
 }
 

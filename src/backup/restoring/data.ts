@@ -21,6 +21,8 @@ export interface Place {
   /** The node to which the data will belong. Its data directory must be empty, and its cluster must have the salt of the plan. */
   readonly config: Config;
   readonly world: World;
+  /** Set if the directory is the folder of a shard. */
+  readonly use?: "shard";
 }
 
 export interface Wishes<T> {
@@ -50,7 +52,7 @@ export async function makeData<T = null>(plan: Plan, place: Place, wishes: Wishe
   await fillRows(plan, place, wishes);
   const { config, world } = place;
   const { id, region, dataDir } = config.node;
-  const store = await world.disk.openStore(dataDir);
+  const store = await world.disk.openStore(dataDir, place.use);
   let failed: string | null = null;
   const onFailure = (reason: string): void => {
     failed = reason;
@@ -113,14 +115,18 @@ function wantedBy({ chain: { upTo }, atMs }: Plan): (entry: LoggedEntry) => bool
 }
 
 /** Writes the rows as they are in the backup: those of encrypted buckets stay sealed. */
-async function fillRows<T>(plan: Plan, { config, world }: Place, { only, withoutSecrets }: Wishes<T>): Promise<void> {
+async function fillRows<T>(
+  plan: Plan,
+  { config, world, use }: Place,
+  { only, withoutSecrets }: Wishes<T>,
+): Promise<void> {
   const { chain } = plan;
   const isWanted = (row: RowKey): boolean => {
     if (only === undefined) return true;
     const record = isBeside(row) ? recordBeside(row).record : row;
     return record.bucket === only.bucket && record.key.startsWith(only.prefix);
   };
-  const store = await world.disk.openStore(config.node.dataDir);
+  const store = await world.disk.openStore(config.node.dataDir, use);
   try {
     await store.load();
     for (const file of chain.rows)

@@ -1,9 +1,15 @@
 import type { VersionVector } from "../../../crdt/index.ts";
+import { present } from "../../kernel/assert.ts";
+import { folderOf, markOf, SHARD_NOTE, WHOLE_NOTE } from "../../placement/holding/folders.ts";
+import type { Replica } from "../../replication/replica.ts";
+import { DiskFullError } from "../../storage/store.ts";
 import { replayOf } from "./configuration.ts";
 import { type BoundedCounter, countersWithBounds, reopen } from "./counters.ts";
 import { type MadeData, makeData, type Place, type Wishes } from "./data.ts";
 import { foundWith } from "./founding.ts";
+import { type ClusterPlan, withHomesOf } from "./homes.ts";
 import type { Plan } from "./plan.ts";
+import type { ShardPlan } from "./survey.ts";
 
 export interface DirectoryOptions extends Pick<Wishes<unknown>, "only" | "onEntry"> {
   /** Takes over the tokens of clients. */
@@ -12,15 +18,23 @@ export interface DirectoryOptions extends Pick<Wishes<unknown>, "only" | "onEntr
   readonly reopens?: boolean;
 }
 
+export interface RestoredShard extends Pick<MadeData<unknown>, "digest" | "records" | "waiting"> {
+  readonly shard: string;
+  readonly counters: readonly BoundedCounter[];
+}
+
+/** `digest` and `partitions` are of the data that every node holds. The counts include the shards. */
 export interface RestoredDirectory extends Omit<MadeData<unknown>, "result"> {
   readonly counters: readonly BoundedCounter[];
   /** Why parts of the configuration were refused. */
   readonly refused: readonly string[];
+  readonly shards: readonly RestoredShard[];
 }
 
-/** Makes a data directory from backups: that of the first node of a new cluster. The caller writes `cluster.json`. */
+/** Makes a data directory from backups: that of the first node of a new cluster. The caller writes `cluster.json`.
+ *  @param plan if it is that of one replica, the new cluster has no homes, and every node holds that replica's data */
 export async function makeDirectory(
-  plan: Plan,
+  plan: Plan | ClusterPlan,
   place: Place,
   { withTokens = false, reopens = false, ...wishes }: DirectoryOptions = {},
 ): Promise<RestoredDirectory> {
@@ -28,18 +42,43 @@ export async function makeDirectory(
   const { result, ...made } = await makeData(plan, place, {
     ...wishes,
     finally: async (replica) => {
-      const counters = await countersWithBounds(replica);
-      if (reopens) await reopen(replica, counters);
+      const counters = await countersOf(replica, reopens);
       vectors = replica.written();
       return counters;
     },
   });
+  const shards: RestoredShard[] = [];
+  for (const one of "shards" in plan ? plan.shards : []) shards.push(await makeShard(one, place, reopens));
   const nowMs = place.world.clock.wallMs();
   const refused = await foundWith({
     ...place,
     partitionBits: plan.layout.partitionBits,
     wishes: replayOf(plan.state, { withTokens, nowMs, newest: plan.newest }),
     vectors,
+    amend: (state) => ("shards" in plan ? withHomesOf(state, plan, place.config.node.id) : state),
   });
-  return { ...made, counters: result ?? [], refused };
+  const sum = (of: "records" | "waiting"): number => shards.reduce((all, shard) => all + shard[of], made[of]);
+  const counters = [...(result ?? []), ...shards.flatMap((shard) => shard.counters)];
+  return { ...made, records: sum("records"), waiting: sum("waiting"), counters, refused, shards };
+}
+
+/** Makes the folder of one shard in a data directory. */
+export async function makeShard(plan: ShardPlan, { config, world }: Place, reopens: boolean): Promise<RestoredShard> {
+  const { shard } = plan;
+  const inFolder = { ...config, node: { ...config.node, dataDir: folderOf(config, shard.name) } };
+  const finish = async (replica: Replica): Promise<BoundedCounter[]> => {
+    const counters = await countersOf(replica, reopens);
+    if ((await replica.remember(WHOLE_NOTE, "yes")) && (await replica.remember(SHARD_NOTE, markOf(config, shard))))
+      return counters;
+    throw new DiskFullError(`the disk has no room for shard ${shard.name}`);
+  };
+  const place = { config: inFolder, world, use: "shard" } as const;
+  const { digest, records, waiting, result } = await makeData(plan, place, { finally: finish });
+  return { shard: shard.name, digest, records, waiting, counters: present(result, "it was finished") };
+}
+
+async function countersOf(replica: Replica, reopens: boolean): Promise<BoundedCounter[]> {
+  const counters = await countersWithBounds(replica);
+  if (reopens) await reopen(replica, counters);
+  return counters;
 }

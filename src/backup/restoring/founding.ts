@@ -26,6 +26,8 @@ export interface FoundingOptions {
   readonly wishes: readonly Wish[];
   /** One vector for each partition of the restored data. */
   readonly vectors: readonly VersionVector[];
+  /** Adds what no command can say to the first state. */
+  readonly amend: (state: ControlState) => ControlState;
 }
 
 /** Founds a cluster with one node in a data directory, as that node would at its first start, and lets it agree on these wishes. Returns
@@ -36,6 +38,7 @@ export async function foundWith({
   partitionBits,
   wishes,
   vectors,
+  amend,
 }: FoundingOptions): Promise<readonly string[]> {
   const { cluster, node } = config;
   const instance = toHex(world.secretBytes(INSTANCE_BYTES));
@@ -52,7 +55,7 @@ export async function foundWith({
     if (!result.ok) refused.push(`${wish.kind}: ${result.message}`);
   }
   const control = decodeControl(decodeTold(machine.snapshot()).state);
-  const state = withEndedRuns(present(control.state, "it was founded"), vectors, index);
+  const state = amend(withEndedRuns(present(control.state, "it was founded"), vectors, index));
   const snapshot = encodeTold(encodeControl({ ...control, state }), []);
   const raft = await world.disk.openRaftStore(node.dataDir);
   try {

@@ -1,10 +1,13 @@
 import { decodeEntry, includes, VersionVector } from "../../../crdt/index.ts";
+import { fromBase64 } from "../../kernel/bytes.ts";
 import { type ActorId, parseActorId } from "../../kernel/ids.ts";
+import { allShards, EVERYWHERE, type Shard } from "../../placement/map.ts";
 import { readableOf } from "../../replication/sealing/bodies.ts";
 import type { Archive } from "../archive/archive.ts";
 import { decodeLog, encodeLog, type LoggedEntry } from "../archive/contents.ts";
-import { planRestore } from "./plan.ts";
+import { lackingText } from "../archive/shards.ts";
 import { type Receiver, replay } from "./replaying.ts";
+import { Survey } from "./survey.ts";
 
 /** Sends a request to a node of the living cluster. Rejects if the node refuses it. */
 export type Ask = (method: string, path: string, body?: Uint8Array) => Promise<Response>;
@@ -14,18 +17,45 @@ export interface Offered {
   readonly taken: number;
   /** Changes that depend on others which neither the cluster nor the log in the backups has. */
   readonly waiting: number;
+  /** Why shards were left out. Absent without homes. */
+  readonly leftOut?: readonly string[];
 }
 
-/** Gives a living cluster all changes that it lacks and that the log in the backups has. */
-export async function offer(archive: Pick<Archive, "get" | "manifests">, ask: Ask): Promise<Offered> {
-  const { saltProof } = (await planRestore(archive, Number.POSITIVE_INFINITY)).newest.cluster;
-  const receiver: Receiver = {
-    receive: async (entries) => {
-      const answer = await ask("POST", `/cluster/offer?proof=${saltProof}`, encodeLog(entries));
-      return (await answer.json()) as OfferAnswer;
-    },
-    written: async () => vectorsIn((await (await ask("GET", "/v1/partitions")).json()) as PartitionsAnswer),
+/** Gives a living cluster all changes that it lacks and that the log in the backups has. A shard that takes none holds up no other. */
+export async function offer(archive: Archive, ask: Ask): Promise<Offered> {
+  const survey = await Survey.of(archive, Number.POSITIVE_INFINITY);
+  const offerTo = (shard: Shard): Promise<Offered> =>
+    offerOne(survey.archiveOf(shard), receiverOf(shard, survey.newest.cluster.saltProof, ask));
+  let { taken, waiting } = await offerTo(EVERYWHERE);
+  const shards = allShards(survey.newest);
+  if (shards.length === 0) return { taken, waiting };
+  const missing = survey.lacking(shards);
+  const leftOut = missing.length === 0 ? [] : [lackingText(missing)];
+  for (const shard of shards.filter((one) => !missing.includes(one)))
+    try {
+      const offered = await offerTo(shard);
+      [taken, waiting] = [taken + offered.taken, waiting + offered.waiting];
+    } catch (error) {
+      if (!(error instanceof Error)) throw error;
+      leftOut.push(`shard ${shard.name}: ${error.message}`);
+    }
+  return { taken, waiting, leftOut };
+}
+
+function receiverOf({ number }: Shard, proof: string, ask: Ask): Receiver {
+  const isShard = number !== EVERYWHERE.number;
+  const receive = async (entries: readonly LoggedEntry[]): Promise<OfferAnswer> => {
+    const path = `/cluster/offer?proof=${proof}${isShard ? `&shard=${number}` : ""}`;
+    return (await (await ask("POST", path, encodeLog(entries))).json()) as OfferAnswer;
   };
+  const written = async (): Promise<readonly VersionVector[]> =>
+    isShard
+      ? (await receive([])).vectors.map((text) => VersionVector.decode(fromBase64(text)))
+      : vectorsIn((await (await ask("GET", "/v1/partitions")).json()) as PartitionsAnswer);
+  return { receive, written };
+}
+
+async function offerOne(archive: Pick<Archive, "get" | "manifests">, receiver: Receiver): Promise<Offered> {
   // Refused at once if this is another cluster.
   await receiver.receive([]);
   const vectors = await receiver.written();
@@ -57,6 +87,8 @@ async function* lacking(
 
 interface OfferAnswer {
   readonly gaps: readonly unknown[];
+  /** Only from a shard. */
+  readonly vectors: readonly string[];
 }
 
 interface PartitionsAnswer {

@@ -48,7 +48,7 @@ export async function planOf(
   return { archive, chain, atMs, salt: fromHex(then.salt), layout, state, newest, bucketKeys: now.bucketKeys };
 }
 
-function stateIn(bytes: Uint8Array): ControlState {
+export function stateIn(bytes: Uint8Array): ControlState {
   try {
     return decodeState(bytes);
   } catch (error) {

@@ -3,14 +3,23 @@ import { makeConfig } from "../../config/config.ts";
 import { resolveSettings } from "../../config/resolve.ts";
 import type { Config } from "../../config/types.ts";
 import { nodeOfActor } from "../../kernel/ids.ts";
+import { LAYOUT } from "../../replication/replica.ts";
 import type { World } from "../../world/world.ts";
 import type { Archive } from "../archive/archive.ts";
 import type { Chain } from "../archive/chain.ts";
 import { makeData } from "./data.ts";
-import { type DirectoryOptions, makeDirectory, type RestoredDirectory } from "./directory.ts";
+import {
+  type DirectoryOptions,
+  makeDirectory,
+  makeShard,
+  type RestoredDirectory,
+  type RestoredShard,
+} from "./directory.ts";
+import { type Choice, type ClusterPlan, planCluster, planShards } from "./homes.ts";
 import { type Ask, type Offered, offer } from "./offering.ts";
-import { type DatedPlan, type Plan, planOf, planRestore } from "./plan.ts";
+import { type Plan, planOf } from "./plan.ts";
 import { type StartNode, startPrivately } from "./private-node.ts";
+import { type ShardPlan, Survey } from "./survey.ts";
 
 /** Records of one bucket whose keys begin with the prefix. */
 export interface Scope {
@@ -37,11 +46,26 @@ export class Restoring {
     this.#start = start;
   }
 
-  plan(archive: Archive, atMs: number): Promise<DatedPlan> {
-    return planRestore(archive, atMs);
+  /** The plan for a whole cluster. */
+  async plan(archive: Archive, atMs: number, choice: Choice = { region: "" }): Promise<ClusterPlan> {
+    return planCluster(await Survey.of(archive, atMs), choice);
   }
 
-  directory(plan: Plan, config: Config, options: DirectoryOptions): Promise<RestoredDirectory> {
+  /** One plan for each replica in which the bucket lived at that time. */
+  async planBucket(archive: Archive, atMs: number, bucket: string): Promise<ShardPlan[]> {
+    return (await Survey.of(archive, atMs)).plansOfBucket(bucket);
+  }
+
+  /** @param region that of the node which gets these shards */
+  async planShards(archive: Archive, atMs: number, names: string, region: string): Promise<ShardPlan[]> {
+    return planShards(await Survey.of(archive, atMs), names, region);
+  }
+
+  shard(plan: ShardPlan, config: Config, reopens: boolean): Promise<RestoredShard> {
+    return makeShard(plan, { config, world: this.#world }, reopens);
+  }
+
+  directory(plan: ClusterPlan, config: Config, options: DirectoryOptions): Promise<RestoredDirectory> {
     return makeDirectory(plan, { config, world: this.#world }, options);
   }
 
@@ -58,7 +82,7 @@ export class Restoring {
     return partitions.map(({ digest }) => digest);
   }
 
-  /** Shows records of one bucket as they were, by means of a node that only this process can reach.
+  /** Shows one replica's records of a bucket as they were, by means of a node that only this process can reach.
    *  @param dataDir an empty directory for the node's data. The caller removes it */
   async past(plan: Plan, { bucket, prefix }: Scope, dataDir: string): Promise<Past> {
     const world = { ...this.#world, ...keysToRead(this.#world) };
@@ -98,8 +122,11 @@ function onlyKeyOf(plan: Plan, bucket: string): Plan {
   const own = [...plan.newest.bucketKeys].filter(([name]) => name === bucket);
   const keys = JSON.parse(plan.bucketKeys ?? "[]") as readonly { readonly bucket: string }[];
   const known = keys.map((key) => (key.bucket === bucket ? key : { ...key, wrapped: null }));
+  const { archive, chain, atMs, salt, state } = plan;
   return {
-    ...plan,
+    ...{ archive, chain, atMs, salt, state },
+    // The node that shows the records has them in its own store, also those of a shard.
+    layout: { ...plan.layout, leafBits: LAYOUT.leafBits },
     newest: { ...plan.newest, bucketKeys: new Map(own) },
     bucketKeys: known.length === 0 ? null : JSON.stringify(known),
   };

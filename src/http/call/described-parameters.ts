@@ -62,6 +62,7 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
   live: flag.openapi({ description: "Sends the rows first, and then each change of them." }),
   limit: z.int().min(1).max(1_000).openapi({ description: "The most items in one page; the default is 100." }),
   prefix: z.string().openapi({ description: "Only keys that begin with this text." }),
+  shard: z.string().openapi({ description: "The number of a shard of a home." }),
   proof: z.string().openapi({
     description:
       "`saltProof` in the configuration of the cluster that the changes belong to. Another cluster refuses them.",

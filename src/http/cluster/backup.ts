@@ -1,5 +1,5 @@
 import type { OwnerThen } from "../../backup/archive/manifest.ts";
-import type { BackupRun } from "../../backup/making/runs.ts";
+import type { BackupRun, ShardsRun } from "../../backup/making/runs.ts";
 import { type Api, jsonResponse, noteAct, rfc3339 } from "../api/api.ts";
 import { readSmallJsonIfAny } from "../api/control.ts";
 import { backupSchema } from "../api/schemas.ts";
@@ -9,7 +9,7 @@ import type { View } from "../call/json.ts";
 import { ProblemError } from "../call/problem.ts";
 import type { HttpDeps } from "../deps.ts";
 
-/** `POST /v1/backup`: begins a backup of this node's data, or joins the one that runs. `GET /v1/backup` shows its progress. */
+/** `POST /v1/backup`: begins a backup of this node's data and of all shards, or joins the one that runs. `GET /v1/backup` shows its progress. */
 export async function startBackup(api: Api, call: Call): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const { to } = check(backupSchema, await readSmallJsonIfAny(call), "bad-backup");
@@ -21,11 +21,17 @@ export async function startBackup(api: Api, call: Call): Promise<Response> {
 /** `GET /v1/backup`: the cluster's newest backup, and the newest one that this node makes or made. */
 export function getBackup(api: Api, call: Call): Response {
   checkParameters(parseQuery(call.search), []);
-  const { to, newest, isLate, run, trouble, failures } = backupsOf(api).view();
+  const { to, newest, isLate, run, trouble, failures, shards } = backupsOf(api).view();
   return jsonResponse(api, call, {
     node: api.replica.node,
     to: to === "" ? null : to,
     newest: newest && { name: newest.name, at: rfc3339(newest.atMs) },
+    ...(shards && {
+      shards: {
+        count: shards.count,
+        oldest: { shard: shards.oldest.shard, at: shards.oldest.atMs === null ? null : rfc3339(shards.oldest.atMs) },
+      },
+    }),
     late: isLate,
     trouble,
     failures,
@@ -38,21 +44,42 @@ function backupsOf({ backups }: Api): NonNullable<Api["backups"]> {
   return backups;
 }
 
-function runView({ id, to, progress, ended }: BackupRun): View {
+function runView({ id, to, progress, ended, shards }: BackupRun): View {
   const made = ended?.made ?? null;
+  const endedMs = ended && shards?.endedMs !== null ? Math.max(ended.atMs, shards?.endedMs ?? 0) : null;
+  const reason = ended && !ended.made ? ended.reason : whyNotAll(shards);
   return {
     id,
-    state: ended === null ? "running" : made ? "done" : "failed",
+    state: endedMs === null ? "running" : reason === null ? "done" : "failed",
     to,
     started: rfc3339(progress.startedMs),
-    finished: ended && rfc3339(ended.atMs),
+    finished: endedMs === null ? null : rfc3339(endedMs),
     progress: { done: progress.partitionsDone, total: progress.partitions, unit: "partitions" },
     rows: progress.rows,
     entries: progress.entries,
     storedBytes: progress.storedBytes,
     backup: made && { name: made.name, at: rfc3339(made.atMs), before: made.before },
     without: made ? withoutWhom(made.owners) : [],
-    reason: ended && !ended.made ? ended.reason : null,
+    reason,
+    ...(shards && { shards: shardsView(shards) }),
+  };
+}
+
+const SHARDS_NAMED = 16;
+
+function whyNotAll(shards: ShardsRun | undefined): string | null {
+  const [first] = shards?.failed ?? [];
+  if (!shards || !first) return null;
+  const names = shards.failed.slice(0, SHARDS_NAMED).map(({ shard }) => shard);
+  const more = shards.failed.length > names.length ? ` and ${shards.failed.length - names.length} more` : "";
+  return `no holder has backed up ${names.join(", ")}${more} (${first.reason})`;
+}
+
+function shardsView({ count, made, failed }: ShardsRun): View {
+  return {
+    count,
+    made: made.map((one) => ({ ...one, without: [...one.without] })),
+    failed: failed.map((one) => ({ ...one })),
   };
 }
 
@@ -68,5 +95,11 @@ export function backupFinding({ backups }: Pick<HttpDeps, "backups">): { ok: boo
   const view = backups?.view();
   if (!view || view.to === "") return null;
   const last = view.newest ? `the newest backup is from ${rfc3339(view.newest.atMs)}` : "there is no backup yet";
-  return { ok: !view.isLate, detail: view.trouble === null ? last : `${last}; ${view.trouble}` };
+  const { shard, atMs = null } = view.shards?.oldest ?? {};
+  const ofShard =
+    atMs === null
+      ? `no backup of shard ${shard} is known`
+      : `shard ${shard} has waited longest, since ${rfc3339(atMs)}`;
+  const details = [last, ...(shard === undefined ? [] : [ofShard]), ...(view.trouble === null ? [] : [view.trouble])];
+  return { ok: !view.isLate, detail: details.join("; ") };
 }

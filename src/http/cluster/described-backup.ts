@@ -19,6 +19,22 @@ export const run = z
       .array(z.object({ node: z.string(), since: time.nullable() }))
       .openapi({ description: "nodes whose latest changes may be missing; later backups have them" }),
     reason: z.string().nullable(),
+    shards: z
+      .object({
+        count,
+        made: z.array(
+          z.object({
+            shard: z.string(),
+            node: z.string(),
+            to: z.string(),
+            storedBytes: count,
+            without: z.array(z.string()),
+          }),
+        ),
+        failed: z.array(z.object({ shard: z.string(), reason: z.string() })),
+      })
+      .optional()
+      .openapi({ description: "with homes: the backups that holders have made, each to its own backup.to" }),
   })
   .openapi("BackupRun");
 
@@ -27,9 +43,23 @@ export const backups = z
     node: z.string(),
     to: z.string().nullable(),
     newest: z.object({ name: z.string(), at: time }).nullable(),
+    shards: z
+      .object({ count, oldest: z.object({ shard: z.string(), at: time.nullable() }) })
+      .optional()
+      .openapi({ description: "with homes: the shard whose newest backup is the oldest one" }),
     late: z.boolean(),
     trouble: z.string().nullable(),
     failures: count,
     run: run.nullable(),
   })
   .openapi("Backups", { description: "`newest`: of the whole cluster, in the place that backup.to names" });
+
+export const offered = z
+  .object({
+    gaps: z.array(z.object({ partition: count, actor: z.string(), from: count })),
+    vectors: z
+      .array(z.string())
+      .optional()
+      .openapi({ description: "with `shard`: the vector of each partition, in base64" }),
+  })
+  .openapi("Offered");

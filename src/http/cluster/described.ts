@@ -223,10 +223,6 @@ export const seedSources = z
   })
   .openapi("SeedSources");
 
-export const offered = z
-  .object({ gaps: z.array(z.object({ partition: count, actor: z.string(), from: count })) })
-  .openapi("Offered");
-
 const repair = {
   damagedLeaves: count.optional(),
   healedLeaves: count.optional(),

@@ -1,5 +1,6 @@
 import { bucketName } from "../../control/schemas.ts";
-import { needsLevel } from "../../control/state.ts";
+import { type ControlState, needsLevel } from "../../control/state.ts";
+import { nodesNeedingKey, nodesWithKey } from "../../placement/holding/keys.ts";
 import type { KeyStateOf } from "../../replication/sealing/bucket-keys.ts";
 import { type Api, jsonResponse } from "../api/api.ts";
 import { agree, elsewhere, stateOf, timeoutOf } from "../api/control.ts";
@@ -11,11 +12,11 @@ import { ProblemError } from "../call/problem.ts";
 const KEYS_LEVEL = 2;
 const LOOK_MS = 50;
 
-/** `GET /v1/buckets/{bucket}/key`: the state of the bucket's key at each node. */
+/** `GET /v1/buckets/{bucket}/key`: the state of the bucket's key at each node that holds the bucket. */
 export async function getBucketKey(api: Api, call: Call, name: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const bucket = check(bucketName, name, "bad-bucket");
-  return answer(api, call, bucket, await api.bucketKeys.states(bucket));
+  return answer(api, call, bucket, await statesOf(api, bucket));
 }
 
 /** `PUT /v1/buckets/{bucket}/key`: encrypts a bucket. If it is encrypted already, its key is wrapped again. Answers when all
@@ -28,7 +29,8 @@ export async function putBucketKey(api: Api, call: Call, name: string): Promise<
   needsLevel(stateOf(api), KEYS_LEVEL, "encrypted buckets");
   const agreed = stateOf(api).bucketKeys.get(bucket);
   if (agreed?.wrapped === null) throw destroyed(bucket);
-  await agree(api, call, { kind: "set-bucket-key", ...(await api.bucketKeys.wrap(bucket, agreed)) });
+  const key = await api.bucketKeys.wrap(bucket, agreed, nodesNeedingKey(stateOf(api), bucket));
+  await agree(api, call, { kind: "set-bucket-key", ...key });
   return answer(api, call, bucket, await untilAll(api, call, bucket, "encrypted"));
 }
 
@@ -46,8 +48,26 @@ export async function destroyBucketKey(api: Api, call: Call, name: string): Prom
     const records = (await api.replica.buckets()).find((one) => one.bucket === bucket)?.rows ?? 0;
     return jsonResponse(api, call, { bucket, dryRun: true, records });
   }
-  if (agreed.wrapped !== null) await agree(api, call, { kind: "set-bucket-key", ...agreed, wrapped: null });
+  const { fingerprint, wrapped } = agreed;
+  if (wrapped !== null) await agree(api, call, { kind: "set-bucket-key", bucket, fingerprint, wrapped: null });
   return answer(api, call, bucket, await untilAll(api, call, bucket, "destroyed"));
+}
+
+/** Rejects with `no-bucket-key` if a change of homes would bring an encrypted bucket to a node that can't unwrap its key: that node would
+ *  stop. @param next the state after the change */
+export async function mustHaveKeysFor(api: Api, next: ControlState): Promise<void> {
+  const state = stateOf(api);
+  const all = [...state.members.keys()];
+  for (const key of next.bucketKeys.values()) {
+    const before = nodesNeedingKey(state, key.bucket) ?? all;
+    const added = (nodesNeedingKey(next, key.bucket) ?? all).filter((node) => !before.includes(node));
+    if (added.length > 0) await api.bucketKeys.mustOpen(key, added);
+  }
+}
+
+function statesOf(api: Api, bucket: string): Promise<KeyStateOf[]> {
+  const { state } = api.plane;
+  return api.bucketKeys.states(bucket, state && nodesWithKey(state, bucket));
 }
 
 function destroyed(bucket: string): ProblemError {
@@ -61,7 +81,7 @@ async function untilAll(api: Api, call: Call, bucket: string, state: KeyStateOf[
   const { clock, timers } = api.world;
   const untilMs = clock.monotonicMs() + timeoutOf(call);
   for (;;) {
-    const states = await api.bucketKeys.states(bucket);
+    const states = await statesOf(api, bucket);
     const isDone = states.every((one) => one.state === state || one.state === "unknown");
     if (isDone || clock.monotonicMs() >= untilMs) return states;
     await new Promise<void>((resolve) => {

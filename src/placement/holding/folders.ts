@@ -1,3 +1,4 @@
+import type { Layout } from "../../../crdt/index.ts";
 import type { Config } from "../../config/types.ts";
 import type { World } from "../../world/world.ts";
 import type { Shard } from "../map.ts";
@@ -10,6 +11,14 @@ export const SHARD_NOTE = "shard";
 export const WHOLE_NOTE = "shard.whole";
 
 const FOLDER = /^([a-z0-9][a-z0-9-]{0,31})\.(0|[1-9]\d{0,2})$/;
+
+/** A node has many shards, so each has fewer leaves. */
+const LEAF_BITS_MAX = 8;
+
+/** @param layout that of the data that every node holds */
+export function layoutOfShard({ partitionBits, leafBits }: Layout): Layout {
+  return { partitionBits, leafBits: Math.min(leafBits, LEAF_BITS_MAX) };
+}
 
 export function shardsFolder({ node }: Pick<Config, "node">): string {
   return `${node.dataDir}/shards`;

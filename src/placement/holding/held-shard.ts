@@ -21,13 +21,12 @@ import type { World } from "../../world/world.ts";
 import { holdersOf, type Shard } from "../map.ts";
 import { openEditing } from "./editing.ts";
 import { fenceOf } from "./fence.ts";
-import { folderOf, markOf, SHARD_NOTE, WHOLE_NOTE } from "./folders.ts";
+import { folderOf, layoutOfShard, markOf, SHARD_NOTE, WHOLE_NOTE } from "./folders.ts";
 import { keysOf } from "./keys.ts";
 import { OtherHolders } from "./other-holders.ts";
 import { ShardLoad } from "./shard-load.ts";
 
-/** A node has many shards, so each has fewer leaves, and compares less often. Pushes don't wait for comparisons. */
-const LEAF_BITS_MAX = 8;
+/** A node has many shards, so each compares less often. Pushes don't wait for comparisons. */
 const SYNC_SLOWER = 5;
 
 /** What the shards of a node have in common. */
@@ -79,6 +78,8 @@ export class HeldShard {
   role: Role = "coming";
   /** Requests that were admitted and have no answer yet. */
   busy = 0;
+  /** When the newest backup of this shard was made, as far as this node has looked. */
+  backedUpMs: number | null = null;
   #isWhole: boolean;
   #isSealed = false;
   #isEnded = false;
@@ -220,13 +221,13 @@ async function openReplica(parts: ShardParts, shard: Shard, state: ControlState,
   const store = new LateRows(await world.disk.openStore(folder, "shard"), owners);
   closers.push(() => store.close());
   const bucketKeys = new BucketKeys(world, onFailure);
-  const { partitionBits, leafBits } = everywhere.layout;
   const replica = await Replica.open({
     ...{ config, owners, policies, world, gossipedAddress, gossipedLoss, attribute, onFailure },
     store: bucketKeys.over(store),
-    tuning: { ...tuning, layout: { partitionBits, leafBits: Math.min(leafBits, LEAF_BITS_MAX) } },
+    tuning: { ...tuning, layout: layoutOfShard(everywhere.layout) },
     shard: { number: shard.number, ofNode: everywhere.ofNode },
   });
   closers.push(() => replica.stop());
+  closers.push(() => bucketKeys.stop());
   return { config, store, replica, bucketKeys, closers };
 }

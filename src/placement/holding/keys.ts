@@ -1,4 +1,6 @@
 import { homesOfKey } from "../../control/home-commands.ts";
+import { EVERYWHERE_NAME, homeOf, isInside, nodesOf } from "../../control/homes.ts";
+import type { BucketKey } from "../../control/schemas.ts";
 import type { ControlState } from "../../control/state.ts";
 import type { PlaneApi } from "../../plane/api.ts";
 import type { Agreement } from "../../replication/sealing/bucket-keys.ts";
@@ -6,17 +8,41 @@ import type { Closer } from "../../storage/closing.ts";
 
 type Keys = ControlState["bucketKeys"];
 
-/** The agreed keys of one home's buckets. A node that holds nothing of a home needs none of its keys. */
+/** The agreed keys of one home's buckets. A node that holds nothing of a home needs none of its keys. But each node takes a destroyed
+ *  key: the node's key file may have the wrapping key, which would still open older backups. */
 export function keysOf(plane: Pick<PlaneApi, "state" | "onChange">, home: string, closers: Closer[]): Agreement {
   let known: { readonly all: Keys; readonly bucketKeys: Keys } | null = null;
+  const isNeeded = (key: BucketKey): boolean =>
+    homesOfKey(key).includes(home) || (key.wrapped === null && home === EVERYWHERE_NAME);
   return {
     get state() {
       const all = plane.state?.bucketKeys;
       if (!all) return null;
-      if (known?.all !== all)
-        known = { all, bucketKeys: new Map([...all].filter(([, key]) => homesOfKey(key).includes(home))) };
+      if (known?.all !== all) known = { all, bucketKeys: new Map([...all].filter(([, key]) => isNeeded(key))) };
       return known;
     },
     onChange: (listener) => closers.push(plane.onChange(listener)),
   };
+}
+
+/** The homes that need the bucket's key, or would need it. */
+function homesOfBucket(state: ControlState, bucket: string): readonly string[] {
+  const key = state.bucketKeys.get(bucket);
+  return key ? homesOfKey(key) : [homeOf(state, bucket)?.home ?? EVERYWHERE_NAME];
+}
+
+/** The nodes whose replicas take the bucket's key, sorted. Null: all nodes. */
+export function nodesWithKey(state: ControlState, bucket: string): string[] | null {
+  const homes = homesOfBucket(state, bucket);
+  if (homes.includes(EVERYWHERE_NAME) || state.bucketKeys.get(bucket)?.wrapped === null) return null;
+  return [...new Set(homes.flatMap((home) => state.homes.get(home)?.holders.flatMap(nodesOf) ?? []))].sort();
+}
+
+/** The nodes that need the bucket's wrapping key, sorted: any node in a home's regions may become a holder. Null: all nodes. */
+export function nodesNeedingKey(state: ControlState, bucket: string): string[] | null {
+  const holders = nodesWithKey(state, bucket);
+  if (holders === null) return null;
+  const homes = homesOfBucket(state, bucket).flatMap((home) => state.homes.get(home) ?? []);
+  const inside = [...state.members.values()].filter(({ region }) => homes.some((home) => isInside(home, region)));
+  return [...new Set([...holders, ...inside.map(({ id }) => id)])].sort();
 }

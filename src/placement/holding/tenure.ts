@@ -5,7 +5,7 @@ import type { HeldShard } from "./held-shard.ts";
 export type Due =
   | { readonly kind: "nothing" }
   | { readonly kind: "waits"; readonly why: string }
-  /** Tell the cluster that the folder of a new shard is there. */
+  /** Tell the cluster that the folder of a new or restored shard is there. */
   | { readonly kind: "opened" }
   /** Tell the cluster that this node has come, or can go. */
   | { readonly kind: "done"; readonly since: number }
@@ -27,6 +27,7 @@ export class Tenure {
 
   async look(holders: Holders): Promise<Due> {
     const { role, replica, others } = this.held;
+    if (holders.awaitsRestore && this.held.isWhole) return { kind: "opened" };
     if (role === "left") return this.#afterLeaving();
     const { change, unopened } = holders;
     if (!this.held.isReady) others.hurry();

@@ -32,6 +32,8 @@ const shardReport = z.object({
   isReady: z.boolean(),
   /** What the holder waits for while it comes, starts or goes. */
   waits: z.string().max(WAITS_CHARS).nullable(),
+  /** When the newest backup in this holder's place was made. Absent if it knows of none. */
+  backedUpMs: count.exactOptional(),
 });
 export type ShardReport = z.infer<typeof shardReport>;
 
@@ -170,6 +172,7 @@ export class Reports {
       writes: perSecond("writes"),
       damagedLeaves: partitions.reduce((sum, { damagedLeaves }) => sum + damagedLeaves, 0),
       waits: this.#o.shards.waits.get(shard.name)?.slice(0, WAITS_CHARS) ?? null,
+      ...(held.backedUpMs !== null && { backedUpMs: held.backedUpMs }),
     };
   }
 

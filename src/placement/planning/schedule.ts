@@ -45,7 +45,8 @@ export function schedule(facts: Facts, { corrections, transfers }: Plan): Schedu
 
 /** A transfer doesn't begin if it couldn't end: it would keep the shard from a more urgent one. */
 function whoIsMissed(facts: Facts, { shard, from, to, cause }: Transfer): string | null {
-  const { holds } = present(holdersOf(facts.state, shard), "a plan is about the shards of its state");
+  const { holds, awaitsRestore } = present(holdersOf(facts.state, shard), "a plan is about the shards of its state");
+  if (awaitsRestore) return "`starling restore --shards` has to bring this shard to a node";
   if (to !== null && !isLiving(facts, to)) return `${to} has to answer`;
   const silent = holds.filter((node) => !isLiving(facts, node));
   if (silent.length === 0) return null;

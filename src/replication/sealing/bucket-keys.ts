@@ -1,56 +1,29 @@
-import { InputError } from "../../kernel/assert.ts";
-import { concatBytes, fromBase64, toBase64, toHex, utf8 } from "../../kernel/bytes.ts";
-import { parseBody } from "../../peer/frames.ts";
-import { LinkError } from "../../peer/link.ts";
+import { InputError, present } from "../../kernel/assert.ts";
 import type { Store } from "../../storage/store.ts";
 import { StoreFailedError } from "../../storage/store.ts";
 import type { World } from "../../world/world.ts";
-import { bucketKeyBody, bucketKeyReply, type KeyTold } from "../exchange/bodies.ts";
 import type { Replica } from "../replica.ts";
 import { isPassing } from "../terms/passing.ts";
 import { Unavailable } from "../terms/unavailable.ts";
 import { isSealed, kindOfEntry, open } from "./bodies.ts";
-import { DATA_KEY_BYTES, Keyring } from "./keyring.ts";
+import { type Among, KeyQuestions, type KeyState, type KeyStateOf } from "./key-questions.ts";
+import { Keyring } from "./keyring.ts";
 import { hasOldValues, type OldValues, sealOldRows } from "./old-values.ts";
 import { SealedStore } from "./store.ts";
+import { type AgreedKey, noKey, Wrapping } from "./wrapping.ts";
 
-/** A bucket's key, as all nodes have it. */
-export interface AgreedKey {
-  readonly bucket: string;
-  /** SHA-256 of the key, hex. */
-  readonly fingerprint: string;
-  /** The wrapped key in base64; null if it was destroyed. */
-  readonly wrapped: string | null;
-}
-
-/** How far a node has encrypted a bucket. */
-export interface KeyState {
-  /** `encrypting`: older data of the bucket is being sealed. */
-  readonly state: "plain" | "encrypting" | "encrypted" | "destroyed";
-  /** Set if the node forgot the key, but the wrapping key still exists, which unwraps it in older copies. Says what a person has to do. */
-  readonly keyIsLeft: string | null;
-  /** True if the node's log or journal had values from before the bucket was encrypted. */
-  readonly plainIsLeft: boolean;
-}
+export type { AgreedKey, Among, KeyStateOf };
 
 /** A key as a node saves it. `plainIsLeft` is absent while old rows are being sealed. */
 interface KeptKey extends AgreedKey {
   readonly plainIsLeft?: boolean;
 }
 
-export interface KeyStateOf extends Omit<KeyState, "state"> {
-  readonly node: string;
-  /** `unknown`: the node can't be reached. */
-  readonly state: KeyState["state"] | "unknown";
-}
-
 const SAVED = "bucket.keys";
-const QUESTION = "bucket-key";
-const ASK_MS = 5_000;
 const AGAIN_MS = 1_000;
 /** The pause between two steps through old values, because what clients ask for comes first. */
 const PAUSE_MS = 5;
-const FINGERPRINT_CHARS = 32;
+const STEPS: readonly KeyState["state"][] = ["plain", "encrypting", "encrypted", "destroyed"];
 
 /** Tells a node which keys were agreed on. */
 export interface Agreement {
@@ -60,12 +33,13 @@ export interface Agreement {
 
 type Host = Pick<Replica, "door" | "owners" | "readiness" | "remember" | "alone">;
 
-/** This node's part in the keys of buckets. It unwraps agreed keys, keeps them wrapped for the next start, and forgets those that are
+/** One replica's part in the keys of buckets. It unwraps agreed keys, keeps them wrapped for the next start, and forgets those that are
  *  destroyed. */
 export class BucketKeys {
   readonly #world: World;
   readonly #fail: (reason: string) => void;
   readonly #keyring: Keyring;
+  readonly #wrapping: Wrapping;
   /** The keys as they are saved. */
   readonly #known = new Map<string, KeptKey>();
   /** Buckets whose key was destroyed, with what is left to do for that. */
@@ -75,13 +49,19 @@ export class BucketKeys {
   readonly #looking = new Set<string>();
   #stores: Pick<OldValues, "inner" | "store"> | null = null;
   #replica: Host | null = null;
+  #agreement: Agreement | null = null;
+  #questions: KeyQuestions | null = null;
+  #isStopped = false;
   #following: Promise<void> = Promise.resolve();
   #next: readonly AgreedKey[] | null = null;
+  /** The keys of this node's other replicas. The node's answers about a bucket cover them, too. */
+  ofShards: () => readonly BucketKeys[] = () => [];
 
   constructor(world: World, fail: (reason: string) => void) {
     this.#world = world;
     this.#fail = fail;
     this.#keyring = new Keyring(world);
+    this.#wrapping = new Wrapping(world);
   }
 
   /** Puts a store that seals bodies over this one. Loading it rejects with an InputError if the key of a bucket can't be had. */
@@ -103,16 +83,24 @@ export class BucketKeys {
 
   serve(replica: Host, plane: Agreement): void {
     this.#replica = replica;
+    this.#agreement = plane;
     replica.owners.destroyed = new Set(this.#ended.keys());
     replica.owners.keys.here = this.#known.size;
     replica.door.agreedKeys = () => plane.state?.bucketKeys.size ?? 0;
-    replica.door.answerTo(QUESTION, (body) => this.#tell(parseBody(bucketKeyBody, body).bucket));
+    // The first holders of a new shard have no peer yet that tells them of keys, and must not store a value in plain text meanwhile.
+    replica.owners.keys.told(replica.door.mine.node, replica.door.agreedKeys());
+    this.#questions = new KeyQuestions(replica, this.#wrapping, (bucket) => this.#stateAtNode(bucket));
     for (const bucket of this.#known.keys()) void this.#sealOld(bucket);
     const follow = (): void => {
       if (plane.state) this.#follow(plane.state.bucketKeys.values());
     };
     follow();
     plane.onChange(follow);
+  }
+
+  /** Ends all work at its next step. A shard closes its store while the node goes on. */
+  stop(): void {
+    this.#isStopped = true;
   }
 
   /** The wrapped keys as this node saves them, for backups; null if no bucket has a key. */
@@ -125,7 +113,7 @@ export class BucketKeys {
     if (saved === undefined) return;
     for (const key of JSON.parse(saved) as KeptKey[]) {
       this.#known.set(key.bucket, key);
-      const dataKey = await this.#unwrap(key);
+      const dataKey = await this.#wrapping.unwrap(key);
       if (dataKey) this.#keyring.hold(key.bucket, dataKey);
       else this.#forget(key.bucket);
     }
@@ -148,6 +136,7 @@ export class BucketKeys {
       if (this.#replica) this.#replica.owners.keys.here = this.#known.size;
     });
     this.#following.catch((error: unknown) => {
+      if (this.#isStopped) return;
       if (error instanceof InputError) this.#fail(error.message);
       // A stopping node saves nothing more, and a failure of storage is told where it happened.
       else if (!(error instanceof Unavailable || error instanceof StoreFailedError)) throw error;
@@ -158,7 +147,7 @@ export class BucketKeys {
     const { bucket, wrapped } = key;
     const isKnown = this.#known.get(bucket)?.wrapped === wrapped;
     if (isKnown && (wrapped !== null || this.#tidied.has(bucket))) return;
-    const dataKey = isKnown ? null : await this.#unwrap(key);
+    const dataKey = isKnown ? null : await this.#wrapping.unwrap(key);
     if (dataKey === null) this.#forget(bucket);
     if (this.#replica) this.#replica.owners.destroyed = new Set(this.#ended.keys());
     // What is sealed must be read after the next start.
@@ -174,10 +163,11 @@ export class BucketKeys {
       await this.#pause(AGAIN_MS);
   }
 
-  #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
+  async #pause(ms: number): Promise<void> {
+    await new Promise<void>((resolve) => {
       this.#world.timers.after(ms, resolve);
     });
+    if (this.#isStopped) throw new Unavailable("stopping", "this replica is closed");
   }
 
   /** Seals what was written before the bucket had a key. If this ends early, it goes on after the next start. */
@@ -191,6 +181,7 @@ export class BucketKeys {
       const key = this.#known.get(bucket);
       if (key) await this.#keep({ ...key, plainIsLeft });
     } catch (error) {
+      if (this.#isStopped) return;
       if (!isPassing(error)) throw error;
       this.#world.log.warn("bucket.not-sealed-yet", { bucket, reason: String(error) });
     } finally {
@@ -208,102 +199,44 @@ export class BucketKeys {
     });
   }
 
-  /** Null if the key is destroyed. Rejects with InputError `no-bucket-key`. */
-  async #unwrap({ bucket, wrapped, fingerprint }: AgreedKey): Promise<Uint8Array | null> {
-    if (wrapped === null) return null;
-    const found = await this.#find(bucket);
-    if (found === "destroyed") return null;
-    for (const key of found) {
-      const dataKey = this.#world.aead.open(key, fromBase64(wrapped), aboutKey(bucket));
-      if (dataKey && toHex(this.#world.sha256(dataKey)) === fingerprint) return dataKey;
-    }
-    throw noKey(bucket, found.length === 0 ? "there is none for it" : "none of those for it is the right one");
-  }
-
-  async #find(bucket: string): Promise<readonly Uint8Array[] | "destroyed"> {
-    const { wrappingKeys } = this.#world;
-    if (!wrappingKeys) throw noKey(bucket, "security.key_file isn't set");
-    try {
-      return await wrappingKeys.find(bucket);
-    } catch (error) {
-      throw noKey(bucket, error instanceof Error ? error.message : String(error));
-    }
-  }
-
   // ---- what an operator asks for
 
   /** Makes a key for a bucket that has none, or takes the one that it has, and wraps it with the newest wrapping key. Rejects with
-   *  InputError `no-bucket-key`, also if an owner lacks that wrapping key. */
-  async wrap(bucket: string, agreed: AgreedKey | undefined): Promise<AgreedKey> {
-    const found = await this.#find(bucket);
-    const newest = found === "destroyed" ? undefined : found.at(-1);
-    if (!newest) throw noKey(bucket, found === "destroyed" ? "it is destroyed" : "there is none for it");
-    const wanted = this.#fingerprint(newest);
-    const told = await this.#ask(bucket);
-    const lacking = [...told].filter(([, one]) => !one?.wrapping.includes(wanted)).map(([node]) => node);
-    if (lacking.length > 0)
-      throw new InputError(
-        "no-bucket-key",
-        `${lacking.join(", ")} can't be reached, or has not the same key for bucket ${bucket}: all nodes need it first`,
-      );
-    const dataKey = (agreed && (await this.#unwrap(agreed))) ?? this.#world.secretBytes(DATA_KEY_BYTES);
-    const wrapped = toBase64(this.#world.aead.seal(newest, dataKey, aboutKey(bucket)));
-    return { bucket, wrapped, fingerprint: toHex(this.#world.sha256(dataKey)) };
+   *  InputError `no-bucket-key`, also if one of these nodes lacks that wrapping key. */
+  wrap(bucket: string, agreed: AgreedKey | undefined, among: Among = null): Promise<AgreedKey> {
+    return this.#asking.wrap(bucket, agreed, among);
   }
 
-  /** What each owner does with the bucket, this node first. */
-  async states(bucket: string): Promise<KeyStateOf[]> {
-    const own = { node: this.#replica?.door.mine.node ?? "", ...(await this.#stateOf(bucket)) };
-    const others = [...(await this.#ask(bucket))].map(([node, told]): KeyStateOf => {
-      if (!told) return { node, state: "unknown", keyIsLeft: null, plainIsLeft: false };
-      const { wrapping: _, ...state } = told;
-      return { node, ...state };
-    });
-    return [own, ...others];
+  /** Rejects with InputError `no-bucket-key` unless each of these nodes can unwrap the key. */
+  mustOpen(key: AgreedKey, nodes: readonly string[]): Promise<void> {
+    return this.#asking.mustOpen(key, nodes);
   }
 
-  async #stateOf(bucket: string): Promise<KeyState> {
+  /** What each of these nodes does with the bucket, this node first. */
+  states(bucket: string, among: Among = null): Promise<KeyStateOf[]> {
+    return this.#asking.states(bucket, among);
+  }
+
+  get #asking(): KeyQuestions {
+    return present(this.#questions, "the API opens after the keys are served");
+  }
+
+  /** A node is only as far as the last of its replicas that need the key. */
+  async #stateAtNode(bucket: string): Promise<KeyState> {
     if (this.#ended.get(bucket)) await this.#destroyWrapping(bucket); // somebody may have seen to it
+    const needing = [this, ...this.ofShards()].filter((one) => one.#agreement?.state?.bucketKeys.has(bucket));
+    const states = (needing.length > 0 ? needing : [this]).map((one) => one.#stateOf(bucket));
+    return {
+      state: STEPS.find((step) => states.some(({ state }) => state === step)) ?? "plain",
+      keyIsLeft: this.#ended.get(bucket) ?? null,
+      plainIsLeft: states.some(({ plainIsLeft }) => plainIsLeft),
+    };
+  }
+
+  #stateOf(bucket: string): Omit<KeyState, "keyIsLeft"> {
     const plainIsLeft = this.#known.get(bucket)?.plainIsLeft;
     const sealed = plainIsLeft === undefined ? "encrypting" : "encrypted";
     const state = this.#ended.has(bucket) ? "destroyed" : this.#keyring.has(bucket) ? sealed : "plain";
-    return { state, keyIsLeft: this.#ended.get(bucket) ?? null, plainIsLeft: plainIsLeft ?? state !== "plain" };
+    return { state, plainIsLeft: plainIsLeft ?? state !== "plain" };
   }
-
-  async #tell(bucket: string): Promise<KeyTold> {
-    const found = await this.#find(bucket).catch(() => []);
-    const wrapping = found === "destroyed" ? [] : found.map((key) => this.#fingerprint(key));
-    return { ...(await this.#stateOf(bucket)), wrapping };
-  }
-
-  /** Null for nodes that don't answer. */
-  async #ask(bucket: string): Promise<Map<string, KeyTold | null>> {
-    const { owners, readiness } = this.#replica ?? {};
-    const peers = new Map(readiness?.peers().map((peer) => [peer.node, peer]));
-    const answers = (owners?.others ?? []).map(async ({ id }): Promise<[string, KeyTold | null]> => {
-      try {
-        return [id, parseBody(bucketKeyReply, await peers.get(id)?.ask(QUESTION, { bucket }, ASK_MS))];
-      } catch (error) {
-        if (!(error instanceof LinkError || error instanceof InputError)) throw error;
-        return [id, null];
-      }
-    });
-    return new Map(await Promise.all(answers));
-  }
-
-  /** Nodes tell each other this fingerprint to see that they have the same wrapping key. */
-  #fingerprint(key: Uint8Array): string {
-    return toHex(this.#world.sha256(concatBytes([utf8("starling wrapping key"), key]))).slice(0, FINGERPRINT_CHARS);
-  }
-}
-
-function aboutKey(bucket: string): Uint8Array {
-  return utf8(`key of ${bucket}`);
-}
-
-function noKey(bucket: string, why: string): InputError {
-  return new InputError(
-    "no-bucket-key",
-    `this node has no key for bucket ${bucket}: ${why}. Add a line with the bucket and its key to the file that security.key_file names, the same on all nodes`,
-  );
 }

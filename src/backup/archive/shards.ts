@@ -1,0 +1,64 @@
+import { InputError } from "../../kernel/assert.ts";
+import type { Archive, ShardBackups, ShardName } from "./archive.ts";
+import { inTurns } from "./in-turns.ts";
+import type { Manifest, StoredManifest } from "./manifest.ts";
+import { newestConfigured } from "./newest.ts";
+
+/** A shard that has backups, with the newest one. Null if its manifest is damaged. */
+export interface FoundShard extends ShardBackups {
+  readonly newest: StoredManifest | null;
+  /** True if the cluster has removed the shard's home since. */
+  readonly isRemoved: boolean;
+}
+
+/** Which shards of a cluster some places have. */
+export interface Coverage {
+  readonly found: readonly FoundShard[];
+  /** Shards of the newest configuration that have no backup there. */
+  readonly lacking: readonly ShardName[];
+}
+
+/** Needs no key, because manifests name the homes. @param manifests those of `archive` itself, sorted by time */
+export async function coverageOf(archive: Archive, manifests: readonly StoredManifest[]): Promise<Coverage> {
+  const shards = await inTurns(await archive.shards(), async (shard) => {
+    const newest = await archive
+      .ofShard(shard)
+      .manifest(shard.names.at(-1) ?? "")
+      .catch((error: unknown) => {
+        if (!(error instanceof InputError)) throw error;
+        return null;
+      });
+    return { ...shard, newest };
+  });
+  const newest = [manifests[newestConfigured(manifests)], ...shards.map((shard) => shard.newest)];
+  const [first, ...others] = newest.flatMap((manifest) => manifest ?? []);
+  const { homes = [] } = others.reduce((a, b) => (a && isNewer(b, a) ? b : a), first) ?? {};
+  const wanted = homes.flatMap(({ home, first: number, shards: count }) =>
+    Array.from({ length: count }, (_, index) => ({ name: `${home}.${index}`, number: number + index })),
+  );
+  const [needed, there] = [wanted, shards].map((all) => new Set(all.map(({ number }) => number)));
+  return {
+    found: shards.map((shard) => ({ ...shard, isRemoved: !needed?.has(shard.number) })),
+    lacking: wanted.filter(({ number }) => !there?.has(number)),
+  };
+}
+
+/** True if the first backup has a later state of the configuration. */
+export function isNewer({ configuration: a }: Manifest, { configuration: b }: Manifest): boolean {
+  return a !== undefined && (b === undefined || (a.founding === b.founding && a.version > b.version));
+}
+
+/** Such as `eu.0-15, us.3`. Commands take shards in this form, too. @param shards sorted by their numbers */
+export function shardsText(shards: readonly ShardName[]): string {
+  const runs: { readonly name: string; readonly home: string; last: ShardName }[] = [];
+  for (const shard of shards) {
+    const [run, [home = ""]] = [runs.at(-1), shard.name.split(".")];
+    if (run?.home === home && run.last.number + 1 === shard.number) run.last = shard;
+    else runs.push({ name: shard.name, home, last: shard });
+  }
+  return runs.map(({ name, last }) => (name === last.name ? name : `${name}-${last.name.split(".")[1]}`)).join(", ");
+}
+
+export function lackingText(shards: readonly ShardName[]): string {
+  return `no backup of ${shardsText(shards)} is in the given places: the holders of a shard write it to their own backup.to, so name that place with one more --from`;
+}

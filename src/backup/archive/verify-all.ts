@@ -1,0 +1,67 @@
+import type { Target } from "../../world/archives.ts";
+import type { Archive } from "./archive.ts";
+import { allOf } from "./places.ts";
+import { readAll } from "./reading.ts";
+import { coverageOf, lackingText } from "./shards.ts";
+import { type DigestsOf, type Verified, verifyArchive } from "./verify.ts";
+
+export interface VerifiedShard extends Pick<Verified, "backups" | "fromMs" | "toMs" | "lost"> {
+  readonly shard: string;
+  readonly number: number;
+  /** True if the cluster has removed the shard's home since. */
+  readonly isRemoved: boolean;
+}
+
+/** Counts and findings are of all data. The times are those of the data that every node holds. */
+export interface VerifiedCluster extends Verified {
+  /** Absent if the cluster never had a home. */
+  readonly shards?: readonly VerifiedShard[];
+}
+
+/** Checks the archive of each replica in each place, and that some place has each shard. A place is checked alone, because it is cut to
+ *  `backup.keep` alone. @param places by their names */
+export async function verifyCluster(
+  archive: Archive,
+  places: ReadonlyMap<string, Target>,
+  digestsOf: DigestsOf | null,
+): Promise<VerifiedCluster> {
+  const inAll = async (of: (root: Archive) => Archive): Promise<Verified> => {
+    const parts: Verified[] = [];
+    for (const [place, target] of places) {
+      const one = of(archive.in(target));
+      const about = [...(places.size > 1 ? [place] : []), ...(one.folder === archive.folder ? [] : [one.replica])];
+      const { findings, ...rest } = await verifyArchive(one, digestsOf);
+      const named = findings.map((found) => ({ ...found, detail: [...about, found.detail].join(": ") }));
+      parts.push({ ...rest, findings: named });
+    }
+    return joined(parts);
+  };
+  const everywhere = await inAll((root) => root);
+  const all = archive.in(allOf([...places.values()]));
+  const { found, lacking } = await coverageOf(all, (await readAll(all)).manifests);
+  if (found.length + lacking.length === 0) return everywhere;
+  const [parts, shards]: [Verified[], VerifiedShard[]] = [[everywhere], []];
+  for (const shard of found) {
+    const verified = await inAll((root) => root.ofShard(shard));
+    const { backups, fromMs, toMs, lost } = verified;
+    parts.push(verified);
+    shards.push({ shard: shard.name, number: shard.number, isRemoved: shard.isRemoved, backups, fromMs, toMs, lost });
+  }
+  const { backups, files, sizeBytes, findings } = joined(parts);
+  const missing = lacking.length === 0 ? [] : [{ kind: "missing", file: null, detail: lackingText(lacking) } as const];
+  return { ...everywhere, backups, files, sizeBytes, findings: [...findings, ...missing], shards };
+}
+
+function joined(parts: readonly Verified[]): Verified {
+  const sum = (of: "backups" | "files" | "sizeBytes"): number => parts.reduce((all, part) => all + part[of], 0);
+  const times = (of: "fromMs" | "toMs"): number[] => parts.flatMap((part) => part[of] ?? []).sort((a, b) => a - b);
+  return {
+    backups: sum("backups"),
+    files: sum("files"),
+    sizeBytes: sum("sizeBytes"),
+    fromMs: times("fromMs")[0] ?? null,
+    toMs: times("toMs").at(-1) ?? null,
+    lost: parts.flatMap(({ lost }) => lost),
+    findings: parts.flatMap(({ findings }) => findings),
+  };
+}

@@ -1,0 +1,84 @@
+import type { Config } from "../../config/types.ts";
+import { type ControlState, sorted } from "../../control/state.ts";
+import { toHex } from "../../kernel/bytes.ts";
+import type { PlaneApi } from "../../plane/api.ts";
+import { Unavailable } from "../../replication/api.ts";
+import type { Replica } from "../../replication/replica.ts";
+import { readableOf } from "../../replication/sealing/bodies.ts";
+import type { BucketKeys } from "../../replication/sealing/bucket-keys.ts";
+import type { Store } from "../../storage/store.ts";
+import type { Circumstances, NamedControl } from "./backup.ts";
+import type { BackupsOptions } from "./backups.ts";
+import { configurationOf } from "./configuration.ts";
+
+export interface ReplicaParts extends Pick<BackupsOptions, "world"> {
+  /** With this replica's portion of the room for logs. */
+  readonly config: Config;
+  readonly replica: Replica;
+  /** The store below the one that opens encrypted buckets. */
+  readonly store: Store;
+  readonly plane: Pick<PlaneApi, "state" | "onChange">;
+  readonly bucketKeys: Pick<BucketKeys, "kept">;
+}
+
+/** What backups need to know of one replica. */
+export function optionsOf(parts: ReplicaParts): BackupsOptions {
+  const { config, world, replica, store } = parts;
+  return {
+    config,
+    world,
+    layout: replica.layout,
+    data: replica.stored({ store, readable: readableOf }),
+    logBytes: async () => (await store.logSize()).bytes,
+    nodes: () => replica.owners.all.map(({ id }) => id),
+    isFit: () => parts.plane.state !== null && replica.owners.notServing === null && replica.readiness.check().ready,
+    isClockSuspect: () => replica.status().clock.suspect,
+    circumstances: () => circumstancesOf(parts),
+    control: () => controlOf(parts),
+  };
+}
+
+/** Calls `listener` when `textOf` gives another text for a new state. Returns the function that ends this. */
+export function onOtherText(
+  plane: ReplicaParts["plane"],
+  textOf: (state: ControlState) => string,
+  listener: () => void,
+): () => void {
+  let known = plane.state && textOf(plane.state);
+  return plane.onChange(() => {
+    const [before, now] = [known, plane.state && textOf(plane.state)];
+    known = now;
+    if (before !== null && before !== now) listener();
+  });
+}
+
+function circumstancesOf({ config, replica, plane }: ReplicaParts): Circumstances {
+  const peers = new Map(replica.status().peers.map((peer) => [peer.node, peer]));
+  const { id, name } = config.cluster;
+  return {
+    cluster: { id, name: plane.state?.cluster.name ?? name },
+    node: replica.node,
+    featureLevel: replica.owners.featureLevel,
+    owners: replica.owners.others.map(({ id: node, region }) => {
+      const { link, behindEntries = null, heardMs = null } = peers.get(node) ?? {};
+      return { node, region, isLinked: link === "up", behindEntries, heardMs: heardMs && Math.floor(heardMs) };
+    }),
+    bucketKeys: [...(plane.state?.bucketKeys.values() ?? [])].map(({ bucket, fingerprint, wrapped }) => ({
+      bucket,
+      fingerprint: wrapped === null ? null : fingerprint,
+    })),
+  };
+}
+
+function controlOf({ config, plane, bucketKeys }: ReplicaParts): NamedControl {
+  if (plane.state === null)
+    throw new Unavailable("no-cluster", "this node has heard of no configuration yet: ask another one, or ask again");
+  const { salt } = config.cluster;
+  const configuration = { founding: plane.state.founding, version: plane.state.version };
+  const homes = sorted(plane.state.homes).map(({ home, first, shards }) => ({ home, first, shards }));
+  return {
+    ...{ state: configurationOf(plane.state), salt: toHex(salt), bucketKeys: bucketKeys.kept, configuration },
+    ...(homes.length > 0 && { homes }),
+    mapVersion: plane.state.sharding?.mapVersion,
+  };
+}

@@ -1,0 +1,127 @@
+import { type ControlState, sorted } from "../../control/state.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { HeldShard } from "../../placement/holding/held-shard.ts";
+import { allShards, holdersOf, type Shard } from "../../placement/map.ts";
+import type { Placement } from "../../placement/placement.ts";
+import type { Closer } from "../../storage/closing.ts";
+import { BACKUP_QUESTION, type HolderAnswer } from "./asking-holders.ts";
+import { Backups, type BackupsView } from "./backups.ts";
+import { onOtherText, optionsOf, type ReplicaParts } from "./of-replica.ts";
+import { intervalOf, lateAfterMs } from "./schedule.ts";
+import { Slots } from "./slots.ts";
+
+/** How many shards a node backs up at the same time. Each takes memory for its files, and room on the disk for a copy. */
+export const SHARDS_AT_ONCE = 2;
+
+type Parts = Pick<ReplicaParts, "config" | "world" | "plane"> & { readonly placement: Placement };
+
+/** Backs up the shards that this node holds, each into an archive of its own, and knows from reports how old the backups of all shards
+ *  are. */
+export class ShardBackups {
+  readonly #parts: Parts;
+  readonly #open = new Map<HeldShard, Backups>();
+  readonly #slots = new Slots(SHARDS_AT_ONCE);
+  /** When this node first heard of each home, by the number of the home's first shard. */
+  #heardMs = new Map<number, number>();
+  #failuresOfClosed = 0;
+
+  constructor(parts: Parts, closers: Closer[]) {
+    this.#parts = parts;
+    const { shards, sending } = parts.placement;
+    shards.onOpen((held) => this.#begin(held));
+    sending.serve(BACKUP_QUESTION, async (held, channel) => {
+      channel.send({ head: await this.make(held), isLast: true });
+    });
+    closers.push(parts.plane.onChange(() => this.#noteHomes()));
+    this.#noteHomes();
+  }
+
+  #begin(held: HeldShard): void {
+    const { plane } = this.#parts;
+    const { shard, config, replica, store, bucketKeys } = held;
+    const world = { ...this.#parts.world, log: this.#parts.world.log.child({ shard: shard.name }) };
+    let copiedMs = held.isWhole ? 0 : null;
+    const backups = new Backups({
+      ...optionsOf({ config, world, plane, replica, store, bucketKeys }),
+      shard,
+      isFit: () => {
+        if (!held.isReady) return false;
+        copiedMs ??= world.clock.wallMs();
+        return true;
+      },
+      asShard: {
+        queue: (job) => this.#slots.run(job),
+        // The log of a new holder begins with its copy. It goes last until another holder has backed up the changes from before.
+        isLast: (lastMs) => lastMs < (copiedMs ?? 0),
+        onNewest: (atMs) => {
+          held.backedUpMs = atMs;
+        },
+      },
+    });
+    this.#open.set(held, backups);
+    const pinned = ({ pins }: ControlState): string =>
+      String(sorted(pins).flatMap(({ bucket, home }) => (home === shard.home ? [bucket] : [])));
+    // A bucket that has moved here is in no backup once its old home has deleted its copy.
+    held.closers.push(onOtherText(plane, pinned, () => backups.hurry()));
+    held.closers.push(() => {
+      this.#open.delete(held);
+      this.#failuresOfClosed += backups.view().failures;
+      return backups.stop();
+    });
+    backups.start();
+  }
+
+  /** Makes a backup of a shard now, where this node's `backup.to` says. */
+  async make(held: HeldShard): Promise<HolderAnswer> {
+    const { node } = held.replica;
+    if (held.config.settings["backup.to"] === "")
+      return { reason: "backup.to isn't set there, and a shard goes to no other place" };
+    try {
+      const run = await this.#open.get(held)?.makeOne();
+      if (!run?.ended) return { reason: "the shard was closed" };
+      if (run.ended.made === null) return { reason: run.ended.reason };
+      const without = run.ended.made.owners.flatMap((owner) => (owner.isLinked ? [] : [owner.node]));
+      return { made: { shard: held.shard.name, node, to: run.to, storedBytes: run.progress.storedBytes, without } };
+    } catch (error) {
+      if (!(error instanceof InputError)) throw error;
+      return { reason: error.message };
+    }
+  }
+
+  /** Adds the shards to what the node knows of the data that every node holds. */
+  addTo(view: BackupsView): BackupsView {
+    const { plane, config, world } = this.#parts;
+    const own = [...this.#open].map(([{ shard }, backups]) => ({ shard, ...backups.view() }));
+    const failures = own.reduce((sum, one) => sum + one.failures, view.failures + this.#failuresOfClosed);
+    const { state } = plane;
+    const ages = state ? allShards(state).map((shard) => ({ shard, atMs: this.#newestOf(state, shard) })) : [];
+    const [oldest] = ages.sort((a, b) => (a.atMs ?? 0) - (b.atMs ?? 0));
+    if (!oldest) return { ...view, failures };
+    const everyMs = intervalOf(config.settings["backup.every"], config.replication.historyMs);
+    const lateMs = world.clock.wallMs() - lateAfterMs(everyMs);
+    const isLate = ({ shard, atMs }: typeof oldest): boolean =>
+      (atMs ?? this.#heardMs.get(shard.number - shard.index) ?? lateMs) < lateMs;
+    const troubled = own.find(({ trouble }) => trouble !== null);
+    return {
+      ...view,
+      failures,
+      isLate: view.isLate || (view.to !== "" && ages.some(isLate)),
+      trouble: view.trouble ?? (troubled ? `shard ${troubled.shard.name}: ${troubled.trouble}` : null),
+      shards: { count: ages.length, oldest: { shard: oldest.shard.name, atMs: oldest.atMs } },
+    };
+  }
+
+  /** Only holders can look into the place of a shard, which may lie in another region. */
+  #newestOf(state: ControlState, shard: Shard): number | null {
+    const { reports, shards } = this.#parts.placement;
+    const told = holdersOf(state, shard)?.holds.map((node) => reports.of(node)?.shards.get(shard.number)) ?? [];
+    const times = [shards.find(shard.number), ...told].flatMap((one) => one?.backedUpMs ?? []);
+    return times.length === 0 ? null : Math.max(...times);
+  }
+
+  #noteHomes(): void {
+    const { plane, world } = this.#parts;
+    const homes = [...(plane.state?.homes.values() ?? [])];
+    this.#heardMs = new Map(homes.map(({ first }) => [first, this.#heardMs.get(first) ?? world.clock.wallMs()]));
+  }
+}

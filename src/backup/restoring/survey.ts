@@ -1,0 +1,197 @@
+import { homesOfKey } from "../../control/home-commands.ts";
+import { homeOf } from "../../control/homes.ts";
+import { type ControlState, sorted } from "../../control/state.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { layoutOfShard } from "../../placement/holding/folders.ts";
+import { EVERYWHERE, type Shard, shardsOfBucket } from "../../placement/map.ts";
+import { type Archive, type ShardBackups, timeOfManifest } from "../archive/archive.ts";
+import { decodeControl } from "../archive/contents.ts";
+import { inTurns } from "../archive/in-turns.ts";
+import type { StoredManifest } from "../archive/manifest.ts";
+import { newestConfigured } from "../archive/newest.ts";
+import { isNewer, lackingText } from "../archive/shards.ts";
+import { type DatedPlan, planRestore, stateIn } from "./plan.ts";
+
+/** What a restore reads for one replica. */
+export interface ShardPlan extends DatedPlan {
+  readonly shard: Shard;
+}
+
+interface Seen {
+  readonly archive: Archive;
+  readonly manifest: StoredManifest;
+}
+
+interface Known {
+  readonly state: ControlState;
+  /** The time of a backup that has this state. */
+  readonly atMs: number;
+}
+
+/** Where buckets lived at one time, by the backups of all replicas. Each replica is backed up at times of its own, so the backups of any
+ *  of them may be the only ones that know of a new home, or of a move. */
+export class Survey {
+  readonly atMs: number;
+  /** The newest configuration up to that time. */
+  readonly state: ControlState;
+  /** The first configuration after that time; null if no later backup exists, or if a backup was made at that very time. */
+  readonly next: Known | null;
+  readonly newest: ControlState;
+  readonly #stateMs: number;
+  readonly #archive: Archive;
+  readonly #manifests: readonly StoredManifest[];
+  readonly #found: readonly ShardBackups[];
+
+  /** Throws InputError `before-first-backup`, and for a manifest that is damaged. @param atMs Infinity: the newest data */
+  static async of(archive: Archive, atMs: number): Promise<Survey> {
+    const [manifests, found] = [await archive.manifests(), await archive.shards()];
+    const ofShards = await inTurns(found, (shard) => around(archive.ofShard(shard), shard.names, atMs));
+    const own = (manifest: StoredManifest | undefined): Seen[] => (manifest ? [{ archive, manifest }] : []);
+    const ownNewest = own(manifests[newestConfigured(manifests)]);
+    const ownBefore = Number.isFinite(atMs) ? own(manifests.findLast((one) => one.atMs <= atMs)) : ownNewest;
+    // The plan says why.
+    if (ownBefore.length === 0) await planRestore({ get: archive.get, manifests: async () => manifests }, atMs);
+    const shards = ofShards.flat();
+    const then = newestOf([...ownBefore, ...shards.filter(({ manifest }) => manifest.atMs <= atMs)]);
+    const [next] = [...manifests.flatMap(own), ...shards]
+      .filter(({ manifest }) => manifest.atMs >= atMs && !isNewer(then.manifest, manifest))
+      .sort((a, b) => a.manifest.atMs - b.manifest.atMs);
+    const isBetween = next && next.manifest.atMs > atMs;
+    return new Survey(
+      { archive, atMs, manifests, found },
+      await known(then),
+      isBetween ? await known(next) : null,
+      await known(newestOf([...ownNewest, ...shards])),
+    );
+  }
+
+  private constructor(
+    given: { archive: Archive; atMs: number; manifests: readonly StoredManifest[]; found: readonly ShardBackups[] },
+    then: Known,
+    next: Known | null,
+    newest: Known,
+  ) {
+    this.atMs = given.atMs;
+    this.#archive = given.archive;
+    this.#manifests = given.manifests;
+    this.#found = given.found;
+    this.state = then.state;
+    this.#stateMs = then.atMs;
+    this.next = next;
+    this.newest = newest.state;
+  }
+
+  /** Those of these shards that have no backup. */
+  lacking(shards: readonly Shard[]): Shard[] {
+    const there = new Set([EVERYWHERE, ...this.#found].map(({ number }) => number));
+    return shards.filter(({ number }) => !there.has(number));
+  }
+
+  archiveOf(shard: Shard): Pick<Archive, "get" | "manifests"> {
+    if (shard.number !== EVERYWHERE.number) return this.#archive.ofShard(shard);
+    return { get: (file) => this.#archive.get(file), manifests: async () => [...this.#manifests] };
+  }
+
+  /** The plans for the replicas in which the bucket lived. Throws InputError unless they have all its records of that time. */
+  plansOfBucket(bucket: string): Promise<ShardPlan[]> {
+    return this.plans(shardsOfBucket(this.state, bucket), bucket);
+  }
+
+  /** Throws InputError unless these replicas can be restored with all that they had. @param bucket only this one is needed */
+  async plans(shards: readonly Shard[], bucket: string | null = null): Promise<ShardPlan[]> {
+    this.#mustKnowHomes(bucket);
+    const lacking = this.lacking(shards);
+    if (lacking.length > 0) throw new InputError("backup-lacks-shards", lackingText(lacking));
+    const plans: ShardPlan[] = [];
+    for (const shard of shards) plans.push(await this.#plan(shard, bucket));
+    return plans;
+  }
+
+  /** No backup says when a bucket got another home. The wrong home would have none of its records, or only some. */
+  #mustKnowHomes(bucket: string | null): void {
+    const { state, next } = this;
+    if (next === null) return;
+    const [moved] = movedBetween(state, next.state, bucket);
+    if (moved === undefined && (bucket !== null || prefixesOf(state) === prefixesOf(next.state))) return;
+    throw new InputError(
+      "backup-gap",
+      `${moved === undefined ? "the homes have changed" : `bucket ${moved} got another home`} between the backups of ` +
+        `${timeText(this.#stateMs)} and ${timeText(next.atMs)}, and no backup says when: name one of these two times with --at`,
+    );
+  }
+
+  async #plan(shard: Shard, bucket: string | null): Promise<ShardPlan> {
+    const { state, newest, atMs } = this;
+    const isShard = shard.number !== EVERYWHERE.number;
+    const plan = await planRestore(this.archiveOf(shard), atMs).catch((error: unknown) => {
+      throw isShard && error instanceof InputError
+        ? new InputError(error.slug, `shard ${shard.name}: ${error.message}`)
+        : error;
+    });
+    if (!newest.sharding) return { ...plan, shard };
+    const isOlder = plan.newest.founding === state.founding && plan.newest.version < state.version;
+    const come = (isOlder ? movedBetween(plan.newest, state, bucket) : []).find(
+      (one) => firstOf(state, one) === shard.number - shard.index,
+    );
+    if (come !== undefined)
+      throw new InputError(
+        "backup-gap",
+        `bucket ${come} has moved to ${shard.home} after the last backup of ${shard.name}, which may lack its records: ` +
+          `--at ${timeText(plan.newestMs)} gives the data from before the move`,
+      );
+    const layout = isShard ? layoutOfShard(plan.layout) : plan.layout;
+    return { ...plan, shard, state, newest, layout, bucketKeys: keysFor(shard, plan.bucketKeys, newest) };
+  }
+}
+
+/** A shard's last backup up to this time, the first one after it, and the newest one. */
+function around(archive: Archive, names: readonly string[], atMs: number): Promise<Seen[]> {
+  const last = names.findLastIndex((name) => timeOfManifest(name) <= atMs);
+  const wanted = new Set([names[last], names[last + 1], names.at(-1)].flatMap((name) => name ?? []));
+  return Promise.all([...wanted].map(async (name) => ({ archive, manifest: await archive.manifest(name) })));
+}
+
+/** Of two backups with the same configuration, the later one counts. */
+function newestOf(all: readonly Seen[]): Seen {
+  const isLater = ({ manifest: a }: Seen, { manifest: b }: Seen): boolean =>
+    a.configuration?.version === b.configuration?.version && a.atMs > b.atMs;
+  return all.reduce((best, one) => (isNewer(one.manifest, best.manifest) || isLater(one, best) ? one : best));
+}
+
+async function known({ archive, manifest }: Seen): Promise<Known> {
+  const file = manifest.files.find(({ kind }) => kind === "control");
+  const { state } = decodeControl(
+    await archive.get(present(file, "each manifest names a file with the configuration")),
+  );
+  return { state: stateIn(state), atMs: manifest.atMs };
+}
+
+/** The number of the first shard of the bucket's home. Unlike the home's name, it is never used again. */
+function firstOf(state: ControlState, bucket: string): number {
+  return homeOf(state, bucket)?.first ?? EVERYWHERE.number;
+}
+
+/** @param only null: all buckets that have ever moved */
+function movedBetween(a: ControlState, b: ControlState, only: string | null): string[] {
+  const buckets = only === null ? [...a.pins.keys(), ...b.pins.keys()] : [only];
+  return buckets.filter((bucket) => firstOf(a, bucket) !== firstOf(b, bucket));
+}
+
+function prefixesOf({ homes }: ControlState): string {
+  return JSON.stringify(sorted(homes).map(({ first, buckets }) => [first, buckets.toSorted()]));
+}
+
+/** A key may have been made, wrapped anew or destroyed after this replica's last backup. @param kept the keys as that backup has them */
+function keysFor({ home }: Shard, kept: string | null, { bucketKeys }: ControlState): string | null {
+  const keys = new Map((JSON.parse(kept ?? "[]") as { readonly bucket: string }[]).map((key) => [key.bucket, key]));
+  for (const key of bucketKeys.values()) {
+    const { bucket, fingerprint, wrapped } = key;
+    const newer = { ...keys.get(bucket), bucket, fingerprint, wrapped };
+    if (keys.has(bucket) || homesOfKey(key).includes(home)) keys.set(bucket, newer);
+  }
+  return keys.size === 0 ? null : JSON.stringify([...keys.values()]);
+}
+
+function timeText(ms: number): string {
+  return new Date(ms).toISOString();
+}

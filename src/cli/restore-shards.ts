@@ -1,0 +1,72 @@
+import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import type { Command } from "commander";
+import type { RestoredShard } from "../backup/restoring/directory.ts";
+import { makeConfig } from "../config/config.ts";
+import { equalBytes } from "../kernel/bytes.ts";
+import { openArchive } from "./archive-options.ts";
+import { effectiveSettings } from "./config-sources.ts";
+import { outputOf } from "./context.ts";
+import { CliError, EXIT } from "./exit.ts";
+import { formatCount } from "./format.ts";
+import { readOwnCluster } from "./own-cluster.ts";
+import { tellCounters } from "./restore-into.ts";
+import { noteNewest, type OpenRestoring, type RestoreOptions, timeOf } from "./restore-options.ts";
+
+/** `starling restore --shards`: brings the shards that `--into --later` has left out to the data directory of another node. The node finds
+ *  the folders at its next start, and tells the cluster that it holds them. */
+export async function restoreShards(
+  open: OpenRestoring,
+  options: RestoreOptions & { readonly shards: string },
+  self: Command,
+): Promise<void> {
+  const out = outputOf(self);
+  const atMs = timeOf(options, Date.now());
+  const { values } = effectiveSettings(self);
+  const dataDir = values["node.data_dir"];
+  const own = readOwnCluster(dataDir);
+  if (own === null) throw refusal(`${dataDir} is of no cluster: let this node join the new cluster first`);
+  const { archive, cluster: from } = await openArchive(self);
+  if (own.id === from.id)
+    throw refusal(
+      `${dataDir} is of the cluster that made these backups: --bucket and --offer restore into a living one`,
+    );
+  const restoring = await open(values);
+  const plans = await restoring.planShards(archive, atMs, options.shards, values["node.region"]);
+  if (plans.some(({ salt }) => !equalBytes(salt, own.salt)))
+    throw refusal(`${dataDir} is of a cluster that wasn't restored from these backups`);
+  const folderIn = (dir: string, shard: string): string => join(dir, "shards", shard);
+  const wanted = plans.filter(({ shard }) => !existsSync(folderIn(dataDir, shard.name)));
+  // A node must never find half a folder.
+  const aside = join(dataDir, "restoring");
+  const config = makeConfig({ ...values, "node.data_dir": aside }, own);
+  const made: RestoredShard[] = [];
+  try {
+    rmSync(aside, { recursive: true, force: true });
+    for (const plan of wanted) made.push(await restoring.shard(plan, config, options.reopen === true));
+    mkdirSync(join(dataDir, "shards"), { recursive: true, mode: 0o700 });
+    for (const { shard } of made) renameSync(folderIn(aside, shard), folderIn(dataDir, shard));
+  } finally {
+    rmSync(aside, { recursive: true, force: true });
+  }
+  const kept = plans.filter((plan) => !wanted.includes(plan)).map(({ shard }) => shard.name);
+  const sum = (of: "records" | "waiting"): number => made.reduce((all, shard) => all + shard[of], 0);
+  const shards = made.map(({ shard, records, digest }) => ({ shard, records, digest }));
+  out.result({ dataDir, shards, kept, waiting: sum("waiting") }, () => {
+    out.line(`${dataDir} has got ${formatCount(sum("records"))} records in ${formatCount(made.length)} shards`);
+    noteNewest(out, atMs, Math.min(...plans.map(({ newestMs }) => newestMs)));
+    if (kept.length > 0) out.note(`these shards have a folder there already, and stay as they are: ${kept.join(", ")}`);
+    if (sum("waiting") > 0)
+      out.note(`${formatCount(sum("waiting"))} changes are left out: they depend on others that no backup has`);
+    tellCounters(
+      out,
+      made.flatMap(({ counters }) => counters),
+      options.reopen === true,
+    );
+    out.note("restart the node: it then holds these shards");
+  });
+}
+
+function refusal(why: string): CliError {
+  return new CliError(EXIT.usage, `${why}. Nothing is written`);
+}

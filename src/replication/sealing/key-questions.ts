@@ -1,0 +1,135 @@
+import { z } from "zod";
+import { InputError } from "../../kernel/assert.ts";
+import { parseBody } from "../../peer/frames.ts";
+import { LinkError } from "../../peer/link.ts";
+import { bucketKeyBody, bucketKeyReply, type KeyTold } from "../exchange/bodies.ts";
+import type { Replica } from "../replica.ts";
+import type { AgreedKey, Wrapped, Wrapping } from "./wrapping.ts";
+
+/** How far a node has encrypted a bucket. */
+export interface KeyState {
+  /** `encrypting`: older data of the bucket is being sealed. */
+  readonly state: "plain" | "encrypting" | "encrypted" | "destroyed";
+  /** Set if the node forgot the key, but the wrapping key still exists, which unwraps it in older copies. Says what a person has to do. */
+  readonly keyIsLeft: string | null;
+  /** True if the node's log or journal had values from before the bucket was encrypted. */
+  readonly plainIsLeft: boolean;
+}
+
+export interface KeyStateOf extends Omit<KeyState, "state"> {
+  readonly node: string;
+  /** `unknown`: the node can't be reached. */
+  readonly state: KeyState["state"] | "unknown";
+}
+
+/** The nodes that a question is about. Null: all nodes. */
+export type Among = readonly string[] | null;
+
+const STATE = "bucket-key";
+const WRAP = "wrap-key";
+const OPEN = "open-key";
+const ASK_MS = 5_000;
+
+const agreedKey = bucketKeyBody.extend({ fingerprint: z.string().max(64), wrapped: z.string().max(256).nullable() });
+const wrapBody = bucketKeyBody.extend({ agreed: agreedKey.nullable() });
+/** Null if the node has no wrapping key for the bucket. */
+const wrapReply = z.object({ key: agreedKey, wrapping: z.string().max(64) }).nullable();
+
+type Host = Pick<Replica, "door" | "owners" | "readiness">;
+
+/** What nodes ask each other about the key of a bucket. Only wrapped keys and fingerprints travel. */
+export class KeyQuestions {
+  readonly #host: Host;
+  readonly #wrapping: Wrapping;
+  readonly #stateOf: (bucket: string) => Promise<KeyState>;
+
+  constructor(host: Host, wrapping: Wrapping, stateOf: (bucket: string) => Promise<KeyState>) {
+    this.#host = host;
+    this.#wrapping = wrapping;
+    this.#stateOf = stateOf;
+    host.door.answerTo(STATE, (body) => this.#tell(parseBody(bucketKeyBody, body).bucket));
+    host.door.answerTo(WRAP, (body) => {
+      const { bucket, agreed } = parseBody(wrapBody, body);
+      return wrapping.wrap(bucket, agreed ?? undefined).catch(asNull);
+    });
+    host.door.answerTo(OPEN, (body) => this.#opens(parseBody(agreedKey, body)));
+  }
+
+  get #self(): string {
+    return this.#host.door.mine.node;
+  }
+
+  /** Wraps the bucket's key, or a new one, at one of these nodes. Rejects with InputError `no-bucket-key` unless each of them has that
+   *  wrapping key. */
+  async wrap(bucket: string, agreed: AgreedKey | undefined, among: Among): Promise<AgreedKey> {
+    const [first = this.#self] = among === null || among.includes(this.#self) ? [] : among;
+    const made: Wrapped | null =
+      first === this.#self
+        ? await this.#wrapping.wrap(bucket, agreed)
+        : await this.#ask(first, WRAP, { bucket, agreed: agreed ?? null }, wrapReply);
+    if (made === null) throw lacking([first], bucket, among);
+    const told = await this.#askOthers(bucket, among);
+    const without = [...told].filter(([, one]) => !one?.wrapping.includes(made.wrapping)).map(([node]) => node);
+    if (without.length > 0) throw lacking(without, bucket, among);
+    return made.key;
+  }
+
+  /** Rejects with InputError `no-bucket-key` unless each of these nodes can unwrap the key. */
+  async mustOpen(key: AgreedKey, nodes: readonly string[]): Promise<void> {
+    const { bucket, fingerprint, wrapped } = key;
+    const ask = (node: string): Promise<boolean | null> =>
+      node === this.#self ? this.#opens(key) : this.#ask(node, OPEN, { bucket, fingerprint, wrapped }, z.boolean());
+    const answers = await Promise.all(nodes.map(ask));
+    const without = nodes.filter((_, i) => answers[i] !== true);
+    if (without.length > 0) throw lacking(without, bucket, nodes);
+  }
+
+  /** What each of these nodes does with the bucket, this node first. */
+  async states(bucket: string, among: Among): Promise<KeyStateOf[]> {
+    const own = among?.includes(this.#self) === false ? [] : [{ node: this.#self, ...(await this.#stateOf(bucket)) }];
+    const others = [...(await this.#askOthers(bucket, among))].map(([node, told]): KeyStateOf => {
+      if (!told) return { node, state: "unknown", keyIsLeft: null, plainIsLeft: false };
+      const { wrapping: _, ...state } = told;
+      return { node, ...state };
+    });
+    return [...own, ...others];
+  }
+
+  async #opens(key: AgreedKey): Promise<boolean> {
+    return (await this.#wrapping.unwrap(key).catch(asNull)) !== null;
+  }
+
+  async #tell(bucket: string): Promise<KeyTold> {
+    const wrapping = await this.#wrapping.fingerprints(bucket);
+    return { ...(await this.#stateOf(bucket)), wrapping };
+  }
+
+  async #askOthers(bucket: string, among: Among): Promise<Map<string, KeyTold | null>> {
+    const nodes = among?.filter((node) => node !== this.#self) ?? this.#host.owners.others.map(({ id }) => id);
+    const ask = async (node: string) => [node, await this.#ask(node, STATE, { bucket }, bucketKeyReply)] as const;
+    return new Map(await Promise.all(nodes.map(ask)));
+  }
+
+  /** Null if the node doesn't answer. */
+  async #ask<T>(node: string, question: string, body: unknown, reply: z.ZodType<T>): Promise<T | null> {
+    const peer = this.#host.readiness.peers().find((one) => one.node === node);
+    try {
+      return parseBody(reply, await peer?.ask(question, body, ASK_MS));
+    } catch (error) {
+      return asNull(error);
+    }
+  }
+}
+
+function asNull(error: unknown): null {
+  if (!(error instanceof LinkError || error instanceof InputError)) throw error;
+  return null;
+}
+
+function lacking(nodes: readonly string[], bucket: string, among: Among): InputError {
+  const all = among === null ? "all nodes" : "all nodes that may hold the bucket";
+  return new InputError(
+    "no-bucket-key",
+    `${nodes.join(", ")} can't be reached, or has not the same key for bucket ${bucket}: ${all} need it first`,
+  );
+}

@@ -1,0 +1,269 @@
+import { describe, expect, it } from "vitest";
+import { verifyCluster } from "../../src/backup/archive/verify-all.ts";
+import { SHARDS_AT_ONCE } from "../../src/backup/making/of-shards.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { allShards, type Shard } from "../../src/placement/map.ts";
+import { TargetError } from "../../src/world/archives.ts";
+import type { World } from "../../src/world/world.ts";
+import type { SimCluster } from "../sim/cluster.ts";
+import { heldAt, holdersNow, newestState, runningAt, setHome, settled, takeSteps } from "../sim/homes.ts";
+import { del, get, ops, put } from "../sim/scenarios/kit.ts";
+import { all, archiveIn, backUpNow, EVERY_MS, placesOf, Restorer, withBackups } from "./backups-kit.ts";
+
+const EU = { buckets: ["b"], regions: { eu: 2 }, shards: 2 };
+const HOUR_MS = 3_600_000;
+const NEWEST = Number.POSITIVE_INFINITY;
+
+const shardsOf = (c: SimCluster): Shard[] => allShards(newestState(c));
+
+function digestsOf(c: SimCluster): string[] {
+  return shardsOf(c).map((shard) => {
+    const [holder = ""] = holdersNow(c, shard).holds.filter((node) => c.isAlive(node));
+    return present(heldAt(c, holder, shard), "it is settled").replica.status().digest;
+  });
+}
+
+/** Lets a test watch or fail each request of a node to a place for backups. */
+function watching(onRequest: (verb: string, name: string) => (() => void) | undefined) {
+  return (world: World): object => {
+    const archives = present(world.archives, "simulated nodes have them");
+    const open = archives.open.bind(archives);
+    archives.open = (place) => {
+      const target = open(place);
+      const seen = <T>(verb: string, name: string, run: () => Promise<T>): Promise<T> => {
+        const end = onRequest(verb, name);
+        return run().finally(end);
+      };
+      return {
+        ...target,
+        put: (name, bytes) => seen("put", name, () => target.put(name, bytes)),
+        get: (name) => seen("get", name, () => target.get(name)),
+        async *list(folder) {
+          yield* await seen("list", folder, () => all(target.list(folder)));
+        },
+      };
+    };
+    return {};
+  };
+}
+
+describe("the backups of a shard", () => {
+  it("form one chain while holders change and die, and give its data of any moment", () =>
+    withBackups(1, { eu: 3, us: 1 }, async (c) => {
+      await setHome(c, "eu", EU);
+      const restorer = new Restorer(c);
+      const { rng } = restorer.world;
+      const [shard] = shardsOf(c) as [Shard];
+      const [first = "", second = ""] = holdersNow(c, shard).holds;
+      const spare = c.names.find((name) => name.startsWith("eu") && ![first, second].includes(name)) ?? "";
+      const moments: { readonly atMs: number; readonly digests: string[] }[] = [];
+      await c.kernel.sleep(3_000);
+      for (let round = 0; round < 9; round++) {
+        if (round === 3) await takeSteps(c, { step: "come", shard: shard.number, node: spare, instead: first });
+        if (round === 6) c.crash(second);
+        for (let i = 0; i < 6; i++) await put(c, "us1", `k${rng.below(20)}`, [round, i]);
+        await del(c, "us1", `k${rng.below(20)}`);
+        await ops(c, "us1", "visits", [{ op: "increment", by: 1 }]);
+        await settled(c);
+        await c.kernel.sleep(1 + rng.below(EVERY_MS / 2));
+        moments.push({ atMs: restorer.nowMs, digests: digestsOf(c) });
+        await c.kernel.sleep(EVERY_MS / 4);
+      }
+      await c.kernel.sleep(1.5 * EVERY_MS);
+
+      const archive = archiveIn(c, "eu");
+      const manifests = await archive.ofShard(shard).manifests();
+      expect(manifests.slice(1).map(({ before }) => before)).toEqual(manifests.slice(0, -1).map(({ name }) => name));
+      expect(new Set(manifests.map(({ node }) => node))).toContain(spare);
+      expect(new Set(manifests.map(({ node }) => node)).size).toBeGreaterThan(1);
+      for (const { atMs, digests } of moments) {
+        const plan = await restorer.restoring.plan(archive, atMs, { region: "eu" });
+        expect(await Promise.all(plan.shards.map((one) => restorer.digestOf(one)))).toEqual(digests);
+      }
+      expect(new Set(moments.map(({ digests }) => String(digests))).size).toBe(moments.length);
+    }));
+
+  it("go only to the place of its holders, also if a node outside is asked, and other places are said to lack them", () =>
+    withBackups(
+      2,
+      { eu: 2, us: 1 },
+      async (c) => {
+        await setHome(c, "eu", { ...EU, outside: "refuse" });
+        await c.kernel.sleep(3_000);
+        for (let i = 0; i < 8; i++) await put(c, "eu1", `k${i}`, i, "?w=all");
+        const run = await backUpNow(c, "us1");
+        expect([run.state, run.shards.made.map(({ to }) => to)]).toEqual(["done", ["/eu", "/eu"]]);
+        expect([...(c.kernel.places.get("/us")?.keys() ?? [])].filter((name) => name.includes("shards"))).toEqual([]);
+
+        const restorer = new Restorer(c);
+        const { restoring } = restorer;
+        const lacks = /no backup of eu\.0-1 is in the given places/;
+        await expect(restoring.plan(archiveIn(c, "us"), NEWEST, { region: "eu" })).rejects.toThrow(lacks);
+        await expect(restoring.planBucket(archiveIn(c, "us"), NEWEST, "b")).rejects.toThrow(lacks);
+        const { findings } = await verifyCluster(archiveIn(c, "us"), placesOf(c, "us"), null);
+        expect(findings).toMatchObject([{ kind: "missing", detail: expect.stringMatching(lacks) }]);
+
+        const both = archiveIn(c, "us", "eu");
+        const verified = await verifyCluster(both, placesOf(c, "us", "eu"), (archive, chain) =>
+          restoring.digests(archive, chain, restorer.freshFolder()),
+        );
+        expect(verified).toMatchObject({ findings: [], shards: [{ shard: "eu.0" }, { shard: "eu.1" }] });
+        const plan = await restoring.plan(both, NEWEST, { region: "eu" });
+        expect(await Promise.all(plan.shards.map((one) => restorer.digestOf(one)))).toEqual(digestsOf(c));
+        await expect(restoring.plan(both, NEWEST, { region: "us" })).rejects.toThrow(/stays in eu.*--later eu/);
+        await expect(restoring.plan(both, NEWEST, { region: "us", later: "eu.2" })).rejects.toThrow("had no eu.2");
+
+        for (const node of ["eu1", "eu2"]) c.crash(node);
+        const failed = await backUpNow(c, "us1");
+        expect([failed.state, failed.reason]).toEqual(["failed", expect.stringMatching(/backed up eu\.\d, eu\.\d/)]);
+      },
+      { everyMs: HOUR_MS },
+    ));
+
+  it("are made few at a time, and cost a quiet shard five requests in an interval", () => {
+    const requests: string[] = [];
+    let [open, most] = [0, 0];
+    const extras = watching((verb, name) => {
+      if (!name.includes("+shards")) return undefined;
+      requests.push(verb);
+      most = Math.max(most, ++open);
+      return () => void open--;
+    });
+    const [shards, everyMs] = [8, 150_000];
+    return withBackups(
+      3,
+      { eu: 2 },
+      async (c) => {
+        await setHome(c, "eu", { ...EU, shards });
+        await c.kernel.sleep(everyMs / 2);
+        requests.length = 0;
+        await c.kernel.sleep(everyMs);
+        const count = (verb: string): number => requests.filter((one) => one === verb).length / shards;
+        expect([count("list"), count("get"), count("put")]).toEqual([2, 2, 1]);
+        expect(most).toBeLessThanOrEqual(2 * SHARDS_AT_ONCE);
+        const found = await archiveIn(c, "eu").shards();
+        expect(new Set(found.map(({ names }) => names.at(-1)?.split("-")[1]))).toEqual(new Set(c.names));
+      },
+      { everyMs, extras },
+    );
+  });
+
+  it("begin before the shard's part of the room for logs is full", () =>
+    withBackups(
+      4,
+      { eu: 1 },
+      async (c) => {
+        await setHome(c, "eu", { ...EU, regions: { eu: 1 } });
+        await c.kernel.sleep(3_000);
+        for (let i = 0; i < 120; i++) {
+          await put(c, "eu1", `k${i}`, "x".repeat(1_000));
+          await c.kernel.sleep(500);
+        }
+        await backUpNow(c, "eu1");
+        const floors = shardsOf(c).flatMap((shard) => heldAt(c, "eu1", shard)?.replica.status().partitions ?? []);
+        expect(floors.some(({ floor }) => floor.size > 0)).toBe(true);
+        const { shards } = await verifyCluster(archiveIn(c, "eu"), placesOf(c, "eu"), null);
+        expect(shards).toMatchObject([{ lost: [] }, { lost: [] }]);
+      },
+      {
+        everyMs: HOUR_MS,
+        config: (config) => ({ ...config, replication: { ...config.replication, logMaxBytes: 160_000 } }),
+      },
+    ));
+
+  it("count for health and metrics at a node outside, by the oldest one", () => {
+    let isBroken = false;
+    const extras = watching((verb, name) => {
+      if (isBroken && verb === "put" && name.includes("eu.1")) throw new TargetError("no room");
+      return undefined;
+    });
+    return withBackups(
+      5,
+      { eu: 1, us: 1 },
+      async (c) => {
+        await setHome(c, "eu", { ...EU, regions: { eu: 1 } });
+        await c.kernel.sleep(10_000);
+        const seen = async (): Promise<unknown[]> => {
+          const health = await (await c.request("us1", { method: "GET", path: "/cluster/health" })).text();
+          const { checks } = JSON.parse(health) as { checks: { name: string; ok: boolean; detail: string }[] };
+          const { ok, detail } = present(
+            checks.find(({ name }) => name === "backup"),
+            "backups are on",
+          );
+          const metrics = await (await c.request("us1", { method: "GET", path: "/metrics" })).text();
+          const value = (name: string): number => Number(new RegExp(`^${name}\\S* (.*)$`, "m").exec(metrics)?.[1]);
+          const nowMs = present(c.member("us1").node, "it runs").world.clock.wallMs();
+          const isOld = nowMs - 1_000 * value("starling_backup_last_seconds") > 2 * HOUR_MS;
+          return [ok, value("starling_backup_late"), isOld, detail];
+        };
+        expect(await seen()).toEqual([true, 0, false, expect.stringContaining("shard eu.")]);
+        isBroken = true;
+        for (const node of c.names) c.stall(node, 2 * HOUR_MS);
+        await c.kernel.sleep(2 * HOUR_MS + 2 * EVERY_MS);
+        expect(await seen()).toEqual([false, 1, true, expect.stringContaining("shard eu.1 has waited longest")]);
+      },
+      { extras },
+    );
+  });
+});
+
+describe("a restore with homes", () => {
+  it("tells a home from an earlier one with the same name, and refuses moments at which it can't tell", () =>
+    withBackups(6, { eu: 1 }, async (c) => {
+      const restorer = new Restorer(c);
+      const home = { ...EU, regions: { eu: 1 }, shards: 1 };
+      await setHome(c, "eu", home);
+      await put(c, "eu1", "k", "first");
+      await backUpNow(c, "eu1");
+      const first = { atMs: restorer.nowMs, digests: digestsOf(c) };
+      await backUpNow(c, "eu1");
+      await del(c, "eu1", "k");
+      const betweenMs = restorer.nowMs;
+      const said = { by: "tester", reason: null, ifVersion: null };
+      await runningAt(c, "eu1").plane.propose(
+        { kind: "set-home", home: "eu", settings: null, holders: [], ...said },
+        9_000,
+      );
+      await settled(c);
+      await setHome(c, "eu", home);
+      await put(c, "eu1", "k", "second");
+      await backUpNow(c, "eu1");
+
+      const archive = archiveIn(c, "eu");
+      const restored = async (atMs: number): Promise<string[]> =>
+        Promise.all((await restorer.restoring.planBucket(archive, atMs, "b")).map((plan) => restorer.digestOf(plan)));
+      expect([await restored(first.atMs), await restored(NEWEST)]).toEqual([first.digests, digestsOf(c)]);
+      await expect(restored(betweenMs)).rejects.toThrow("bucket b got another home between the backups of");
+      expect(await verifyCluster(archive, placesOf(c, "eu"), null)).toMatchObject({
+        findings: [],
+        shards: [
+          { shard: "eu.0", number: 1, isRemoved: true },
+          { shard: "eu.0", number: 2, isRemoved: false },
+        ],
+      });
+    }));
+
+  it("offers each shard the last writes of a lost holder, through a node outside", () =>
+    withBackups(7, { eu: 2, us: 1 }, async (c) => {
+      await setHome(c, "eu", EU);
+      await put(c, "eu1", "deleted", 1, "?w=all");
+      await backUpNow(c, "eu1");
+      for (const other of ["eu2", "us1"]) c.kernel.cut("eu1", other);
+      for (let i = 0; i < 6; i++) await put(c, "eu1", `k${i}`, i);
+      await del(c, "eu2", "deleted");
+      expect((await backUpNow(c, "eu1")).state).toBe("done");
+      c.crash("eu1");
+      expect(await get(c, "eu2", "k5")).toBe(404);
+      const offered = await new Restorer(c).restoring.offer(archiveIn(c, "eu"), async (method, path, body) => {
+        const headers = { "content-type": "application/octet-stream" };
+        const answer = await c.request("us1", { method, path, headers, ...(body && { body: new Uint8Array(body) }) });
+        const text = await answer.text();
+        if (answer.status !== 200) throw new Error(text);
+        return new Response(text);
+      });
+      expect(offered).toEqual({ taken: 6, waiting: 0, leftOut: [] });
+      expect([await get(c, "us1", "k0"), await get(c, "us1", "k5"), await get(c, "us1", "deleted")]).toEqual([
+        0, 5, 404,
+      ]);
+    }));
+});
