@@ -44,6 +44,10 @@ describe("a listing of a bucket in a home", () => {
       const ask = clientAt(c, "eu2");
       expect((await ask("GET /v1/kv/homed?r=session", undefined, session)).json.type).toBe("session-not-met");
       expect((await ask("GET /v1/kv/homed?r=all")).json.type).toBe("level-not-met");
+      const one = await clientAt(c, "eu1")("PUT /v1/kv/homed/k0003", 1);
+      const gets = { items: KEYS.map((key) => ({ action: "get", bucket: "homed", key })) };
+      const ofOne = { "starling-session": one.headers.get("starling-session") ?? "" };
+      expect((await ask("POST /v1/batch?r=session", gets, ofOne)).json.type).toBe("session-not-met");
       const read = await clientAt(c, "eu1")("GET /v1/kv/homed");
       const ofRead = { "starling-session": read.headers.get("starling-session") ?? "" };
       expect((await ask("GET /v1/kv/homed/k0003?r=session", undefined, ofRead)).status).toBe(504);

@@ -16,6 +16,7 @@ import { Idempotency } from "../call/idempotency.ts";
 import { toJson, type View } from "../call/json.ts";
 import { STRANGER } from "../call/principal.ts";
 import { INTERNAL, PROBLEM_TYPE, type Problem, problemOf } from "../call/problem.ts";
+import { sessionList } from "../call/session-list.ts";
 import { joinSeen, Tokens } from "../call/tokens.ts";
 import { boundsText } from "../call/values.ts";
 import { makeWhole, type WholeOf } from "../call/whole.ts";
@@ -221,9 +222,14 @@ export function addSession(
 /** @param whole the token for all that was seen. Null if it is too long, as each run of each node adds to it: then the header
  *  leaves out what every owner has, because nobody need wait for that. */
 export function setSession(api: Api, headers: HeaderMap, seen: readonly PartitionSeen[], whole: string | null): void {
-  const token = whole ?? api.tokens.session(api.replica.notEverywhere(seen));
+  const token = whole ?? sessionText(api, api.replica.notEverywhere(seen));
   if (token === null) headers["starling-session-omitted"] = "too-large";
   else headers["starling-session"] = token;
+}
+
+/** One token; in a cluster with homes, a list of tokens if one is too small. Null if even that is too long. */
+export function sessionText({ tokens, plane }: Api, seen: readonly PartitionSeen[]): string | null {
+  return tokens.session(seen) ?? (plane.state?.homes.size ? sessionList(tokens, seen) : null);
 }
 
 export function addContext(headers: HeaderMap, context: string | null): void {

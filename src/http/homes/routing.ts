@@ -47,16 +47,25 @@ export class Routing {
     const name = nameOf(route);
     const way = this.#ways.get(name);
     if (!way) return route;
-    const handle: Route["handle"] = (call, named) => {
+    const go: Route["handle"] = (call, named) => {
       const state = this.#state;
       const answer = state && way(this.calls, { call, route: name, named }, state);
       return answer ? answer.then(responseOf) : route.handle(call, named);
     };
-    return { ...route, handle };
+    const withSession: Route["handle"] = (call, named) =>
+      (this.#state && this.calls.sessions.shortened(call))?.then((short) => go(short, named)) ?? go(call, named);
+    return { ...route, handle: route.headers?.includes("Starling-Session") ? withSession : go };
   }
 
   /** The answer to a call under `/v1/kv` or `/v1/ops`; null if only the data that every node holds is asked for. */
   onKeys(call: Call, isOps: boolean): Promise<WholeAnswer> | null {
+    if (!this.#state) return null;
+    const shortened = this.calls.sessions.shortened(call);
+    if (!shortened) return this.#onKeys(call, isOps);
+    return shortened.then((short) => this.#onKeys(short, isOps) ?? (isOps ? ops : kv)(this.#api, short));
+  }
+
+  #onKeys(call: Call, isOps: boolean): Promise<WholeAnswer> | null {
     const state = this.#state;
     if (!state) return null;
     const { bucket, key } = targetOf(call, isOps ? OPS : KV);

@@ -23,6 +23,7 @@ import {
   sendStream,
   untilEnd,
 } from "./carried.ts";
+import { LongSessions } from "./long-sessions.ts";
 
 const KIND = "http";
 /** A body up to this size is read before it is sent on, so that the next holder can get it too. A larger one goes on as a stream. */
@@ -54,6 +55,7 @@ export class ShardCalls {
   /** The API over the data that every node holds. */
   readonly api: Api;
   readonly placement: Placement;
+  readonly sessions: LongSessions;
   readonly #handlersOf: HandlersOf;
   readonly #sites = new WeakMap<HeldShard, Site>();
   readonly #everywhere: () => ReadonlyMap<string, Handler>;
@@ -62,6 +64,7 @@ export class ShardCalls {
   constructor(api: Api, placement: Placement, handlersOf: HandlersOf, everywhere: () => ReadonlyMap<string, Handler>) {
     this.api = api;
     this.placement = placement;
+    this.sessions = new LongSessions(api, placement);
     this.#handlersOf = handlersOf;
     this.#everywhere = everywhere;
     placement.sending.serve(KIND, (held, channel, first) => this.#take(held, channel, first));

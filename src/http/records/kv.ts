@@ -32,7 +32,7 @@ async function readElsewhere(api: Api, call: Call, target: Target): Promise<Whol
   const session = answer.headers["starling-session"];
   if (bucket === null || key === null || !session) return answer;
   const partition = partitionOfKey(api, { bucket, key });
-  const seen = api.tokens.openSession(session).find((one) => one.partition === partition);
+  const seen = api.tokens.openSessions(session).find((one) => one.partition === partition);
   if (seen) api.replica.noteShownElsewhere({ bucket, key }, seen);
   return answer;
 }

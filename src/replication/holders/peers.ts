@@ -175,7 +175,7 @@ export class Peers implements PeerHost {
     for (const { partition, vector } of seen) {
       const held = this.partitions[partition];
       // Nothing is known here about the partitions of other replicas.
-      const acks = held ? ids.map((id) => held.acks.get(id)) : [undefined];
+      const acks = held ? [held.state.vector, ...ids.map((id) => held.acks.get(id))] : [undefined];
       const entries = vector.entries().filter(([actor, seq]) => acks.some((known) => (known?.seq(actor) ?? 0) < seq));
       if (entries.length > 0) left.push({ partition, vector: new VersionVector(entries) });
     }

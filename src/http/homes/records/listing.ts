@@ -2,7 +2,7 @@ import { z } from "@hono/zod-openapi";
 import type { Shard } from "../../../placement/map.ts";
 import type { PartitionSeen } from "../../../replication/api.ts";
 import type { WholeAnswer } from "../../../world/world.ts";
-import { addSession, baseHeaders } from "../../api/api.ts";
+import { baseHeaders } from "../../api/api.ts";
 import { mustBeReadable } from "../../api/readable.ts";
 import { type Call, parseQuery } from "../../call/call.ts";
 import { RawJson, toJson } from "../../call/json.ts";
@@ -91,7 +91,7 @@ async function mergedPage(calls: ShardCalls, call: Call, listing: Listing): Prom
   const items = entries.flatMap(([key, text]) => (text === null ? [] : [{ key, view: new RawJson(text) }]));
   const staleness = missing.size > 0 ? "unknown" : oldestOf(ages);
   const headers = { ...baseHeaders(api, call), "content-type": JSON_TYPE, "starling-staleness": staleness };
-  addSession(api, headers, before, seen);
+  await calls.sessions.add(headers, before, seen);
   return {
     status: 200,
     headers,

@@ -1,0 +1,176 @@
+import { VersionVector } from "../../../crdt/index.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { LruMap } from "../../kernel/bounded-map.ts";
+import { EMPTY_BYTES, Reader, Writer } from "../../kernel/bytes.ts";
+import { LinkError } from "../../peer/link.ts";
+import type { HeldShard } from "../../placement/holding/held-shard.ts";
+import { EVERYWHERE, type Shard, shardNumbered } from "../../placement/map.ts";
+import type { Placement } from "../../placement/placement.ts";
+import { levelOf, type PartitionSeen, Unavailable } from "../../replication/api.ts";
+import { within } from "../../world/within.ts";
+import { type Api, addSession, type HeaderMap, sessionText, setSession } from "../api/api.ts";
+import type { Call } from "../call/call.ts";
+import { byShardNumber, readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../call/seen-bytes.ts";
+import { joinSeen } from "../call/tokens.ts";
+import { callWith } from "./carried.ts";
+
+// A session need not name writes that are *settled*: every holder of their shard has them. Only a holder knows which these are, and a
+// session that wanders over many shards seldom comes back to one. So the node that takes a request asks the holders.
+
+const KIND = "settled";
+const HEADER = "starling-session";
+/** A session up to this length costs nothing. For a longer one the holders are asked, and the next request gains by their answers. */
+export const SHORT_CHARS = 300;
+/** The answer to a longer session might not fit one token. Its request waits until the holders have answered. */
+const LONG_CHARS = 520;
+/** The answer to a longer session might not fit a list of tokens. Its request waits until the writes have spread. */
+const FULL_CHARS = 2_200;
+/** The longest time for which a request waits for this, in all. Then it goes on with the session as it is. */
+export const WAIT_MS = 1_000;
+/** How long a holder waits for the other holders. */
+const HOLDER_MS = 600;
+/** A shard that lacks a holder settles nothing new, so it is asked only this often. */
+const PAUSE_MS = 2_000;
+/** Entries of vectors that a node remembers as settled. */
+const KNOWN_ENTRIES = 2 ** 15;
+const ALL = present(levelOf("all"), "it is a level");
+
+/** The entries that some holder still lacks. `isStuck`: a holder is away. */
+interface Unsettled {
+  readonly left: readonly PartitionSeen[];
+  readonly isStuck: boolean;
+}
+
+export class LongSessions {
+  readonly #api: Api;
+  readonly #placement: Placement;
+  /** By the number that a partition has in tokens. */
+  readonly #settled = new LruMap<number, VersionVector>(KNOWN_ENTRIES);
+  /** By a shard's number: the time before which the shard is not asked (monotonic). */
+  readonly #pausedUntilMs = new Map<number, number>();
+
+  constructor(api: Api, placement: Placement) {
+    this.#api = api;
+    this.#placement = placement;
+    placement.sending.serve(KIND, async (held, channel, { head, bytes }) => {
+      const { left, isStuck } = await unsettledAt(held, seenIn(bytes), head === true);
+      channel.send({ head: isStuck, bytes: bytesOf(left), isLast: true });
+    });
+  }
+
+  /** The same call without the settled part of its session. Null if the session is short, or is none. */
+  shortened(call: Call): Promise<Call> | null {
+    const header = call.headers.get(HEADER);
+    if (header === null || header.length <= SHORT_CHARS) return null;
+    try {
+      const seen = this.#api.tokens.openSessions(header);
+      return this.#shorten(seen).then((text) => callWith(call, { headers: { [HEADER]: text ?? header } }));
+    } catch (error) {
+      if (error instanceof InputError) return null; // the route refuses it
+      throw error;
+    }
+  }
+
+  /** Like `addSession`, for an answer from many shards. If the session would be left out, waits a moment until its writes have spread. */
+  async add(headers: HeaderMap, before: readonly PartitionSeen[], now: readonly PartitionSeen[]): Promise<void> {
+    addSession(this.#api, headers, before, now);
+    if (HEADER in headers) return;
+    const seen = joinSeen([...before, ...now]);
+    await this.#ask(this.#unknown(seen), true);
+    const left = this.#unknown(seen);
+    delete headers["starling-session-omitted"];
+    setSession(this.#api, headers, left, this.#api.tokens.session(left));
+  }
+
+  async #shorten(seen: readonly PartitionSeen[]): Promise<string | null> {
+    const left = this.#unknown(seen);
+    const text = sessionText(this.#api, left);
+    const chars = text?.length ?? Number.POSITIVE_INFINITY;
+    if (chars <= SHORT_CHARS) return text;
+    const asked = this.#ask(left, chars > FULL_CHARS);
+    if (chars <= LONG_CHARS) return text;
+    await asked;
+    return sessionText(this.#api, this.#unknown(left));
+  }
+
+  /** Leaves out what is known to be settled, and the shards of homes that were removed. */
+  #unknown(seen: readonly PartitionSeen[]): PartitionSeen[] {
+    const { plane, replica } = this.#api;
+    const isGone = (number: number): boolean =>
+      plane.state !== null && number <= (plane.state.sharding?.made ?? 0) && !shardNumbered(plane.state, number);
+    return replica.notEverywhere(seen).flatMap(({ partition, vector }) => {
+      const settled = this.#settled.get(partition);
+      const entries = vector.entries().filter(([actor, seq]) => (settled?.seq(actor) ?? 0) < seq);
+      const isLeft = entries.length > 0 && !isGone(Math.floor(partition / SHARD_PARTITIONS));
+      return isLeft ? [{ partition, vector: new VersionVector(entries) }] : [];
+    });
+  }
+
+  /** Resolves when the holders have answered, or after WAIT_MS. Later answers still count for later requests. Never rejects. */
+  async #ask(seen: readonly PartitionSeen[], waits: boolean): Promise<void> {
+    const { world, plane } = this.#api;
+    const open = new Set<number>();
+    const asking = [...byShardNumber(seen)].map(async ([number, own]) => {
+      const shard = plane.state && shardNumbered(plane.state, number);
+      if (!shard || shard === EVERYWHERE || (this.#pausedUntilMs.get(number) ?? 0) > world.clock.monotonicMs()) return;
+      this.#pausedUntilMs.delete(number);
+      open.add(number);
+      const { left, isStuck } = await this.#askHolder(shard, own, waits).catch((error: unknown) => {
+        const isKnown = error instanceof Unavailable || error instanceof LinkError || error instanceof InputError;
+        if (!isKnown) world.log.error("http.failed", { shard: shard.name, failure: String(error) });
+        return { left: own, isStuck: true };
+      });
+      open.delete(number);
+      this.#learn(own, left);
+      if (isStuck) this.#pause(number);
+    });
+    const answered = Promise.all(asking).then(() => {});
+    await within(world, WAIT_MS, answered);
+    for (const number of open) this.#pause(number);
+  }
+
+  #pause(number: number): void {
+    this.#pausedUntilMs.set(number, this.#api.world.clock.monotonicMs() + PAUSE_MS);
+  }
+
+  async #askHolder(shard: Shard, seen: readonly PartitionSeen[], waits: boolean): Promise<Unsettled> {
+    const question = { kind: KIND, head: waits, bytes: bytesOf(seen), isLast: true, mayRepeat: true };
+    const reached = await this.#placement.sending.ask(shard, question);
+    if (reached.here) return unsettledAt(reached.here, seen, waits);
+    return { left: seenIn(reached.first.bytes), isStuck: reached.first.head === true };
+  }
+
+  #learn(asked: readonly PartitionSeen[], left: readonly PartitionSeen[]): void {
+    const unsettled = new Map(left.map(({ partition, vector }) => [partition, vector]));
+    for (const { partition, vector } of asked) {
+      const entries = vector.entries().filter(([actor]) => (unsettled.get(partition)?.seq(actor) ?? 0) === 0);
+      const settled = this.#settled.get(partition) ?? new VersionVector();
+      settled.join(new VersionVector(entries));
+      this.#settled.set(partition, settled, 1 + settled.entries().length);
+    }
+  }
+}
+
+/** @param waits true if the holder is to wait until the writes have spread; otherwise it only asks who has them */
+async function unsettledAt(
+  { replica, shard }: HeldShard,
+  asked: readonly PartitionSeen[],
+  waits: boolean,
+): Promise<Unsettled> {
+  const base = shard.number * SHARD_PARTITIONS;
+  const seen = replica.notEverywhere(renumbered(asked, base));
+  const isStuck = replica.readiness.peers().some(({ isUp }) => !isUp);
+  if (seen.length > 0 && !isStuck)
+    await (waits ? replica.durability.reach(seen, ALL, HOLDER_MS) : replica.durability.refresh(seen, HOLDER_MS));
+  return { left: renumbered(replica.notEverywhere(seen), base), isStuck };
+}
+
+function bytesOf(seen: readonly PartitionSeen[]): Uint8Array {
+  const out = new Writer();
+  writeSeen(out, seen);
+  return out.finish();
+}
+
+function seenIn(bytes: Uint8Array = EMPTY_BYTES): PartitionSeen[] {
+  return readSeen(new Reader(bytes));
+}

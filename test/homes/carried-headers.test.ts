@@ -1,0 +1,30 @@
+import { readdirSync, readFileSync } from "node:fs";
+import { expect, it } from "vitest";
+import { CARRIED_HEADERS } from "../../src/http/homes/carried.ts";
+
+const HTTP = new URL("../../src/http/", import.meta.url);
+
+/** The code that runs only at the node that a client has asked: it admits the client, or answers about the cluster. */
+const AT_THE_DOOR = /^(?:door\/|security\/|cluster\/|placement\/|app\.ts|call\/proxies\.ts|api\/control\.ts)/;
+/** Headers that other code reads, and that a holder must not get. */
+const NOT_CARRIED = [
+  // The holder uses no address of its own in an answer about data.
+  "host",
+  // A call that was sent on is never passed on again.
+  "starling-forward",
+];
+
+/** The names in `headers.get(…)` and `headers.has(…)`, also where a constant of the same file has the name. */
+function headersReadIn(source: string): string[] {
+  return [...source.matchAll(/headers\??\.(?:get|has)\((?:"([^"]+)"|([A-Z_]+))\)/g)].map(
+    ([, name, constant]) => name ?? new RegExp(`const ${constant} = "([^"]+)"`).exec(source)?.[1] ?? `${constant}`,
+  );
+}
+
+it("a holder gets each request header that handlers of data read, and no other", () => {
+  const files = readdirSync(HTTP, { recursive: true, encoding: "utf8" }).filter(
+    (file) => file.endsWith(".ts") && !AT_THE_DOOR.test(file),
+  );
+  const read = new Set(files.flatMap((file) => headersReadIn(readFileSync(new URL(file, HTTP), "utf8"))));
+  expect([...read].sort()).toEqual([...CARRIED_HEADERS, ...NOT_CARRIED].sort());
+});

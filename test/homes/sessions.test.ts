@@ -1,0 +1,81 @@
+import { describe, expect, it, vi } from "vitest";
+import { VersionVector } from "../../crdt/index.ts";
+import { ANSWER_SESSIONS_MAX } from "../../src/http/call/session-list.ts";
+import { MAX_TOKEN_CHARS } from "../../src/http/call/tokens.ts";
+import { SHORT_CHARS } from "../../src/http/homes/long-sessions.ts";
+import { put, ReplicaCluster } from "../replication/cluster.ts";
+import type { SimCluster } from "../sim/cluster.ts";
+import { runningAt } from "../sim/homes.ts";
+import { clientAt, numbered, OUTSIDE, puts, type Reply, shardOf, withHome } from "./records-kit.ts";
+
+const SHARDS = 64;
+
+/** A client that sends each answer's session with its next request, and fails if an answer has none. */
+class Session {
+  token: string | null = null;
+  longest = 0;
+  readonly #c: SimCluster;
+
+  constructor(c: SimCluster) {
+    this.#c = c;
+  }
+
+  async ask(node: string, request: string, body?: unknown): Promise<Reply> {
+    const reply = await clientAt(this.#c, node)(request, body, this.token ? { "starling-session": this.token } : {});
+    if (reply.status >= 500) return reply;
+    expect([request, reply.headers.get("starling-session-omitted")]).toEqual([request, null]);
+    this.token = reply.headers.get("starling-session");
+    this.longest = Math.max(this.longest, this.token?.length ?? 0);
+    return reply;
+  }
+}
+
+describe("a session that wanders over 64 shards", () => {
+  it("stays short while all holders are well, and keeps its own writes while they are cut off from each other", () =>
+    withHome(1, { shards: SHARDS }, async (c) => {
+      const keys = [...new Map(numbered(600).map((key) => [shardOf(c, key).number, key])).values()];
+      expect(keys.length).toBe(SHARDS);
+      const asked = vi.spyOn(runningAt(c, OUTSIDE).placement.sending, "ask");
+      const questions = (): number => asked.mock.calls.filter(([, { kind }]) => kind === "settled").length;
+
+      const session = new Session(c);
+      for (const key of keys) {
+        if (session.longest <= SHORT_CHARS) expect(questions()).toBe(0);
+        await session.ask(OUTSIDE, `PUT /v1/kv/homed/${key}`, 1);
+      }
+      expect(questions()).toBeLessThan(1.5 * SHARDS);
+      for (const [i, key] of keys.entries())
+        await session.ask(c.names[i % 3] ?? "", `GET /v1/kv/homed/${key}?r=session`);
+      expect(session.longest).toBeLessThanOrEqual(MAX_TOKEN_CHARS);
+
+      // More partitions than a list of tokens can name: the answer waits until the writes have spread.
+      await session.ask("eu1", "POST /v1/batch?timeoutMs=0", { items: puts("homed", numbered(500, "many")) });
+
+      c.kernel.cut("eu1", "eu2");
+      for (const key of keys) await session.ask("eu1", `PUT /v1/kv/homed/${key}?w=node`, 2);
+      await session.ask(OUTSIDE, "PUT /v1/kv/loose/k", 1);
+      expect(session.token?.split(", ").length).toBeGreaterThan(1);
+      expect(session.longest).toBeLessThanOrEqual(ANSWER_SESSIONS_MAX * (MAX_TOKEN_CHARS + 2));
+      const readAll = async (timeoutMs: number): Promise<Set<unknown>> => {
+        const seen = new Set<unknown>();
+        for (const key of keys) {
+          const { json } = await session.ask("eu2", `GET /v1/kv/homed/${key}?r=session&timeoutMs=${timeoutMs}`);
+          seen.add(json.type ?? json);
+        }
+        return seen;
+      };
+      expect(await readAll(0)).toEqual(new Set(["session-not-met"]));
+      c.heal();
+      expect(await readAll(20_000)).toEqual(new Set([2]));
+    }));
+});
+
+it("a write stays in a session while the asked owner lacks it, whatever the other owners have", async () => {
+  const cluster = new ReplicaCluster(1, ["eu"]);
+  await cluster.kernel.run(async () => {
+    await cluster.startAll();
+    const { partition, vector } = await cluster.at("eu").write(put("k", "here"));
+    const ahead = [{ partition, vector: new VersionVector(vector.entries().map(([actor, seq]) => [actor, seq + 1])) }];
+    expect(cluster.at("eu").notEverywhere(ahead)).toEqual(ahead);
+  });
+});
