@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { present } from "../../src/kernel/assert.ts";
 import { allShards, type Shard } from "../../src/placement/map.ts";
 import { LIVE_MAX } from "../../src/queries/queries.ts";
-import { startOne } from "../plane/clusters.ts";
+import { agreed, startOne } from "../plane/clusters.ts";
 import { put as request } from "../replication/cluster.ts";
 import { bearer, type SimCluster } from "../sim/cluster.ts";
 import { heldAt, holdersNow, newestState, sendJson, setHome, settled, takeSteps } from "../sim/homes.ts";
@@ -19,11 +19,11 @@ async function write(c: SimCluster, node: string, count: number, prefix = "k"): 
 
 const firstShard = (c: SimCluster): Shard => present(allShards(newestState(c))[0], "there is a home");
 
-/** One shard with two holders in eu, and a home in us too whose only node holds nothing: that keeper is fed over the network. */
+/** One shard with two holders in eu, in a home that has us too. The steward is paused, so the keeper there holds nothing. */
 async function fedFromAfar(kit: Kit, c: SimCluster): Promise<{ readonly rows: Rows; readonly source: string }> {
   await setHome(c, "eu", { ...EU, shards: 1 });
-  const paused = await sendJson(c, "eu1", "PUT", "/v1/config/autopilot", { ...newestState(c).autopilot, on: false });
-  expect(paused.status).toBe(200);
+  const said = { by: "tester", reason: null, ifVersion: null };
+  await agreed(c, "eu1", { kind: "rebalance", order: { what: "pause" }, ...said });
   await setHome(c, "eu", { ...EU, shards: 1, regions: { eu: 2, us: 1 } });
   const rows = await write(c, "eu1", 10);
   await kit.declare();

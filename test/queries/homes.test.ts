@@ -1,10 +1,16 @@
-import { describe, expect, it } from "vitest";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { Channel } from "../../src/peer/channels.ts";
 import { keepersOf } from "../../src/queries/homes/keepers.ts";
 import { DOUBTED_SIZE_MAX, Progress } from "../../src/queries/homes/progress.ts";
+import { SharedFile } from "../../src/queries/homes/shared-file.ts";
 import { nextTold, sendTold, type Told } from "../../src/queries/homes/told.ts";
 import type { Notes } from "../../src/queries/machine.ts";
 import { markText } from "../../src/queries/marks.ts";
+import { SqliteTables } from "../../src/queries/sqlite/table-files.ts";
+import { makeTestWorld } from "../http/test-world.ts";
 
 describe("the keepers of a home", () => {
   /** A name says region and age; `eu3b` is in zone b. */
@@ -90,4 +96,32 @@ it("a large change travels in parts and arrives as one, with all kinds of values
   const told: Told = { kind: "rows", rows, gone: ["gone"] };
   const [heard] = await Promise.all([nextTold(keeper), sendTold(holder, told)]);
   expect([heard, notes > 4]).toEqual([told, true]);
+});
+
+it("the file of a table in a home keeps its notes, clears one shard at a time, and never takes the short way", async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), "starling-tables-"));
+  onTestFinished(() => rmSync(dataDir, { recursive: true }));
+  const files = new SqliteTables(dataDir, makeTestWorld().world.log);
+  const plain = { table: "t", version: 1, declaration: { bucket: "b", columns: [], indexes: [] } };
+  const table = { ...plain, firstShard: 1 };
+  const shared = new SharedFile(await files.open(table), (key) => Number(key) % 3);
+  const rows = Array.from({ length: 2_500 }, (_, i) => ({
+    key: String(i),
+    values: [],
+    conflict: false,
+    expiresMs: null,
+  }));
+  await shared.write({ rows, gone: [], notes: new Map(Object.entries({ kept: "1", removed: "2" })) });
+  await shared.write({ rows: [], gone: [], notes: new Map([["removed", null]]) });
+  await Promise.all([shared.clear(0), shared.clear(2)]);
+  await shared.close();
+  const file = await files.open(table);
+  expect([...file.notes]).toEqual([["kept", "1"]]);
+  expect(await file.keys(null, 5_000)).toEqual(rows.flatMap(({ key }, i) => (i % 3 === 1 ? key : [])).sort());
+  expect(await file.copy(null)).toBeNull();
+  await file.close();
+  await files.keepOnly([plain]);
+  const erased = await files.open(table);
+  expect(await erased.keys(null, 1)).toEqual([]);
+  await erased.close();
 });
