@@ -61,6 +61,8 @@ export interface PeerHost {
   compareLeaves(peer: BulkSource, partition: number, leaves: readonly number[]): Promise<void>;
   /** Is this node an owner, so that others push to it? */
   isOwner(): boolean;
+  /** Runs a pull. A node that comes to a shard pulls a partition from one holder at a time, or each holder would send it everything. */
+  inTurn(partition: number, pull: () => Promise<void>): Promise<void>;
   /** True if this node only hands over what it has, and fetches nothing. */
   readonly isLeft: boolean;
   /** Is this record one of this node's own entries (of any run)? The node pushes only those. */

@@ -59,7 +59,7 @@ export class Pulling {
       const stuck = this.#missingBefore.get(key) === from;
       this.#missingBefore.set(key, from);
       if (!stuck && !eager && this.#host.isOwner()) continue;
-      await this.pull(partition, actor, to);
+      await this.#host.inTurn(partition, () => this.pull(partition, actor, to));
       this.#missingBefore.delete(key);
     }
   }

@@ -14,6 +14,7 @@ import { makeHello } from "../../peer/hello.ts";
 import type { ClockExchange } from "../../peer/link.ts";
 import { READS_PACKED } from "../../peer/packing.ts";
 import type { LogRecord, Store } from "../../storage/store.ts";
+import { Turns } from "../../storage/turns.ts";
 import type { Address, Stream, World } from "../../world/world.ts";
 import type { CatchUp } from "../copy/catch-up.ts";
 import type { CopyServer } from "../copy/serving.ts";
@@ -79,6 +80,7 @@ export class Peers implements PeerHost {
   #outgoing: readonly OutgoingPeer[] = [];
   readonly #levelled: Levelled;
   #isStarted = false;
+  readonly #pulls = new Map<number, Turns>();
   readonly #vectorHashes = new Map<number, { readonly vector: VersionVector; readonly hash: Uint8Array }>();
 
   constructor(options: PeersOptions) {
@@ -292,6 +294,13 @@ export class Peers implements PeerHost {
   isOwner(): boolean {
     const { owners } = this.#o;
     return owners.find(owners.self) !== undefined;
+  }
+
+  inTurn(partition: number, pull: () => Promise<void>): Promise<void> {
+    if (this.#o.shard === undefined || this.isOwner()) return pull();
+    const turns = this.#pulls.get(partition) ?? new Turns();
+    this.#pulls.set(partition, turns);
+    return turns.run(pull);
   }
 
   get isLeft(): boolean {

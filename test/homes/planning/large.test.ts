@@ -1,0 +1,95 @@
+import { expect, it } from "vitest";
+import { LAN } from "../../../gossip/swim/profile.ts";
+import type { Config } from "../../../src/config/types.ts";
+import { encodeState } from "../../../src/control/codec.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { allShards } from "../../../src/placement/map.ts";
+import { inCluster } from "../../plane/clusters.ts";
+import type { LogLine, SimCluster } from "../../sim/cluster.ts";
+import { newestState, nodesIn, runningAt, sendJson, settled } from "../../sim/homes.ts";
+import { atRest, found, join, optionsWith, shardsAt, table, Writers } from "./scene.ts";
+
+// HOMES_NODES=100 HOMES_SHARDS=256 gives the full size.
+
+const NODES = Number(process.env.HOMES_NODES ?? 7);
+const SHARDS = Number(process.env.HOMES_SHARDS ?? 8);
+const GIVE_UP_MS = 60_000;
+/** Each shard has two copies in `eu` and one in `us`. The nodes of `ap` hold nothing, and keep the quorum when `us` is cut off. */
+const US = Math.floor(NODES / 3);
+const EU = NODES - US - 1;
+const [NEWCOMER, DEAD] = [`eu${EU}`, "eu2"];
+
+/** All nodes talk to all others, so a large cluster is affordable only if they do that seldom. */
+function slow(config: Config): Config {
+  const profile = { ...LAN, probeIntervalMs: 3_000, gossipIntervalMs: 1_000, pushPullIntervalMs: 60_000 };
+  return {
+    ...config,
+    settings: { ...config.settings, "homes.give_up_after": GIVE_UP_MS },
+    gossip: { ...config.gossip, profile },
+    replication: { ...config.replication, syncIntervalMs: 60_000 },
+  };
+}
+
+/** Each folder that a node makes for a shard of an existing home is one copy that moves. */
+let copies = 0;
+function countCopies({ event, fields }: LogLine): void {
+  if (event === "shard.opened" && fields.role === "coming") copies++;
+}
+
+async function story(c: SimCluster): Promise<void> {
+  const say = (what: string): void => {
+    if (process.env.HOMES_NODES) console.log(what, { atMs: c.kernel.nowMs, copies, cpu: process.cpuUsage().user });
+  };
+  await found(c, [NEWCOMER]);
+  say("founded");
+  const home = { buckets: ["b"], regions: { eu: 2, us: 1 }, shards: SHARDS };
+  expect((await sendJson(c, "eu1", "PUT", "/cluster/homes/big", home)).status).toBe(200);
+  await settled(c, 600_000);
+  const [writers, clients] = [new Writers(c, 100), ["eu1", "us1"]];
+  await writers.fill(clients, 4 * SHARDS);
+  writers.start(clients, 1);
+  say("filled");
+
+  await join(c, NEWCOMER);
+  await atRest(c, 600_000);
+  const share = (2 * SHARDS) / EU;
+  say(`joined, share ${share}`);
+  expect([copies > share - 1, copies <= 1.2 * share, shardsAt(c, NEWCOMER)]).toEqual([true, true, copies]);
+
+  // A write that only one node has would die with it, so the node dies between two writes.
+  await writers.stop();
+  await c.kernel.sleep(1_000);
+  const [held, before] = [shardsAt(c, DEAD), copies];
+  c.crash(DEAD);
+  writers.start(clients, 1);
+  await c.until(() => shardsAt(c, DEAD) === 0, 600_000, "the dead node is given up");
+  await atRest(c, 600_000);
+  say(`died with ${held}`);
+  expect(copies - before).toBe(held);
+
+  const whole = table(c);
+  c.cutRegion("us");
+  await c.kernel.sleep(2 * GIVE_UP_MS);
+  const { notes } = (await c.getJson("eu1", "/cluster/rebalance/status")) as { notes: string[] };
+  expect(notes.join()).toContain("no node of region us is heard");
+  c.heal();
+  await writers.stop();
+  say("cut");
+  expect([await writers.lost("ap1"), writers.failures]).toEqual([[], []]);
+  say(`healed, ${writers.acknowledged.length} writes, state ${encodeState(newestState(c)).length} bytes`);
+  expect([table(c), copies - before, new Set(whole.map(({ length }) => length))]).toEqual([whole, held, new Set([3])]);
+  expect(allShards(present(runningAt(c, "us1").plane.state, "it has one"))).toHaveLength(SHARDS);
+}
+
+it(
+  "a node joins, one dies and a region is cut off: every acknowledged write survives, and at most 1.2 times the least moves",
+  () =>
+    inCluster(1, story, {
+      nodes: nodesIn({ eu: EU, us: US, ap: 1 }),
+      ...optionsWith([NEWCOMER], slow),
+      tuning: () => ({ layout: { partitionBits: 0, leafBits: 2 }, heartbeatMs: 10_000 }),
+      raft: { tickMs: 500 },
+      onLog: countCopies,
+    }),
+  1_800_000,
+);

@@ -1,0 +1,174 @@
+import { expect } from "vitest";
+import { LAN } from "../../../gossip/swim/profile.ts";
+import type { Config } from "../../../src/config/types.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { allShards } from "../../../src/placement/map.ts";
+import { plan } from "../../../src/placement/planning/planner.ts";
+import type { Stream, World } from "../../../src/world/world.ts";
+import { agreed, startOne } from "../../plane/clusters.ts";
+import { joinWish, tokenWish } from "../../plane/joining.ts";
+import type { SimCluster, SimClusterOptions } from "../../sim/cluster.ts";
+import { holdersNow, newestState, runningAt, sendJson, settled } from "../../sim/homes.ts";
+import { get, put } from "../../sim/scenarios/kit.ts";
+
+// Whole simulated nodes under the steward.
+
+export const GIVE_UP_MS = 30_000;
+
+/** Options for a cluster whose nodes found it together, except those that join `later`. */
+export function optionsWith(later: readonly string[], more: (config: Config) => Config = (config) => config) {
+  const config = (base: Config, name: string): Config => {
+    const owners = base.cluster.owners.filter(({ id }) => !later.includes(id));
+    const joined = { owners: [], start: { kind: "joined" } } as const;
+    const cluster = { ...base.cluster, owners, ...(later.includes(name) && joined) };
+    const settings = { ...base.settings, "homes.give_up_after": GIVE_UP_MS };
+    return more({ ...base, cluster, settings, gossip: { ...base.gossip, profile: LAN } });
+  };
+  return { config, tuning: () => ({ layout: { partitionBits: 2, leafBits: 4 } }) } satisfies Partial<SimClusterOptions>;
+}
+
+export async function found(c: SimCluster, later: readonly string[] = []): Promise<void> {
+  const founders = c.names.filter((name) => !later.includes(name));
+  for (const name of founders) c.start(name);
+  const isReady = (name: string): boolean => {
+    const plane = c.member(name).running?.plane;
+    return plane?.state != null && plane.readiness().ready;
+  };
+  await c.until(() => founders.every(isReady), 600_000, "a cluster");
+}
+
+export function leaderOf(c: SimCluster): string | undefined {
+  const leads = (name: string) => c.member(name).running?.plane.status();
+  const leaders = c.names.filter((name) => leads(name)?.role === "leader");
+  return leaders.sort((a, b) => (leads(b)?.term ?? 0) - (leads(a)?.term ?? 0))[0];
+}
+
+export async function join(c: SimCluster, name: string): Promise<void> {
+  const leader = present(leaderOf(c), "the cluster has a leader");
+  const wallMs = Math.floor(present(c.member(leader).node, "it runs").world.clock.wallMs());
+  await agreed(c, leader, tokenWish(c, 1, wallMs));
+  await agreed(c, leader, joinWish(c, { name, region: c.member(name).spec.region, replace: null }));
+  await startOne(c, name);
+  await c.until(() => newestState(c).members.get(name)?.state === "active", 600_000, `${name} is active`);
+}
+
+/** The holders of each shard. */
+export function table(c: SimCluster): string[][] {
+  return allShards(newestState(c)).map((shard) => holdersNow(c, shard).holds);
+}
+
+export function shardsAt(c: SimCluster, node: string): number {
+  return table(c).filter((holds) => holds.includes(node)).length;
+}
+
+export function comingNodes(c: SimCluster): string[] {
+  const changes = [...newestState(c).homes.values()].flatMap(({ holders }) => holders.map(({ change }) => change));
+  return changes.flatMap((change) => (change?.kind === "coming" ? [change.node] : []));
+}
+
+/** Waits until the leader has nothing left to do, and the shards are settled. */
+export async function atRest(c: SimCluster, withinMs = 180_000): Promise<void> {
+  const isDone = (): boolean => {
+    const leader = leaderOf(c);
+    if (leader === undefined) return false;
+    const state = newestState(c);
+    if ([...state.homes.values()].some(({ holders }) => holders.some(({ change }) => change))) return false;
+    const { transfers, corrections, served } = plan(runningAt(c, leader).placement.steward.facts(state));
+    const isAwaited = state.sharding?.newcomers?.some((node) => c.member(node).running !== null);
+    return transfers.length + corrections.length + served.length === 0 && !isAwaited;
+  };
+  await c.until(isDone, withinMs, "the steward has nothing to do");
+}
+
+/** The answer to a POST, which must have this status. */
+export async function post(c: SimCluster, node: string, path: string, body: unknown = {}, status = 200) {
+  const response = await sendJson(c, node, "POST", path, body);
+  const text = await response.text();
+  expect([response.status, text]).toEqual([status, expect.anything()]);
+  return JSON.parse(text);
+}
+
+/** Clients that write new keys, and remember which writes were acknowledged. */
+export class Writers {
+  readonly acknowledged: string[] = [];
+  readonly failures: string[] = [];
+  readonly #c: SimCluster;
+  readonly #query: string;
+  readonly #filler: string;
+  #count = 0;
+  #isOn = false;
+  #running: Promise<unknown> = Promise.resolve();
+
+  constructor(c: SimCluster, valueBytes: number, query = "") {
+    this.#c = c;
+    this.#query = query;
+    this.#filler = "x".repeat(valueBytes);
+  }
+
+  get bytes(): number {
+    return this.acknowledged.length * this.#filler.length;
+  }
+
+  async write(node: string): Promise<void> {
+    const key = `k${this.#count++}`;
+    const response = await put(this.#c, node, key, `${key}${this.#filler}`, this.#query);
+    if (response.status === 204) this.acknowledged.push(key);
+    else this.failures.push(`${node}: ${response.status} ${await response.text()}`);
+  }
+
+  async fill(nodes: readonly string[], count: number): Promise<void> {
+    for (let i = 0; i < count; i += nodes.length) await Promise.all(nodes.map((node) => this.write(node)));
+  }
+
+  /** No write waits for the answer to an earlier one. */
+  start(nodes: readonly string[], perSecond: number): void {
+    this.#isOn = true;
+    const run = async (): Promise<unknown> => {
+      const writes: Promise<void>[] = [];
+      while (this.#isOn) {
+        writes.push(this.write(nodes[writes.length % nodes.length] ?? ""));
+        await this.#c.kernel.sleep(1_000 / perSecond);
+      }
+      return Promise.all(writes);
+    };
+    this.#running = run();
+  }
+
+  async stop(): Promise<void> {
+    this.#isOn = false;
+    await this.#running;
+  }
+
+  /** The acknowledged keys that don't read back, once all holders have the same. */
+  async lost(node: string): Promise<string[]> {
+    await settled(this.#c, 600_000);
+    const lost: string[] = [];
+    for (let i = 0; i < this.acknowledged.length; i += 50)
+      await Promise.all(
+        this.acknowledged.slice(i, i + 50).map(async (key) => {
+          if ((await get(this.#c, node, key)) !== `${key}${this.#filler}`) lost.push(key);
+        }),
+      );
+    return lost;
+  }
+}
+
+/** Tells `count` of all bytes that arrive on the streams of this World's node, whichever side opened them. */
+export function countReceived({ network }: World, count: (bytes: number) => void): void {
+  const counted = (stream: Stream): Stream => {
+    const open = stream.open.bind(stream);
+    stream.open = (handlers) =>
+      open({
+        onData: (bytes) => {
+          count(bytes.length);
+          handlers.onData(bytes);
+        },
+        onDrain: () => handlers.onDrain?.(),
+        onClose: (reason) => handlers.onClose(reason),
+      });
+    return stream;
+  };
+  const [connect, listen] = [network.connect.bind(network), network.listen.bind(network)];
+  network.connect = async (...given) => counted(await connect(...given));
+  network.listen = (local, onStream, use) => listen(local, (stream) => onStream(counted(stream)), use);
+}
