@@ -19,6 +19,7 @@ import { importCommand } from "./import-command.ts";
 import { keysCommand } from "./keys-command.ts";
 import { kvCommand } from "./kv-command.ts";
 import { memberCommands } from "./member-commands.ts";
+import { moveCommand } from "./move-command.ts";
 import { addHints, addNamesElsewhere } from "./names-elsewhere.ts";
 import type { RunNode, WaitFor } from "./node-command.ts";
 import { nodeCommand } from "./node-command.ts";
@@ -85,6 +86,7 @@ export function makeProgram(parts: ProgramParts): Command {
   program.addCommand(keysCommand());
   program.addCommand(alarmsCommand());
   program.addCommand(rebalanceCommand());
+  program.addCommand(moveCommand());
   program.addCommand(backupCommand(parts.openRestoring));
   program.addCommand(restoreCommand(parts.openRestoring));
   for (const command of [...clusterCommands(), ...memberCommands(), ...controlCommands(parts.recover, parts.version)])

@@ -182,7 +182,11 @@ export class Transport {
     // Sent before under the same name: it may count any moment, so this is no refusal.
     const isUnderWay = type === "in-progress";
     const seconds = headers.get("retry-after") ?? (isUnderWay ? 1 : Number.NaN);
-    const waitMs = status === 429 || isUnderWay ? 1_000 * Number(seconds) : Number.NaN;
+    // A bucket that moves is closed at all nodes, and only for seconds.
+    const waitMs =
+      status === 429 || isUnderWay || type === "bucket-closed" || type === "moved"
+        ? 1_000 * Number(seconds)
+        : Number.NaN;
     if (waitedMs + waitMs <= LIMITED_MS) {
       await pause(waitMs, signal);
       return this.#try(node, ask, isWhole, waitedMs + waitMs);

@@ -5,6 +5,7 @@ import { endRuns } from "./ended-runs.ts";
 import { changeHolders, reportHolder } from "./holder-commands.ts";
 import { setHome } from "./home-commands.ts";
 import { found, MEMBER_COMMANDS } from "./members.ts";
+import { changeMove, moveBucket, reportMove } from "./move-commands.ts";
 import { rebalance } from "./rebalance-commands.ts";
 import { REFUSALS, Refusal, refuse, type Slug } from "./refusals.ts";
 import { SETTING_COMMANDS } from "./settings.ts";
@@ -65,6 +66,9 @@ const HANDLERS: { readonly [K in Exclude<Kind, "init">]: Handler<K> } = {
   "set-home": setHome,
   "change-holders": changeHolders,
   "holder-report": reportHolder,
+  "move-bucket": moveBucket,
+  "change-move": changeMove,
+  "move-report": reportMove,
   rebalance,
   ...ACCESS_COMMANDS,
 };

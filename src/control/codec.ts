@@ -6,7 +6,15 @@ import type { Control, RecentCommand, Result } from "./apply.ts";
 import { RECENT_MAX } from "./apply.ts";
 import { type Command, commandSchema } from "./commands.ts";
 import { HOMES_BYTES_MAX, HOMES_MAX, homeSchema, shardingSchema } from "./homes.ts";
-import { MOVES_BYTES_MAX, MOVES_MAX, moveSchema, PINS_MAX, pinSchema } from "./moves.ts";
+import {
+  ENDED_MOVES_MAX,
+  endedMoveSchema,
+  MOVES_BYTES_MAX,
+  MOVES_MAX,
+  moveSchema,
+  PINS_MAX,
+  pinSchema,
+} from "./moves.ts";
 import { REFUSALS, type Slug } from "./refusals.ts";
 import {
   accessRoleSchema,
@@ -99,6 +107,7 @@ const stateSchema = z.strictObject({
   sharding: shardingSchema.exactOptional(),
   pins: z.array(pinSchema).min(1).max(PINS_MAX).exactOptional(),
   moves: z.array(moveSchema).min(1).max(MOVES_MAX).exactOptional(),
+  endedMoves: z.array(endedMoveSchema).min(1).max(ENDED_MOVES_MAX).exactOptional(),
   buckets: z.array(bucketSchema).max(MANY_MAX),
   policies: z.array(bucketPolicySchema).max(MANY_MAX),
   /** From feature level 2 on. Left out if there are none, because nodes of level 1 can't read it. */

@@ -4,6 +4,8 @@ import { bucketName, count, name, timeMs } from "./schemas.ts";
 // Buckets that move to another home, or have moved. From feature level 3 on.
 
 export const MOVES_MAX = 8;
+/** So many moves are remembered after their end, for those who ask how they ended. */
+export const ENDED_MOVES_MAX = 32;
 export const PINS_MAX = 4_096;
 /** Room in the state for all pins and moves at their limits. */
 export const MOVES_BYTES_MAX: number = 2 ** 20;
@@ -12,21 +14,39 @@ export const MOVES_BYTES_MAX: number = 2 ** 20;
 export const pinSchema = z.strictObject({ bucket: bucketName, home: name });
 export type Pin = z.infer<typeof pinSchema>;
 
-/** `copying`: clients use the old home. `closing`: they read there, and nobody writes. `clearing`: they use the new home, and the old one
- *  deletes its copy. `cancelling`: they use the old home, and the new one deletes its copy. */
-export const PHASES = ["copying", "closing", "clearing", "cancelling"] as const;
+/** `preparing`: the new home gets ready. `copying`: clients still use the old home. `closing`: they read there, and nobody writes.
+ *  `clearing`: they use the new home, and the old one deletes its copy. `cancelling`: they use the old home, and the new one deletes its
+ *  copy. */
+export const PHASES = ["preparing", "copying", "closing", "clearing", "cancelling"] as const;
 export type Phase = (typeof PHASES)[number];
 
-export const moveSchema = z.strictObject({
+const begun = {
   bucket: bucketName,
   from: name,
   to: name,
-  /** The version in which the move began. It tells this move from an earlier one of the same bucket. */
+  /** The version in which the move began. It tells this move from any other. */
   since: count,
   startedAtMs: timeMs,
+};
+
+export const moveSchema = z.strictObject({
+  ...begun,
   phase: z.enum(PHASES),
-  /** The version in which the phase began. A report counts only for the attempt that it names. */
+  /** The version in which the phase began. */
+  phaseSince: count,
+  /** The node that leads the work: a holder of the new home. Null until one has taken it. */
+  coordinator: name.nullable(),
+  /** The version in which the coordinator took the work. Writes and reports of an earlier attempt count for nothing. */
   attempt: count,
   isPaused: z.boolean(),
 });
 export type Move = z.infer<typeof moveSchema>;
+
+export const endedMoveSchema = z.strictObject({ ...begun, outcome: z.enum(["done", "cancelled"]), endedAtMs: timeMs });
+export type EndedMove = z.infer<typeof endedMoveSchema>;
+
+/** The home that has a copy of the bucket which clients must not see; null if there is none. */
+export function hiddenIn({ phase, from, to }: Move): string | null {
+  if (phase === "preparing") return null;
+  return phase === "clearing" ? from : to;
+}

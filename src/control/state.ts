@@ -2,7 +2,7 @@ import type { z } from "zod";
 import { InputError } from "../kernel/assert.ts";
 import { compareText } from "../kernel/bytes.ts";
 import type { Home, Sharding } from "./homes.ts";
-import type { Move, Pin } from "./moves.ts";
+import type { EndedMove, Move, Pin } from "./moves.ts";
 import type {
   AccessRole,
   AgreedSecurity,
@@ -42,6 +42,8 @@ export interface ControlState {
   /** The key of both is a bucket. */
   readonly pins: ReadonlyMap<string, Readonly<Pin>>;
   readonly moves: ReadonlyMap<string, Readonly<Move>>;
+  /** The last moves that ended, the oldest first. */
+  readonly endedMoves?: Readonly<EndedMove>[];
   readonly buckets: ReadonlyMap<string, Readonly<Bucket>>;
   /** The key is made by `placeOfPolicy`. */
   readonly policies: ReadonlyMap<string, Readonly<BucketPolicy>>;

@@ -8,6 +8,7 @@ import { lastHour, loadOfNodes, performance } from "./cluster/described-load.ts"
 import * as conflicts from "./conflicts/described.ts";
 import * as documents from "./documents/described.ts";
 import * as placement from "./placement/described.ts";
+import { move, moveOrTrial, moves } from "./placement/moves-described.ts";
 import { rebalance } from "./placement/rebalance-described.ts";
 import * as queries from "./queries/described.ts";
 import * as data from "./records/described.ts";
@@ -181,6 +182,12 @@ const OWN_OPERATIONS: Readonly<Record<string, Described>> = {
   "get /v1/buckets/{bucket}": { id: "getBucketSettings", json: config.bucket, headers: VERSION },
   "put /v1/buckets/{bucket}": { id: "putBucketSettings", json: config.bucket, headers: VERSION },
   "delete /v1/buckets/{bucket}": { id: "deleteBucketSettings", headers: VERSION },
+  "get /cluster/moves": { id: "listMoves", json: moves },
+  "get /v1/buckets/{bucket}/move": { id: "getMove", json: move },
+  "post /v1/buckets/{bucket}/move": { id: "moveBucket", json: moveOrTrial },
+  "post /v1/buckets/{bucket}/move/pause": { id: "pauseMove", json: move },
+  "post /v1/buckets/{bucket}/move/resume": { id: "resumeMove", json: move },
+  "post /v1/buckets/{bucket}/move/cancel": { id: "cancelMove", json: move },
   "get /v1/buckets/{bucket}/key": { id: "getBucketKey", json: config.bucketKey },
   "put /v1/buckets/{bucket}/key": { id: "putBucketKey", json: config.bucketKey },
   "delete /v1/buckets/{bucket}/key": { id: "destroyBucketKey", json: config.destroyedKey },

@@ -28,6 +28,7 @@ import { conflictRoutes } from "./conflicts/routes.ts";
 import { controlRoutes } from "./control-routes.ts";
 import { documentRoutes } from "./documents/routes.ts";
 import { figureRoutes } from "./figure-routes.ts";
+import { moveRoutes } from "./placement/moves.ts";
 import { rebalanceRoutes } from "./placement/rebalance.ts";
 import { placementRoutes } from "./placement/routes.ts";
 import { queryRoutes } from "./queries/routes.ts";
@@ -73,6 +74,7 @@ export function makeRoutes(api: Api): Route[] {
     ...conflictRoutes(api),
     ...clusterRoutes(api),
     ...placementRoutes(api),
+    ...moveRoutes(api),
     ...rebalanceRoutes(api),
     ...figureRoutes(api),
     ...ownRoutes(api),

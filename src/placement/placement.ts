@@ -9,6 +9,7 @@ import type { Portions } from "./holding/portions.ts";
 import { Shards } from "./holding/shards.ts";
 import { Reports, type ReportsOptions } from "./load/reports.ts";
 import { EVERYWHERE, type Shard, shardOfKey } from "./map.ts";
+import { Moves } from "./moving/moves.ts";
 import { ShardSteward } from "./planning/steward.ts";
 import { ClientLinks } from "./sending/client-links.ts";
 import { HolderOrder } from "./sending/holder-order.ts";
@@ -27,6 +28,7 @@ export interface Placement {
   /** For questions to a certain node that are about no shard. */
   readonly links: ClientLinks;
   readonly order: HolderOrder;
+  readonly moves: Moves;
   readonly reports: Reports;
   readonly steward: ShardSteward;
   /** The shard of a key, by this node's present state. */
@@ -48,7 +50,9 @@ export function openPlacement({ portions, ...given }: PlacementParts, closers: C
   closers.push(async () => steward.stop());
   const order = new HolderOrder({ world, everywhere });
   const sending = new SendingOn({ world, self: config.node.id, plane, shards, links, order });
+  const moves = new Moves({ ...given, config, shards, links });
+  closers.push(() => moves.stop());
   const hashing = { sha256: world.sha256, salt: config.cluster.salt };
   const shardOf = (key: RowKey): Shard => (plane.state ? shardOfKey(plane.state, hashing, key) : EVERYWHERE);
-  return { shards, sending, links, order, reports, steward, shardOf };
+  return { shards, moves, sending, links, order, reports, steward, shardOf };
 }

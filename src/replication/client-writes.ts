@@ -25,7 +25,6 @@ export class ClientWrites {
   #admit(request: WriteRequest): void {
     const { owners, config } = this.#o;
     owners.mustServe(request.bucket);
-    owners.fence?.(request);
     owners.keys.mustHaveSome();
     checkRequest(request, config.limits);
     this.#parts.room.admit(request);

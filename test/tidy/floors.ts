@@ -6,7 +6,7 @@ export const FLOORS: Readonly<Record<string, readonly (readonly string[])[]>> = 
   "src/replication": [
     ["settling", "neighbours", "sealing"],
     ["."],
-    ["shares", "upkeep"],
+    ["shares", "upkeep", "carrying"],
     ["holders", "reading"],
     ["copy"],
     ["repair"],

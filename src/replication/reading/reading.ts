@@ -195,7 +195,7 @@ export class Reading {
       for (const read of reads) {
         if (isFull()) break;
         after = placeOf(read);
-        if (this.#o.owners.destroyed.has(read.bucket)) continue;
+        if (this.#o.owners.destroyed.has(read.bucket) || !this.#o.owners.isListed(read)) continue;
         const found = await this.#resolve(read, markChanges);
         if (found.row.cells.size === 0) continue;
         rows.push({ ...found, ...placeOf(read) });

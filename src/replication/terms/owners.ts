@@ -45,6 +45,8 @@ export class Owners {
   isLeft = false;
   /** Throws if a write belongs to another replica. Null while the cluster has no homes. */
   fence: ((request: WriteRequest) => void) | null = null;
+  /** Buckets of which this replica has a copy that a move fills or deletes. Lists of buckets, conflicts and changes leave them out. */
+  hidden: ReadonlySet<string> | null = null;
 
   constructor(self: NodeId, all: readonly Owner[]) {
     this.self = self;
@@ -95,6 +97,14 @@ export class Owners {
     if (bucket !== undefined && this.destroyed.has(bucket))
       throw new Unavailable("key-destroyed", `the key of bucket ${bucket} was destroyed: nobody can read it any more`);
   }
+
+  /** Throws Unavailable if this replica may not take the write now. The one writer asks this for each write, also for the node's own. */
+  mustTake(request: WriteRequest): void {
+    if (this.fence && !this.destroyed.has(request.bucket)) this.fence(request);
+  }
+
+  /** False for a bucket that lists leave out. */
+  readonly isListed = ({ bucket }: { readonly bucket: string }): boolean => !this.hidden?.has(bucket);
 
   onChange(listener: () => void): void {
     this.#listeners.add(listener);

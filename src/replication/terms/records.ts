@@ -1,4 +1,15 @@
-import type { BackOp, Digest, Dot, Entry, Op, RequestMark, Row, Stamp, VersionVector } from "../../../crdt/index.ts";
+import type {
+  Add,
+  BackOp,
+  Digest,
+  Dot,
+  Entry,
+  Op,
+  RequestMark,
+  Row,
+  Stamp,
+  VersionVector,
+} from "../../../crdt/index.ts";
 import type { NodeId } from "../../kernel/ids.ts";
 import type { Span } from "../../kernel/span.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -28,6 +39,23 @@ export interface WriteRequest extends RowKey {
   readonly life?: { readonly ttlMs: number } | { readonly untilMs: number } | null | "kept";
   /** The request is traced, and this is the span of its commit. */
   readonly span?: Span;
+  /** The write brings values from another replica, or removes those that went there. `ops` is empty then. */
+  readonly carried?: CarriedWrite;
+}
+
+export interface CarriedWrite {
+  /** The attempt of the move that writes; null for stray records. */
+  readonly attempt: number | null;
+  readonly isRemoval?: boolean;
+  /** Returns the entries for this stored row. The first one gets the dot `next`. */
+  readonly plan: (row: Row, next: Dot) => readonly CarriedStep[];
+}
+
+/** One entry. Without a stamp it is stamped now. */
+export interface CarriedStep {
+  readonly adds: readonly Add[];
+  readonly removes: readonly Dot[];
+  readonly stamp?: Stamp;
 }
 
 export interface WriteResult {

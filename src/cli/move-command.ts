@@ -1,0 +1,135 @@
+import { Command } from "commander";
+import { type Context, contextOf, withExamples } from "./context.ts";
+import { CliError, EXIT } from "./exit.ts";
+import { formatCount, formatSpan } from "./format.ts";
+import { writeHeaders } from "./write-options.ts";
+
+interface MoveOptions {
+  readonly to?: string;
+  readonly dryRun?: boolean;
+  readonly wait: boolean;
+  readonly reason?: string;
+}
+
+interface Places {
+  readonly bucket: string;
+  readonly from: string;
+  readonly to: string;
+}
+
+interface Move extends Places {
+  readonly state: "running" | "paused" | "done" | "cancelled";
+  readonly phase: "preparing" | "copying" | "closing" | "clearing" | "cancelling" | null;
+  readonly progress: { readonly done: number; readonly total: number | null } | null;
+  readonly lastRoundMs: number | null;
+  readonly waitsFor: string | null;
+}
+
+interface Trial extends Places {
+  readonly records: number | null;
+  readonly unreachable: readonly string[];
+}
+
+const POLL_MS = 500;
+/** While only the count of records changes, a line is printed this often. */
+const TELL_MS = 5_000;
+
+const STEPS = {
+  pause: "stop copying for now; clients go on as before",
+  resume: "go on with a paused move",
+  cancel: "keep the bucket where it is, and remove what was copied",
+} as const;
+
+const pathOf = (bucket: string): string => `/v1/buckets/${encodeURIComponent(bucket)}/move`;
+
+/** `starling move`: moves a bucket to another home while clients use it. */
+export function moveCommand(): Command {
+  const start = new Command("start")
+    .description("begin a move, and wait for its end; the word `start` may be left out")
+    .argument("<bucket>")
+    .requiredOption("--to <home>", "the new home, or `everywhere`")
+    .option("--dry-run", "only print what would move")
+    .option("--no-wait", "return as soon as the move has begun")
+    .option("--reason <text>", "the reason for the move, which is stored with it")
+    .action((bucket: string, options: MoveOptions, self: Command) => startMove(contextOf(self), bucket, options));
+  const status = new Command("status")
+    .description("show how far a move is; without a bucket, all moves that run or ended lately")
+    .argument("[bucket]")
+    .action((bucket: string | undefined, _: unknown, self: Command) => showMoves(contextOf(self), bucket));
+  const command = new Command("move")
+    .description("move a bucket to another home while clients use it")
+    .addCommand(withExamples(start, ["into a home", "move start orders --to eu"]), { isDefault: true })
+    .addCommand(withExamples(status, ["of one bucket", "move status orders"]));
+  for (const [step, about] of Object.entries(STEPS)) {
+    const one = new Command(step)
+      .description(about)
+      .argument("<bucket>")
+      .action(async (bucket: string, _: unknown, self: Command) => {
+        const { out, client } = contextOf(self);
+        const move = await client.json<Move>("POST", `${pathOf(bucket)}/${step}`);
+        out.result(move, () => out.line(lineOf(move)));
+      });
+    command.addCommand(withExamples(one, ["for one bucket", `move ${step} orders`]));
+  }
+  return withExamples(
+    command,
+    ["into a home", "move orders --to eu"],
+    ["what would move", "move orders --to eu --dry-run"],
+    ["back to all nodes", "move orders --to everywhere"],
+  );
+}
+
+async function startMove({ out, client }: Context, bucket: string, options: MoveOptions): Promise<void> {
+  const { to, dryRun, wait } = options;
+  const [path, headers] = [pathOf(bucket), writeHeaders(options)];
+  if (dryRun) {
+    const trial = await client.json<Trial>("POST", path, { to, dryRun }, { headers });
+    const { records, from, unreachable } = trial;
+    return out.result(trial, () => {
+      out.line(
+        `${records === null ? "all" : formatCount(records)} records of ${bucket} would move from ${from} to ${to}`,
+      );
+      if (unreachable.length > 0) out.line(`the move would wait for ${unreachable.join(", ")}, which can't be reached`);
+    });
+  }
+  let move = await client.json<Move>("POST", path, { to }, { headers });
+  if (wait) out.note(`the move goes on if this command ends; \`starling move cancel ${bucket}\` cancels it`);
+  for (let told = { what: "", atMs: 0 }; wait && move.phase !== null; move = await client.get<Move>(path)) {
+    const what = `${move.state} ${move.phase} ${move.waitsFor?.replaceAll(/\d+ ms/g, "")}`;
+    if (
+      what !== told.what ||
+      (move.waitsFor === null && move.state === "running" && Date.now() - told.atMs >= TELL_MS)
+    ) {
+      out.note(lineOf(move));
+      told = { what, atMs: Date.now() };
+    }
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  }
+  out.result(move, () => out.line(lineOf(move)));
+  if (move.state === "cancelled") throw new CliError(EXIT.failed, "the move was cancelled");
+}
+
+async function showMoves({ out, client }: Context, bucket: string | undefined): Promise<void> {
+  const answer = await client.get<Move | { moves: Move[] }>(bucket === undefined ? "/cluster/moves" : pathOf(bucket));
+  const moves = "moves" in answer ? answer.moves : [answer];
+  out.result(answer, () => {
+    for (const move of moves) out.line(lineOf(move));
+    if (moves.length === 0) out.line("no bucket moves, and none has moved lately");
+  });
+}
+
+function lineOf(move: Move): string {
+  const { bucket, from, to, state, lastRoundMs, waitsFor } = move;
+  const parts = [state === "paused" && "paused", phaseOf(move) ?? state];
+  if (lastRoundMs !== null) parts.push(`the last round took ${formatSpan(lastRoundMs)}`);
+  if (waitsFor !== null) parts.push(`waits: ${waitsFor}`);
+  return `${bucket}, ${from} to ${to}: ${parts.filter(Boolean).join("; ")}`;
+}
+
+function phaseOf({ phase, progress, from, to }: Move): string | null {
+  if (phase === "clearing") return `clients use ${to}, and ${from} deletes its copy`;
+  if (phase === "cancelling") return `clients use ${from}, and ${to} deletes its copy`;
+  if (phase === "closing") return "writes wait for the switch";
+  if (phase !== "copying" || !progress || progress.total === null) return phase;
+  return `copying, ${formatCount(progress.done)} of about ${formatCount(progress.total)} records`;
+}

@@ -1,0 +1,121 @@
+import { z } from "@hono/zod-openapi";
+import type { EndedMove, Move } from "../../control/moves.ts";
+import { bucketName, name } from "../../control/schemas.ts";
+import { type ControlState, needsLevel, sorted } from "../../control/state.ts";
+import { present } from "../../kernel/assert.ts";
+import { serving, shardsNamed } from "../../placement/moving/homes.ts";
+import type { Moves } from "../../placement/moving/moves.ts";
+import { type Api, jsonResponse, rfc3339 } from "../api/api.ts";
+import { agree, checkWrite, elsewhere, readSmallJson, stateOf, wishOf } from "../api/control.ts";
+import { change, get, type Route } from "../api/route.ts";
+import { type Call, checkParameters, parseQuery } from "../call/call.ts";
+import { check } from "../call/check.ts";
+import type { View } from "../call/json.ts";
+import { ProblemError } from "../call/problem.ts";
+
+export const moveRequest = z.strictObject({ to: name, dryRun: z.boolean().exactOptional() });
+
+const PATH = "/v1/buckets/{bucket}/move";
+const STEPS = {
+  pause: "Pauses the move of a bucket",
+  resume: "Lets a paused move go on",
+  cancel: "Cancels the move of a bucket, and removes what was copied",
+} as const;
+
+/** The routes by which operators move a bucket to another home. */
+export function moveRoutes(api: Api): Route[] {
+  const start = change("post", PATH, "Moves a bucket to another home", (call, bucket) => startMove(api, call, bucket));
+  const answers = { ...start.answers, 200: "with dryRun: what the move would meet", 202: "the move has begun" };
+  return [
+    get("/cluster/moves", "Lists the buckets that move, and the last moves that ended", (call) => listMoves(api, call)),
+    get(PATH, "Shows how far the move of a bucket is, or how it ended", (call, bucket) => getMove(api, call, bucket)),
+    { ...start, answers, body: { "application/json": moveRequest } },
+    ...(["pause", "resume", "cancel"] as const).map((step) =>
+      change("post", `${PATH}/${step}`, STEPS[step], (call, bucket) => changeMove(api, call, bucket, step)),
+    ),
+  ];
+}
+
+function movesOf(api: Api): Moves {
+  return present(api.placement, "a node that has homes has a placement").moves;
+}
+
+async function startMove(api: Api, call: Call, named: string): Promise<Response> {
+  checkWrite(call);
+  const other = elsewhere(api, call);
+  if (other) return other;
+  const bucket = check(bucketName, named, "bad-bucket");
+  const { to, dryRun = false } = check(moveRequest, await readSmallJson(call), "bad-move");
+  const state = stateOf(api);
+  needsLevel(state, 3, "homes");
+  const ask = { kind: "move-bucket", bucket, to } as const;
+  const key = state.bucketKeys.get(bucket);
+  if (dryRun || key) {
+    const tried = api.plane.preview(wishOf(api, call, ask));
+    if (!tried.ok) throw new ProblemError(tried.slug, tried.message, { status: tried.status });
+  }
+  // A node without the wrapping key stops when it is given the bucket's key, so this is found out first.
+  const holders = new Set(shardsNamed(state, to).flatMap((shard) => serving(state, shard)));
+  if (key) await api.bucketKeys.mustOpen(key, [...holders]);
+  if (dryRun) {
+    const { from, records, unreachable } = await movesOf(api).survey(state, bucket);
+    return jsonResponse(api, call, { dryRun, bucket, from, to, records, unreachable });
+  }
+  await agree(api, call, ask);
+  const headers = { location: PATH.replace("{bucket}", bucket) };
+  return jsonResponse(api, call, await viewOfBucket(api, bucket), { status: 202, headers });
+}
+
+async function changeMove(api: Api, call: Call, named: string, step: keyof typeof STEPS): Promise<Response> {
+  checkWrite(call);
+  const other = elsewhere(api, call);
+  if (other) return other;
+  const bucket = check(bucketName, named, "bad-bucket");
+  needsLevel(stateOf(api), 3, "homes");
+  await agree(api, call, { kind: "change-move", bucket, step });
+  return jsonResponse(api, call, await viewOfBucket(api, bucket));
+}
+
+async function getMove(api: Api, call: Call, named: string): Promise<Response> {
+  checkParameters(parseQuery(call.search), []);
+  return jsonResponse(api, call, await viewOfBucket(api, check(bucketName, named, "bad-bucket")));
+}
+
+async function listMoves(api: Api, call: Call): Promise<Response> {
+  checkParameters(parseQuery(call.search), []);
+  const { moves, endedMoves = [] }: ControlState = stateOf(api);
+  const isShown = ({ bucket }: { bucket: string }): boolean => call.caller.may("read", bucket);
+  const running = await Promise.all(sorted(moves).flatMap((move) => (isShown(move) ? [runningView(api, move)] : [])));
+  return jsonResponse(api, call, { moves: [...running, ...endedMoves.filter(isShown).reverse().map(endedView)] });
+}
+
+async function viewOfBucket(api: Api, bucket: string): Promise<View> {
+  const { moves, endedMoves } = stateOf(api);
+  const move = moves.get(bucket);
+  if (move) return runningView(api, move);
+  const last = endedMoves?.findLast((one) => one.bucket === bucket);
+  if (last) return endedView(last);
+  throw new ProblemError("no-such-move", `bucket ${bucket} doesn't move, and hasn't moved lately`, { status: 404 });
+}
+
+function begunView({ since, bucket, from, to, startedAtMs }: Move | EndedMove): Record<string, View> {
+  return { id: `move-${since}`, kind: "move", bucket, from, to, started: rfc3339(startedAtMs) };
+}
+
+async function runningView(api: Api, move: Move): Promise<View> {
+  const { done, total, lastRoundMs, waitsFor } = await movesOf(api).progressOf(move);
+  const { isPaused, phase, coordinator } = move;
+  return {
+    ...begunView(move),
+    ...{ state: isPaused ? "paused" : "running", phase, finished: null, coordinator },
+    ...{ progress: { done, total, unit: "records" }, lastRoundMs, waitsFor: isPaused ? null : waitsFor },
+  };
+}
+
+function endedView(move: EndedMove): View {
+  return {
+    ...begunView(move),
+    ...{ state: move.outcome, phase: null, finished: rfc3339(move.endedAtMs), coordinator: null },
+    ...{ progress: null, lastRoundMs: null, waitsFor: null },
+  };
+}

@@ -1,0 +1,162 @@
+import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES, type RequestMark } from "../../../crdt/index.ts";
+import { concatBytes, EMPTY_BYTES, utf8 } from "../../kernel/bytes.ts";
+import { parseActorId } from "../../kernel/ids.ts";
+import { type PartitionSeen, Unavailable } from "../../replication/api.ts";
+import type { Carried } from "../../replication/carrying/source.ts";
+import type { Replica } from "../../replication/replica.ts";
+import { ignorePassing } from "../../replication/terms/passing.ts";
+import type { World } from "../../world/world.ts";
+import type { Handlers } from "./calls.ts";
+import { shardsNamed } from "./homes.ts";
+import { type Answer, type Ask, decodeVectors, encodeVectors, packed, unpacked, type Vectors } from "./questions.ts";
+import type { Here, Replicas } from "./replicas.ts";
+import { Stops } from "./stops.ts";
+
+/** What is pushed to this node anyway is here after this time. */
+const PUSHED_MS = 30;
+/** How long a node waits for entries that it lacks, before it says so. */
+const FETCH_MS = 1_500;
+const MAJORITY = { among: "owners", amount: "majority" } as const;
+
+/** The writes of one move to one replica. They take turns, and one that was overtaken is refused: its records are older. */
+interface Turns {
+  last: { readonly attempt: number; readonly serial: number };
+  done: Promise<unknown>;
+}
+
+/** What this node does for the coordinators of moves, and for nodes that have found stray records. */
+export class Answers {
+  readonly #world: World;
+  readonly #replicas: Replicas;
+  readonly #stops = new WeakMap<Replica, Stops>();
+  readonly #turns = new WeakMap<Replica, Map<string, Turns>>();
+  readonly #fetching = new WeakSet<Replica>();
+
+  constructor(world: World, replicas: Replicas) {
+    this.#world = world;
+    this.#replicas = replicas;
+  }
+
+  readonly handlers: Omit<Handlers, "progress"> = {
+    stand: (ask) => this.#stand(ask),
+    level: (ask) => this.#level(ask),
+    begin: async ({ bucket, shard }) => {
+      const replica = this.#replicas.ready(shard);
+      const records = (await replica.buckets()).find((one) => one.bucket === bucket)?.rows ?? 0;
+      return { vectors: encodeVectors(await replica.carrying.source.vectors()), actor: replica.actor(), records };
+    },
+    page: async (ask) => {
+      const { bucket, among, after } = ask;
+      const source = await this.#sourceFor(ask);
+      const { records, next } = await (among === null
+        ? source.page(bucket, after)
+        : source.receipts(bucket, among, after));
+      return { records: records.map(packed), next };
+    },
+    read: async (ask) => (await (await this.#sourceFor(ask)).read(ask.bucket, ask.keys)).map(packed),
+    holds: async (ask) => (await this.#sourceFor(ask)).holds(ask.bucket, ask.after),
+    changes: async (ask) => {
+      const except = ask.except === null ? null : parseActorId(ask.except);
+      const found = await (await this.#sourceFor(ask)).changes(ask.bucket, decodeVectors(ask.atLeast), except);
+      if (!found) return null;
+      const { records, holds, told, isEnd } = found;
+      return { records: records.map(packed), holds: [...holds], told: encodeVectors(told), isEnd };
+    },
+    write: (ask) => this.#write(ask),
+    clear: async ({ bucket, shard, attempt, after, upTo }) =>
+      this.#replicas.ready(shard).carrying.clear(bucket, after, { attempt, upTo: upTo && decodeVectors(upTo) }),
+    strays: (ask) => this.#takeStrays(ask),
+    ping: async () => null,
+  };
+
+  /** The fence is up before the vectors are read, so no write of an earlier phase comes after them. */
+  async #stand({ bucket, phaseSince }: Ask<"stand">): Promise<Answer<"stand">> {
+    const replicas = this.#replicas;
+    const { state } = replicas;
+    const move = state.moves.get(bucket);
+    if (move?.phaseSince !== phaseSince) throw new Unavailable("move-waits", "the move has gone on");
+    replicas.raiseFences();
+    if (move.phase !== "preparing" && move.phase !== "copying") await replicas.keepState();
+    const here = await replicas.among([...shardsNamed(state, move.from), ...shardsNamed(state, move.to)]);
+    if (move.phase === "preparing") for (const one of here) replicas.mustHaveKeys(one);
+    const standOf = async ({ shard, replica }: Here): Promise<Answer<"stand">[number]> => ({
+      shard: shard.number,
+      vectors: encodeVectors(await replica.carrying.source.vectors()),
+      hasRecords: move.phase === "preparing" && (await replica.carrying.source.has(bucket)),
+      stopped: move.phase === "clearing" ? this.#stopsOf(replica).of(move.since) : null,
+    });
+    return Promise.all(here.map(standOf));
+  }
+
+  async #level({ shards, stoppedIn }: Ask<"level">): Promise<null> {
+    const levelOne = async ({ shard, vectors }: Ask<"level">["shards"][number]): Promise<void> => {
+      const here = this.#replicas.open(shard);
+      await this.#reach(here, vectors);
+      if (stoppedIn !== null) await this.#stopsOf(here.replica).keep(this.#replicas.state, stoppedIn, vectors);
+    };
+    await Promise.all(shards.map(levelOne));
+    return null;
+  }
+
+  async #reach({ shard, replica }: Here, vectors: Vectors): Promise<void> {
+    const missing = await replica.waitFor(seenOf(decodeVectors(vectors)), PUSHED_MS);
+    if (missing.length === 0) return;
+    if (!this.#fetching.has(replica)) {
+      this.#fetching.add(replica);
+      void replica
+        .syncNow()
+        .catch(ignorePassing)
+        .then(() => this.#fetching.delete(replica));
+    }
+    if ((await replica.waitFor(missing, FETCH_MS)).length > 0)
+      throw new Unavailable("move-waits", `it lacks writes that other nodes have in ${shard.name}`);
+  }
+
+  async #sourceFor({ bucket, shard, atLeast }: Omit<Ask<"read">, "keys">): Promise<Replica["carrying"]["source"]> {
+    const replica = this.#replicas.ready(shard);
+    replica.owners.mustServe(bucket);
+    await this.#reach(this.#replicas.open(shard), atLeast);
+    return replica.carrying.source;
+  }
+
+  async #write({ bucket, shard, attempt, serial, records }: Ask<"write">): Promise<null> {
+    const replica = this.#replicas.ready(shard);
+    const { moves } = this.#replicas.state;
+    const all = new Map([...(this.#turns.get(replica) ?? [])].filter(([name]) => moves.has(name)));
+    const turns = all.get(bucket) ?? { last: { attempt, serial }, done: Promise.resolve() };
+    this.#turns.set(replica, all.set(bucket, turns));
+    if ((attempt - turns.last.attempt || serial - turns.last.serial) < 0)
+      throw new Unavailable("move-waits", "a later write has overtaken this one");
+    turns.last = { attempt, serial };
+    const write = (): Promise<void> => replica.carrying.copy(bucket, records.map(unpacked), attempt);
+    turns.done = turns.done.then(write, write);
+    await turns.done;
+    return null;
+  }
+
+  /** The strays are deleted after this answer, so most holders must have them first. */
+  async #takeStrays({ bucket, shard, records }: Ask<"strays">): Promise<null> {
+    const replica = this.#replicas.ready(shard);
+    await replica.carrying.putBeside(bucket, records.map(unpacked), (record) => this.#markOf(record));
+    if (await replica.durability.reach(seenOf(replica.written()), MAJORITY, FETCH_MS)) return null;
+    throw new Unavailable("move-waits", "most holders lack the stray records");
+  }
+
+  #markOf({ body }: Carried): RequestMark {
+    const name = this.#world.sha256(concatBytes([utf8("stray record "), body ?? EMPTY_BYTES]));
+    return {
+      id: name.slice(0, REQUEST_ID_BYTES),
+      body: name.slice(REQUEST_ID_BYTES, REQUEST_ID_BYTES + REQUEST_BODY_BYTES),
+    };
+  }
+
+  #stopsOf(replica: Replica): Stops {
+    const stops = this.#stops.get(replica) ?? new Stops(replica);
+    this.#stops.set(replica, stops);
+    return stops;
+  }
+}
+
+function seenOf(vectors: readonly PartitionSeen["vector"][]): PartitionSeen[] {
+  return vectors.flatMap((vector, partition) => (vector.size > 0 ? [{ partition, vector }] : []));
+}

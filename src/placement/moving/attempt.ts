@@ -1,0 +1,161 @@
+import type { Move } from "../../control/moves.ts";
+import type { ControlState } from "../../control/state.ts";
+import type { NodeId } from "../../kernel/ids.ts";
+import type { PlaneApi, Wish } from "../../plane/api.ts";
+import { OutcomeUnknown } from "../../plane/api.ts";
+import { Unavailable } from "../../replication/api.ts";
+import { isPassing } from "../../replication/terms/passing.ts";
+import type { World } from "../../world/world.ts";
+import type { Hashing, Shard } from "../map.ts";
+import { allOf, type Calls, SHORT_MS } from "./calls.ts";
+import { holding } from "./homes.ts";
+import { type Answer, type Ask, joinVectors, type Kind, type Progress, type Vectors } from "./questions.ts";
+
+const AGREE_TIMEOUT_MS = 2_000;
+/** How often a coordinator that waits looks whether its move has gone on. */
+const WAKE_MS = 100;
+
+export interface Tools {
+  readonly world: World;
+  readonly self: string;
+  readonly hashing: Hashing;
+  readonly plane: Pick<PlaneApi, "state" | "propose" | "read">;
+  readonly calls: Calls;
+  readonly isAlive: (node: NodeId) => boolean;
+}
+
+/** The attempt can't go on. If the move does, a new attempt begins. */
+export class AttemptOver extends Error {
+  override name = "AttemptOver";
+}
+
+type Report = Extract<Wish, { kind: "move-report" }>;
+
+/** Proposes a step of a move. Rejects with Unavailable if it isn't known to be agreed. */
+export async function report(
+  { plane, self }: Pick<Tools, "plane" | "self">,
+  { bucket, attempt, phaseSince }: Move,
+  step: Report["step"],
+  checked: Report["checked"] = null,
+): Promise<number> {
+  const said = { by: self, reason: null, ifVersion: null };
+  const wish: Report = { kind: "move-report", bucket, member: self, attempt, phaseSince, step, checked, ...said };
+  const result = await plane.propose(wish, AGREE_TIMEOUT_MS).catch((error: unknown) => {
+    if (!isPassing(error) && !(error instanceof OutcomeUnknown)) throw error;
+    throw new Unavailable("move-waits", `the cluster can't agree now: ${error.message}`);
+  });
+  if (!result.ok) throw new Unavailable("move-waits", result.message);
+  return result.version;
+}
+
+/** This node first, because it needs no link; then those that gossip reports as alive. */
+export function inOrder({ self, isAlive }: Pick<Tools, "self" | "isAlive">, nodes: readonly string[]): string[] {
+  const rankOf = (node: string): number => (node === self ? 0 : isAlive(node as NodeId) ? 1 : 2);
+  return nodes.toSorted((a, b) => rankOf(a) - rankOf(b));
+}
+
+/** Asks one holder after the other, until one answers. */
+export async function askAny<K extends Kind>(
+  tools: Tools,
+  state: ControlState,
+  shard: Shard,
+  [kind, ask]: readonly [K, Ask<K>],
+): Promise<Answer<K>> {
+  let first: Unavailable | null = null;
+  for (const node of inOrder(tools, holding(state, shard)))
+    try {
+      return await tools.calls.ask(node, kind, ask);
+    } catch (error) {
+      if (!(error instanceof Unavailable)) throw error;
+      first ??= error;
+    }
+  throw first ?? new Unavailable("move-waits", `no node holds shard ${shard.name}`);
+}
+
+/** What the members that were asked have of each shard. */
+export class Stands {
+  readonly #told: Answer<"stand">;
+
+  constructor(answers: readonly Answer<"stand">[]) {
+    this.#told = answers.flat();
+  }
+
+  /** All that any member has. */
+  of({ number }: Shard): Vectors {
+    return joinVectors(this.#told.filter(({ shard }) => shard === number).map(({ vectors }) => vectors));
+  }
+
+  /** Where the members stopped before the switch; null if no holder of that time is left. */
+  stopped({ number }: Shard): Vectors | null {
+    const noted = this.#told.flatMap(({ shard, stopped }) => (shard === number && stopped ? [stopped] : []));
+    return noted.length === 0 ? null : joinVectors(noted);
+  }
+
+  hasRecords({ number }: Shard): boolean {
+    return this.#told.some(({ shard, hasRecords }) => shard === number && hasRecords);
+  }
+}
+
+/** One coordinator's time with one move. Methods that ask other nodes reject with Unavailable, whose message says what is awaited. */
+export class Attempt {
+  readonly tools: Tools;
+  readonly bucket: string;
+  readonly name: number;
+  readonly progress: Progress = { done: 0, total: null, lastRoundMs: null, waitsFor: null };
+  #isStopped = false;
+
+  constructor(tools: Tools, { bucket, attempt }: Move) {
+    this.tools = tools;
+    this.bucket = bucket;
+    this.name = attempt;
+  }
+
+  /** Throws AttemptOver. */
+  get now(): { readonly state: ControlState; readonly move: Move } {
+    const { state } = this.tools.plane;
+    const move = state?.moves.get(this.bucket);
+    if (this.#isStopped || !state || move?.attempt !== this.name) throw new AttemptOver("the move has gone on");
+    return { state, move };
+  }
+
+  get nowMs(): number {
+    return this.tools.world.clock.monotonicMs();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Ends early if the move changes. */
+  async rest(ms: number): Promise<void> {
+    const { move } = this.now;
+    for (const untilMs = this.nowMs + ms; this.nowMs < untilMs && this.now.move === move; )
+      await new Promise<void>((resume) => void this.tools.world.timers.after(WAKE_MS, resume));
+  }
+
+  askAny<K extends Kind>(shard: Shard, kind: K, ask: Ask<K>): Promise<Answer<K>> {
+    return askAny(this.tools, this.now.state, shard, [kind, ask]);
+  }
+
+  async stands({ bucket, phaseSince }: Move, nodes: Iterable<string>): Promise<Stands> {
+    const asked = [...nodes].map((node) => this.tools.calls.ask(node, "stand", { bucket, phaseSince }, SHORT_MS));
+    return new Stands(await allOf(asked));
+  }
+
+  /** Resolves once the nodes of each shard have its vectors. */
+  async level(wanted: readonly Wanted[], stoppedIn: number | null = null): Promise<void> {
+    const byNode = new Map<string, Ask<"level">["shards"]>();
+    for (const { shard, nodes, vectors } of wanted)
+      for (const node of nodes) byNode.set(node, [...(byNode.get(node) ?? []), { shard: shard.number, vectors }]);
+    const { bucket, tools } = this;
+    await allOf(
+      [...byNode].map(([node, shards]) => tools.calls.ask(node, "level", { bucket, shards, stoppedIn }, SHORT_MS)),
+    );
+  }
+}
+
+interface Wanted {
+  readonly shard: Shard;
+  readonly nodes: readonly string[];
+  readonly vectors: Vectors;
+}

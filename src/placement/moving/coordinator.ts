@@ -1,0 +1,161 @@
+import type { Move } from "../../control/moves.ts";
+import type { ControlState } from "../../control/state.ts";
+import { Unavailable } from "../../replication/api.ts";
+import { ignorePassing } from "../../replication/terms/passing.ts";
+import { holdersOf, type Shard } from "../map.ts";
+import { type Attempt, AttemptOver, report } from "./attempt.ts";
+import { allOf } from "./calls.ts";
+import { Copy } from "./copy.ts";
+import { holding, serving, shardsNamed } from "./homes.ts";
+import type { Answer, Vectors } from "./questions.ts";
+
+/** The bucket is closed only after a round that took at most this long, because the last round is like it. */
+export const ROUND_MS_MAX = 1_500;
+/** During the first pass, changes are carried this often, before the old home's log forgets them. */
+const FOLLOW_MS = 5_000;
+const AGAIN_MS = 500;
+/** After a closing that failed, clients may write for this long before the next one. */
+const OPEN_MS = 10_000;
+
+/** Takes a move through its phases, for one attempt. */
+export class Coordinator {
+  readonly #attempt: Attempt;
+  #copy: Copy | null = null;
+  #followedMs: number;
+  #closeAfterMs = 0;
+  #hasClearedEarly = false;
+
+  constructor(attempt: Attempt) {
+    this.#attempt = attempt;
+    this.#followedMs = attempt.nowMs;
+  }
+
+  /** Resolves with the reason why the attempt is over. */
+  async run(): Promise<string> {
+    try {
+      for (;;) await this.#next();
+    } catch (error) {
+      if (error instanceof AttemptOver) return error.message;
+      throw error;
+    }
+  }
+
+  async #next(): Promise<void> {
+    const attempt = this.#attempt;
+    const { state, move } = attempt.now;
+    try {
+      if (move.isPaused) await attempt.rest(AGAIN_MS);
+      else if (move.phase === "preparing") await this.#prepare(state, move);
+      else if (move.phase === "copying") await this.#goOn(state, move);
+      else if (move.phase === "closing") await this.#switch(state, move);
+      else await this.#clear(state, move);
+      attempt.progress.waitsFor = null;
+    } catch (error) {
+      if (!(error instanceof Unavailable)) throw error;
+      attempt.progress.waitsFor = error.message;
+      await attempt.rest(AGAIN_MS);
+    }
+  }
+
+  /** The mover takes whatever it finds in the new home for an earlier mover's, so strays must have left first. */
+  async #prepare(state: ControlState, move: Move): Promise<void> {
+    const shards = shardsNamed(state, move.to);
+    const stands = await this.#attempt.stands(move, new Set(shards.flatMap((shard) => serving(state, shard))));
+    if (shards.some((shard) => stands.hasRecords(shard)))
+      throw new Unavailable("move-waits", `${move.to} has stray records of the bucket, which go to ${move.from} first`);
+    await report(this.#attempt.tools, move, "copy");
+  }
+
+  async #goOn(state: ControlState, move: Move): Promise<void> {
+    const attempt = this.#attempt;
+    this.#copy ??= await Copy.begin(attempt);
+    const copy = this.#copy;
+    copy.mustHaveMovers();
+    if (copy.isPassDone || attempt.nowMs - this.#followedMs >= FOLLOW_MS) {
+      await copy.follow();
+      this.#followedMs = attempt.nowMs;
+    }
+    if (!copy.isPassDone) return copy.step();
+    await copy.mustKeepHolds(true);
+    // A trial of the last round: the bucket isn't closed while a member is away, or while that round would take long.
+    const roundMs = await this.#round(state, move, copy);
+    if (roundMs > ROUND_MS_MAX)
+      throw new Unavailable("move-waits", `the last round took ${roundMs} ms, and writes may wait ${ROUND_MS_MAX} ms`);
+    if (attempt.nowMs < this.#closeAfterMs)
+      throw new Unavailable("move-waits", "the last closing failed, so clients may write for a while");
+    await report(attempt.tools, move, "close");
+  }
+
+  async #switch(state: ControlState, move: Move): Promise<void> {
+    const attempt = this.#attempt;
+    try {
+      if (!this.#copy) throw new AttemptOver("another attempt has closed the bucket");
+      await this.#round(state, move, this.#copy);
+      const checked = { members: [...state.members.keys()], tableVersion: state.sharding?.version ?? 0 };
+      await report(attempt.tools, move, "switch", checked);
+    } catch (error) {
+      this.#closeAfterMs = attempt.nowMs + OPEN_MS;
+      await report(attempt.tools, move, "reopen").catch(ignorePassing);
+      throw error;
+    }
+  }
+
+  /** Makes the four rules of a switch hold (docs/internals.md, A bucket that moves). Returns how long that took, in ms. */
+  async #round(state: ControlState, move: Move, copy: Copy): Promise<number> {
+    const attempt = this.#attempt;
+    const startedMs = attempt.nowMs;
+    const changing = copy.movers.find(({ shard }) => holdersOf(state, shard)?.change);
+    if (changing) throw new Unavailable("move-waits", `a holder of shard ${changing.shard.name} comes or goes`);
+    // Rule 1: all members have stopped writing in the old home.
+    const stands = await attempt.stands(move, state.members.keys());
+    const olds = shardsNamed(state, move.from).map((shard) => {
+      return { shard, nodes: holding(state, shard), vectors: stands.of(shard) };
+    });
+    const news = copy.movers.map(({ shard, node }) => ({ shard, nodes: [node], vectors: stands.of(shard) }));
+    await allOf([
+      // Rule 2: whichever old holder the mover reads has all that the members had when they stopped.
+      attempt.level(olds, move.phase === "closing" ? move.since : null),
+      // Rule 4: the mover has all that any node has of the new home, which includes the writes of earlier movers.
+      attempt.level(news),
+    ]);
+    await copy.follow();
+    await copy.mustKeepHolds(false);
+    // Rule 3: all holders of the new home have what was carried.
+    const written = await copy.written();
+    await attempt.level(written.map(({ shard, vectors }) => ({ shard, vectors, nodes: serving(state, shard) })));
+    attempt.progress.lastRoundMs = Math.ceil(attempt.nowMs - startedMs);
+    return attempt.progress.lastRoundMs;
+  }
+
+  /** Deletes the copy that clients don't use: the old one after the switch, the new one after a cancel. */
+  async #clear(state: ControlState, move: Move): Promise<void> {
+    const attempt = this.#attempt;
+    const shards = shardsNamed(state, move.phase === "clearing" ? move.from : move.to);
+    // No client ever reads a cancelled copy, so a member that is away need not delay most of its removal.
+    if (move.phase === "cancelling" && !this.#hasClearedEarly) {
+      for (const shard of shards) await this.#empty(move, shard, null);
+      this.#hasClearedEarly = true;
+    }
+    const levelAll = async (): Promise<(shard: Shard) => Vectors | null> => {
+      const stands = await attempt.stands(move, state.members.keys());
+      await attempt.level(shards.map((shard) => ({ shard, nodes: holding(state, shard), vectors: stands.of(shard) })));
+      return (shard) => stands.stopped(shard);
+    };
+    const stopped = await levelAll();
+    for (const shard of shards) await this.#empty(move, shard, stopped(shard));
+    // A holder that lacked the deletions would take its records for strays.
+    await levelAll();
+    await report(attempt.tools, move, "end");
+  }
+
+  async #empty(move: Move, shard: Shard, upTo: Vectors | null): Promise<void> {
+    const attempt = this.#attempt;
+    attempt.progress.waitsFor = null;
+    for (let after: string | null = null, isEnd = false; !isEnd; isEnd = after === null) {
+      while (attempt.now.move.isPaused) await attempt.rest(AGAIN_MS);
+      const ask = { bucket: move.bucket, shard: shard.number, attempt: attempt.name, after, upTo };
+      const cleared: Answer<"clear"> = await attempt.askAny(shard, "clear", ask);
+      after = cleared.next;
+    }
+  }
+}

@@ -1,0 +1,228 @@
+import type { HomeMap } from "../../control/homes.ts";
+import { present } from "../../kernel/assert.ts";
+import type { NodeId } from "../../kernel/ids.ts";
+import { Unavailable } from "../../replication/api.ts";
+import { STEP } from "../../replication/carrying/source.ts";
+import { receiptBuckets } from "../../replication/requests/receipts.ts";
+import { type Shard, shardOfKey } from "../map.ts";
+import { type Attempt, AttemptOver, inOrder } from "./attempt.ts";
+import { allOf } from "./calls.ts";
+import { afterMove, shardsNamed, staying } from "./homes.ts";
+import type { Answer, Ask, Packed, Vectors } from "./questions.ts";
+
+/** Shards of the old home that are read together. Each answer may take a MiB, and all may go to one mover in one message. */
+const READS_AT_ONCE = 16;
+
+/** A shard of the old home. The new home has each record of it as it was at `told`, or later. */
+interface Old {
+  readonly shard: Shard;
+  told: Vectors;
+}
+
+/** A shard of the new home, and the holder that writes there. What other actors wrote up to `told` has been put right. */
+export interface Mover {
+  readonly shard: Shard;
+  readonly node: string;
+  readonly actor: string;
+  told: Vectors;
+}
+
+/** One range that the first pass reads: records of the old home, receipts there, or what earlier attempts left in the new home. */
+interface Range {
+  readonly at: Old | Mover;
+  readonly among: string | null;
+  after: string | null;
+}
+
+/** Makes the new home's copy of a bucket equal to the old home's, and keeps it so. A step that fails has marked nothing as done, so it
+ *  can be repeated. */
+export class Copy {
+  readonly #attempt: Attempt;
+  readonly #bucket: string;
+  readonly #olds: readonly Old[];
+  readonly movers: readonly Mover[];
+  readonly #left: Range[];
+  readonly #maps: { readonly before: HomeMap; readonly after: HomeMap };
+  #serial = 0;
+  /** False while a hold may exist that the move would part from its counter. */
+  #areHoldsFit = false;
+
+  static async begin(attempt: Attempt): Promise<Copy> {
+    const { state, move } = attempt.now;
+    const { bucket, tools } = attempt;
+    const beginMover = async (shard: Shard): Promise<Mover> => {
+      const [node] = inOrder(tools, staying(state, shard));
+      if (node === undefined) throw new Unavailable("move-waits", `no node holds shard ${shard.name}`);
+      const { vectors, actor } = await tools.calls.ask(node, "begin", { bucket, shard: shard.number });
+      return { shard, node, actor, told: vectors };
+    };
+    const movers = await allOf(shardsNamed(state, move.to).map(beginMover));
+    const beginOld = async (shard: Shard): Promise<Old & { records: number }> => {
+      const { vectors, records } = await attempt.askAny(shard, "begin", { bucket, shard: shard.number });
+      return { shard, told: vectors, records };
+    };
+    const olds = await allOf(shardsNamed(state, move.from).map(beginOld));
+    Object.assign(attempt.progress, { done: 0, total: olds.reduce((sum, { records }) => sum + records, 0) });
+    return new Copy(attempt, olds, movers);
+  }
+
+  private constructor(attempt: Attempt, olds: readonly Old[], movers: readonly Mover[]) {
+    const { state, move } = attempt.now;
+    this.#attempt = attempt;
+    this.#bucket = move.bucket;
+    this.#olds = olds;
+    this.movers = movers;
+    this.#maps = { before: state, after: afterMove(state, move) };
+    this.#left = [
+      ...[...movers, ...olds].map((at) => ({ at, among: null, after: null })),
+      ...olds.flatMap((at) => receiptBuckets.map((among) => ({ at, among, after: null }))),
+    ];
+  }
+
+  get isPassDone(): boolean {
+    return this.#left.length === 0;
+  }
+
+  /** Carries the next page of the first pass. */
+  async step(): Promise<void> {
+    const range = present(this.#left[0], "the pass isn't done");
+    const { at, among, after } = range;
+    const ask = { bucket: this.#bucket, shard: at.shard.number, atLeast: at.told, among, after };
+    const { calls } = this.#attempt.tools;
+    const { records, next } = await ("node" in at
+      ? calls.ask(at.node, "page", ask)
+      : this.#attempt.askAny(at.shard, "page", ask));
+    if ("node" in at) await this.#carry(records.map(([key]) => key));
+    else await this.#write(records);
+    if (!("node" in at) && among === null) this.#attempt.progress.done += records.length;
+    range.after = next;
+    if (next === null) this.#left.shift();
+  }
+
+  /** Carries what has changed in the old home, and writes anew what earlier movers have changed in the new one. Each shard goes on
+   *  until it has reached what its holder had at some moment during this call. */
+  async follow(): Promise<void> {
+    for (let open = [...this.#olds, ...this.movers]; open.length > 0; ) {
+      const found = await allOf(open.map((at) => this.#changesOf(at)));
+      const changed = found.flatMap(({ records }) => records);
+      const receipts = found.flatMap(({ records }, i) => (open[i] && "node" in open[i] ? [] : records));
+      const reached = new Map(open.map((at, i) => [at, present(found[i], "each shard has answered").told]));
+      const named = receipts.filter(([, , , ofRecord]) => ofRecord.length > 0);
+      await this.#carry(
+        changed.map(([key]) => key),
+        named,
+        reached,
+      );
+      if (found.some(({ holds }) => this.#apartAmong(holds))) this.#areHoldsFit = false;
+      for (const [at, told] of reached) at.told = told;
+      open = open.filter((_, i) => !found[i]?.isEnd);
+    }
+  }
+
+  async #changesOf(at: Old | Mover): Promise<NonNullable<Answer<"changes">>> {
+    const ask = { bucket: this.#bucket, shard: at.shard.number, atLeast: at.told };
+    const found = await ("node" in at
+      ? this.#attempt.tools.calls.ask(at.node, "changes", { ...ask, except: at.actor })
+      : this.#attempt.askAny(at.shard, "changes", { ...ask, except: null }));
+    if (!found) throw new AttemptOver(`the log of ${at.shard.name} no longer has all changes`);
+    return found;
+  }
+
+  /** All that each mover has. Throws AttemptOver if a mover has started again, because its disk may have lost writes. */
+  written(): Promise<{ readonly shard: Shard; readonly vectors: Vectors }[]> {
+    const ofMover = async ({ shard, node, actor }: Mover): Promise<{ shard: Shard; vectors: Vectors }> => {
+      const now = await this.#attempt.tools.calls.ask(node, "begin", { bucket: this.#bucket, shard: shard.number });
+      if (now.actor !== actor) throw new AttemptOver(`${node} has started again`);
+      return { shard, vectors: now.vectors };
+    };
+    return allOf(this.movers.map(ofMover));
+  }
+
+  /** Throws AttemptOver if another holder must take a mover's place. */
+  mustHaveMovers(): void {
+    const { tools, now } = this.#attempt;
+    const isUp = (node: string): boolean => node === tools.self || tools.isAlive(node as NodeId);
+    for (const { shard, node } of this.movers) {
+      const holders = staying(now.state, shard);
+      if (!holders.includes(node) || (!isUp(node) && holders.some(isUp))) throw new AttemptOver(`${node} is gone`);
+    }
+  }
+
+  /** A hold ends in one transaction with its counter. Throws Unavailable while the move would part the two.
+   *  @param maySearch false while there is no time to look through all holds */
+  async mustKeepHolds(maySearch: boolean): Promise<void> {
+    if (this.#areHoldsFit) return;
+    if (!maySearch) throw new Unavailable("move-waits", "a new hold would be parted from its counter");
+    for (const { shard, told } of this.#olds)
+      for (let after: string | null = null, isEnd = false; !isEnd; isEnd = after === null) {
+        const ask: Ask<"holds"> = { bucket: this.#bucket, shard: shard.number, atLeast: told, after };
+        const { holds, next } = await this.#attempt.askAny(shard, "holds", ask);
+        const apart = this.#apartAmong(holds);
+        if (apart)
+          throw new Unavailable(
+            "move-waits",
+            `a hold in bucket ${apart.hold.bucket} and its counter in bucket ${apart.counter.bucket} would be in different shards: keep such holds or give them back`,
+          );
+        after = next;
+      }
+    this.#areHoldsFit = true;
+  }
+
+  #apartAmong(holds: Answer<"holds">["holds"]): Answer<"holds">["holds"][number] | undefined {
+    const { hashing } = this.#attempt.tools;
+    if (holds.length === 0) return undefined;
+    const { state, move } = this.#attempt.now;
+    const map = afterMove(state, move);
+    return holds.find(
+      ({ hold, counter }) => shardOfKey(map, hashing, hold).number !== shardOfKey(map, hashing, counter).number,
+    );
+  }
+
+  /** Reads these records in the old home now, and writes them to the new one.
+   *  @param reached what the holders that are read must have, where that is more than was told */
+  async #carry(
+    keys: readonly string[],
+    receipts: readonly Packed[] = [],
+    reached?: ReadonlyMap<Old, Vectors>,
+  ): Promise<void> {
+    let more = receipts;
+    const byOld = this.#byShard(this.#maps.before, this.#olds, [...new Set(keys)], (key) => key);
+    for (let open = [...byOld]; open.length > 0; open = open.filter(([, left]) => left.length > 0)) {
+      const readSome = async ([old, left]: [Old, string[]]): Promise<Packed[]> => {
+        const { shard, told } = old;
+        const ask = {
+          bucket: this.#bucket,
+          shard: shard.number,
+          atLeast: reached?.get(old) ?? told,
+          keys: left.slice(0, STEP.limit),
+        };
+        const records = await this.#attempt.askAny(shard, "read", ask);
+        left.splice(0, records.length);
+        return records;
+      };
+      await this.#write([...(await allOf(open.slice(0, READS_AT_ONCE).map(readSome))).flat(), ...more]);
+      more = [];
+    }
+  }
+
+  async #write(records: readonly Packed[]): Promise<void> {
+    const { tools, name: attempt } = this.#attempt;
+    const serial = ++this.#serial;
+    const byMover = this.#byShard(this.#maps.after, this.movers, records, ([key]) => key);
+    const writeSome = ([{ shard, node }, some]: [Mover, Packed[]]): Promise<null> =>
+      tools.calls.ask(node, "write", { bucket: this.#bucket, shard: shard.number, attempt, serial, records: some });
+    await allOf([...byMover].map(writeSome));
+  }
+
+  #byShard<S, T>(map: HomeMap, shards: readonly S[], items: readonly T[], keyOf: (item: T) => string): Map<S, T[]> {
+    const found = new Map<S, T[]>();
+    for (const item of items) {
+      const { index } = shardOfKey(map, this.#attempt.tools.hashing, { bucket: this.#bucket, key: keyOf(item) });
+      const shard = present(shards[index], "a home keeps its shards");
+      const some = found.get(shard);
+      if (some) some.push(item);
+      else found.set(shard, [item]);
+    }
+    return found;
+  }
+}

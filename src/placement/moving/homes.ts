@@ -1,0 +1,40 @@
+import { EVERYWHERE_NAME, type HomeMap, nodesOf } from "../../control/homes.ts";
+import type { Move } from "../../control/moves.ts";
+import { type ControlState, ownersOf, sorted } from "../../control/state.ts";
+import { EVERYWHERE, holdersOf, type Shard, shardsOf } from "../map.ts";
+
+// Pure: the shards and nodes of a home, where `everywhere` is a home like any other.
+
+export function shardsNamed({ homes }: HomeMap, home: string): Shard[] {
+  const found = homes.get(home);
+  return found ? shardsOf(found) : home === EVERYWHERE_NAME ? [EVERYWHERE] : [];
+}
+
+/** The nodes that have all data of the shard. */
+export function holding(state: ControlState, shard: Shard): readonly string[] {
+  return shard.number === EVERYWHERE.number ? ownersOf(state) : (holdersOf(state, shard)?.holds ?? []);
+}
+
+/** The nodes that serve the shard now or soon. */
+export function serving(state: ControlState, shard: Shard): readonly string[] {
+  const holders = holdersOf(state, shard);
+  if (shard.number !== EVERYWHERE.number) return holders ? nodesOf(holders) : [];
+  return sorted(state.members).flatMap((member) => (member.state === "draining" ? [] : [member.id]));
+}
+
+/** The holders that are not about to go. */
+export function staying(state: ControlState, shard: Shard): readonly string[] {
+  return holding(state, shard).filter((node) => holdersOf(state, shard)?.change?.node !== node);
+}
+
+/** The nodes that may coordinate a move, the first choice first. Values pass through the coordinator, so it is in the new home. */
+export function candidatesFor(state: ControlState, { to, since }: Move): string[] {
+  const nodes = [...new Set(shardsNamed(state, to).flatMap((shard) => holding(state, shard)))].sort();
+  const first = since % Math.max(1, nodes.length);
+  return [...nodes.slice(first), ...nodes.slice(0, first)];
+}
+
+/** Where buckets live once this one is in its new home. */
+export function afterMove({ homes, pins }: ControlState, { bucket, to }: Pick<Move, "bucket" | "to">): HomeMap {
+  return { homes, pins: new Map(pins).set(bucket, { bucket, home: to }) };
+}

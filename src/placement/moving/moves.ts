@@ -1,0 +1,184 @@
+import type { Config } from "../../config/types.ts";
+import { EVERYWHERE_NAME, homeOf } from "../../control/homes.ts";
+import type { Move } from "../../control/moves.ts";
+import type { ControlState } from "../../control/state.ts";
+import type { NodeId } from "../../kernel/ids.ts";
+import { Looks } from "../../plane/looks.ts";
+import type { ControlPlane } from "../../plane/plane.ts";
+import { Unavailable } from "../../replication/api.ts";
+import type { Replica } from "../../replication/replica.ts";
+import { ignorePassing } from "../../replication/terms/passing.ts";
+import type { World } from "../../world/world.ts";
+import type { Shards } from "../holding/shards.ts";
+import type { ClientLinks } from "../sending/client-links.ts";
+import { Answers } from "./answers.ts";
+import { Attempt, askAny, report, type Tools } from "./attempt.ts";
+import { Calls, SHORT_MS } from "./calls.ts";
+import { Coordinator } from "./coordinator.ts";
+import { candidatesFor, shardsNamed } from "./homes.ts";
+import type { Progress } from "./questions.ts";
+import { Replicas } from "./replicas.ts";
+import { Strays } from "./strays.ts";
+
+/** A bucket that has been closed for this long is opened again, whatever has become of its coordinator. Clients repeat a write after a
+ *  second, so they wait less than five. */
+export const CLOSED_MS_MAX = 3_000;
+/** A coordinator is replaced when gossip has not reported it as alive for this long. A new attempt reads the whole bucket again. */
+const AWAY_MS = 3_000;
+const LOOK_MS = 250;
+const STRAYS_MS = 5_000;
+/** A look that has nothing to wait for comes again only if the state changes. */
+const IDLE_MS = 3_600_000;
+
+export interface MovesOptions {
+  readonly world: World;
+  readonly config: Config;
+  readonly plane: ControlPlane;
+  readonly everywhere: Replica;
+  readonly shards: Shards;
+  readonly links: ClientLinks;
+  readonly isAlive: (node: NodeId) => boolean;
+  readonly onFailure: (reason: string) => void;
+}
+
+/** What a move would meet. */
+export interface Survey {
+  readonly from: string;
+  /** Null if a shard has no holder that answers. */
+  readonly records: number | null;
+  readonly unreachable: readonly string[];
+}
+
+/** This node's part in moves: it coordinates those that fall to it, answers other coordinators, and carries stray records home. A
+ *  cluster without homes costs it nothing. */
+export class Moves {
+  readonly #o: MovesOptions;
+  readonly #tools: Tools;
+  readonly #replicas: Replicas;
+  readonly #strays: Strays;
+  readonly #looks: Looks;
+  readonly #strayLooks: Looks;
+  readonly #stopFollowing: () => void;
+  readonly #attempts = new Map<string, Attempt>();
+  /** Buckets for which a proposal of this node is under way. */
+  readonly #proposing = new Set<string>();
+  /** Since when this node sees something that must not last, by a name for it. */
+  #seenSinceMs = new Map<string, number>();
+  #followed: ControlState | null = null;
+  #isStopped = false;
+
+  constructor(options: MovesOptions) {
+    const { world, config, plane, links, isAlive } = options;
+    this.#o = options;
+    const [self, hashing] = [config.node.id, { sha256: world.sha256, salt: config.cluster.salt }];
+    this.#replicas = new Replicas({ ...options, hashing });
+    const progress = async ({ bucket }: { bucket: string }): Promise<Progress> => this.#progressHere(bucket);
+    const handlers = { ...new Answers(world, this.#replicas).handlers, progress };
+    this.#tools = { world, self, hashing, plane, isAlive, calls: new Calls({ world, self, plane, links, handlers }) };
+    this.#strays = new Strays(this.#tools, this.#replicas);
+    this.#looks = new Looks(world, async () => this.#look());
+    this.#strayLooks = new Looks(world, async () => {
+      await this.#strays.look().catch((error: unknown) => this.#fail(error));
+      return plane.state?.homes.size ? STRAYS_MS : IDLE_MS;
+    });
+    this.#stopFollowing = plane.onChange(() => this.#follow());
+    this.#follow();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#stopFollowing();
+    this.#looks.stop();
+    this.#strayLooks.stop();
+    this.#strays.stop();
+    for (const attempt of this.#attempts.values()) attempt.stop();
+  }
+
+  /** What the move's coordinator says. Never rejects. */
+  async progressOf({ bucket, coordinator }: Move): Promise<Progress> {
+    const unknown = { done: 0, total: null, lastRoundMs: null };
+    if (coordinator === null) return { ...unknown, waitsFor: "no holder of the new home has taken the work yet" };
+    return this.#tools.calls.ask(coordinator, "progress", { bucket }, SHORT_MS).catch((error: unknown) => {
+      if (!(error instanceof Unavailable)) throw error;
+      return { ...unknown, waitsFor: error.message };
+    });
+  }
+
+  async survey(state: ControlState, bucket: string): Promise<Survey> {
+    const tools = this.#tools;
+    const from = homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
+    const members = [...state.members.keys()].sort();
+    const pings = members.map((node) => tools.calls.ask(node, "ping", {}, SHORT_MS).catch(ignorePassing));
+    const counts = shardsNamed(state, from).map((shard) =>
+      askAny(tools, state, shard, ["begin", { bucket, shard: shard.number }]).catch(ignorePassing),
+    );
+    const [answers, begun] = await Promise.all([Promise.all(pings), Promise.all(counts)]);
+    return {
+      from,
+      records: begun.includes(undefined) ? null : begun.reduce((sum, one) => sum + (one?.records ?? 0), 0),
+      unreachable: members.filter((_, i) => answers[i] === undefined),
+    };
+  }
+
+  #progressHere(bucket: string): Progress {
+    const attempt = this.#attempts.get(bucket);
+    if (!attempt) throw new Unavailable("move-waits", "it begins a new attempt");
+    return { ...attempt.progress };
+  }
+
+  #follow(): void {
+    const { state } = this.#o.plane;
+    if (state === this.#followed) return;
+    this.#followed = state;
+    this.#replicas.follow();
+    if (state?.moves.size) this.#looks.within(0);
+    if (state?.homes.size) this.#strayLooks.within(STRAYS_MS);
+  }
+
+  #look(): number {
+    const { plane, world } = this.#o;
+    const { state } = plane;
+    const [nowMs, before] = [world.clock.monotonicMs(), this.#seenSinceMs];
+    this.#seenSinceMs = new Map();
+    const lastsMs = (what: string): number => {
+      this.#seenSinceMs.set(what, before.get(what) ?? nowMs);
+      return nowMs - (before.get(what) ?? nowMs);
+    };
+    for (const move of state?.moves.values() ?? []) {
+      const step = state && this.#stepFor(state, move, lastsMs);
+      if (step && !this.#proposing.has(move.bucket)) void this.#propose(move, step).catch((error) => this.#fail(error));
+    }
+    return state?.moves.size ? LOOK_MS : IDLE_MS;
+  }
+
+  #stepFor(state: ControlState, move: Move, lastsMs: (what: string) => number): "take" | "reopen" | null {
+    const { self, isAlive } = this.#tools;
+    const { bucket, coordinator, phase, phaseSince, attempt } = move;
+    const isVoter = state.members.get(self)?.role === "voter";
+    if (phase === "closing" && lastsMs(`closed ${phaseSince}`) >= CLOSED_MS_MAX && isVoter) return "reopen";
+    const candidates = candidatesFor(state, move);
+    if (coordinator === self && candidates.includes(self)) return this.#attempts.has(bucket) ? null : "take";
+    const isUp = (node: string): boolean => node === self || isAlive(node as NodeId);
+    const isFit = coordinator !== null && candidates.includes(coordinator);
+    if (isFit && (isUp(coordinator) || lastsMs(`away ${attempt}`) < AWAY_MS)) return null;
+    return candidates.find(isUp) === self ? "take" : null;
+  }
+
+  async #propose(move: Move, step: "take" | "reopen"): Promise<void> {
+    const { bucket } = move;
+    this.#proposing.add(bucket);
+    const version = await report(this.#tools, move, step).catch(ignorePassing);
+    this.#proposing.delete(bucket);
+    const taken = this.#o.plane.state?.moves.get(bucket);
+    if (step !== "take" || this.#isStopped || !taken || taken.attempt !== version) return;
+    const attempt = new Attempt(this.#tools, taken);
+    this.#attempts.set(bucket, attempt);
+    const reason = await new Coordinator(attempt).run();
+    if (this.#attempts.get(bucket) === attempt) this.#attempts.delete(bucket);
+    this.#o.world.log.info("move.attempt-ended", { bucket, attempt: version, reason });
+  }
+
+  #fail(error: unknown): void {
+    if (!this.#isStopped) this.#o.onFailure(error instanceof Error ? error.message : String(error));
+  }
+}

@@ -1,0 +1,96 @@
+import { z } from "zod";
+import { decodePart, dotKey, encodePart, parseDotKey, VersionVector } from "../../../crdt/index.ts";
+import { bytes, count, text } from "../../peer/frames.ts";
+import type { Carried } from "../../replication/carrying/source.ts";
+import { encodeReceipt, readReceipt } from "../../replication/requests/receipts.ts";
+
+// What nodes ask each other about moves and stray records, and the answers.
+
+/** Keys may be longer than other texts. */
+const key = z.string();
+const after = key.nullable();
+/** One vector for each partition. */
+const vectors = z.array(bytes);
+const record = z.tuple([key, bytes.nullable(), z.array(z.tuple([text, bytes])), z.array(bytes)]);
+const records = z.array(record);
+const place = z.object({ bucket: text, key });
+const holds = z.array(z.object({ hold: place, counter: place }));
+const nothing = z.null();
+
+const ofShard = { bucket: text, shard: count };
+/** The holder answers only if it has `atLeast`, so that no answer is older than the changes that were followed. */
+const reading = { ...ofShard, atLeast: vectors };
+
+function question<A extends z.ZodRawShape, R extends z.ZodType>(ask: A, answer: R) {
+  return { ask: z.object(ask), answer };
+}
+
+export const QUESTIONS = {
+  /** Where a member stands in each of the move's shards, once it follows the move's present phase. */
+  stand: question(
+    { bucket: text, phaseSince: count },
+    z.array(z.object({ shard: count, vectors, hasRecords: z.boolean(), stopped: vectors.nullable() })),
+  ),
+  /** Answered once the node has these vectors. `stoppedIn`: they are where all members stopped in this move. */
+  level: question(
+    { bucket: text, shards: z.array(z.object({ shard: count, vectors })), stoppedIn: count.nullable() },
+    nothing,
+  ),
+  begin: question(ofShard, z.object({ vectors, actor: text, records: count })),
+  /** `among`: a bucket of receipts; null for the records themselves. */
+  page: question({ ...reading, among: text.nullable(), after }, z.object({ records, next: after })),
+  read: question({ ...reading, keys: z.array(key) }, records),
+  holds: question({ ...reading, after }, z.object({ holds, next: after })),
+  /** Null if the log no longer has all changes since `atLeast`. */
+  changes: question(
+    { ...reading, except: text.nullable() },
+    z.object({ records, holds, told: vectors, isEnd: z.boolean() }).nullable(),
+  ),
+  /** `serial` rises with each write of an attempt. */
+  write: question({ ...ofShard, attempt: count, serial: count, records }, nothing),
+  clear: question(
+    { ...ofShard, attempt: count, after, upTo: vectors.nullable() },
+    z.object({ removed: count, next: after }),
+  ),
+  strays: question({ ...ofShard, records }, nothing),
+  ping: question({}, nothing),
+  progress: question(
+    { bucket: text },
+    z.object({ done: count, total: count.nullable(), lastRoundMs: count.nullable(), waitsFor: text.nullable() }),
+  ),
+};
+
+export type Kind = keyof typeof QUESTIONS;
+export type Ask<K extends Kind> = z.infer<(typeof QUESTIONS)[K]["ask"]>;
+export type Answer<K extends Kind> = z.infer<(typeof QUESTIONS)[K]["answer"]>;
+export type Progress = Answer<"progress">;
+/** A record on its way. The coordinator reads only its first member, the key. */
+export type Packed = z.infer<typeof record>;
+export type Vectors = Uint8Array[];
+
+export function packed({ key, body, parts, receipts }: Carried): Packed {
+  return [key, body, parts.map((part) => [dotKey(part.dot), encodePart(part)]), receipts.map(encodeReceipt)];
+}
+
+export function unpacked([key, body, parts, receipts]: Packed): Carried {
+  const decoded = parts.map(([dot, part]) => decodePart(parseDotKey(dot), part));
+  return { key, body, parts: decoded, receipts: receipts.map(readReceipt) };
+}
+
+export function encodeVectors(all: readonly VersionVector[]): Vectors {
+  return all.map((vector) => vector.encode());
+}
+
+export function decodeVectors(all: Vectors): VersionVector[] {
+  return all.map((vector) => VersionVector.decode(vector));
+}
+
+/** All that any of them covers. */
+export function joinVectors(several: readonly Vectors[]): Vectors {
+  const joined: VersionVector[] = [];
+  for (const one of several)
+    for (const [partition, vector] of decodeVectors(one).entries())
+      if (joined[partition]) joined[partition].join(vector);
+      else joined[partition] = vector;
+  return encodeVectors(joined);
+}

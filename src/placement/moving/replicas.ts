@@ -1,0 +1,99 @@
+import type { Config } from "../../config/types.ts";
+import { homesOfKey } from "../../control/home-commands.ts";
+import { hiddenIn } from "../../control/moves.ts";
+import type { ControlState } from "../../control/state.ts";
+import { Unavailable } from "../../replication/api.ts";
+import type { Replica } from "../../replication/replica.ts";
+import type { World } from "../../world/world.ts";
+import { fenceOf } from "../holding/fence.ts";
+import { shardsFolder } from "../holding/folders.ts";
+import type { Shards } from "../holding/shards.ts";
+import { EVERYWHERE, type Hashing, type Shard } from "../map.ts";
+
+export interface ReplicasOptions {
+  readonly world: World;
+  readonly config: Config;
+  readonly hashing: Hashing;
+  readonly plane: { readonly state: ControlState | null; keep(): Promise<boolean> };
+  readonly everywhere: Replica;
+  readonly shards: Pick<Shards, "all" | "find" | "onOpen">;
+}
+
+export interface Here {
+  readonly shard: Shard;
+  readonly replica: Replica;
+}
+
+/** The replicas of this node, as moves see them. It tells each replica which buckets to hide from clients. */
+export class Replicas {
+  readonly #o: ReplicasOptions;
+
+  constructor(options: ReplicasOptions) {
+    this.#o = options;
+    options.shards.onOpen(() => this.follow());
+    this.follow();
+  }
+
+  get all(): Here[] {
+    return [{ shard: EVERYWHERE, replica: this.#o.everywhere }, ...this.#o.shards.all];
+  }
+
+  /** Throws Unavailable if this node has heard of no configuration. */
+  get state(): ControlState {
+    const { state } = this.#o.plane;
+    if (!state) throw new Unavailable("move-waits", "it has no configuration yet");
+    return state;
+  }
+
+  follow(): void {
+    const { state } = this.#o.plane;
+    for (const { shard, replica } of this.all) {
+      const hidden = [...(state?.moves.values() ?? [])].filter((move) => hiddenIn(move) === shard.home);
+      replica.owners.hidden = hidden.length === 0 ? null : new Set(hidden.map(({ bucket }) => bucket));
+    }
+  }
+
+  /** Makes sure that each fence is of the present state, whichever listener of the state is called first. */
+  raiseFences(): void {
+    const { everywhere, shards, hashing } = this.#o;
+    everywhere.owners.fence = fenceOf(this.state, hashing, EVERYWHERE);
+    for (const held of shards.all) held.follow(this.state);
+  }
+
+  /** A node that has closed a bucket must find it closed after a crash. Rejects with Unavailable. */
+  async keepState(): Promise<void> {
+    if (!(await this.#o.plane.keep())) throw new Unavailable("disk-full", "it can't save the configuration");
+  }
+
+  /** Throws Unavailable if the shard isn't open here. */
+  open(number: number): Here {
+    const here = number === EVERYWHERE.number ? this.all[0] : this.#o.shards.find(number);
+    if (!here) throw new Unavailable("move-waits", "it hasn't opened the shard");
+    return here;
+  }
+
+  /** Throws Unavailable unless the shard's copy here is whole, and has the keys of its encrypted buckets. */
+  ready(number: number): Replica {
+    const here = this.open(number);
+    const { ready, warning } = here.replica.readiness.check(true);
+    if (!ready) throw new Unavailable("move-waits", `${here.shard.name} is not ready (${warning})`);
+    this.mustHaveKeys(here);
+    return here.replica;
+  }
+
+  mustHaveKeys({ shard, replica }: Here): void {
+    const agreed = [...this.state.bucketKeys.values()].filter((key) => homesOfKey(key).includes(shard.home));
+    if (replica.owners.keys.here < agreed.length)
+      throw new Unavailable("move-waits", `${shard.name} lacks the key of an encrypted bucket`);
+  }
+
+  /** Those of these shards that are here. Rejects with Unavailable if a folder isn't open yet: it may have writes that no other has. */
+  async among(wanted: readonly Shard[]): Promise<Here[]> {
+    const { world, config } = this.#o;
+    const folders = await world.disk.listStores(shardsFolder(config));
+    const here = this.all.filter(({ shard }) => wanted.some(({ number }) => number === shard.number));
+    const closed = wanted.find(({ name }) => folders.includes(name) && !here.some(({ shard }) => shard.name === name));
+    if (closed) throw new Unavailable("move-waits", `it is opening shard ${closed.name}`);
+    return here;
+  }
+}

@@ -1,0 +1,31 @@
+import type { ControlState } from "../../control/state.ts";
+import { fromBase64, toBase64 } from "../../kernel/bytes.ts";
+import { type Notebook, Unavailable } from "../../replication/api.ts";
+import type { Vectors } from "./questions.ts";
+
+const NOTE = "moves.stopped";
+
+/** Where all members stopped writing in one replica, for each move from there. Values above that were not carried: they are strays, and
+ *  must outlive the deletion of the old copy. The note is on disk, because another coordinator may do the deleting. */
+export class Stops {
+  readonly #notebook: Notebook;
+  /** The key is the move's `since`. */
+  #all: ReadonlyMap<number, readonly string[]>;
+
+  constructor(notebook: Notebook) {
+    this.#notebook = notebook;
+    this.#all = new Map(JSON.parse(notebook.remembered.get(NOTE) ?? "[]") as [number, string[]][]);
+  }
+
+  /** Rejects with Unavailable. */
+  async keep({ moves }: ControlState, since: number, vectors: Vectors): Promise<void> {
+    const running = [...this.#all].filter(([other]) => [...moves.values()].some((move) => move.since === other));
+    this.#all = new Map(running).set(since, vectors.map(toBase64));
+    if (!(await this.#notebook.remember(NOTE, JSON.stringify([...this.#all]))))
+      throw new Unavailable("disk-full", "the disk is full");
+  }
+
+  of(since: number): Vectors | null {
+    return this.#all.get(since)?.map(fromBase64) ?? null;
+  }
+}

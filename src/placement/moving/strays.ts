@@ -1,0 +1,96 @@
+import { decodeRow } from "../../../crdt/index.ts";
+import { EVERYWHERE_NAME, homeOf } from "../../control/homes.ts";
+import { hiddenIn } from "../../control/moves.ts";
+import type { ControlState } from "../../control/state.ts";
+import type { NodeId } from "../../kernel/ids.ts";
+import type { Carried } from "../../replication/carrying/source.ts";
+import { isPassing } from "../../replication/terms/passing.ts";
+import { type Shard, shardOfKey } from "../map.ts";
+import { askAny, type Tools } from "./attempt.ts";
+import { allOf } from "./calls.ts";
+import { type Packed, packed } from "./questions.ts";
+import type { Here, Replicas } from "./replicas.ts";
+
+const CONFIRM_MS = 2_000;
+const MAJORITY = { among: "owners", amount: "majority" } as const;
+
+function isStray(state: ControlState, { home }: Shard, bucket: string): boolean {
+  const move = state.moves.get(bucket);
+  return (homeOf(state, bucket)?.home ?? EVERYWHERE_NAME) !== home && !(move && hiddenIn(move) === home);
+}
+
+/** Finds records in a replica where their bucket doesn't live. A member wrote them that didn't know the bucket's home: it was cut off,
+ *  or its disk went back. They were acknowledged, so they go beside what the right home has, and are deleted here afterwards. */
+export class Strays {
+  readonly #tools: Tools;
+  readonly #replicas: Replicas;
+  #isStopped = false;
+
+  constructor(tools: Tools, replicas: Replicas) {
+    this.#tools = tools;
+    this.#replicas = replicas;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  async look(): Promise<void> {
+    const { self, isAlive, world } = this.#tools;
+    for (const here of this.#replicas.all) {
+      const { owners, readiness } = here.replica;
+      // Two holders that carry at once do no harm, so gossip may choose.
+      const first = owners.all.find(({ id }) => id === self || isAlive(id as NodeId));
+      if (this.#isStopped || first?.id !== self || !readiness.check(true).ready) continue;
+      const buckets = await here.replica
+        .buckets()
+        .catch((error: unknown) => (isPassing(error) ? [] : Promise.reject(error)));
+      for (const { bucket } of buckets)
+        try {
+          if (isStray(this.#replicas.state, here.shard, bucket) && !owners.destroyed.has(bucket))
+            await this.#carryAll(here, bucket);
+        } catch (error) {
+          if (!isPassing(error)) throw error;
+          world.log.warn("strays.not-carried", { bucket, shard: here.shard.name, reason: error.message });
+        }
+    }
+  }
+
+  async #carryAll({ shard, replica }: Here, bucket: string): Promise<void> {
+    const { plane, world } = this.#tools;
+    // By an old state, a mover's copy would look like strays. So would an old home's copy whose deletion hasn't arrived yet.
+    const state = await plane.read(CONFIRM_MS);
+    const partitions = replica.written().map((_, partition) => partition);
+    if (!isStray(state, shard, bucket) || (await replica.durability.join(partitions, MAJORITY, CONFIRM_MS)).length > 0)
+      return;
+    const { source } = replica.carrying;
+    for (let after: string | null = null; !this.#isStopped; ) {
+      const { records, next } = await source.page(bucket, after);
+      if (next === null) return;
+      const strays: Carried[] = [];
+      for (const record of records.filter(({ body }) => body && decodeRow(body).cells.size > 0))
+        strays.push({ ...record, receipts: await source.receiptsOf({ bucket, key: record.key }) });
+      after = next;
+      if (strays.length === 0) continue;
+      if ((await plane.read(CONFIRM_MS)).version !== state.version) return;
+      await this.#send(state, bucket, strays);
+      await replica.carrying.removeStrays(bucket, strays);
+      world.log.warn("strays.carried", { bucket, shard: shard.name, records: strays.length });
+    }
+  }
+
+  async #send(state: ControlState, bucket: string, strays: readonly Carried[]): Promise<void> {
+    const tools = this.#tools;
+    const byShard = new Map<number, { readonly shard: Shard; readonly records: Packed[] }>();
+    for (const stray of strays) {
+      const shard = shardOfKey(state, tools.hashing, { bucket, key: stray.key });
+      const some = byShard.get(shard.number) ?? { shard, records: [] };
+      byShard.set(shard.number, some);
+      some.records.push(packed(stray));
+    }
+    const sent = [...byShard.values()].map(({ shard, records }) =>
+      askAny(tools, state, shard, ["strays", { bucket, shard: shard.number, records }]),
+    );
+    await allOf(sent);
+  }
+}

@@ -1,0 +1,144 @@
+import type { Dot, DotKey, Part, RequestMark, Row, VersionVector } from "../../../crdt/index.ts";
+import { decodeRow, dotKey, EMPTY_ROW, isDocument } from "../../../crdt/index.ts";
+import { toHex } from "../../kernel/bytes.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { Lives } from "../ends/lives.ts";
+import { type DiskRoom, diskFull } from "../limits/disk-room.ts";
+import { keysOfRequest, type Receipt, readReceipt } from "../requests/receipts.ts";
+import type { Owners } from "../terms/owners.ts";
+import type { CarriedWrite, WriteRequest } from "../terms/records.ts";
+import { Unavailable } from "../terms/unavailable.ts";
+import { planBeside, planInstead, planRemoval } from "./plan.ts";
+import { type Carried, Source, type SourceOptions, STEP } from "./source.ts";
+import { valuesToCarry } from "./values.ts";
+
+const MOVED = { author: "starling", reason: "its bucket lives in another home" };
+const NO_PARTS: ReadonlyMap<DotKey, Part> = new Map();
+
+export interface CarryingOptions extends SourceOptions {
+  readonly owners: Owners;
+  readonly room: DiskRoom;
+  readonly lives: Pick<Lives, "nowMs">;
+}
+
+/** Gives a bucket's records to another replica, and takes those of another one as new writes. Methods that write resolve when all is
+ *  durable here, and may be repeated. They reject with Unavailable. */
+export class Carrying {
+  readonly source: Source;
+  readonly #o: CarryingOptions;
+
+  constructor(options: CarryingOptions) {
+    this.#o = options;
+    this.source = new Source(options);
+  }
+
+  /** Makes these records what they are in the other replica. Requests that counted there count here, too (I14). */
+  async copy(bucket: string, records: readonly Carried[], attempt: number): Promise<void> {
+    this.#mustHaveRoom(["ample"]);
+    const writes: WriteRequest[] = [];
+    for (const record of records) {
+      const at = { bucket, key: record.key };
+      writes.push(...record.receipts.map(({ mark }) => writeOf(at, { attempt, plan: () => [] }, mark)));
+      if (record.body === null) continue;
+      const [from, parts] = [sourceOf(record, []), await this.#partsFor(at, record)];
+      const plan: CarriedWrite["plan"] = (row, next) =>
+        planInstead({ row, parts, next }, valuesToCarry(from, next.actor));
+      writes.push(writeOf(at, { attempt, plan }));
+    }
+    await this.#write(writes);
+  }
+
+  /** Puts these records beside what is here. A request that counted in both replicas counts once.
+   *  @param markOf names the carrying of a record, which then counts once, even if a client has replaced the values meanwhile */
+  async putBeside(bucket: string, records: readonly Carried[], markOf: (of: Carried) => RequestMark): Promise<void> {
+    this.#mustHaveRoom(["ample", "low"]);
+    const writes: WriteRequest[] = [];
+    for (const record of records) {
+      const at = { bucket, key: record.key };
+      const [from, parts] = [sourceOf(record, await this.#doubled(at, record)), await this.#partsFor(at, record)];
+      const plan: CarriedWrite["plan"] = (row, next) =>
+        planBeside({ row, parts, next }, valuesToCarry(from, next.actor));
+      writes.push(writeOf(at, { attempt: null, plan }, markOf(record)));
+      writes.push(...record.receipts.map(({ mark }) => writeOf(at, { attempt: null, plan: () => [] }, mark)));
+    }
+    await this.#write(writes);
+  }
+
+  /** Removes exactly the values that these records had when they were read. */
+  removeStrays(bucket: string, records: readonly Carried[]): Promise<void> {
+    const removals = records.map(({ key, body }) => {
+      const { cells } = rowOf(body);
+      return removalOf({ bucket, key }, null, (dot) => cells.has(dotKey(dot)));
+    });
+    return this.#write(removals);
+  }
+
+  /** Removes one page of a bucket's records.
+   *  @param upTo by partition, the values that go; null: all */
+  async clear(
+    bucket: string,
+    after: string | null,
+    { attempt, upTo }: { readonly attempt: number; readonly upTo: readonly VersionVector[] | null },
+  ): Promise<{ removed: number; next: string | null }> {
+    const { store, pipeline } = this.#o;
+    const reads = await store.scanKeys({ bucket, prefix: "", ...STEP, ...(after !== null && { after }) });
+    const removals = reads.map(({ key }) => {
+      const vector = upTo?.[pipeline.place({ bucket, key }).partition];
+      return removalOf({ bucket, key }, attempt, (dot) => vector?.covers(dot) ?? true);
+    });
+    await this.#write(removals);
+    return { removed: reads.length, next: reads.at(-1)?.key ?? null };
+  }
+
+  #mustHaveRoom(levels: readonly DiskRoom["level"][]): void {
+    const { room } = this.#o;
+    room.refresh();
+    if (room.level === "full") throw diskFull("full");
+    if (!levels.includes(room.level)) throw new Unavailable("disk-full", "the disk has little room left");
+  }
+
+  async #partsFor(at: RowKey, { parts }: Carried): Promise<ReadonlyMap<DotKey, Part>> {
+    if (parts.length === 0 || !isDocument((await this.#o.pipeline.rows.read(at)) ?? EMPTY_ROW)) return NO_PARTS;
+    return this.#o.documents.all(at);
+  }
+
+  /** The record's requests that wrote something here as well. A receipt that was only carried here has written nothing. */
+  async #doubled(at: RowKey, { receipts }: Carried): Promise<Receipt[]> {
+    const doubled: Receipt[] = [];
+    for (const receipt of receipts) {
+      const keys = keysOfRequest(at, toHex(receipt.mark.id), receipt.copies[0]?.atMs || this.#o.lives.nowMs(), true);
+      const known = (await this.#o.store.readRows(keys)).flatMap((read) => (read?.body ? readReceipt(read.body) : []));
+      if (known.some(({ copies }) => copies.some(({ adds }) => adds))) doubled.push(receipt);
+    }
+    return doubled;
+  }
+
+  async #write(writes: readonly WriteRequest[]): Promise<void> {
+    const { owners, pipeline } = this.#o;
+    owners.mustServe();
+    owners.keys.mustBeHere();
+    for (let at = 0; at < writes.length; at += STEP.limit) {
+      const results = await pipeline.write(writes.slice(at, at + STEP.limit));
+      const refusal = results.find((result) => result instanceof Error);
+      if (refusal) throw refusal;
+    }
+  }
+}
+
+function rowOf(body: Uint8Array | null): Row {
+  return body && body.length > 0 ? decodeRow(body) : EMPTY_ROW;
+}
+
+function sourceOf({ body, parts }: Carried, doubled: readonly Receipt[]): Parameters<typeof valuesToCarry>[0] {
+  return { row: rowOf(body), parts: new Map(parts.map((part) => [dotKey(part.dot), part])), doubled };
+}
+
+function writeOf({ bucket, key }: RowKey, carried: CarriedWrite, mark?: RequestMark): WriteRequest {
+  return { bucket, key, ops: [], seen: "blind", ...MOVED, carried, ...(mark && { mark }) };
+}
+
+function removalOf(at: RowKey, attempt: number | null, goes: (dot: Dot) => boolean): WriteRequest {
+  const plan: CarriedWrite["plan"] = ({ cells }, next) =>
+    planRemoval({ next }, [...cells.values()].map(({ dot }) => dot).filter(goes));
+  return writeOf(at, { attempt, isRemoval: true, plan });
+}

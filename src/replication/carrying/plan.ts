@@ -1,0 +1,203 @@
+import type { Add, Cell, Dot, DotKey, Part, Row, Stamp } from "../../../crdt/index.ts";
+import {
+  compareContent,
+  compareDots,
+  compareHlc,
+  documentValue,
+  dotKey,
+  endCell,
+  lifeOf,
+  MAX_REMOVES,
+  markCells,
+} from "../../../crdt/index.ts";
+import { originOf } from "../../conflicts/preference.ts";
+import { equalBytes, toHex } from "../../kernel/bytes.ts";
+import type { CarriedStep } from "../terms/records.ts";
+import { NEVER, type Value } from "./values.ts";
+
+// Pure: the entries that write carried values into a row. Each value keeps its stamp, so authors and times stay.
+
+/** An entry must fit into one frame to a peer. */
+const ADDS_MAX = 4_096;
+const ADDS_BYTES_MAX = 2 ** 22;
+/** Each stamp takes an entry. A record with more stamps than this gives all its elements the latest one. */
+const STAMPS_MAX = 256;
+
+/** The row that is written to, with the parts of its document, and the dot that its writer takes next. */
+export interface Target {
+  readonly row: Row;
+  readonly parts: ReadonlyMap<DotKey, Part>;
+  readonly next: Dot;
+}
+
+/** A value that the row lacks. Of a document, the row may have the edits up to the dot `after`. */
+interface Lacking extends Value {
+  readonly after?: Dot;
+}
+
+/** Makes the row hold exactly these values. Writes only what differs. */
+export function planInstead(target: Target, values: readonly Value[]): CarriedStep[] {
+  const { row } = target;
+  const compared = compare(target, values);
+  const cells = [...row.cells.values()];
+  const held = cells.filter(({ content }) => content.kind !== "expiry").length;
+  if (compared.lacking.length === 0 && compared.kept.size === held && (held > 0 || cells.length === 0)) return [];
+  // An end covers all earlier dots of an actor, so values with different ends are written in order, and all anew.
+  const hasOneEnd = values.every(({ untilMs }) => untilMs === values[0]?.untilMs);
+  const { kept, lacking } = hasOneEnd ? compared : { kept: new Set<Cell>(), lacking: values };
+  const steps = new Steps(target.next);
+  steps.remove(cells.filter((cell) => !kept.has(cell)).map(({ dot }) => dot));
+  const covers = [...kept].map(({ dot }) => dot);
+  steps.addWithEnds(lacking, covers, values[0]?.untilMs);
+  return steps.all;
+}
+
+/** Puts the values that the row lacks beside those that it has. */
+export function planBeside({ row, parts, next }: Target, values: readonly Value[]): CarriedStep[] {
+  const cells = [...row.cells.values()];
+  const names = new Set(cells.map(nameOf));
+  const live = cells.filter(({ content }) => content.kind === "document").map(({ dot }) => dot);
+  const edits = documentValue(live, parts).parts;
+  const isThere = (value: Value): boolean => {
+    if (value.parts) return lackingIn(edits, value.parts).length === 0;
+    if (value.content.kind !== "past") return names.has(nameOf(value));
+    return cells.some((cell) => nameOf(cell) === nameOf(value) && compareContent(cell.content, value.content) === 0);
+  };
+  const steps = new Steps(next);
+  steps.addWithEnds(values.filter((value) => !isThere(value)));
+  return steps.all;
+}
+
+export function planRemoval({ next }: Pick<Target, "next">, dots: readonly Dot[]): CarriedStep[] {
+  const steps = new Steps(next);
+  steps.remove(dots);
+  return steps.all;
+}
+
+/** Tells a value from the others of its record, in any replica. */
+function nameOf(value: Cell | Value): string {
+  const { path, content } = value;
+  const at = `${JSON.stringify(path)} ${content.kind}`;
+  if (content.kind === "element") return `${at} ${toHex(content.element)}`;
+  if (content.kind === "document") return `${at} ${content.engine}`;
+  let dot: Dot | null | undefined;
+  if (content.kind === "register") dot = "dot" in value ? originOf(value).dot : content.origin?.dot;
+  if (content.kind === "share") dot = content.name ?? ("dot" in value ? value.dot : null);
+  return dot ? `${at} ${dotKey(dot)}` : at;
+}
+
+function compare({ row, parts }: Target, values: readonly Value[]): { kept: Set<Cell>; lacking: readonly Lacking[] } {
+  const kept = new Set<Cell>();
+  if (row.cells.size === 0) return { kept, lacking: values };
+  const life = lifeOf(row);
+  const byName = new Map<string, Cell[]>();
+  for (const cell of row.cells.values()) {
+    const name = nameOf(cell);
+    byName.set(name, [...(byName.get(name) ?? []), cell]);
+  }
+  const lacking: Lacking[] = [];
+  for (const value of values) {
+    const isSame = (cell: Cell): boolean =>
+      !kept.has(cell) &&
+      (life?.untilMs(cell.dot) ?? NEVER) === value.untilMs &&
+      compareContent(cell.content, value.content) === 0;
+    const cell = byName.get(nameOf(value))?.find(isSame);
+    const rest = cell && value.parts ? editsAfter(cell.dot, parts, value.parts) : [];
+    if (cell && rest) kept.add(cell);
+    if (!cell || !rest) lacking.push(value);
+    else if (rest.length > 0) lacking.push({ ...value, parts: rest, after: cell.dot });
+  }
+  return { kept, lacking };
+}
+
+/** The wanted edits that a dot doesn't lead to. Null if the dot leads to an edit that isn't wanted: the document was deleted or folded. */
+function editsAfter(dot: Dot, all: Target["parts"], wanted: readonly Part[]): Part[] | null {
+  const { parts, missing } = documentValue([dot], all);
+  return missing.length > 0 || lackingIn(wanted, parts).length > 0 ? null : lackingIn(parts, wanted);
+}
+
+function lackingIn(there: readonly Part[], wanted: readonly Part[]): Part[] {
+  const timeOf = ({ stamp: { hlc } }: Part): string => `${hlc.ms}.${hlc.counter}`;
+  const byTime = new Map<string, Part[]>();
+  for (const part of there) byTime.set(timeOf(part), [...(byTime.get(timeOf(part)) ?? []), part]);
+  return wanted.filter((part) => !byTime.get(timeOf(part))?.some(({ update }) => equalBytes(update, part.update)));
+}
+
+/** Entries of one actor, one after the other. */
+class Steps {
+  readonly all: CarriedStep[] = [];
+  #next: Dot;
+
+  constructor(next: Dot) {
+    this.#next = next;
+  }
+
+  /** Returns the last dot of the entry. */
+  #push(step: CarriedStep): Dot {
+    const { actor, seq } = this.#next;
+    this.all.push(step);
+    this.#next = { actor, seq: seq + Math.max(1, step.adds.length) };
+    return { actor, seq: this.#next.seq - 1 };
+  }
+
+  remove(dots: readonly Dot[]): void {
+    const sorted = [...dots].sort(compareDots);
+    for (let at = 0; at < sorted.length; at += MAX_REMOVES)
+      this.#push({ adds: [], removes: sorted.slice(at, at + MAX_REMOVES) });
+  }
+
+  /** Adds the values that end first, then their end, and so on. Each end marks the values before it, so that it doesn't prolong them.
+   *  @param kept values of the row that need an end too, at `keptUntilMs`: all values have that end then */
+  addWithEnds(values: readonly Lacking[], kept: readonly Dot[] = [], keptUntilMs: number = NEVER): void {
+    const ends = new Set([...values.map(({ untilMs }) => untilMs), ...(kept.length > 0 ? [keptUntilMs] : [])]);
+    let earlier: Dot | null = null;
+    for (const untilMs of [...ends].sort((a, b) => (a < b ? -1 : 1))) {
+      const first = this.#next.seq;
+      this.#add(values.filter((value) => value.untilMs === untilMs));
+      if (untilMs === NEVER) return;
+      const end = endCell(untilMs, kept, this.#next.seq - first);
+      earlier = this.#push({ adds: [end, ...(earlier ? markCells([earlier], [], 1) : [])], removes: [] });
+    }
+  }
+
+  #add(values: readonly Lacking[]): void {
+    for (const { stamp, adds } of byStamp(values.filter(({ parts }) => !parts)))
+      for (const some of inParts(adds)) this.#push({ adds: some, removes: [], stamp });
+    for (const { path, parts = [], after } of values) {
+      let last = after;
+      for (const { engine, update, stamp } of parts) {
+        const adds = [{ path, content: { kind: "document", engine, update } } as const];
+        last = this.#push({ adds, removes: last ? [last] : [], stamp });
+      }
+    }
+  }
+}
+
+function byStamp(values: readonly Value[], shared?: Stamp): { readonly stamp: Stamp; readonly adds: Add[] }[] {
+  const groups = new Map<Stamp, { readonly stamp: Stamp; readonly adds: Add[] }>();
+  for (const { path, content, stamp: own } of values) {
+    const stamp = shared && content.kind === "element" ? shared : own;
+    const group = groups.get(stamp) ?? { stamp, adds: [] };
+    groups.set(stamp, group);
+    group.adds.push({ path, content });
+  }
+  const inTime = [...groups.values()].sort((a, b) => compareHlc(a.stamp.hlc, b.stamp.hlc));
+  return shared || inTime.length <= STAMPS_MAX ? inTime : byStamp(values, inTime.at(-1)?.stamp);
+}
+
+function inParts(adds: readonly Add[]): Add[][] {
+  const parts: Add[][] = [];
+  let bytes = 0;
+  for (const add of adds) {
+    const { content } = add;
+    const size = content.kind === "register" ? content.bytes.length : 0;
+    const part = parts.at(-1);
+    bytes += size;
+    if (part && part.length < ADDS_MAX && bytes <= ADDS_BYTES_MAX) part.push(add);
+    else {
+      parts.push([add]);
+      bytes = size;
+    }
+  }
+  return parts;
+}

@@ -1,0 +1,217 @@
+import type { Part, Row, VersionVector } from "../../../crdt/index.ts";
+import {
+  addedCells,
+  decodeEntry,
+  decodeRow,
+  dotKey,
+  EMPTY_ROW,
+  encodeRow,
+  isDocument,
+  valueInSteps,
+} from "../../../crdt/index.ts";
+import { EMPTY_BYTES } from "../../kernel/bytes.ts";
+import type { ActorId } from "../../kernel/ids.ts";
+import type { RowKey, RowRead, Store } from "../../storage/store.ts";
+import { finishInTurns } from "../../storage/turns.ts";
+import { dueBucket } from "../ends/due.ts";
+import { holdsIn } from "../holds/hold.ts";
+import type { DocumentStore } from "../reading/documents.ts";
+import type { Reading } from "../reading/reading.ts";
+import { type Receipt, readReceipt, receiptBuckets } from "../requests/receipts.ts";
+import { receiptOf } from "../requests/requests.ts";
+import { besidePrefix, recordBeside } from "../rows/beside.ts";
+import type { Partition } from "../rows/partitions.ts";
+import { Unavailable } from "../terms/unavailable.ts";
+import type { Pipeline } from "../writing/pipeline.ts";
+
+/** What one replica has of a record, for another replica. */
+export interface Carried {
+  readonly key: string;
+  /** The encoded row, or no bytes if there is none. Null: this says nothing about the row. */
+  readonly body: Uint8Array | null;
+  readonly parts: readonly Part[];
+  readonly receipts: readonly Receipt[];
+}
+
+/** A hold, and the counter from which it took. */
+export interface HoldAt {
+  readonly hold: RowKey;
+  readonly counter: RowKey;
+}
+
+/** `next`: the key after which the next page begins; null at the end. */
+export interface Some {
+  readonly records: readonly Carried[];
+  readonly next: string | null;
+}
+
+export interface Changes {
+  /** Without bodies. */
+  readonly records: readonly Carried[];
+  /** New holds that are in the bucket, or that took from a counter there. */
+  readonly holds: readonly HoldAt[];
+  readonly told: readonly VersionVector[];
+  readonly isEnd: boolean;
+}
+
+export interface SourceOptions {
+  readonly store: Store;
+  readonly pipeline: Pipeline;
+  readonly partitions: readonly Partition[];
+  readonly reading: Pick<Reading, "read">;
+  readonly documents: Pick<DocumentStore, "all" | "read">;
+  readonly pause: () => Promise<void>;
+}
+
+/** One step. More: a faster move; fewer: clients' writes wait less behind one commit. */
+export const STEP = { limit: 500, maxBytes: 2 ** 20 } as const;
+/** Log entries that one question about changes reads. */
+const ENTRIES_MAX = 4_096;
+
+/** Reads a bucket as it is stored, for another replica. Each method rejects with Unavailable while storage is damaged. */
+export class Source {
+  readonly #o: SourceOptions;
+
+  constructor(options: SourceOptions) {
+    this.#o = options;
+  }
+
+  /** The vectors once every write that was planned before this call is committed. */
+  vectors(): Promise<VersionVector[]> {
+    return this.#o.pipeline.alone(async () => this.#o.partitions.map(({ state }) => state.vector.copy()));
+  }
+
+  async has(bucket: string): Promise<boolean> {
+    return (await this.#o.store.scanKeys({ bucket, prefix: "", limit: 1, maxBytes: 1 })).length > 0;
+  }
+
+  async page(bucket: string, after: string | null): Promise<Some> {
+    const reads = await this.#scan(bucket, "", after);
+    const records = await this.#whole(bucket, reads);
+    return { records, next: records.at(-1)?.key ?? null };
+  }
+
+  /** The first of these records, as many as make a step. */
+  async read(bucket: string, keys: readonly string[]): Promise<Carried[]> {
+    const wanted = keys.slice(0, STEP.limit).map((key) => ({ bucket, key }));
+    const found = await this.#o.store.readRows(wanted);
+    this.#mustBeSound();
+    const reads = wanted.map(({ key }, i) => found[i] ?? { key, body: EMPTY_BYTES });
+    return this.#whole(bucket, reads);
+  }
+
+  /** Receipts of the bucket's records that lie in one of `receiptBuckets`. */
+  async receipts(bucket: string, among: string, after: string | null): Promise<Some> {
+    const reads = await this.#scan(among, `${bucket}/`, after);
+    const records = reads.flatMap(({ key, body }) =>
+      body ? [{ key: recordBeside({ key }).record.key, body: null, parts: [], receipts: [readReceipt(body)] }] : [],
+    );
+    return { records, next: reads.at(-1)?.key ?? null };
+  }
+
+  async receiptsOf(record: RowKey): Promise<Receipt[]> {
+    const found: Receipt[] = [];
+    for (const bucket of receiptBuckets)
+      for (let after: string | null = null, isEnd = false; !isEnd; ) {
+        const reads = await this.#scan(bucket, besidePrefix(record), after);
+        for (const { body } of reads) if (body) found.push(readReceipt(body));
+        after = reads.at(-1)?.key ?? null;
+        isEnd = after === null;
+      }
+    return found;
+  }
+
+  /** Holds that are in the bucket, or that took from a counter there. Each hold has an end, so only records with an end are read. */
+  async holds(bucket: string, after: string | null): Promise<{ holds: HoldAt[]; next: string | null }> {
+    const due = await this.#scan(dueBucket, "", after);
+    const reads = await this.#o.store.readRows(due.map((row) => recordBeside(row).record));
+    const holds = reads.flatMap((read) => (read?.body ? holdsAbout(bucket, read, decodeRow(read.body)) : []));
+    return { holds, next: due.at(-1)?.key ?? null };
+  }
+
+  /** The records of a bucket that entries above `since` changed. Null if the log no longer has all these entries.
+   *  @param except an actor whose entries are known */
+  async changes(bucket: string, since: readonly VersionVector[], except: ActorId | null): Promise<Changes | null> {
+    const told = since.map((vector) => vector.copy());
+    const now = this.#o.partitions.map(({ state }) => state.vector.copy());
+    const found = { records: [] as Carried[], holds: [] as HoldAt[], told };
+    let entries = 0;
+    for (const [partition, mine] of told.entries())
+      for (const { actor, to } of now[partition]?.missingFrom(mine) ?? [])
+        while (actor !== except && mine.seq(actor) < to) {
+          if (entries >= ENTRIES_MAX) return { ...found, isEnd: false };
+          const next = mine.seq(actor) + 1;
+          const log = await this.#o.store.readLogOf(partition, actor, next, STEP.limit, STEP.maxBytes);
+          if ((log[0]?.first ?? Number.POSITIVE_INFINITY) > next) return null;
+          for (const { first, last, body } of log) {
+            if (first > mine.seq(actor) + 1) return null;
+            if (first > to) break;
+            noteChange(bucket, body, found);
+            mine.rise(actor, last);
+          }
+          entries += log.length;
+        }
+    return { ...found, isEnd: true };
+  }
+
+  async #scan(bucket: string, prefix: string, after: string | null): Promise<RowRead[]> {
+    const reads = await this.#o.store.scanKeys({ bucket, prefix, ...STEP, ...(after !== null && { after }) });
+    this.#mustBeSound();
+    return reads;
+  }
+
+  /** A damaged leaf may lack whole rows. */
+  #mustBeSound(): void {
+    if (this.#o.partitions.some(({ damaged }) => damaged.size > 0)) throw damaged();
+  }
+
+  async #whole(bucket: string, reads: readonly Pick<RowRead, "key" | "body">[]): Promise<Carried[]> {
+    const records: Carried[] = [];
+    let bytes = 0;
+    for (const { key, body } of reads) {
+      if (bytes >= STEP.maxBytes) break;
+      if (body === null) {
+        await this.#o.reading.read({ bucket, key }); // heals the row
+        throw damaged();
+      }
+      const isPlain = body.length === 0 || !isDocument(decodeRow(body));
+      const record = isPlain ? { key, body, parts: [], receipts: [] } : await this.#document({ bucket, key });
+      records.push(record);
+      bytes += record.parts.reduce((sum, { update }) => sum + update.length, body.length);
+    }
+    return records;
+  }
+
+  async #document(key: RowKey): Promise<Carried> {
+    const { pipeline, documents, pause } = this.#o;
+    const row = await pipeline.rows.read(key);
+    if (!row) throw damaged();
+    const live = [...row.cells.values()].filter(({ content }) => content.kind === "document").map(({ dot }) => dot);
+    const { parts, missing } = await finishInTurns(valueInSteps(live, await documents.all(key)), pause);
+    if (missing.length === 0) return { key: key.key, body: encodeRow(row), parts, receipts: [] };
+    await documents.read(key); // fetches lost parts from a peer
+    throw new Unavailable("damaged", "a document lacked a part while it was read");
+  }
+}
+
+function damaged(): Unavailable {
+  return new Unavailable("damaged", "storage is damaged and being healed from a peer");
+}
+
+function noteChange(bucket: string, body: Uint8Array, found: { records: Carried[]; holds: HoldAt[] }): void {
+  const entry = decodeEntry(body);
+  if (entry.adds.some(({ content }) => content.kind === "expiry")) {
+    const cells = new Map(addedCells(entry).map((cell) => [dotKey(cell.dot), cell]));
+    found.holds.push(...holdsAbout(bucket, entry, { ...EMPTY_ROW, cells }));
+  }
+  if (entry.bucket !== bucket) return;
+  const receipt = receiptOf(entry, EMPTY_ROW, []);
+  found.records.push({ key: entry.key, body: null, parts: [], receipts: receipt ? [receipt] : [] });
+}
+
+function holdsAbout(bucket: string, at: RowKey, row: Row): HoldAt[] {
+  const hold = { bucket: at.bucket, key: at.key };
+  return holdsIn(row)
+    .filter(({ counter }) => counter.bucket === bucket || at.bucket === bucket)
+    .map(({ counter }) => ({ hold, counter: { bucket: counter.bucket, key: counter.key } }));
+}

@@ -1,0 +1,135 @@
+import type { Cell, Content, Dot, DotKey, Part, RegisterContent, Row, Stamp } from "../../../crdt/index.ts";
+import {
+  COPIES_LEVEL,
+  compareDots,
+  countedAgain,
+  documentValue,
+  lifeOf,
+  onceOf,
+  samePath,
+  slotTypeOf,
+  valuesOf,
+} from "../../../crdt/index.ts";
+import { latest, originOf } from "../../conflicts/preference.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { ActorId } from "../../kernel/ids.ts";
+import type { Receipt, TakenCopy } from "../requests/receipts.ts";
+
+// Pure: what of a row is written to another replica. The dots stay behind, because the other replica's vector would cover dots that it
+// never had, and later arrivals from the same replica would look deleted. No clock is read: what is over moves too, with its end (I15).
+
+export const NEVER: number = Number.POSITIVE_INFINITY;
+
+/** A value without its dot. */
+export interface Value {
+  readonly path: readonly string[];
+  readonly content: Content;
+  readonly stamp: Stamp;
+  /** When the value ends (wall ms). */
+  readonly untilMs: number;
+  /** The edits of a document, each after those that it extends. */
+  readonly parts?: readonly Part[];
+}
+
+export interface Source {
+  readonly row: Row;
+  readonly parts: ReadonlyMap<DotKey, Part>;
+  /** Requests that counted in both replicas. What they wrote is left out. */
+  readonly doubled: readonly Receipt[];
+}
+
+/** @param heir the run that takes over all shares of counters with bounds */
+export function valuesToCarry({ row: stored, parts, doubled }: Source, heir: ActorId): Value[] {
+  const row = onceOf(stored);
+  const life = lifeOf(row);
+  const { cells } = valuesOf(row);
+  const twice = doubled.flatMap(({ copies }) => copies.slice(0, 1));
+  const values: Value[] = [];
+  const together = new Map<string, { readonly cells: Cell[]; readonly untilMs: number }>();
+  for (const cell of cells.values()) {
+    const { dot, path, content, stamp } = cell;
+    const [type, untilMs] = [slotTypeOf(content), life?.untilMs(dot) ?? NEVER];
+    if (type === "counter" || content.kind === "document") {
+      const name = JSON.stringify([path, "engine" in content ? content.engine : type, String(untilMs)]);
+      const group = together.get(name) ?? { cells: [], untilMs };
+      together.set(name, group);
+      group.cells.push(cell);
+    } else if (content.kind === "share") values.push({ path, stamp, untilMs, content: shareOf(cell, heir, twice) });
+    else if (!doubled.some(({ copies }) => copies.some((copy) => isOf(copy, dot))))
+      values.push({ path, stamp, untilMs, content: content.kind === "register" ? registerOf(cell, row) : content });
+  }
+  for (const group of together.values()) values.push(...joined(group.cells, group.untilMs, parts, twice));
+  return values;
+}
+
+function isOf({ actor, first, last }: TakenCopy, dot: Dot): boolean {
+  return dot.actor === actor && dot.seq >= first && dot.seq <= last;
+}
+
+/** The one value that stands for all cells of a counter, or of a document. */
+function joined(cells: readonly Cell[], untilMs: number, all: Source["parts"], twice: readonly TakenCopy[]): Value[] {
+  const { path, content, stamp } = latest(cells);
+  if (content.kind !== "document")
+    // The sums keep the names of their runs, so sums that are carried twice count once.
+    return countedAgain(cells, COPIES_LEVEL).map((sums) => ({
+      path,
+      stamp,
+      untilMs,
+      content: once(sums, path, twice),
+    }));
+  const live = cells.map(({ dot }) => dot);
+  const { parts, missing } = documentValue(live, all);
+  if (missing.length > 0) throw new InputError("bad-record", "a document came without all of its parts");
+  return [{ path, content, stamp, untilMs, parts }];
+}
+
+function once(content: Content, path: readonly string[], twice: readonly TakenCopy[]): Content {
+  if (content.kind !== "past" || twice.length === 0) return content;
+  const runs = content.runs.map((run) => {
+    let { plus, minus } = run.cancelled;
+    for (const { actor, counted } of twice)
+      for (const { base, added, path: at } of counted)
+        if (actor === run.actor && base === run.base && samePath(at, path))
+          [plus, minus] = [plus + added.plus, minus + added.minus];
+    const cancelled = { plus: plus < run.plus ? plus : run.plus, minus: minus < run.minus ? minus : run.minus };
+    return { ...run, cancelled };
+  });
+  return { kind: "past", runs };
+}
+
+/** A share keeps its name, by which holds and other shares know it. No rights wait any more: every request has been heard. */
+function shareOf({ dot, content }: Cell, heir: ActorId, twice: readonly TakenCopy[]): Content {
+  if (content.kind !== "share") return content;
+  const { uncounted, waiting: _, ...share } = content;
+  const name = share.name ?? dot;
+  const doubled = twice.flatMap(({ changed }) => changed.filter((one) => compareDots(one.share, name) === 0));
+  let { value, down, up } = share;
+  for (const less of uncounted ? [uncounted, ...doubled] : doubled) {
+    value -= less.value;
+    if (down !== null) down -= less.down;
+    if (up !== null) up -= less.up;
+  }
+  return { ...share, name, heir, value, down, up };
+}
+
+/** Policies rank a value by its origin. Its trace names the old dot: by the new ones, each sibling would seem to know those before it. */
+function registerOf(cell: Cell, row: Row): Content {
+  const content = { ...(cell.content as RegisterContent), origin: originOf(cell) };
+  const { trace } = content;
+  if (trace ? trace.own.length === 0 : !hasTrace(row, cell.path)) return content;
+  const before = [...(trace?.before ?? []), { dot: cell.dot, paths: trace?.own ?? [[]] }];
+  return { ...content, trace: { own: [], before: before.sort((a, b) => compareDots(a.dot, b.dot)) } };
+}
+
+const tracedIn = new WeakMap<Row, ReadonlySet<string>>();
+
+function hasTrace(row: Row, path: readonly string[]): boolean {
+  if (row.cells.size === 1) return false;
+  let traced = tracedIn.get(row);
+  if (!traced) {
+    const cells = [...row.cells.values()].filter(({ content }) => content.kind === "register" && content.trace);
+    traced = new Set(cells.map((cell) => JSON.stringify(cell.path)));
+    tracedIn.set(row, traced);
+  }
+  return traced.size > 0 && traced.has(JSON.stringify(path));
+}
