@@ -6,6 +6,7 @@ import { STOP_EARLY } from "../kernel/stop-early.ts";
 import type { RowKey } from "../storage/store.ts";
 import type { MessageSocket } from "../world/world.ts";
 import type { Caller, Hub, Relay } from "./hub.ts";
+import type { Lanes } from "./lanes.ts";
 import { CLOSE, inOrder, sendBounded } from "./queue.ts";
 import { finalStatus, hasNoPlace, isBadMessage, lacksBase, reasonOf } from "./refusals.ts";
 
@@ -35,6 +36,8 @@ export interface AutomergeRepoOptions {
   readonly storageId: string;
   keyOf(documentId: string): RowKey;
   readonly caller: Caller;
+  /** On a lane: the name of the client, which has joined at the node that took its socket. */
+  readonly joinedBy?: string;
 }
 
 interface Visit extends Viewer {
@@ -51,6 +54,87 @@ export function serveAutomergeRepo(hub: Hub, options: AutomergeRepoOptions, sock
   new Connection(hub, options, socket).open();
 }
 
+/** Lets a client join, and then gives each of its messages to the lane of its document.
+ *  @param lanesOf makes the lanes for the client with this name */
+export function splitAutomergeRepo(
+  lanesOf: (joinedBy: string) => Lanes,
+  options: AutomergeRepoOptions,
+  socket: MessageSocket,
+): void {
+  const client = new Client(options, socket);
+  let lanes: Lanes | null = null;
+
+  function take(received: Uint8Array): void {
+    const body = decode(received);
+    if (!lanes) {
+      lanes = lanesOf(client.join(body));
+      return;
+    }
+    const told = parse(message, body);
+    if (!("documentId" in told)) return;
+    const { type, documentId } = told;
+    try {
+      const key = options.keyOf(documentId);
+      if (type !== "ephemeral" || lanes.has(key)) lanes.send(key, received);
+    } catch (error) {
+      if (finalStatus(error) === null) throw error;
+      if (type !== "ephemeral") client.refuse(documentId);
+    }
+  }
+
+  socket.open({
+    onMessage: (received) => {
+      try {
+        take(received);
+      } catch (error) {
+        client.fail(error);
+      }
+    },
+    onClose: () => {},
+  });
+}
+
+/** What a node says to one client, whatever the document. */
+class Client {
+  readonly #o: AutomergeRepoOptions;
+  readonly #socket: MessageSocket;
+  /** Null until the client has joined. */
+  name: string | null;
+
+  constructor(options: AutomergeRepoOptions, socket: MessageSocket) {
+    this.#o = options;
+    this.#socket = socket;
+    this.name = options.joinedBy ?? null;
+  }
+
+  send(body: { readonly type: string; readonly [name: string]: unknown }): void {
+    const addressed = { senderId: this.#o.peerId, ...(this.name !== null && { targetId: this.name }), ...body };
+    sendBounded(this.#socket, encoder.encode(addressed));
+  }
+
+  /** Takes the client's first message, and returns the client's name. */
+  join(body: unknown): string {
+    const { senderId, supportedProtocolVersions = [VERSION] } = parse(joinMessage, body);
+    if (!supportedProtocolVersions.includes(VERSION))
+      throw new InputError("bad-message", `this node speaks version ${VERSION} of the protocol`);
+    this.name = senderId;
+    const peerMetadata = { storageId: this.#o.storageId, isEphemeral: false };
+    this.send({ type: "peer", selectedProtocolVersion: VERSION, peerMetadata });
+    return senderId;
+  }
+
+  /** Refuses one document. The protocol has no other message for that. Clients keep the content that they have. */
+  refuse(documentId: string): void {
+    this.send({ type: "doc-unavailable", documentId });
+  }
+
+  fail(error: unknown): void {
+    const reason = reasonOf(error);
+    this.send({ type: "error", message: reason });
+    this.#socket.close(isBadMessage(error) ? CLOSE.protocolError : CLOSE.tryAgainLater, reason);
+  }
+}
+
 let opened = 0;
 
 class Connection {
@@ -63,12 +147,13 @@ class Connection {
   readonly #stateId = `connection ${opened++}`;
   /** Documents for which there was no place in memory. They are tried again when the client sends something. */
   readonly #waiting = new Set<string>();
-  #peer: string | null = null;
+  readonly #client: Client;
 
   constructor(hub: Hub, options: AutomergeRepoOptions, socket: MessageSocket) {
     this.#hub = hub;
     this.#o = options;
     this.#socket = socket;
+    this.#client = new Client(options, socket);
   }
 
   open(): void {
@@ -77,25 +162,16 @@ class Connection {
         await this.#take(received);
         return null;
       },
-      failed: (error) => {
-        const reason = reasonOf(error);
-        this.#send({ type: "error", message: reason });
-        this.#socket.close(isBadMessage(error) ? CLOSE.protocolError : CLOSE.tryAgainLater, reason);
-      },
+      failed: (error) => this.#client.fail(error),
       end: () => {
         for (const id of [...this.#visits.keys()]) this.#end(id);
       },
     });
   }
 
-  #send(body: { readonly type: string; readonly [name: string]: unknown }): void {
-    const addressed = { senderId: this.#o.peerId, ...(this.#peer !== null && { targetId: this.#peer }), ...body };
-    sendBounded(this.#socket, encoder.encode(addressed));
-  }
-
   async #take(received: Uint8Array): Promise<void> {
     const body = decode(received);
-    if (this.#peer === null) return this.#join(parse(joinMessage, body));
+    if (this.#client.name === null) return void this.#client.join(body);
     const told = parse(message, body);
     if (told.type === "sync" || told.type === "request") return this.#sync(told.documentId, told.data, told.type);
     if (told.type !== "ephemeral") return;
@@ -103,17 +179,9 @@ class Connection {
     visit?.relay.tell(received);
   }
 
-  #join({ senderId, supportedProtocolVersions = [VERSION] }: z.infer<typeof joinMessage>): void {
-    if (!supportedProtocolVersions.includes(VERSION))
-      throw new InputError("bad-message", `this node speaks version ${VERSION} of the protocol`);
-    this.#peer = senderId;
-    const peerMetadata = { storageId: this.#o.storageId, isEphemeral: false };
-    this.#send({ type: "peer", selectedProtocolVersion: VERSION, peerMetadata });
-  }
-
   async #sync(documentId: string, data: Uint8Array, type: "sync" | "request"): Promise<void> {
     const isServed = await this.#serve(documentId, async (visit) => {
-      if (type === "request" && !(await visit.room.exists())) this.#refuse(documentId);
+      if (type === "request" && !(await visit.room.exists())) this.#client.refuse(documentId);
       await this.#exchange(documentId, visit, data);
     });
     const [waiting] = this.#waiting;
@@ -140,13 +208,8 @@ class Connection {
     if (!hasNoPlace(error) && finalStatus(error) === null) return false;
     if (hasNoPlace(error) && this.#waiting.size < WAITING_MAX) this.#waiting.add(documentId);
     this.#end(documentId);
-    this.#refuse(documentId);
+    this.#client.refuse(documentId);
     return true;
-  }
-
-  /** Refuses one document. The protocol has no other message for that. Clients keep the content that they have. */
-  #refuse(documentId: string): void {
-    this.#send({ type: "doc-unavailable", documentId });
   }
 
   async #exchange(documentId: string, visit: Visit, data: Uint8Array): Promise<void> {
@@ -162,13 +225,13 @@ class Connection {
         if (finalStatus(error) === null) throw error;
       }
     const hasEdits = await room.follow(this.#stateId, data);
-    if (hasEdits && !visit.isRefused) this.#refuse(documentId);
+    if (hasEdits && !visit.isRefused) this.#client.refuse(documentId);
     visit.isRefused ||= hasEdits;
   }
 
   async #answer(documentId: string, room: Room): Promise<void> {
     const data = await room.nextFor(this.#stateId);
-    if (data) this.#send({ type: "sync", documentId, data });
+    if (data) this.#client.send({ type: "sync", documentId, data });
   }
 
   #visit(documentId: string): Promise<Visit> {
@@ -192,7 +255,9 @@ class Connection {
         }),
       onClosed: (reason) => this.#socket.close(CLOSE.tryAgainLater, reason),
     };
-    const relay = this.#hub.relay(key, (told) => this.#send({ ...ephemeral(told), targetId: this.#peer }));
+    const relay = this.#hub.relay(key, (told) =>
+      this.#client.send({ ...ephemeral(told), targetId: this.#client.name }),
+    );
     return Object.assign(viewer, { room, relay, leave: room.join(viewer), isRefused: false });
   }
 

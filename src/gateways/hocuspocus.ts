@@ -1,15 +1,18 @@
 import { hasContent, readVarString, readVarUint } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
+import { z } from "zod";
 import { InputError } from "../kernel/assert.ts";
 import type { RowKey } from "../storage/store.ts";
 import type { MessageSocket } from "../world/world.ts";
 import type { Caller, Hub } from "./hub.ts";
+import { callerSchema, type Lanes } from "./lanes.ts";
 import { type Begun, CLOSE, inOrder, sendBounded } from "./queue.ts";
 import { finalStatus, isBadMessage, reasonOf } from "./refusals.ts";
-import { MESSAGE, reading, readMessage, Visit } from "./sync.ts";
+import { MESSAGE, type Message, reading, readMessage, Visit } from "./sync.ts";
 
 const TYPE = { ...MESSAGE, stateless: 5, close: 7, syncStatus: 8, ping: 9, pong: 10 } as const;
-const AUTH = { denied: 1, authenticated: 2 } as const;
+const AUTH = { token: 0, denied: 1, authenticated: 2 } as const;
+const CLOSED_BY_CLIENT = "provider_initiated";
 
 export interface HocuspocusOptions {
   /** The record to which a document's name belongs. Throws InputError. */
@@ -32,7 +35,7 @@ export function serveHocuspocus(hub: Hub, options: HocuspocusOptions, socket: Me
   async function open(address: string, token: string): Promise<void> {
     end(address);
     hub.mayOpenAfter(visits.size);
-    const key = options.keyOf(address.split("\0", 1)[0] ?? "");
+    const key = options.keyOf(nameIn(address));
     const caller = options.authorize(key, token);
     const visit = await Visit.begin(hub, key, caller, {
       isAskedBack: true,
@@ -56,17 +59,8 @@ export function serveHocuspocus(hub: Hub, options: HocuspocusOptions, socket: Me
   }
 
   async function take(bytes: Uint8Array): Promise<Begun | null> {
-    if (bytes.length === 1 && bytes[0] === TYPE.ping) {
-      sendBounded(socket, Uint8Array.of(TYPE.pong));
-      return null;
-    }
-    const { address, type, token, message } = reading(bytes, (input) => {
-      const name = readVarString(input);
-      const kind = readVarUint(input);
-      if (kind !== TYPE.auth) return { address: name, type: kind, token: "", message: readMessage(kind, input) };
-      readVarUint(input);
-      return { address: name, type: kind, token: hasContent(input) ? readVarString(input) : "", message: null };
-    });
+    if (answersPing(socket, bytes)) return null;
+    const { address, type, token, message } = readAddressed(bytes);
     if (type === TYPE.auth) {
       await open(address, token).catch((error: unknown) => {
         // A client that is denied never tries again. So an error that may pass ends the connection instead, and the client
@@ -79,7 +73,7 @@ export function serveHocuspocus(hub: Hub, options: HocuspocusOptions, socket: Me
     const visit = visits.get(address);
     if (type === TYPE.close) {
       end(address);
-      send(address, TYPE.close, "provider_initiated");
+      send(address, TYPE.close, CLOSED_BY_CLIENT);
     }
     if (!visit || !message) return null;
     const refused = (error: unknown): null => refuse(address, visit, error);
@@ -89,11 +83,100 @@ export function serveHocuspocus(hub: Hub, options: HocuspocusOptions, socket: Me
 
   inOrder(socket, {
     take,
-    failed: (error) => socket.close(isBadMessage(error) ? CLOSE.protocolError : CLOSE.tryAgainLater, reasonOf(error)),
+    failed: (error) => closeFor(socket, error),
     end: () => {
       for (const address of [...visits.keys()]) end(address);
     },
   });
+}
+
+/** What the node that took a client's socket has decided about a token. On a lane it stands in the token's place. */
+const verdictSchema = z.union([callerSchema, z.object({ denied: z.string() })]);
+
+/** Gives each message of a client to the lane of its document. Tokens are checked here, and go no further. A client that is denied opens
+ *  no lane. */
+export function splitHocuspocus(lanes: Lanes, options: HocuspocusOptions, socket: MessageSocket): void {
+  const send = (address: string, type: number, ...rest: (number | string)[]): void =>
+    sendBounded(socket, messageOf(address, type, rest));
+
+  function take(bytes: Uint8Array): void {
+    if (answersPing(socket, bytes)) return;
+    const { address, type, token } = readAddressed(bytes);
+    const key = orRefusal(() => options.keyOf(nameIn(address)));
+    const isOpen = !(key instanceof InputError) && lanes.has(key);
+    if (type !== TYPE.auth) {
+      if (isOpen) lanes.send(key, bytes);
+      else if (type === TYPE.close) send(address, TYPE.close, CLOSED_BY_CLIENT);
+      return;
+    }
+    const caller = key instanceof InputError ? key : orRefusal(() => options.authorize(key, token));
+    const verdict = caller instanceof InputError ? { denied: caller.message } : caller;
+    // The holder must hear of a denial too: the document may be open there with an earlier token.
+    if ("denied" in verdict && !isOpen) send(address, TYPE.auth, AUTH.denied, verdict.denied);
+    else if (!(key instanceof InputError))
+      lanes.send(key, messageOf(address, TYPE.auth, [AUTH.token, JSON.stringify(verdict)]));
+  }
+
+  socket.open({
+    onMessage: (bytes) => {
+      try {
+        take(bytes);
+      } catch (error) {
+        closeFor(socket, error);
+      }
+    },
+    onClose: () => {},
+  });
+}
+
+/** Serves the holder's end of a lane that `splitHocuspocus` fills. */
+export function serveHocuspocusLane(hub: Hub, keyOf: HocuspocusOptions["keyOf"], lane: MessageSocket): void {
+  const authorize = (_: RowKey, text: string): Caller => {
+    const verdict = verdictSchema.parse(JSON.parse(text));
+    if ("denied" in verdict) throw new InputError("forbidden", verdict.denied);
+    return verdict;
+  };
+  serveHocuspocus(hub, { keyOf, authorize }, lane);
+}
+
+function orRefusal<T>(make: () => T): T | InputError {
+  try {
+    return make();
+  } catch (error) {
+    if (error instanceof InputError) return error;
+    throw error;
+  }
+}
+
+function closeFor(socket: MessageSocket, error: unknown): void {
+  socket.close(isBadMessage(error) ? CLOSE.protocolError : CLOSE.tryAgainLater, reasonOf(error));
+}
+
+function answersPing(socket: MessageSocket, bytes: Uint8Array): boolean {
+  const isPing = bytes.length === 1 && bytes[0] === TYPE.ping;
+  if (isPing) sendBounded(socket, Uint8Array.of(TYPE.pong));
+  return isPing;
+}
+
+interface Addressed {
+  readonly address: string;
+  readonly type: number;
+  readonly token: string;
+  readonly message: Message | null;
+}
+
+function readAddressed(bytes: Uint8Array): Addressed {
+  return reading(bytes, (input) => {
+    const address = readVarString(input);
+    const type = readVarUint(input);
+    if (type !== TYPE.auth) return { address, type, token: "", message: readMessage(type, input) };
+    readVarUint(input);
+    return { address, type, token: hasContent(input) ? readVarString(input) : "", message: null };
+  });
+}
+
+function nameIn(address: string): string {
+  return address.split("\0", 1)[0] ?? "";
 }
 
 /** Writes an address, followed by a whole message of y-protocols, or by a message type and its parts. */

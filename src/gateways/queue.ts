@@ -2,7 +2,7 @@ import type { MessageSocket } from "../world/world.ts";
 
 /** Bytes of messages that may wait to be handled. A client that sends more without waiting for answers is cut off. A single
  *  message may be larger. */
-const WAITING_BYTES_MAX = 32 * 2 ** 20;
+export const WAITING_BYTES_MAX: number = 32 * 2 ** 20;
 /** Bytes that were sent but not yet read by the client. Above this the connection is closed; the client gets everything when it
  *  connects again. */
 const UNREAD_BYTES_MAX = 32 * 2 ** 20;

@@ -1,39 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { allShards } from "../../src/placement/map.ts";
-import { inCluster } from "../plane/clusters.ts";
-import type { SimCluster } from "../sim/cluster.ts";
-import { founded, newestState, nodesIn, setHome, settled } from "../sim/homes.ts";
-import { del, Follower, put } from "../sim/scenarios/kit.ts";
-
-const nodes = nodesIn({ eu: 2, us: 1 });
-
-function withHome(seed: number, settings: object, run: (c: SimCluster) => Promise<void>): Promise<void> {
-  const inHome = async (c: SimCluster): Promise<void> => {
-    await founded(c);
-    await setHome(c, "eu", { buckets: ["b"], regions: { eu: "all" }, shards: 4, ...settings });
-    await run(c);
-  };
-  return inCluster(seed, inHome, { nodes });
-}
-
-/** Writes the keys `name0`, `name1`, … and notes them in `all`. */
-async function write(
-  c: SimCluster,
-  node: string,
-  name: string,
-  count: number,
-  all: Map<string, unknown>,
-): Promise<void> {
-  for (let i = 0; i < count; i++) {
-    expect((await put(c, node, `${name}${i}`, i)).status).toBe(204);
-    all.set(`${name}${i}`, i);
-  }
-}
-
-async function restart(c: SimCluster, node: string): Promise<void> {
-  c.start(node);
-  await c.until(() => c.member(node).running !== null, 20_000, `${node} runs`);
-}
+import { startOne } from "../plane/clusters.ts";
+import { newestState, settled } from "../sim/homes.ts";
+import { del, Follower } from "../sim/scenarios/kit.ts";
+import { withHome, write } from "./streams-kit.ts";
 
 const snapshots = ({ told }: Follower): number => told.filter((line) => line.startsWith("snapshot")).length;
 
@@ -62,7 +32,7 @@ describe("the changes of a bucket in a home", () => {
       await settled(c);
       c.crash("eu1", "machine");
       await write(c, "eu2", "b", 10, all);
-      await restart(c, "eu1");
+      await startOne(c, "eu1");
       await settled(c);
       c.crash("eu2", "machine");
       await write(c, "eu1", "c", 10, all);

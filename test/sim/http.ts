@@ -4,6 +4,7 @@ import {
   formatAddress,
   type HttpHandler,
   type HttpLimits,
+  type SocketHandler,
   type Timer,
   type WholeHandler,
 } from "../../src/world/world.ts";
@@ -24,14 +25,16 @@ export class HttpService {
   readonly life: Life;
   readonly handler: HttpHandler;
   readonly whole: WholeHandler | undefined;
+  readonly sockets: SocketHandler | undefined;
   readonly #limits: HttpLimits;
   readonly #exchanges = new Set<HttpExchange>();
   #onIdle: (() => void) | undefined;
 
-  constructor(life: Life, handlers: Pick<HttpService, "handler" | "whole">, limits: HttpLimits) {
+  constructor(life: Life, handlers: Pick<HttpService, "handler" | "whole" | "sockets">, limits: HttpLimits) {
     this.life = life;
     this.handler = handlers.handler;
     this.whole = handlers.whole;
+    this.sockets = handlers.sockets;
     this.#limits = limits;
   }
 

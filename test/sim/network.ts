@@ -8,6 +8,7 @@ import {
   type HttpLimits,
   type Listener,
   type Network,
+  type SocketHandler,
   type Stream,
   type Timer,
   type WholeHandler,
@@ -74,8 +75,20 @@ export class LifeNetwork implements Network {
     return this.#bound(() => this.#serve(local, { kind: "streams", life, onStream, idle: async () => {} }));
   }
 
-  serveHttp(local: Address, handler: HttpHandler, limits: HttpLimits, whole?: WholeHandler): Promise<Listener> {
-    return this.#bound(() => this.#serve(local, new HttpService(this.#life, { handler, whole }, limits)));
+  serveHttp(
+    local: Address,
+    handler: HttpHandler,
+    limits: HttpLimits,
+    whole?: WholeHandler,
+    sockets?: SocketHandler,
+  ): Promise<Listener> {
+    return this.#bound(() => this.#serve(local, new HttpService(this.#life, { handler, whole, sockets }, limits)));
+  }
+
+  /** What takes WebSockets at this port of the machine. */
+  socketsAt(port: number): SocketHandler | undefined {
+    const service = this.#machine.tcp.get(port);
+    return service?.kind === "http" ? service.sockets : undefined;
   }
 
   connect(to: Address, timeoutMs: number): Promise<Stream> {

@@ -111,7 +111,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "src/backup/making/asking-holders.ts",
       "src/control",
       "src/plane/requests.ts",
-      "src/gateways/automerge-repo.ts",
+      "src/gateways",
       "src/authority/asking.ts",
       "src/audit/hearing.ts",
       "src/backup/archive",

@@ -15,6 +15,7 @@ export class EventQueue {
   readonly #subscribe: (push: Push) => readonly (() => void)[];
   readonly #queue: string[] = [];
   #dropped = 0;
+  #isEnded = false;
   #wake: (() => void) | null = null;
   #stops: readonly (() => void)[] | null = null;
   #heartbeat: Timer | null = null;
@@ -25,21 +26,28 @@ export class EventQueue {
     this.#subscribe = subscribe;
     // Nothing is subscribed until somebody reads: a HEAD request, or a client that left at once, leaves no subscription behind.
     this.body = new ReadableStream<Uint8Array>(
-      { pull: (controller) => this.#pull(controller), cancel: () => this.#close() },
+      { pull: (controller) => this.#pull(controller), cancel: () => this.#cancel() },
       { highWaterMark: 0 },
     );
+  }
+
+  /** Ends the stream after the events that wait. */
+  end(): void {
+    this.#isEnded = true;
+    this.#close();
   }
 
   async #pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
     if (this.#stops === null) {
       this.#stops = this.#subscribe((name, view) => this.#enqueue(eventText(name, view)));
       this.#beat();
+      if (this.#isEnded) this.#close();
     }
     while (this.#queue.length === 0 && this.#stops.length > 0)
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
-    if (this.#queue.length === 0) return;
+    if (this.#queue.length === 0) return this.#isEnded ? controller.close() : undefined;
     if (this.#dropped > 0) this.#queue.unshift(eventText("dropped", { events: this.#dropped }));
     this.#dropped = 0;
     controller.enqueue(utf8(this.#queue.splice(0).join("")));
@@ -60,6 +68,12 @@ export class EventQueue {
     this.#queue.push(text);
     this.#wake?.();
     this.#wake = null;
+  }
+
+  /** A stream that its reader has cancelled can't be closed. */
+  #cancel(): void {
+    this.#isEnded = false;
+    this.#close();
   }
 
   #close(): void {

@@ -1,12 +1,14 @@
 import { nodeOfActor } from "../../kernel/ids.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { type Api, baseHeaders, rfc3339 } from "../api/api.ts";
+import { isClosing, isServedBy, onLeaving } from "../api/bucket-home.ts";
 import { EventQueue, type Push } from "../api/event-queue.ts";
 import { MAX_STREAMS } from "../api/sse.ts";
 import { type Call, checkParameters, type Query } from "../call/call.ts";
 import { ProblemError } from "../call/problem.ts";
 
-/** `GET …/events`: a document's edits, as soon as they are on this node's disk (SSE). */
+/** `GET …/events`: a document's edits, as soon as they are on this node's disk (SSE). The stream ends when the bucket gets
+ *  another home. */
 export function makeDocumentEvents(api: Api): (call: Call, key: RowKey, query: Query) => Response {
   let streams = 0;
   return (call, key, query) => {
@@ -16,26 +18,34 @@ export function makeDocumentEvents(api: Api): (call: Call, key: RowKey, query: Q
         "too-many-streams",
         `this node serves at most ${MAX_STREAMS} streams of documents' edits: close one, or ask another node`,
       );
-    const stream = new EventQueue(api.world.timers, (push) => {
+    const stream: EventQueue = new EventQueue(api.world.timers, (push) => {
       streams += 1;
-      const stop = subscribe(api, key, push);
+      const stops = subscribe(api, key, push);
       const end = (): void => {
         streams -= 1;
       };
-      return [stop, end];
+      return [...stops, onLeaving(api, key.bucket, api.shard, () => stream.end()), end];
     });
     const headers = { ...baseHeaders(api, call), "content-type": "text/event-stream", "cache-control": "no-store" };
     return new Response(stream.body, { headers });
   };
 }
 
-function subscribe({ replica }: Api, { bucket, key }: RowKey, push: Push): () => void {
+function subscribe(api: Api, { bucket, key }: RowKey, push: Push): (() => void)[] {
+  const { replica } = api;
+  let isDeleted = false;
+  const tellDeletion = (): void => {
+    if (!isDeleted || isClosing(api, bucket) || !isServedBy(api, bucket, api.shard)) return;
+    isDeleted = false;
+    push("deleted", {});
+  };
   push("open", { bucket, key, node: replica.node });
-  return replica.subscribe((event) => {
+  const stop = replica.subscribe((event) => {
     if (event.kind !== "edited" && event.kind !== "committed") return;
     if (event.key.key !== key || event.key.bucket !== bucket) return;
     if (event.kind === "committed") {
-      if (event.row.cells.size === 0) push("deleted", {});
+      isDeleted = event.row.cells.size === 0;
+      tellDeletion();
       return;
     }
     for (const { dot, stamp, edits, update } of event.parts) {
@@ -51,4 +61,5 @@ function subscribe({ replica }: Api, { bucket, key }: RowKey, push: Push): () =>
       });
     }
   });
+  return [stop, api.plane.onChange(tellDeletion)];
 }

@@ -1,8 +1,9 @@
 import { EVERYWHERE, type Shard } from "../../placement/map.ts";
 import { Moved } from "../../placement/sending/sending-on.ts";
+import { onLeaving } from "../api/bucket-home.ts";
 import { keyOf } from "../call/target.ts";
 import { documentKeyOf } from "../documents/routes.ts";
-import type { Addressed, Answer } from "./carried.ts";
+import { type Addressed, type Answer, isStream, untilEnd } from "./carried.ts";
 import { type ShardCalls, withBody } from "./shard-calls.ts";
 import type { Subject, Way } from "./way.ts";
 
@@ -34,7 +35,16 @@ function byKeyUnder(family: string): Way {
   );
 }
 
-const ofDocument = byShard(({ api, placement }, { call }) => placement.shardOf(documentKeyOf(api, call)));
+const toDocument = byShard(({ api, placement }, { call }) => placement.shardOf(documentKeyOf(api, call)));
+
+/** A stream of a document's events breaks off when its home no longer lets it pass through this node. */
+const ofDocument: Way = (calls, asked, state) =>
+  toDocument(calls, asked, state)?.then((answer) => {
+    if (!isStream(answer)) return answer;
+    const key = documentKeyOf(calls.api, asked.call);
+    const shard = calls.placement.shardOf(key);
+    return untilEnd(answer, (listener) => onLeaving(calls.api, key.bucket, shard, listener));
+  }) ?? null;
 
 const DOCUMENT = "/v1/documents/{bucket}/{key}";
 

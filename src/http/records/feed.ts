@@ -1,8 +1,8 @@
-import { homeOf } from "../../control/homes.ts";
 import type { ChangedKeys, Reached, ReadResult } from "../../replication/api.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
 import type { Timer } from "../../world/world.ts";
 import type { Api } from "../api/api.ts";
+import { isClosing, isServedBy } from "../api/bucket-home.ts";
 import { HEARTBEAT_MS } from "../api/sse.ts";
 import type { Facts } from "../call/facts.ts";
 import { toJson } from "../call/json.ts";
@@ -103,14 +103,11 @@ export class Feed {
   }
 
   get #hasMoved(): boolean {
-    const { plane, shard } = this.#api;
-    return (
-      plane.state !== null && (homeOf(plane.state, this.#o.scope.bucket)?.first ?? 0) !== shard.number - shard.index
-    );
+    return !isServedBy(this.#api, this.#o.scope.bucket, this.#api.shard);
   }
 
   get #isClosing(): boolean {
-    return this.#api.plane.state?.moves.get(this.#o.scope.bucket)?.phase === "closing";
+    return isClosing(this.#api, this.#o.scope.bucket);
   }
 
   async *#tell(): AsyncGenerator<Piece, void> {
@@ -221,8 +218,7 @@ export class Feed {
     if (piece.before || piece.after || text !== "") yield piece;
   }
 
-  /** After a move the old home deletes its copy, and those deletions may come here before the news of the move. Each node knows of the
-   *  closing before that. So a deletion waits until the closing has ended: in a move, which ends this feed, or in a cancellation. */
+  /** Lets a deletion wait until the closing has ended: in a move, which ends this feed, or in a cancellation. */
   async *#heldBack(): AsyncGenerator<Piece, void> {
     this.#isHeldBack = true;
     while (this.#isClosing && !this.#ended) {

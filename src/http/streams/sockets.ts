@@ -1,8 +1,6 @@
-import { serveAutomergeRepo } from "../../gateways/automerge-repo.ts";
-import { serveHocuspocus } from "../../gateways/hocuspocus.ts";
+import { type Home, homeOf } from "../../control/homes.ts";
 import type { Caller } from "../../gateways/hub.ts";
 import { CLOSE } from "../../gateways/queue.ts";
-import { serveYWebsocket } from "../../gateways/y-websocket.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { MessageSocket, SocketHandler } from "../../world/world.ts";
 import { type Api, problemAnswer } from "../api/api.ts";
@@ -11,7 +9,8 @@ import type { Meter } from "../call/meter.ts";
 import type { Principal } from "../call/principal.ts";
 import { ProblemError } from "../call/problem.ts";
 import { wayOf } from "../call/proxies.ts";
-import { checkBucket, checkKey, keyOf, targetOf } from "../call/target.ts";
+import { checkBucket, keyOf, targetOf } from "../call/target.ts";
+import { automergeKeyOf, type Editors, editorsEverywhere, hocuspocusKeyOf } from "../documents/editors.ts";
 import type { Access, Credential } from "../door/access.ts";
 import type { Guard } from "../door/guard.ts";
 import { type makeStreamSockets, STREAM_SOCKET } from "./stream-socket.ts";
@@ -23,10 +22,19 @@ const AUTOMERGE = "/v1/automerge";
 const PATHS = [`${Y_WEBSOCKET}/{bucket}/{key}`, `${HOCUSPOCUS}/{bucket}`, `${AUTOMERGE}/{bucket}`];
 
 /** Accepts WebSockets: of pages that follow records, and of editors, whose URL names the document. All pass the same guard as
- *  requests. */
-export function makeSockets(api: Api, guard: Guard, streams: ReturnType<typeof makeStreamSockets>): SocketHandler {
-  const { hub, config, access } = api;
-  const { limits } = config;
+ *  requests.
+ *  @param inHomes finds the editors of a bucket that has a home. Throws 421 */
+export function makeSockets(
+  api: Api,
+  guard: Guard,
+  streams: ReturnType<typeof makeStreamSockets>,
+  inHomes?: (home: Readonly<Home>, bucket: string, call: Call) => Editors,
+): SocketHandler {
+  const { config, access, plane } = api;
+  const editorsOf = (bucket: string, call: Call): Editors => {
+    const home = plane.state && homeOf(plane.state, bucket);
+    return home && inHomes ? inHomes(home, bucket, call) : editorsEverywhere(api, bucket);
+  };
   let count = 0;
   return async (request, by) => {
     count += 1;
@@ -41,24 +49,27 @@ export function makeSockets(api: Api, guard: Guard, streams: ReturnType<typeof m
       // A page can't add headers to the request for a WebSocket.
       const token = parseQuery(call.search).get("access_token") ?? access.shownBy(call);
       if (call.path.startsWith(`${Y_WEBSOCKET}/`)) {
-        const { key } = keyOf(call, Y_WEBSOCKET, limits.keyBytes);
+        const { key } = keyOf(call, Y_WEBSOCKET, config.limits.keyBytes);
         const rights = new EditorRights(access, key.bucket, call);
         const caller = rights.of(access.admit(call, token), token);
-        return (socket) => serveYWebsocket(hub, key, caller, rights.over(socket));
+        const editors = editorsOf(key.bucket, call);
+        return (socket) => editors.yWebsocket(key, caller, rights.over(socket));
       }
       if (call.path.startsWith(`${HOCUSPOCUS}/`)) {
         const { bucket } = targetOf(call, HOCUSPOCUS);
         const named = checkBucket(bucket ?? "");
         const rights = new EditorRights(access, named, call);
         const options = {
-          keyOf: (name: string) => ({ bucket: named, key: checkKey(name, limits.keyBytes) }),
+          keyOf: hocuspocusKeyOf(config, named),
           // These clients send a token for each document, and any text if no token is needed.
           authorize: (_: unknown, shown: string) => {
             const own = shown === "" ? token : shown;
             return rights.of(access.admit(call, own), own);
           },
         };
-        return (socket) => serveHocuspocus(hub, options, rights.over(socket));
+        const isKnown = !access.asks || (token !== null && access.holderOf(token)?.may("read", named));
+        const editors = isKnown ? editorsOf(named, call) : forStranger(() => editorsOf(named, call));
+        return (socket) => editors.hocuspocus(options, rights.over(socket));
       }
       const { bucket } = targetOf(call, AUTOMERGE);
       const named = checkBucket(bucket ?? "");
@@ -66,14 +77,25 @@ export function makeSockets(api: Api, guard: Guard, streams: ReturnType<typeof m
       const options = {
         peerId: `starling-${api.replica.actor()}`,
         storageId: `starling-${api.replica.node}`,
-        keyOf: (id: string) => ({ bucket: named, key: checkKey(`automerge/${id}`, limits.keyBytes) }),
+        keyOf: automergeKeyOf(config, named),
         caller: rights.of(access.admit(call, token), token),
       };
-      return (socket) => serveAutomergeRepo(hub, options, rights.over(socket));
+      const editors = editorsOf(named, call);
+      return (socket) => editors.automergeRepo(options, rights.over(socket));
     } catch (error) {
       return problemAnswer(api, call, error);
     }
   };
+}
+
+/** A client that has shown no token yet is told no names of homes, regions or nodes. */
+function forStranger(find: () => Editors): Editors {
+  try {
+    return find();
+  } catch (error) {
+    if (!(error instanceof ProblemError && error.slug === "lives-elsewhere")) throw error;
+    throw new ProblemError(error.slug, "only nodes in the regions of this bucket's home serve it", { status: 421 });
+  }
 }
 
 /** Tokens that one connection may show. */

@@ -1,8 +1,8 @@
-import { type Home, homeOf, isInside } from "../../../control/homes.ts";
-import type { ControlState } from "../../../control/state.ts";
+import { type Home, homeOf } from "../../../control/homes.ts";
 import { present } from "../../../kernel/assert.ts";
-import { holdersOf, type Shard, shardsOf } from "../../../placement/map.ts";
+import { holdersOf, type Shard, shardAt, shardsOf } from "../../../placement/map.ts";
 import { Moved } from "../../../placement/sending/sending-on.ts";
+import { isServedBy } from "../../api/bucket-home.ts";
 import type { Call } from "../../call/call.ts";
 import { ProblemError } from "../../call/problem.ts";
 import { type ChangesAsked, changesAnswer, changesAsked, mustHaveRoom } from "../../records/changes.ts";
@@ -15,7 +15,7 @@ import { formsOf, type Resumed, readPlaces, type Told, tellerMark } from "./plac
 import { type ShardFeed, ShardFeeds } from "./shard-feeds.ts";
 
 /** Shards that the readers of one node follow together. Each may take a channel, and a link must have some left for other calls. */
-const FOLLOWED_MAX = 16_000;
+const FOLLOWED_MAX = 8_000;
 /** What the shards of one reader may send ahead together, and the least that one shard may. More: faster over long distances; less: less
  *  memory for slow readers. */
 const AHEAD_BYTES = { all: 2 ** 20, each: 2 ** 14 };
@@ -50,7 +50,7 @@ class HomeChanges {
     });
     const stop = api.plane.onChange(() => {
       const { state } = api.plane;
-      if (!state || !this.#isServed(state, scope, home)) feed.end();
+      if (!state || !isServedBy(api, scope.bucket, shardAt(home, 0))) feed.end();
       else feed.leave((shard, node) => !holdersOf(state, shard)?.holds.includes(node));
     });
     await feed.begin(from);
@@ -68,12 +68,6 @@ class HomeChanges {
     this.#followed += shards;
   }
 
-  /** False if the bucket has another home by now, or if the home no longer lets its values pass through this node. */
-  #isServed(state: ControlState, { bucket }: Scope, { first }: Readonly<Home>): boolean {
-    const home = homeOf(state, bucket);
-    return home?.first === first && (home.outside !== "refuse" || isInside(home, this.#calls.api.replica.region));
-  }
-
   /** A token from the time when the bucket lived elsewhere leads to a snapshot. */
   #startOf({ scope, since }: ChangesAsked, home: Readonly<Home>): Parameters<MergedFeed["begin"]>[0] {
     const { tokens } = this.#calls.api;
@@ -86,7 +80,7 @@ class HomeChanges {
   async #open(asked: ChangesAsked, home: Readonly<Home>, shard: Shard, resumed: Resumed): Promise<ShardFeed> {
     const { state } = this.#calls.api.plane;
     const { scope, form } = asked;
-    if (!state || !this.#isServed(state, scope, home)) throw new Moved();
+    if (!state || !isServedBy(this.#calls.api, scope.bucket, shard)) throw new Moved();
     const pieceBytes = Math.max(AHEAD_BYTES.each, AHEAD_BYTES.all / home.shards);
     const teller = holdersOf(state, shard)?.holds.find((node) => tellerMark(node) === resumed.teller);
     return this.#feeds.open(shard, { scope, isLines: form === LINES, start: resumed.start, pieceBytes }, teller);

@@ -1,0 +1,103 @@
+import { z } from "@hono/zod-openapi";
+import { CLOSE } from "../../../gateways/queue.ts";
+import { EMPTY_BYTES } from "../../../kernel/bytes.ts";
+import type { Channel } from "../../../peer/channels.ts";
+import { parseBody } from "../../../peer/frames.ts";
+import { LinkError } from "../../../peer/link.ts";
+import type { MessageSocket } from "../../../world/world.ts";
+
+// The two ends of a lane. A holder sees a socket; the node that took the client's socket sees a `LaneEnd`.
+
+/** The client of a lane. */
+export interface LaneClient {
+  send(message: Uint8Array): void;
+  /** The lane has ended, so the client must connect again or give up, as the code says. */
+  close(code: number, reason: string): void;
+}
+
+export interface LaneEnd {
+  send(message: Uint8Array): void;
+  /** Bytes that the holder has not taken yet. */
+  readonly queuedBytes: number;
+  /** The holder still handles what was sent before. */
+  end(): void;
+}
+
+const closeHead = z.object({ code: z.int().min(1_000).max(4_999), reason: z.string() });
+
+/** A lane to a shard of this node. `serve` must open its socket at once. */
+export function laneHere(client: LaneClient, serve: (socket: MessageSocket) => void): LaneEnd {
+  let handlers: Parameters<MessageSocket["open"]>[0] | null = null;
+  let isEnded = false;
+  const end = (): void => {
+    if (isEnded) return;
+    isEnded = true;
+    handlers?.onClose();
+  };
+  serve({
+    open: (given) => {
+      handlers = given;
+      if (isEnded) given.onClose();
+    },
+    send: (message) => void (isEnded || client.send(message)),
+    queuedBytes: 0,
+    close: (code, reason) => {
+      if (!isEnded) client.close(code, reason);
+      end();
+    },
+  });
+  return { send: (message) => void (isEnded || handlers?.onMessage(message)), queuedBytes: 0, end };
+}
+
+/** A lane to another node. */
+export function laneOn(channel: Channel, client: LaneClient): LaneEnd {
+  const pass = async (): Promise<void> => {
+    for (;;) {
+      const { head, bytes = EMPTY_BYTES, isLast } = await channel.next();
+      if (!isLast) client.send(bytes);
+      else {
+        const { code, reason } = parseBody(closeHead, head);
+        return client.close(code, reason);
+      }
+    }
+  };
+  pass().catch(() => client.close(CLOSE.tryAgainLater, "the node that holds the document was lost: connect again"));
+  return {
+    send: (bytes) => channel.send({ bytes }),
+    get queuedBytes() {
+      return channel.queuedBytes;
+    },
+    end: () => channel.close("the client has left"),
+  };
+}
+
+/** Serves the holder's end of a lane from another node. Resolves when the lane has ended. `serve` must open its socket at once. */
+export async function serveLane(channel: Channel, serve: (socket: MessageSocket) => void): Promise<void> {
+  const opened: { handlers?: Parameters<MessageSocket["open"]>[0]; isClosed?: true } = {};
+  // The first message tells the other node that this holder has taken the lane.
+  channel.send({});
+  serve({
+    open: (handlers) => {
+      opened.handlers = handlers;
+    },
+    send: (bytes) => channel.send({ bytes }),
+    get queuedBytes() {
+      return channel.queuedBytes;
+    },
+    close: (code, reason) => {
+      opened.isClosed = true;
+      channel.send({ head: { code, reason }, isLast: true });
+    },
+  });
+  try {
+    for (;;) {
+      const { bytes = EMPTY_BYTES } = await channel.next();
+      // A copy: an edit stays in memory, and the rest of the frame must not stay with it.
+      if (!opened.isClosed) opened.handlers?.onMessage(new Uint8Array(bytes));
+    }
+  } catch (error) {
+    if (!(error instanceof LinkError)) throw error;
+  } finally {
+    opened.handlers?.onClose();
+  }
+}

@@ -1,0 +1,82 @@
+import { z } from "@hono/zod-openapi";
+import { serveAutomergeRepo } from "../../../gateways/automerge-repo.ts";
+import { serveHocuspocusLane } from "../../../gateways/hocuspocus.ts";
+import { callerSchema } from "../../../gateways/lanes.ts";
+import { CLOSE } from "../../../gateways/queue.ts";
+import { serveYWebsocket } from "../../../gateways/y-websocket.ts";
+import { parseBody } from "../../../peer/frames.ts";
+import type { HeldShard } from "../../../placement/holding/held-shard.ts";
+import type { Shard } from "../../../placement/map.ts";
+import { Unavailable } from "../../../replication/api.ts";
+import type { MessageSocket } from "../../../world/world.ts";
+import { automergeKeyOf, hocuspocusKeyOf, untilMoved, whileOpen } from "../../documents/editors.ts";
+import type { ShardCalls } from "../shard-calls.ts";
+import { type LaneClient, type LaneEnd, laneHere, laneOn, serveLane } from "./lane-sockets.ts";
+
+const KIND = "editor";
+/** Lanes from this node to other nodes. Each takes a channel, and a link must have some left for other calls. */
+const LANES_MAX = 8_000;
+
+/** What a holder must know to serve a lane. The other node has admitted the client, and no token travels. */
+const askedSchema = z.discriminatedUnion("protocol", [
+  z.object({ protocol: z.literal("y-websocket"), bucket: z.string(), key: z.string(), caller: callerSchema }),
+  z.object({ protocol: z.literal("hocuspocus"), bucket: z.string() }),
+  z.object({
+    protocol: z.literal("automerge-repo"),
+    bucket: z.string(),
+    caller: callerSchema,
+    names: z.object({ peerId: z.string(), storageId: z.string(), joinedBy: z.string() }),
+  }),
+]);
+export type LaneAsked = z.infer<typeof askedSchema>;
+
+/** A lane, and the holder at which it ends. */
+export interface Lane extends LaneEnd {
+  readonly node: string;
+}
+
+/** Opens lanes to shards, here or at a holder, and serves the lanes of other nodes. */
+export class ShardLanes {
+  readonly calls: ShardCalls;
+  #carried = 0;
+
+  constructor(calls: ShardCalls) {
+    this.calls = calls;
+    calls.placement.sending.serve(KIND, (held, channel, first) => {
+      const asked = parseBody(askedSchema, first.head);
+      return serveLane(channel, (socket) => this.#serve(held, asked, socket));
+    });
+  }
+
+  /** Rejects with Unavailable if no holder takes the lane. */
+  async open(shard: Shard, asked: LaneAsked, client: LaneClient): Promise<Lane> {
+    const reached = await this.calls.placement.sending.ask(shard, { kind: KIND, head: asked, mayRepeat: true });
+    const { here } = reached;
+    if (here) {
+      const end = laneHere(client, (socket) => this.#serve(here, asked, socket));
+      return Object.assign(end, { node: here.replica.node });
+    }
+    const { channel, node } = reached;
+    if (this.#carried >= LANES_MAX) {
+      channel.close("the asking node has too many lanes");
+      throw new Unavailable("overloaded", `this node carries at most ${LANES_MAX} lanes of editors: ask another node`);
+    }
+    if (!channel.isEnded) this.#carried += 1;
+    channel.onEnd = () => {
+      this.#carried -= 1;
+    };
+    return Object.assign(laneOn(channel, client), { node });
+  }
+
+  #serve(held: HeldShard, asked: LaneAsked, lane: MessageSocket): void {
+    const api = this.calls.apiOf(held);
+    const { bucket } = asked;
+    const { hub, config } = api;
+    const gone = (): void => lane.close(CLOSE.tryAgainLater, "the document's holder has left: connect again");
+    const socket = whileOpen(untilMoved(api, bucket, held.shard, lane), () => held.onEnd(gone));
+    if (asked.protocol === "y-websocket") serveYWebsocket(hub, { bucket, key: asked.key }, asked.caller, socket);
+    else if (asked.protocol === "hocuspocus") serveHocuspocusLane(hub, hocuspocusKeyOf(config, bucket), socket);
+    else
+      serveAutomergeRepo(hub, { ...asked.names, keyOf: automergeKeyOf(config, bucket), caller: asked.caller }, socket);
+  }
+}
