@@ -37,6 +37,7 @@ export interface Heard {
     };
     readonly readiness: { peers(): readonly Asked[] };
   };
+  readonly placement?: { readonly shards: { onConflict(listener: (change: ConflictChange) => void): () => void } };
   readonly world: Pick<World, "timers" | "log">;
   /** Without files, each start begins a new log. */
   readonly extras: { readonly auditFiles?: unknown };
@@ -73,6 +74,7 @@ export function listen(log: AuditLog, heard: Heard): () => Promise<void> {
     compared.add(peer.node);
     void compare(log, peer, world.log).then((isDone) => isDone || compared.delete(peer.node));
   });
+  const endOfShards = heard.placement?.shards.onConflict((change) => noteSettled(settled, replica.node, change));
   const end = plane.onChange(() => noteVersions(log, plane.feed));
   noteVersions(log, plane.feed);
   let timer: Timer;
@@ -86,6 +88,7 @@ export function listen(log: AuditLog, heard: Heard): () => Promise<void> {
   return async () => {
     end();
     endOfReplica();
+    endOfShards?.();
     settled.end();
     timer.cancel();
     write();

@@ -51,6 +51,7 @@ export class Completeness {
 function findingOf(node: string, { nodes, linkedSince }: Look): Finding {
   const view = nodes.find(({ id }) => id === node);
   if (!view) return { missing: "the cluster doesn't know it yet" };
+  if (view.shardsNotReady) return { missing: `${view.shardsNotReady} of its shards are not ready` };
   if (view.self) return ownFinding(nodes);
   const { state, memberState, lag, condition } = view;
   const told = condition?.behindEntries ?? 0;
@@ -70,6 +71,9 @@ function findingOf(node: string, { nodes, linkedSince }: Look): Finding {
   }
   if (condition?.ready === false)
     return { missing: [`it is not ready${lacking}`, ...condition.checks.map(({ detail }) => detail)].join("; ") };
+  // The next node must not stop before this one serves its shards again.
+  const shards = condition?.checks.find(({ name }) => name === "shards");
+  if (shards) return { missing: `its shards are not well: ${shards.detail}` };
   if (finding.missing !== null || since !== undefined) return finding;
   return { missing: "it seems complete, and is watched for some seconds more", onTheirWay: 0, holdMs: TOLD_MS };
 }

@@ -28,6 +28,8 @@ export interface NodeView {
   /** The members that suspect this node, or declared it dead. */
   readonly accusers: readonly string[];
   readonly version: string | null;
+  /** Only for the asked node itself, in a cluster with homes. */
+  readonly shardsNotReady?: number;
   /** `to`: entries that this node still lacks. `from`: entries of this node that the asked node still lacks. Null if unknown. Absent for
    *  the asked node itself. */
   readonly lag?: { readonly link: string; readonly to: number | null; readonly from: number | null };

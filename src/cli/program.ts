@@ -15,6 +15,7 @@ import { CliError, EXIT } from "./exit.ts";
 import { exportCommand } from "./export-command.ts";
 import { historyCommand } from "./history-command.ts";
 import { holdCommand } from "./hold-command.ts";
+import { homeCommand } from "./home-command.ts";
 import { importCommand } from "./import-command.ts";
 import { keysCommand } from "./keys-command.ts";
 import { kvCommand } from "./kv-command.ts";
@@ -85,6 +86,7 @@ export function makeProgram(parts: ProgramParts): Command {
   program.addCommand(reloadCommand());
   program.addCommand(keysCommand());
   program.addCommand(alarmsCommand());
+  program.addCommand(homeCommand());
   program.addCommand(rebalanceCommand());
   program.addCommand(moveCommand());
   program.addCommand(backupCommand(parts.openRestoring));

@@ -99,9 +99,6 @@ export const CALLS: Readonly<Record<string, { readonly as: string } | { readonly
   "post /cluster/maintenance/enable": { as: "put /cluster/nodes/{id}/maintenance" },
   "post /cluster/maintenance/disable": { as: "delete /cluster/nodes/{id}/maintenance" },
   "get /cluster/maintenance/status": { as: "get /cluster/nodes" },
-  "put /cluster/routing": {
-    instead: "every node takes every request: put a balancer before them that asks GET /health/ready",
-  },
 };
 
 /** What calls of ours say to a body as other systems take it. */

@@ -7,6 +7,7 @@ import { Activity } from "./screens/activity.tsx";
 import { Conflict } from "./screens/conflict.tsx";
 import { Conflicts } from "./screens/conflicts.tsx";
 import { Data, Folder } from "./screens/data.tsx";
+import { Homes } from "./screens/homes.tsx";
 import { Login, logOut } from "./screens/login.tsx";
 import { Nodes } from "./screens/nodes.tsx";
 import { Overview } from "./screens/overview.tsx";
@@ -16,6 +17,7 @@ import { Query } from "./screens/query.tsx";
 const SCREENS = [
   ["", "Overview"],
   ["nodes", "Nodes"],
+  ["homes", "Homes"],
   ["conflicts", "Conflicts"],
   ["policies", "Policies"],
   ["data", "Data"],
@@ -115,6 +117,8 @@ function Screen({ screen, rest, status, summary }: ScreenProps) {
       return <Overview status={status} summary={summary} />;
     case "nodes":
       return <Nodes status={status} />;
+    case "homes":
+      return <Homes status={status} />;
     case "conflicts":
       return first ? <Conflict id={first} key={first} /> : <Conflicts summary={summary} />;
     case "policies":

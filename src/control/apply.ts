@@ -3,7 +3,7 @@ import { ACCESS_COMMANDS } from "./access.ts";
 import type { Command, CommandOf, Kind } from "./commands.ts";
 import { endRuns } from "./ended-runs.ts";
 import { changeHolders, reportHolder } from "./holder-commands.ts";
-import { setHome } from "./home-commands.ts";
+import { setHome, setRouting } from "./home-commands.ts";
 import { found, MEMBER_COMMANDS } from "./members.ts";
 import { changeMove, moveBucket, reportMove } from "./move-commands.ts";
 import { rebalance } from "./rebalance-commands.ts";
@@ -64,6 +64,7 @@ const HANDLERS: { readonly [K in Exclude<Kind, "init">]: Handler<K> } = {
   ...SETTING_COMMANDS,
   "end-runs": endRuns,
   "set-home": setHome,
+  "set-routing": setRouting,
   "change-holders": changeHolders,
   "holder-report": reportHolder,
   "move-bucket": moveBucket,

@@ -32,6 +32,12 @@ export function setHome(state: ControlState, command: CommandOf<"set-home">, ver
   return remapped(withHomes(state, homes.set(name, home), version), version);
 }
 
+export function setRouting(state: ControlState, { reads }: CommandOf<"set-routing">): ControlState {
+  const sharding =
+    state.sharding ?? refuse("no-such-home", "every node answers all reads itself until there is a home");
+  return { ...state, sharding: { ...sharding, reads } };
+}
+
 function mustBeUnnamed({ pins, moves }: ControlState, name: string): void {
   const move = sorted(moves).find(({ from, to }) => from === name || to === name);
   if (move) refuse("home-in-use", `bucket ${move.bucket} moves from ${move.from} to ${move.to}: wait, or cancel that`);

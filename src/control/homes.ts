@@ -79,6 +79,10 @@ export const homeSchema = homeSettingsSchema.extend({
 });
 export type Home = z.infer<typeof homeSchema>;
 
+/** Which holder gets a read that a node can't answer itself. `nearest`: always the same one of the nearest. `by-load`: any of the nearest,
+ *  the less busy ones more often. */
+export const READS_BY = ["nearest", "by-load"] as const;
+
 /** Facts about all homes. They exist from the first home on. */
 export const shardingSchema = z.strictObject({
   /** The highest number that a shard has got. */
@@ -87,6 +91,8 @@ export const shardingSchema = z.strictObject({
   version: count,
   /** The version in which the home of some bucket changed last. */
   mapVersion: count,
+  /** Left out: `nearest`. */
+  reads: z.enum(READS_BY).exactOptional(),
   ...rebalancingFields,
 });
 export type Sharding = z.infer<typeof shardingSchema>;

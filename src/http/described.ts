@@ -4,6 +4,7 @@ import type { AnswerHeader } from "./call/described-parameters.ts";
 import * as cluster from "./cluster/described.ts";
 import * as backup from "./cluster/described-backup.ts";
 import * as config from "./cluster/described-config.ts";
+import { consensus, leader, snapshot } from "./cluster/described-consensus.ts";
 import { lastHour, loadOfNodes, performance } from "./cluster/described-load.ts";
 import * as conflicts from "./conflicts/described.ts";
 import * as documents from "./documents/described.ts";
@@ -126,9 +127,9 @@ const OWN_OPERATIONS: Readonly<Record<string, Described>> = {
   "put /v1/dev/network": { id: "putNetwork", json: cluster.network },
   "post /v1/reload": { id: "reloadSettings", json: cluster.reloaded },
 
-  "get /cluster/leader": { id: "getLeader", json: cluster.leader },
-  "get /cluster/consensus": { id: "getConsensus", json: cluster.consensus },
-  "post /cluster/snapshot": { id: "takeSnapshot", json: cluster.snapshot },
+  "get /cluster/leader": { id: "getLeader", json: leader },
+  "get /cluster/consensus": { id: "getConsensus", json: consensus },
+  "post /cluster/snapshot": { id: "takeSnapshot", json: snapshot },
   "put /cluster/nodes/{id}/maintenance": { id: "beginMaintenance", json: cluster.memberChange },
   "delete /cluster/nodes/{id}/maintenance": { id: "endMaintenance", json: cluster.memberChange },
   "post /cluster/invite": { id: "inviteNode" },
@@ -212,6 +213,10 @@ const OWN_OPERATIONS: Readonly<Record<string, Described>> = {
   "get /health/live": { id: "isLive" },
   "get /livez": { id: "isLiveToo" },
   "get /cluster/homes": { id: "listHomes", json: placement.homes },
+  "get /cluster/homes/{id}": { id: "getHome", json: placement.home, headers: VERSION },
+  "delete /cluster/homes/{id}": { id: "removeHome", headers: VERSION },
+  "get /cluster/routing": { id: "getRouting", json: placement.routing },
+  "put /cluster/routing": { id: "setRouting", json: placement.routing },
   "put /cluster/homes/{id}": { id: "setHome", json: placement.homeSet, headers: VERSION },
   "post /cluster/rebalance": { id: "rebalance", json: rebalance },
   "get /cluster/rebalance/status": { id: "getRebalance", json: rebalance },

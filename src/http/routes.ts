@@ -2,7 +2,7 @@ import { z } from "@hono/zod-openapi";
 import { type Api, toResponse } from "./api/api.ts";
 import { opsSchema } from "./api/ops.ts";
 import { read } from "./api/readable.ts";
-import { get, type Route } from "./api/route.ts";
+import { get, ofShard, type Route } from "./api/route.ts";
 import { backupSchema, batchSchema, gossipKeySchema, holdSchema, networkSchema } from "./api/schemas.ts";
 import type { Call } from "./call/call.ts";
 import { MAX_TOKEN_CHARS } from "./call/tokens.ts";
@@ -260,10 +260,12 @@ function clusterRoutes(api: Api): Route[] {
       answers: { 200: "all hold", 503: "not all hold" },
     },
     { ...get("/cluster/sync", "Runs anti-entropy with all peers now", (call) => runSync(api, call)), method: "post" },
-    get(
-      "/cluster/sync/status",
-      "Returns the digest and the number of records of this node, and how it stands with each peer",
-      (call) => syncStatus(api, call),
+    ofShard(
+      get(
+        "/cluster/sync/status",
+        "Returns the digest and the number of records of this node, and how it stands with each peer",
+        (call) => syncStatus(api, call),
+      ),
     ),
     get("/cluster/reach", "Says which regions can reach each other, as members suspect each other", (call) =>
       reach(api, call),
@@ -318,8 +320,10 @@ function clusterRoutes(api: Api): Route[] {
       "Progress of long work: a repair or a deletion of this node, any member's drain",
       (call, id) => getOperation(api, call, id),
     ),
-    get("/v1/partitions", "Lists partitions with owners, vectors and digests", (call) => listPartitions(api, call)),
-    get("/v1/partitions/{id}", "Returns one partition", (call, id) => getPartition(api, call, id)),
+    ofShard(
+      get("/v1/partitions", "Lists partitions with owners, vectors and digests", (call) => listPartitions(api, call)),
+    ),
+    ofShard(get("/v1/partitions/{id}", "Returns one partition", (call, id) => getPartition(api, call, id))),
   ];
 }
 

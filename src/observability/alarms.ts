@@ -118,6 +118,21 @@ export const ALARMS: Readonly<Record<string, Alarm>> = {
     summary: "{{ $labels.instance }} answered {{ $value | humanize }} requests with an error within 5 minutes",
     why: "That is more than 1 % of its requests, so users notice.",
   },
+  StarlingShardsShort: {
+    // A node that is cut off hears of no holder, so only what all nodes agree on counts.
+    when: "min by (job) (starling_shards_short_of_copies) > 0",
+    for: "45m",
+    severity: "page",
+    summary: "{{ $value }} shards have too few copies",
+    why: "A holder that is silent for 30 minutes is replaced. So no other node of its region can take these shards, or the copy takes long. Another lost disk may lose data.",
+  },
+  StarlingHomeNeedsNode: {
+    when: "max by (job) (starling_homes_needing_nodes) > 0",
+    for: "30m",
+    severity: "ticket",
+    summary: "{{ $value }} homes need another node",
+    why: "A region or zone has too few nodes for a home's copies, or its disks have less than a quarter free. There is still time to let a node join.",
+  },
   StarlingBackupOld: {
     // A node that can't look into the archive may not know the newest one.
     when: "min by (job) (starling_backup_late) == 1 or absent(starling_backup_last_seconds)",

@@ -10,6 +10,12 @@ const COUNT_MS = 20_000;
 
 type Rates = Pick<Load, "requestsPerSecond" | "writesPerSecond" | "answeredMs">;
 
+/** The shards of a node. */
+interface ShardCounts {
+  readonly writes: number;
+  readonly all: readonly { readonly replica: Pick<ReplicaApi, "conflictCounts"> }[];
+}
+
 interface Mark {
   readonly atMs: number;
   readonly writes: number;
@@ -21,12 +27,19 @@ export class LoadWatch {
   readonly #requests: RequestFigures;
   readonly #replica: Pick<ReplicaApi, "conflictCounts">;
   readonly #clock: Clock;
+  readonly #shards: ShardCounts | undefined;
   #before: Mark | null = null;
   #last: Rates = { requestsPerSecond: null, writesPerSecond: null, answeredMs: null };
   #conflicts: number | null = null;
   #countedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(requests: RequestFigures, replica: Pick<ReplicaApi, "conflictCounts">, clock: Clock) {
+  constructor(
+    requests: RequestFigures,
+    replica: Pick<ReplicaApi, "conflictCounts">,
+    clock: Clock,
+    shards?: ShardCounts,
+  ) {
+    this.#shards = shards;
     this.#requests = requests;
     this.#replica = replica;
     this.#clock = clock;
@@ -36,7 +49,7 @@ export class LoadWatch {
     const atMs = this.#clock.monotonicMs();
     if (atMs - this.#countedMs >= COUNT_MS) this.#count(atMs);
     if (this.#before === null || atMs - this.#before.atMs >= WINDOW_MS) {
-      const mark = { atMs, writes, times: this.#requests.recordTimes() };
+      const mark = { atMs, writes: writes + (this.#shards?.writes ?? 0), times: this.#requests.recordTimes() };
       if (this.#before) this.#last = between(this.#before, mark);
       this.#before = mark;
     }
@@ -45,9 +58,10 @@ export class LoadWatch {
 
   #count(atMs: number): void {
     this.#countedMs = atMs;
-    this.#replica.conflictCounts().then(
+    const replicas = [this.#replica, ...(this.#shards?.all.map(({ replica }) => replica) ?? [])];
+    Promise.all(replicas.map((replica) => replica.conflictCounts())).then(
       (counts) => {
-        this.#conflicts = counts.reduce((sum, { open }) => sum + open, 0);
+        this.#conflicts = counts.flat().reduce((sum, { open }) => sum + open, 0);
       },
       () => {
         this.#conflicts = null; // the store is closed, or failed, which others report

@@ -16,15 +16,26 @@ export interface BackupFigures {
   readonly failures: number;
 }
 
+/** What a node knows of the cluster's homes, and the shards that it has. */
+export interface HomeFigures
+  extends Record<"held" | "notReady" | "shortOfCopies" | "changing" | "needingNodes", number> {
+  readonly replicas: readonly Pick<ReplicaApi, "status" | "sizes" | "conflictCounts">[];
+  /** Writes that were made in shards since the start, also in those that the node has left. */
+  readonly writes: number;
+}
+
 /** What one scrape has found out. */
 export interface Seen {
   readonly node: string;
   readonly region: string;
   readonly version: string;
   readonly nowMs: number;
+  /** Counts of records, writes and queues include the node's shards. */
   readonly status: ReplicaStatus;
   readonly sizes: ReplicaSizes;
   readonly conflicts: Awaited<ReturnType<ReplicaApi["conflictCounts"]>>;
+  /** Undefined in a cluster without homes. */
+  readonly homes: HomeFigures | undefined;
   readonly members: readonly { readonly state: string }[];
   /** Null before gossip has started. */
   readonly gossip: GossipFigures | null;

@@ -7,6 +7,7 @@ import type { Address } from "../world/world.ts";
 import type { ShardParts } from "./holding/held-shard.ts";
 import type { Portions } from "./holding/portions.ts";
 import { Shards } from "./holding/shards.ts";
+import { Census } from "./load/census.ts";
 import { Reports, type ReportsOptions } from "./load/reports.ts";
 import { EVERYWHERE, type Shard, shardOfKey } from "./map.ts";
 import { Moves } from "./moving/moves.ts";
@@ -30,6 +31,7 @@ export interface Placement {
   readonly order: HolderOrder;
   readonly moves: Moves;
   readonly reports: Reports;
+  readonly census: Census;
   readonly steward: ShardSteward;
   /** The shard of a key, by this node's present state. */
   shardOf(key: RowKey): Shard;
@@ -48,11 +50,12 @@ export function openPlacement({ portions, ...given }: PlacementParts, closers: C
   closers.push(() => reports.stop());
   const steward = new ShardSteward({ ...given, config, reports, isAlive: (node) => given.isAlive(node as NodeId) });
   closers.push(async () => steward.stop());
-  const order = new HolderOrder({ world, everywhere });
+  const order = new HolderOrder({ world, everywhere, reports });
+  const census = new Census({ ...given, shards, links });
   const sending = new SendingOn({ world, self: config.node.id, plane, shards, links, order });
   const moves = new Moves({ ...given, config, shards, links });
   closers.push(() => moves.stop());
   const hashing = { sha256: world.sha256, salt: config.cluster.salt };
   const shardOf = (key: RowKey): Shard => (plane.state ? shardOfKey(plane.state, hashing, key) : EVERYWHERE);
-  return { shards, moves, sending, links, order, reports, steward, shardOf };
+  return { shards, moves, sending, links, order, reports, census, steward, shardOf };
 }

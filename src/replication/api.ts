@@ -26,6 +26,7 @@ export { dotsIn } from "./reading/log-places.ts";
 export type { ReplicaEvent } from "./reading/telling.ts";
 export { EndedRuns, type RunsBefore } from "./terms/ended-runs.ts";
 export { type Level, levelName, levelOf } from "./terms/levels.ts";
+export { isPassing } from "./terms/passing.ts";
 export type { Waiting } from "./terms/pauses.ts";
 export * from "./terms/records.ts";
 export type * from "./terms/status.ts";

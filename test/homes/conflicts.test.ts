@@ -86,10 +86,12 @@ describe("conflicts in a home of two regions that were cut off from each other f
         { timeoutMs: 600_000 },
       );
       const reader = body?.getReader();
+      const next = async (): Promise<string> => new TextDecoder().decode((await reader?.read())?.value);
+      expect(await next()).toBe('event: open\ndata: {"open":0}\n\n');
       await quarrel(c, ["k"]);
       let text = "";
-      while (!text.includes("event: opened")) text += new TextDecoder().decode((await reader?.read())?.value);
-      expect(text).toMatch(/^event: open\ndata: {"open":0}[\s\S]*"key":"k","before":null,"id":"west\.\d~c/);
+      while (!text.includes("event: opened")) text += await next();
+      expect(text).toMatch(/"key":"k","before":null,"id":"west\.\d~c/);
       await reader?.cancel();
     }));
 

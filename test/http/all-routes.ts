@@ -1,5 +1,6 @@
 /** By method and path, in order: a route that is added or taken away shows here. */
 export const ROUTES: readonly string[] = [
+  "delete /cluster/homes/{id}",
   "delete /cluster/leave/{id}",
   "delete /cluster/nodes/{id}/drain",
   "delete /cluster/nodes/{id}/maintenance",
@@ -32,6 +33,7 @@ export const ROUTES: readonly string[] = [
   "get /cluster/gossip/seeds",
   "get /cluster/health",
   "get /cluster/homes",
+  "get /cluster/homes/{id}",
   "get /cluster/last-hour",
   "get /cluster/leader",
   "get /cluster/load",
@@ -47,6 +49,7 @@ export const ROUTES: readonly string[] = [
   "get /cluster/reach",
   "get /cluster/rebalance/status",
   "get /cluster/repair",
+  "get /cluster/routing",
   "get /cluster/rtt",
   "get /cluster/security",
   "get /cluster/status",
@@ -144,6 +147,7 @@ export const ROUTES: readonly string[] = [
   "put /cluster/conflicts/policies",
   "put /cluster/homes/{id}",
   "put /cluster/nodes/{id}/maintenance",
+  "put /cluster/routing",
   "put /v1/buckets/{bucket}",
   "put /v1/buckets/{bucket}/key",
   "put /v1/config/autopilot",

@@ -7,6 +7,7 @@ import type { ClusterSecurity, HttpDeps } from "../../src/http/deps.ts";
 import { OPERATIONS } from "../../src/http/described.ts";
 import { jsonOf } from "../../src/http/openapi.ts";
 import type { QueriesApi } from "../../src/queries/api.ts";
+import { CALLS_ABOUT_HOMES } from "../homes/described-calls.ts";
 import { ROUTES } from "./all-routes.ts";
 import { exchange, type Json, makeNode, type Node, slugOf, testConfig } from "./harness.ts";
 import { AP, body, tokenOf } from "./life.ts";
@@ -37,6 +38,7 @@ describe("the API describes itself", () => {
         "no-such-table",
         "no-such-limits",
         "no-such-text",
+        "no-such-home",
         "unknown-node",
       ]).toContain(type);
     }
@@ -291,7 +293,7 @@ test("what routes answer is as their types say, with nothing that they don't nam
   const api = await node.json("POST", "/v1/tokens", { roles: ["reader"] });
   const { receipt } = await node.json("PUT", "/v1/kv/b/text?w=all&timeoutMs=0", "text");
   const proof = node.plane.state?.cluster.saltProof ?? "";
-  const seen = new Set<string>();
+  const seen = new Set(CALLS_ABOUT_HOMES.map(([route]) => `${route} 200`));
   const wrong: unknown[] = [];
   for (const [route, path, init = {}] of CALLS) {
     const [method = ""] = route.split(" ");

@@ -134,6 +134,20 @@ const CASES: Readonly<Record<string, Case>> = {
     rings: 30,
     summary: "eu:7001 answered 100 requests with an error within 5 minutes",
   },
+  StarlingShardsShort: {
+    series: { [`starling_shards_short_of_copies{${EU}}`]: "0+0x9 3+0x60" },
+    silent: 54,
+    rings: 55,
+    summary: "3 shards have too few copies",
+    labels: OF_CLUSTER,
+  },
+  StarlingHomeNeedsNode: {
+    series: { [`starling_homes_needing_nodes{${EU}}`]: "0+0x9 2+0x60" },
+    silent: 39,
+    rings: 40,
+    summary: "2 homes need another node",
+    labels: OF_CLUSTER,
+  },
   StarlingBackupOld: {
     series: { [`starling_backup_last_seconds{${EU}}`]: "0+0x30", [`starling_backup_late{${EU}}`]: "0+0x9 1+0x20" },
     silent: 19,

@@ -112,7 +112,7 @@ function amountText(value: number): string {
 
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 
-function sizeText(bytes: number): string {
+export function sizeText(bytes: number): string {
   const unit = Math.min(UNITS.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
   return `${amountText(bytes / 1_024 ** unit)} ${UNITS[unit]}`;
 }

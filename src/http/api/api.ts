@@ -61,7 +61,7 @@ export function makeApi(deps: HttpDeps): Api {
       needsLevel(deps.plane.state, 2, "requests with an Idempotency-Key"),
     ),
     requests,
-    load: new LoadWatch(requests, deps.replica, world.clock),
+    load: new LoadWatch(requests, deps.replica, world.clock, deps.placement?.shards),
     startedMs: world.clock.wallMs(),
     policies,
     ...ofReplica(deps, policies, EVERYWHERE),

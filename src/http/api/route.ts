@@ -39,3 +39,8 @@ export function change(method: Method, path: string, summary: string, handle: Ro
   const answers = { 200: summary, 412: "`version-mismatch`", ...REFUSED };
   return { method, path, summary, query: ["timeoutMs"], headers, answers, handle };
 }
+
+/** A route that can also answer about one shard of a home. */
+export function ofShard(route: Route): Route {
+  return { ...route, query: ["shard"] };
+}

@@ -62,7 +62,6 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
   live: flag.openapi({ description: "Sends the rows first, and then each change of them." }),
   limit: z.int().min(1).max(1_000).openapi({ description: "The most items in one page; the default is 100." }),
   prefix: z.string().openapi({ description: "Only keys that begin with this text." }),
-  shard: z.string().openapi({ description: "The number of a shard of a home." }),
   proof: z.string().openapi({
     description:
       "`saltProof` in the configuration of the cluster that the changes belong to. Another cluster refuses them.",
@@ -76,6 +75,10 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
   since: z.union([z.int().min(0), z.string()]).openapi({
     description:
       "With ?watch: only versions after this one. For changes: a token of the stream, or `now`. For the audit log: a time. For a document: the state vector of the edits that you have.",
+  }),
+  shard: z.string().openapi({
+    description:
+      "A shard of a home, such as `eu.7`. One of its holders answers about it. For an offer: the number of the shard.",
   }),
   timeoutMs: milliseconds.openapi({ description: "The longest time to wait for other nodes." }),
   to: z.string().openapi({ description: "The id of a member. For a history: the latest time." }),

@@ -9,6 +9,7 @@ import type { MemberView } from "../deps.ts";
 import { agreementOf, agreementView } from "./agreement.ts";
 import { checksOf, stateOf } from "./health.ts";
 import { departureOf } from "./leaving.ts";
+import { ownShardsView, replicasOf, shardsSummary } from "./shards.ts";
 
 /** The Raft voters, and whether they have a quorum. */
 function quorumView({ voters, leader }: RaftStatus): View {
@@ -22,6 +23,7 @@ export async function clusterStatus(api: Api, call: Call): Promise<Response> {
   const status = api.replica.status();
   const checks = await checksOf(api, status);
   const agreement = agreementOf(api, status);
+  const homes = shardsSummary(api);
   const raft = api.plane.status();
   const { last, committed, first } = raft.indexes;
   return jsonResponse(api, call, {
@@ -38,9 +40,10 @@ export async function clusterStatus(api: Api, call: Call): Promise<Response> {
     nodes: nodeViews(api, status),
     stats: { commitIndex: committed, lastLogIndex: last, snapshotIndex: first - 1 },
     partitions: status.partitions.length,
-    records: status.records,
+    records: status.records + (homes?.records ?? 0),
     digest: status.digest,
-    converged: agreement.same === true,
+    converged: agreement.same === true && homes?.converged !== false,
+    homes,
     sameData: agreementView(api, agreement),
     clock: { ...status.clock },
     checks: checks.map((check) => ({ ...check })),
@@ -86,6 +89,7 @@ export function nodeViews(api: Api, status: ReplicaStatus): { readonly [name: st
       accusers: [...(member?.accusers ?? [])],
       version: isSelf ? api.version : (member?.meta.get("version") ?? null),
       lag: peers.has(id) ? lagView(peers.get(id)) : undefined,
+      shardsNotReady: isSelf && api.plane.state?.homes.size ? api.placement?.shards.notReady().length : undefined,
       condition: isSelf ? undefined : toldView(api.others.told.get(id)),
     };
   });
@@ -156,7 +160,7 @@ export function roundTrip(api: Api, call: Call): Response {
 /** `POST /cluster/sync`: runs a round of anti-entropy with every reachable peer, and answers when it is done. */
 export async function runSync(api: Api, call: Call): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
-  await api.replica.syncNow();
+  await Promise.all(replicasOf(api).map((replica) => replica.syncNow()));
   return jsonResponse(api, call, syncView(api, api.replica.status()));
 }
 
@@ -168,11 +172,13 @@ export function syncStatus(api: Api, call: Call): Response {
 
 function syncView(api: Api, status: ReplicaStatus): View {
   const agreement = agreementOf(api, status);
+  const isOfNode = api.shard.number === 0;
   return {
     node: api.replica.node,
     digest: status.digest,
     records: status.records,
-    converged: agreement.same === true,
+    converged: agreement.same === true && !(isOfNode && shardsSummary(api)?.converged === false),
+    shards: isOfNode ? ownShardsView(api) : undefined,
     sameData: agreementView(api, agreement),
     queuedWrites: status.queueDepth,
     earlyEntries: status.earlyEntries,

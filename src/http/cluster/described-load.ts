@@ -73,5 +73,47 @@ export const loadOfNodes = z
         diskFreeBytes: amount,
       }),
     ),
+    shards: z
+      .array(
+        z.object({
+          shard: z.string(),
+          holds: z.array(z.string()),
+          readsPerSecond: amount,
+          writesPerSecond: amount,
+          bytes: amount,
+        }),
+      )
+      .optional()
+      .openapi({ description: "In a cluster with homes: the 20 busiest shards." }),
+    hotKeys: z
+      .array(z.object({ path: z.string(), shard: z.string(), requestsPerSecond: amount }))
+      .optional()
+      .openapi({
+        description: "The busiest keys in homes, as `bucket/key` in a URL. Rates are estimates, and rather too low.",
+      }),
   })
   .openapi("LoadOfNodes");
+
+const count = z.int().min(0);
+export const homesSummary = z
+  .object({
+    homes: count,
+    shards: count,
+    records: count,
+    changing: count,
+    shortOfCopies: count,
+    converged: z.boolean(),
+  })
+  .openapi("HomesSummary", { description: "All homes together, as their holders reported some seconds ago." });
+
+export const ownShard = z
+  .object({
+    shard: z.string(),
+    role: z.enum(["coming", "holds", "going", "left"]),
+    ready: z.boolean(),
+    digest: z.string(),
+    records: count,
+    behindEntries: count.nullable(),
+    waits: z.string().nullable(),
+  })
+  .openapi("OwnShard", { description: "A shard of which this node has a folder." });

@@ -1,7 +1,7 @@
 import { z } from "@hono/zod-openapi";
 import { transfer } from "../placement/rebalance-described.ts";
 import { vectorOfPartition } from "../records/described.ts";
-import { load } from "./described-load.ts";
+import { homesSummary, load, ownShard } from "./described-load.ts";
 
 const count = z.int().min(0);
 const known = count.nullable().openapi({ description: "Null if this isn't known." });
@@ -47,6 +47,7 @@ export const node = z
     memberState: z.enum(["joining", "active", "draining", "maintenance"]).nullable(),
     afterDrain: z.enum(["leave", "remove"]).nullable(),
     joinedAt: time.nullable(),
+    shardsNotReady: count.optional(),
     certificateExpiresAt: time.optional(),
     departure: z.object({ lagEntries: known }).optional(),
     actor: z.string().nullable(),
@@ -118,6 +119,7 @@ export const status = z
     converged: z.boolean().openapi({
       description: "True if all owners are known to have the same data. `sameData` also says what isn't known.",
     }),
+    homes: homesSummary.optional(),
     sameData,
     clock: z.object({ suspect: z.boolean(), clocks: count, offsetMs: ms, uncertaintyMs: ms }),
     checks: z.array(check),
@@ -143,6 +145,7 @@ export const sync = z
     converged: z.boolean().openapi({
       description: "True if all owners are known to have the same data. `sameData` also says what isn't known.",
     }),
+    shards: z.array(ownShard).optional(),
     sameData,
     queuedWrites: count,
     earlyEntries: count,
@@ -153,6 +156,7 @@ export const sync = z
         link: z.enum(["up", "connecting", "refused", "down"]),
         reason: z.string().optional(),
         address: z.string().nullable(),
+        since: time.optional(),
         lastSync: time.nullable(),
         differences: known,
         sumDifferences: known,
@@ -279,67 +283,6 @@ const changedSettings = z.array(z.object({ name: z.string(), before: z.string(),
 export const reloaded = z
   .object({ node: z.string(), changed: changedSettings, waiting: changedSettings })
   .openapi("Reloaded", { description: "`changed` holds from now on, `waiting` after a restart" });
-
-export const leader = z
-  .object({
-    leader: z.string(),
-    term: count,
-    region: z.string().nullable(),
-    client: z.string().nullable(),
-    self: z.boolean(),
-  })
-  .openapi("Leader");
-const latencies = z.object({
-  count,
-  totalMs: z.number(),
-  p50Ms: z.number().nullable(),
-  p99Ms: z.number().nullable(),
-  maxMs: z.number().nullable(),
-});
-export const consensus = z
-  .object({
-    node: z.string(),
-    state: z.enum(["empty", "waiting", "aside", "running", "damaged", "failed", "stopped"]),
-    reason: z.string().nullable(),
-    role: z.string(),
-    term: count,
-    leader: z.string().nullable(),
-    voters: z.array(z.string()),
-    outgoingVoters: z.array(z.string()),
-    learners: z.array(z.string()),
-    indexes: z.object({ last: count, committed: count, applied: count, first: count, snapshot: z.int() }),
-    followers: z.array(
-      z.object({
-        node: z.string(),
-        isLearner: z.boolean(),
-        state: z.string(),
-        match: count,
-        lagEntries: z.int(),
-        isActive: z.boolean(),
-      }),
-    ),
-    links: z.array(
-      z.object({ node: z.string(), isUp: z.boolean(), rttMs: ms, dropped: count, reason: z.string().nullable() }),
-    ),
-    figures: z
-      .object({ proposalMs: latencies, saveMs: latencies, snapshotMs: latencies })
-      .catchall(z.number().nullable()),
-    autopilot: z
-      .object({
-        on: z.boolean(),
-        deadAfterMs: count,
-        stabiliseMs: count,
-        votersMax: count,
-        removeAfterMs: count.optional(),
-        advice: z.string().nullable(),
-      })
-      .nullable(),
-    config: z.object({ version: count.nullable(), hash: z.string().nullable() }),
-  })
-  .openapi("Consensus");
-export const snapshot = z
-  .object({ node: z.string(), index: count, bytes: count, isNew: z.boolean() })
-  .openapi("Snapshot");
 
 export const memberChange = z.object({ node: z.string(), state: z.string(), version: count }).openapi("MemberChange", {
   description: "The change and the version of the configuration with which the cluster agreed on it.",

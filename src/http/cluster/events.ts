@@ -34,16 +34,20 @@ export function makeEventStreams(api: Api): (call: Call) => Response {
 function subscribe(api: Api, call: Call, push: Push): (() => void)[] {
   const { replica, events, plane } = api;
   const news = new PlaneNews(plane, push);
+  const tellConflict = (change: ConflictChange): void => {
+    // A conflict that only changed stays open. `/v1/conflicts/events` reports such changes too.
+    const staysOpen = change.before !== null && change.id !== null;
+    if (!staysOpen && call.caller.may("read", change.bucket)) push("conflict", conflictEventView(change));
+  };
   const stops = [
     events.subscribe((member, change) => push("member", memberView(member, change))),
     replica.subscribe((event) => {
-      if (event.kind === "conflict" && !call.caller.may("read", event.change.bucket)) return;
-      // A conflict that only changed stays open. `/v1/conflicts/events` reports such changes too.
-      if (event.kind === "conflict" && event.change.before !== null && event.change.id !== null) return;
-      if (event.kind !== "committed" && event.kind !== "edited" && event.kind !== "hint")
+      if (event.kind === "conflict") tellConflict(event.change);
+      else if (event.kind !== "committed" && event.kind !== "edited" && event.kind !== "hint")
         push(event.kind, replicaEventView(event));
     }),
     plane.onChange(() => news.tell()),
+    ...(api.placement ? [api.placement.shards.onConflict(tellConflict)] : []),
   ];
   push("nodes", { nodes: nodeViews(api, replica.status()) });
   news.tell();
@@ -89,10 +93,8 @@ function conflictEventView({ bucket, key, id, by }: ConflictChange): View {
   return { bucket, key, open: id !== null, by: by?.author };
 }
 
-function replicaEventView(event: Exclude<ReplicaEvent, { kind: "committed" | "edited" | "hint" }>): View {
+function replicaEventView(event: Exclude<ReplicaEvent, { kind: "committed" | "edited" | "hint" | "conflict" }>): View {
   switch (event.kind) {
-    case "conflict":
-      return conflictEventView(event.change);
     case "link":
       return { peer: event.peer, state: event.state, reason: event.reason };
     case "damage":

@@ -8,6 +8,7 @@ import type { View } from "../call/json.ts";
 import type { HttpDeps, MemberView } from "../deps.ts";
 import { backupFinding } from "./backup.ts";
 import { certificateFinding } from "./certificate.ts";
+import { homesFinding, shardsFinding } from "./shards.ts";
 
 export interface Finding {
   readonly ok: boolean;
@@ -35,6 +36,8 @@ const CHECKS: { readonly [name: string]: HealthCheck } = {
   members: { isOwn: false, look: members },
   links: { isOwn: false, look: links },
   rows: { isOwn: true, look: rows },
+  shards: { isOwn: true, look: shardsFinding },
+  homes: { isOwn: false, look: homesFinding },
   certificate: { isOwn: true, look: certificate },
   audit: {
     isOwn: true,

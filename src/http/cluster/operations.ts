@@ -1,4 +1,4 @@
-import { InputError } from "../../kernel/assert.ts";
+import { InputError, present } from "../../kernel/assert.ts";
 import type { PartitionStatus, RepairProgress, ReplicaStatus } from "../../replication/api.ts";
 import { type Api, jsonResponse, rfc3339, vectorView } from "../api/api.ts";
 import { networkSchema } from "../api/schemas.ts";
@@ -9,11 +9,13 @@ import type { View } from "../call/json.ts";
 import { ProblemError } from "../call/problem.ts";
 import { deletionView } from "../records/deleting.ts";
 import { operationOf } from "./leaving.ts";
+import { replicasOf } from "./shards.ts";
 
 /** `POST /cluster/repair`: answers 202 with the place where progress is shown. */
 export function startRepair(api: Api, call: Call): Response {
   checkParameters(parseQuery(call.search), []);
-  const progress = api.replica.repair();
+  for (const replica of replicasOf(api)) replica.repair();
+  const progress = present(progressOf(api), "a repair has just begun");
   const headers = { location: `/v1/operations/${progress.id}` };
   return jsonResponse(api, call, repairView(api, progress), { status: 202, headers });
 }
@@ -21,7 +23,7 @@ export function startRepair(api: Api, call: Call): Response {
 /** `GET /cluster/repair`: the progress of the last repair. */
 export function repairStatus(api: Api, call: Call): Response {
   checkParameters(parseQuery(call.search), []);
-  const progress = api.replica.repairProgress();
+  const progress = progressOf(api);
   if (!progress)
     throw new ProblemError("not-found", "no repair ran since this node started: POST /cluster/repair starts one");
   return jsonResponse(api, call, repairView(api, progress));
@@ -34,10 +36,28 @@ export function getOperation(api: Api, call: Call, id: string): Response {
   if (drain) return jsonResponse(api, call, drain);
   const deletion = api.deletions.find(id);
   if (deletion && call.caller.may("read", deletion.bucket)) return jsonResponse(api, call, deletionView(deletion));
-  const progress = api.replica.repairProgress();
+  const progress = progressOf(api);
   if (progress?.id !== id)
     throw new ProblemError("not-found", "no such operation at this node: it is forgotten when a new one starts");
   return jsonResponse(api, call, repairView(api, progress));
+}
+
+/** The last repair of all replicas of this node together. */
+function progressOf(api: Api): RepairProgress | null {
+  const [first, ...others] = replicasOf(api).map((replica) => replica.repairProgress());
+  return others.reduce((sum, one) => (sum && one ? together(sum, one) : sum), first ?? null);
+}
+
+function together(a: RepairProgress, b: RepairProgress): RepairProgress {
+  const state = (["running", "failed"] as const).find((one) => a.state === one || b.state === one) ?? "done";
+  const counts = ["partitionsDone", "partitionsTotal", "damagedLeaves", "healedLeaves", "repairedRows"] as const;
+  return {
+    ...a,
+    ...Object.fromEntries(counts.map((name) => [name, a[name] + b[name]])),
+    state,
+    finishedMs: state === "running" ? null : Math.max(a.finishedMs ?? 0, b.finishedMs ?? 0),
+    problems: [...a.problems, ...b.problems],
+  };
 }
 
 /** What a repair can't find, even if it succeeds. */

@@ -1,6 +1,7 @@
 import type { Load } from "../../replication/api.ts";
 import { type Api, jsonResponse, rfc3339 } from "../api/api.ts";
 import { type Call, checkParameters, parseQuery } from "../call/call.ts";
+import type { View } from "../call/json.ts";
 import { memberIds } from "./every-node.ts";
 
 interface Report extends Partial<Load> {
@@ -73,13 +74,17 @@ export function performance(api: Api, call: Call): Response {
 
 /** `GET /cluster/load`: how the requests are spread over the nodes, and how much room each has. */
 export function load(api: Api, call: Call): Response {
+  return jsonResponse(api, call, loadView(api, call));
+}
+
+export function loadView(api: Api, call: Call): { readonly [name: string]: View } {
   checkParameters(parseQuery(call.search), []);
   const reports = reportsOf(api);
   const all = joined(
     reports.map((one) => one.requestsPerSecond),
     sum,
   );
-  return jsonResponse(api, call, {
+  return {
     node: api.replica.node,
     requestsPerSecond: all,
     nodes: reports.map(({ id, region, asOf, ready, disk, requestsPerSecond = null, diskFreeBytes = null }) => ({
@@ -87,5 +92,5 @@ export function load(api: Api, call: Call): Response {
       share: all && requestsPerSecond !== null ? requestsPerSecond / all : null,
       ...{ disk, diskFreeBytes },
     })),
-  });
+  };
 }

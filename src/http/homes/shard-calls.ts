@@ -115,7 +115,15 @@ export class ShardCalls {
     const stream = body === undefined ? source?.body : null;
     // A holder gets a streamed body only after its first message.
     const mayRepeat = stream ? true : (asking.mayRepeat ?? (isRead(method) || headers.has("idempotency-key")));
-    const question = { kind: KIND, head: headOf(asked), bytes: body, isLast: !stream, mayRepeat, node };
+    const question = {
+      kind: KIND,
+      head: headOf(asked),
+      bytes: body,
+      isLast: !stream,
+      mayRepeat,
+      node,
+      isRead: asked.route === "kv" && isRead(method),
+    };
     const reached = await this.placement.sending.ask(shard, question);
     if (reached.here) return this.#answerHere(reached.here, asked);
     const { channel, first } = reached;

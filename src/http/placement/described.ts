@@ -1,16 +1,32 @@
 import { z } from "@hono/zod-openapi";
-import { homeRequest } from "./homes.ts";
+import { routingRequest } from "./routing.ts";
+import { homeRequest } from "./setting-homes.ts";
 
 const count = z.int().min(0);
 
-const home = z
+const nodes = z.array(z.string());
+const shard = z.object({
+  shard: z.string(),
+  holds: nodes,
+  ready: nodes.openapi({ description: "The holders that have lately said that they are ready." }),
+  wanted: count,
+  converged: z.boolean().nullable().openapi({ description: "True if all holders have reported the same digest." }),
+  bytes: count,
+  records: count,
+  change: z.object({ kind: z.enum(["coming", "going"]), node: z.string(), waits: z.string().nullable() }).optional(),
+});
+const ofHome = {
+  ...homeRequest.shape,
+  ...{ home: z.string(), version: count, bytes: count, records: count, conflicts: count },
+  moved: z.array(z.string()).openapi({ description: "Buckets that were moved here, whatever their names begin with." }),
+  holders: z.array(shard),
+};
+export const home = z.object(ofHome).openapi("Home");
+export const homes = z.object({ version: count, homes: z.array(home), advice: z.array(z.string()) }).openapi("Homes");
+export const homeSet = z
   .object({
-    ...homeRequest.shape,
-    home: z.string(),
-    version: count,
-    holders: z.array(z.object({ shard: z.string(), holds: z.array(z.string()) })),
+    ...ofHome,
+    waitingFor: nodes.openapi({ description: "Members that were not ready for the home in time." }),
   })
-  .openapi("Home");
-
-export const homes = z.object({ version: count, homes: z.array(home) }).openapi("Homes");
-export const homeSet = z.object({ home: z.string(), version: count }).openapi("HomeSet");
+  .openapi("HomeSet");
+export const routing = z.object({ ...routingRequest.shape, version: count }).openapi("Routing");

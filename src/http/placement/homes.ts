@@ -1,60 +1,56 @@
-import { z } from "@hono/zod-openapi";
-import { copiesSchema, type Home, homeName, homeSettingsSchema, SHARDS_USUAL } from "../../control/homes.ts";
-import { name } from "../../control/schemas.ts";
-import { needsLevel, sorted } from "../../control/state.ts";
-import { compareText } from "../../kernel/bytes.ts";
-import { shardAt } from "../../placement/map.ts";
-import { firstHolders } from "../../placement/planning/first-holders.ts";
+import { type Home, homeName } from "../../control/homes.ts";
+import { type ControlState, sorted } from "../../control/state.ts";
+import { type Standing, standingsOf } from "../../placement/load/standing.ts";
 import { type Api, jsonResponse } from "../api/api.ts";
-import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../api/control.ts";
+import { stateOf, versionTag } from "../api/control.ts";
 import { type Call, checkParameters, parseQuery } from "../call/call.ts";
 import { check } from "../call/check.ts";
 import type { View } from "../call/json.ts";
+import { ProblemError } from "../call/problem.ts";
+import { adviceAt, reportsAt } from "../cluster/shards.ts";
 
-const { buckets, shards, outside, together } = homeSettingsSchema.shape;
-export const homeRequest = z.strictObject({
-  buckets,
-  regions: z.record(name, copiesSchema),
-  shards: shards.exactOptional(),
-  outside: outside.exactOptional(),
-  together: together.exactOptional(),
-});
-
-/** `GET /cluster/homes` */
+/** `GET /cluster/homes`: who holds what. Sizes and digests are what the holders reported last, some seconds ago. */
 export function listHomes(api: Api, call: Call): Response {
   checkParameters(parseQuery(call.search), []);
   const state = stateOf(api);
-  return jsonResponse(api, call, { version: state.version, homes: sorted(state.homes).map(homeView) });
+  const homes = sorted(state.homes).map((home) => homeView(api, state, home));
+  return jsonResponse(api, call, { version: state.version, homes, advice: adviceAt(api) });
 }
 
-/** `PUT /cluster/homes/{name}` */
-export async function putHome(api: Api, call: Call, id: string): Promise<Response> {
-  checkWrite(call);
-  const other = elsewhere(api, call);
-  if (other) return other;
-  const home = check(homeName, id, "bad-home");
-  const asked = check(homeRequest, await readSmallJson(call), "bad-home");
+/** `GET /cluster/homes/{name}` */
+export function getHome(api: Api, call: Call, id: string): Response {
+  checkParameters(parseQuery(call.search), []);
   const state = stateOf(api);
-  needsLevel(state, 3, "homes");
-  const old = state.homes.get(home);
-  const regions = Object.entries(asked.regions).map(([region, copies]) => ({ region, copies }));
-  const usual = {
-    shards: old?.shards ?? SHARDS_USUAL,
-    outside: old?.outside ?? "send-on",
-    together: old?.together ?? null,
-  };
-  regions.sort((a, b) => compareText(a.region, b.region));
-  const settings = check(homeSettingsSchema, { ...usual, ...asked, regions }, "bad-home");
-  const holders = old ? [] : firstHolders(state, settings);
-  const version = await agree(api, call, { kind: "set-home", home, settings, holders });
-  return jsonResponse(api, call, { home, version }, { headers: { etag: versionTag(version) } });
+  const home = homeIn(state, id);
+  return jsonResponse(api, call, homeView(api, state, home), { headers: { etag: versionTag(home.version) } });
 }
 
-function homeView(home: Readonly<Home>): View {
+/** Throws `bad-home`, `no-such-home`. */
+export function homeIn({ homes }: ControlState, id: string): Readonly<Home> {
+  const home = homes.get(check(homeName, id, "bad-home"));
+  if (!home)
+    throw new ProblemError("no-such-home", `there is no home ${id}: see \`starling home ls\``, { status: 404 });
+  return home;
+}
+
+export function homeView(api: Api, state: ControlState, home: Readonly<Home>): { readonly [name: string]: View } {
   const { buckets, shards, outside, together, version } = home;
+  const standings = standingsOf(state, home, reportsAt(api));
+  const sum = (of: "bytes" | "records" | "conflicts"): number => standings.reduce((all, one) => all + one[of], 0);
   return {
     ...{ home: home.home, version, buckets, shards, outside, together },
     regions: new Map(home.regions.map(({ region, copies }) => [region, copies])),
-    holders: home.holders.map(({ holds }, index) => ({ shard: shardAt(home, index).name, holds })),
+    moved: sorted(state.pins).flatMap((pin) => (pin.home === home.home ? [pin.bucket] : [])),
+    ...{ bytes: sum("bytes"), records: sum("records"), conflicts: sum("conflicts") },
+    holders: standings.map((standing) => shardView(api, standing)),
+  };
+}
+
+function shardView(api: Api, { shard, holders, ready, wanted, isSame, bytes, records }: Standing): View {
+  const { holds, change } = holders;
+  const waits = change && reportsAt(api)(change.node)?.shards.get(shard.number)?.waits;
+  return {
+    ...{ shard: shard.name, holds, ready, wanted, converged: isSame, bytes, records },
+    change: change && { kind: change.kind, node: change.node, waits: waits ?? null },
   };
 }

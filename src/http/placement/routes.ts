@@ -1,6 +1,8 @@
 import type { Api } from "../api/api.ts";
-import { change, get, type Route } from "../api/route.ts";
-import { homeRequest, listHomes, putHome } from "./homes.ts";
+import { change, get, REFUSED, type Route } from "../api/route.ts";
+import { getHome, listHomes } from "./homes.ts";
+import { getRouting, putRouting, routingRequest } from "./routing.ts";
+import { deleteHome, homeRequest, putHome } from "./setting-homes.ts";
 
 /** The routes by which operators say where buckets live, and see who holds them. */
 export function placementRoutes(api: Api): Route[] {
@@ -9,6 +11,20 @@ export function placementRoutes(api: Api): Route[] {
     {
       ...change("put", "/cluster/homes/{id}", "Makes a home, or changes it", (call, id) => putHome(api, call, id)),
       body: { "application/json": homeRequest },
+    },
+    get("/cluster/homes/{id}", "Returns one home, with the holders of its shards", (call, id) =>
+      getHome(api, call, id),
+    ),
+    {
+      ...change("delete", "/cluster/homes/{id}", "Removes a home that has no records", (call, id) =>
+        deleteHome(api, call, id),
+      ),
+      answers: { 204: "removed", 409: "`bucket-has-records`, `home-in-use`", ...REFUSED },
+    },
+    get("/cluster/routing", "Says to which holder a node sends reads", (call) => getRouting(api, call)),
+    {
+      ...change("put", "/cluster/routing", "Sets to which holder a node sends reads", (call) => putRouting(api, call)),
+      body: { "application/json": routingRequest },
     },
   ];
 }

@@ -88,8 +88,12 @@ const OWN_RIGHTS: Readonly<Record<string, Right>> = {
   "get /v1/partitions/{id}": "known",
 
   "get /cluster/homes": "known",
+  "get /cluster/homes/{id}": "known",
+  "get /cluster/routing": "known",
+  "put /cluster/routing": "operate",
   // A home decides on whose disks data lies.
   "put /cluster/homes/{id}": "admin",
+  "delete /cluster/homes/{id}": "admin",
 
   "get /cluster/rebalance/status": "known",
   "post /cluster/rebalance": "operate",

@@ -4,6 +4,7 @@ import { InputError } from "../../kernel/assert.ts";
 import type { NodeId } from "../../kernel/ids.ts";
 import { OutcomeUnknown } from "../../plane/api.ts";
 import { Looks } from "../../plane/looks.ts";
+import type { ConflictChange } from "../../replication/api.ts";
 import { closeAll } from "../../storage/closing.ts";
 import { DiskFullError } from "../../storage/store.ts";
 import { allShards, EVERYWHERE, holdersOf, type Shard } from "../map.ts";
@@ -27,6 +28,8 @@ export class Shards {
   readonly #portions: Portions;
   readonly #tenures = new Map<number, Tenure>();
   readonly #listeners: ((held: HeldShard) => void)[] = [];
+  readonly #conflictListeners = new Set<(change: ConflictChange) => void>();
+  #writesOfClosed = 0;
   readonly #looks: Looks;
   readonly #stopFollowing: () => void;
   /** Folders that were found at the start, and are not open yet. Null before the first look. */
@@ -62,6 +65,31 @@ export class Shards {
     const { state } = this.#parts.plane;
     if (!state?.sharding) return true;
     return this.#found?.size === 0 && this.#tenures.size === 0 && this.#wanted(state).length === 0;
+  }
+
+  /** The shards that this node holds by the table, and can't serve yet. */
+  notReady(): Shard[] {
+    const { plane, config } = this.#parts;
+    const { state } = plane;
+    const holds = (shard: Shard): boolean =>
+      (state && holdersOf(state, shard))?.holds.includes(config.node.id) ?? false;
+    return state ? allShards(state).filter((shard) => holds(shard) && !this.find(shard.number)?.isReady) : [];
+  }
+
+  /** True if each folder on this node's disk is open. */
+  get areOpen(): boolean {
+    return !this.#parts.plane.state?.sharding || this.#found?.size === 0;
+  }
+
+  /** Writes that were made in shards since this node started. */
+  get writes(): number {
+    return this.all.reduce((sum, { replica }) => sum + replica.status().writes, this.#writesOfClosed);
+  }
+
+  /** Calls `listener` when a conflict opens, changes or ends in any shard here, until the returned function is called. */
+  onConflict(listener: (change: ConflictChange) => void): () => void {
+    this.#conflictListeners.add(listener);
+    return () => void this.#conflictListeners.delete(listener);
   }
 
   /** Calls `listener` for each shard that is open or opens. The listener adds what it begins to the shard's `closers`. */
@@ -175,6 +203,9 @@ export class Shards {
       this.#tenures.set(shard.number, new Tenure(held));
       this.#portions.shards = this.#tenures.size;
       held.follow(this.#parts.plane.state ?? state);
+      held.replica.subscribe((event) => {
+        if (event.kind === "conflict") for (const listener of this.#conflictListeners) listener(event.change);
+      });
       for (const listener of this.#listeners) listener(held);
       this.#parts.world.log.info("shard.opened", { shard: shard.name, role: held.role });
       return null;
@@ -220,6 +251,7 @@ export class Shards {
   }
 
   #close(held: HeldShard): Promise<void> {
+    this.#writesOfClosed += held.replica.status().writes;
     this.#tenures.delete(held.shard.number);
     this.#portions.shards = this.#tenures.size;
     return held.close();

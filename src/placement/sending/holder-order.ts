@@ -7,17 +7,34 @@ import { Pauses } from "../../replication/terms/pauses.ts";
 import type { World } from "../../world/world.ts";
 import type { Shard } from "../map.ts";
 
-/** How long a node that has failed is asked last, or not at all if its other links are down too. */
+/** How long a node that has failed is asked last. */
 const PAUSE_MS = { firstMs: 500, maxMs: 8_000 };
 /** The order of a shard's holders is used again for this time: each request asks for it. */
 const KEPT_MS = 250;
+/** Requests a second that count as no load. */
+const IDLE_RATE = 50;
 /** Round trips that differ by less than this count as equal, so that the order doesn't change with each measurement. */
 const RTT_STEP_MS = 25;
+const UNKNOWN_RTT_MS = 1_000;
 
 export interface HolderOrderOptions {
   readonly world: World;
   /** Its links to all other nodes say how near and how well they are. */
   readonly everywhere: Replica;
+  readonly reports: { of(node: string): { readonly shards: ReadonlyMap<number, Busy> } | undefined };
+}
+
+/** Requests a second. */
+interface Busy {
+  readonly reads: number;
+  readonly writes: number;
+}
+
+interface Order {
+  readonly untilMs: number;
+  readonly nodes: readonly string[];
+  /** For the first nodes, which are equally near and well: each one's share of the reads, if reads go by load. */
+  readonly weights: readonly number[];
 }
 
 /** Chooses which holder of a shard this node asks first. All nodes of a region choose the same one while it is well, so a client that
@@ -25,7 +42,7 @@ export interface HolderOrderOptions {
 export class HolderOrder {
   readonly #o: HolderOrderOptions;
   readonly #pauses: Pauses<string>;
-  #kept = new WeakMap<Holders, { readonly untilMs: number; readonly nodes: readonly string[] }>();
+  #kept = new WeakMap<Holders, Order>();
 
   constructor(options: HolderOrderOptions) {
     this.#o = options;
@@ -33,13 +50,28 @@ export class HolderOrder {
   }
 
   /** The other holders that are worth asking, the best first. */
-  of(state: ControlState, shard: Shard, holders: Holders): readonly string[] {
-    const nowMs = this.#o.world.clock.monotonicMs();
-    const kept = this.#kept.get(holders);
-    if (kept && kept.untilMs > nowMs) return kept.nodes;
-    const nodes = this.#sorted(state, shard, holders);
-    this.#kept.set(holders, { untilMs: nowMs + KEPT_MS, nodes });
-    return nodes;
+  of(state: ControlState, shard: Shard, holders: Holders, isRead = false): readonly string[] {
+    const { clock, rng } = this.#o.world;
+    const nowMs = clock.monotonicMs();
+    let order = this.#kept.get(holders);
+    if (!order || order.untilMs <= nowMs) {
+      order = { untilMs: nowMs + KEPT_MS, ...this.#sorted(state, shard, holders) };
+      this.#kept.set(holders, order);
+    }
+    const { nodes, weights } = order;
+    if (!isRead || weights.length < 2) return nodes;
+    let left = rng.unit() * weights.reduce((sum, weight) => sum + weight);
+    const at = weights.findIndex((weight) => {
+      left -= weight;
+      return left < 0;
+    });
+    return at <= 0 ? nodes : [...nodes.slice(at), ...nodes.slice(0, at)];
+  }
+
+  /** Reports are seconds old. With shares in inverse proportion to the load, two nodes would take turns at being overloaded. */
+  #weightOf(node: string): number {
+    const shards = [...(this.#o.reports.of(node)?.shards.values() ?? [])];
+    return 1 / Math.sqrt(shards.reduce((sum, { reads, writes }) => sum + reads + writes, IDLE_RATE));
   }
 
   failed(node: string, reason: string): void {
@@ -53,20 +85,31 @@ export class HolderOrder {
     this.#pauses.succeeded(node);
   }
 
-  #sorted({ members }: ControlState, shard: Shard, { holds, change }: Holders): string[] {
+  #sorted({ members, sharding }: ControlState, shard: Shard, { holds, change }: Holders): Omit<Order, "untilMs"> {
     const { node: self, region, readiness } = this.#o.everywhere;
     const peers = new Map(readiness.peers().map((peer) => [peer.node as string, peer]));
+    // Nodes of one region count as equally near, or chance in the measurements would choose among them.
+    const rttToMs = (other: string | undefined): number =>
+      Math.min(
+        ...holds.map((node) => (members.get(node)?.region === other && peers.get(node)?.rttMs) || UNKNOWN_RTT_MS),
+      );
     const ranked = holds.flatMap((node) => {
       const peer = peers.get(node);
       const [isPaused, isDown] = [this.#pauses.leftMs(node) > 0, peer?.isUp === false];
-      if (node === self || (isPaused && isDown)) return [];
+      // The link for data dials all the time, so no request need wait for a node that has failed and is still away.
+      if (node === self || (isDown && this.#pauses.waiting(node) !== null)) return [];
       const isUnwell = isDown || (peer?.grayReasons().length ?? 0) > 0;
       const isLeaving = change?.node === node || members.get(node)?.state === "maintenance";
-      const distance = members.get(node)?.region === region ? -1 : Math.round((peer?.rttMs ?? 1_000) / RTT_STEP_MS);
+      const its = members.get(node)?.region;
+      const distance = its === region ? -1 : Math.round(rttToMs(its) / RTT_STEP_MS);
       const rank = [Number(isPaused || isUnwell), distance, Number(isLeaving), fnv1a(utf8(`${node} ${shard.name}`))];
       return [{ node, rank }];
     });
-    return ranked.sort((a, b) => compareRanks(a.rank, b.rank)).map(({ node }) => node);
+    const [best] = ranked.sort((a, b) => compareRanks(a.rank, b.rank));
+    const isEqual = ({ rank }: (typeof ranked)[number]): boolean =>
+      compareRanks(rank.slice(0, -1), best?.rank ?? []) === 0;
+    const weights = sharding?.reads === "by-load" ? ranked.filter(isEqual).map(({ node }) => this.#weightOf(node)) : [];
+    return { nodes: ranked.map(({ node }) => node), weights };
   }
 }
 

@@ -34,6 +34,8 @@ export interface Question extends Message {
   readonly kind: string;
   /** True if the next holder may be asked when a link breaks before the answer has begun. */
   readonly mayRepeat: boolean;
+  /** True if the question may go to any near holder, to spread the load. */
+  readonly isRead?: boolean;
   /** Asks only this holder, also if it is not ready. */
   readonly node?: string | undefined;
 }
@@ -110,7 +112,7 @@ export class SendingOn {
     if (!state || !holders || state.sharding?.mapVersion !== round.mapVersion) throw new Moved();
     const here = (question.node ?? self) === self ? shards.find(shard.number) : undefined;
     if (here && (needsReady ? here.isReady : here.isServing)) return { here };
-    const others = question.node === undefined ? order.of(state, shard, holders) : [question.node];
+    const others = question.node === undefined ? order.of(state, shard, holders, question.isRead) : [question.node];
     for (const node of others) {
       if (node === self || (refusals.get(node) ?? "not-ready") !== "not-ready") continue;
       const reached = await this.#askOne(node, shard, question, round);

@@ -9,7 +9,7 @@ import { toJson, type View } from "../../call/json.ts";
 import { ProblemError } from "../../call/problem.ts";
 import { JSON_TYPE } from "../../call/values.ts";
 import { type Addressed, type Answer, wholeOf } from "../carried.ts";
-import type { ShardCalls } from "../shard-calls.ts";
+import type { Asking, ShardCalls } from "../shard-calls.ts";
 
 /** The replicas in which a call looks for conflicts. */
 export interface Scope {
@@ -42,8 +42,8 @@ export function lackingView({ elsewhere }: Scope, missing: ReadonlySet<string>):
 }
 
 /** The JSON that one replica answers. Throws the replica's problem as if it were this node's. */
-export async function jsonFrom<T>(calls: ShardCalls, shard: Shard, asked: Addressed): Promise<T> {
-  const answer = await calls.ask(shard, asked);
+export async function jsonFrom<T>(calls: ShardCalls, shard: Shard, asked: Addressed, asking?: Asking): Promise<T> {
+  const answer = await calls.ask(shard, asked, asking);
   await mustBeAnswered(answer);
   return JSON.parse(await textOf(answer)) as T;
 }

@@ -1,9 +1,9 @@
 import { fromUtf8 } from "../../../kernel/bytes.ts";
 import type { Shard } from "../../../placement/map.ts";
-import { isPassing } from "../../../replication/terms/passing.ts";
+import { isPassing } from "../../../replication/api.ts";
 import type { Push } from "../../api/event-queue.ts";
 import { RawJson } from "../../call/json.ts";
-import { linesOf } from "../../call/lines.ts";
+import { linesOf, OF_NODE } from "../../call/lines.ts";
 import { type Addressed, responseOf } from "../carried.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import { mustBeAnswered } from "./asking.ts";
@@ -74,7 +74,7 @@ export class MergedEvents {
     followed.cancel = () => void reader.cancel().catch(() => {}); // the stream had ended by itself
     if (followed.isStopped) return followed.cancel();
     let name = "";
-    for await (const lines of linesOf({ getReader: () => reader }, LINE_BYTES_MAX))
+    for await (const lines of linesOf({ getReader: () => reader }, LINE_BYTES_MAX, OF_NODE))
       for (const { bytes } of lines) {
         const line = bytes ? fromUtf8(bytes) : "";
         if (line.startsWith("event: ")) name = line.slice("event: ".length);

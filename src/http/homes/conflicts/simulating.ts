@@ -4,7 +4,7 @@ import { baseHeaders } from "../../api/api.ts";
 import { readBody } from "../../call/body.ts";
 import { integerOf, parseQuery } from "../../call/call.ts";
 import { RawJson, type View } from "../../call/json.ts";
-import { linesOf } from "../../call/lines.ts";
+import { linesOf, OF_NODE } from "../../call/lines.ts";
 import { type Addressed, type Answer, callWith, responseOf } from "../carried.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Way } from "../way.ts";
@@ -65,7 +65,7 @@ async function* differences(
     const answer = await calls.ask(shard, asked, { mayRepeat: true });
     await mustBeAnswered(answer);
     let last: string | null = null;
-    for await (const lines of linesOf(responseOf(answer).body ?? new ReadableStream(), LINE_BYTES_MAX))
+    for await (const lines of linesOf(responseOf(answer).body ?? new ReadableStream(), LINE_BYTES_MAX, OF_NODE))
       for (const { bytes } of lines) {
         if (last !== null) yield last;
         last = bytes && fromUtf8(bytes);

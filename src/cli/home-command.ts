@@ -1,0 +1,226 @@
+import { Command, Option } from "commander";
+import { type Context, contextOf, withExamples } from "./context.ts";
+import { CliError, EXIT } from "./exit.ts";
+import { formatBytes, formatCount } from "./format.ts";
+import { writeHeaders } from "./write-options.ts";
+
+interface ShardView {
+  readonly shard: string;
+  readonly holds: readonly string[];
+  readonly ready: readonly string[];
+  readonly wanted: number;
+  readonly converged: boolean | null;
+  readonly bytes: number;
+  readonly records: number;
+  readonly change?: { readonly kind: string; readonly node: string; readonly waits: string | null };
+}
+
+interface HomeView {
+  readonly home: string;
+  readonly buckets: readonly string[];
+  readonly moved: readonly string[];
+  readonly regions: Readonly<Record<string, number | "all">>;
+  readonly shards: number;
+  readonly outside: string;
+  readonly bytes: number;
+  readonly records: number;
+  readonly holders: readonly ShardView[];
+}
+
+interface SetOptions {
+  readonly regions?: string;
+  readonly buckets?: string;
+  readonly shards?: string;
+  readonly outside?: string;
+  readonly together?: string;
+  readonly reason?: string;
+}
+
+const REASON = ["--reason <text>", "the reason for the change, which is stored with it"] as const;
+/** Holders make a folder for each shard before the node answers. */
+const SET_MS = 20_000;
+
+/** `starling home`: says in which regions buckets live, and on how many nodes. */
+export function homeCommand(): Command {
+  return new Command("home")
+    .description("keep buckets in some regions, or spread them over more nodes than one disk allows")
+    .addCommand(listCommand())
+    .addCommand(setCommand())
+    .addCommand(removeCommand())
+    .addCommand(loadCommand());
+}
+
+const pathOf = (home: string): string => `/cluster/homes/${encodeURIComponent(home)}`;
+
+function listCommand(): Command {
+  const command = new Command("ls")
+    .description("list the homes; for one home, list its shards with their holders")
+    .argument("[home]")
+    .action(async (home: string | undefined, _options, self: Command) => {
+      const context = contextOf(self);
+      const { out, client } = context;
+      if (home !== undefined) {
+        const view = await client.get<HomeView>(pathOf(home));
+        out.result(view, () => showShards(context, view));
+        return;
+      }
+      const answer = await client.get<{ homes: readonly HomeView[]; advice: readonly string[] }>("/cluster/homes");
+      out.result(answer, () => {
+        showHomes(context, answer.homes);
+        for (const line of answer.advice) out.note(line);
+      });
+    });
+  return withExamples(command, ["all of them", "home ls"], ["shard by shard", "home ls eu"]);
+}
+
+function regionsText({ regions }: HomeView): string {
+  return Object.entries(regions)
+    .map(([region, copies]) => `${region}=${copies}`)
+    .join(",");
+}
+
+function bucketsText({ buckets, moved }: HomeView): string {
+  return [...buckets.map((prefix) => `${prefix}*`), ...moved].join(" ") || "none";
+}
+
+function showHomes({ out }: Context, homes: readonly HomeView[]): void {
+  out.table(
+    ["home", "buckets", "copies", "shards", "outside", "records", "one copy", "state"],
+    homes.map((home) => {
+      const states = new Set(home.holders.map(stateText));
+      const state = states.size > 1 ? [...states].filter((one) => one !== "equal") : [...states];
+      const figures = [formatCount(home.records), formatBytes(home.bytes)];
+      return [home.home, bucketsText(home), regionsText(home), home.shards, home.outside, ...figures, state.join(", ")];
+    }),
+  );
+}
+
+function stateText({ ready, wanted, converged, change }: ShardView): string {
+  if (ready.length === 0) return "no holder is ready";
+  if (change) return "holders change";
+  if (ready.length < wanted) return "short of copies";
+  return converged ? "equal" : "changes are under way";
+}
+
+function showShards({ out }: Context, { holders }: HomeView): void {
+  out.table(
+    ["shard", "holders", "records", "size", "state"],
+    holders.map((one) => {
+      const { shard, holds, ready, records, bytes, change } = one;
+      const nodes = holds.map((node) => (ready.includes(node) ? node : `(${node})`)).join(" ");
+      const changing = change && `${change.node} is ${change.kind}${change.waits ? `: ${change.waits}` : ""}`;
+      return [shard, nodes, formatCount(records), formatBytes(bytes), changing ?? stateText(one)];
+    }),
+  );
+  if (holders.some(({ holds, ready }) => ready.length < holds.length))
+    out.note("Holders in brackets have not said lately that they are ready.");
+}
+
+function setCommand(): Command {
+  const command = new Command("set")
+    .description("make a home, or change it; what you leave out stays as it is")
+    .argument("<home>", "the name of the home")
+    .option("--regions <list>", "the copies in each region: eu=3,us=2, or eu=all for each node there")
+    .option("--buckets <list>", "the beginnings of the names of its buckets: eu-,invoices")
+    .option(
+      "--shards <n>",
+      "a power of two, about twice the nodes that a region will ever have; 16 if left out. It can't change",
+    )
+    .addOption(
+      new Option("--outside <how>", "what nodes of other regions do with a request").choices(["send-on", "refuse"]),
+    )
+    .option("--together <text>", "keys that are equal up to this text share a shard, such as /. It can't change")
+    .option(...REASON)
+    .action(async (home: string, options: SetOptions, self: Command) => {
+      const { out, client } = contextOf(self);
+      const more = { headers: writeHeaders(options), patienceMs: 2 * SET_MS };
+      const path = `${pathOf(home)}?timeoutMs=${SET_MS}`;
+      const view = await client.json<HomeView & { waitingFor: readonly string[] }>(
+        "PUT",
+        path,
+        requestOf(options),
+        more,
+      );
+      out.result(view, () => {
+        out.line(
+          `home ${view.home} has the buckets ${bucketsText(view)}, in ${view.shards} shards with copies ${regionsText(view)}`,
+        );
+        if (view.waitingFor.length > 0) out.note(`not ready yet: ${view.waitingFor.join(", ")}`);
+      });
+    });
+  return withExamples(
+    command,
+    ["keep buckets in the EU", "home set eu --regions eu=3 --buckets eu- --outside refuse"],
+    ["more data than one disk has", "home set large --regions eu=2,us=2 --buckets events --shards 64"],
+  );
+}
+
+function requestOf({ regions, buckets, shards, outside, together }: SetOptions): object {
+  const listed = (text: string): string[] => text.split(",").flatMap((one) => one.trim() || []);
+  if (shards !== undefined && !/^\d{1,6}$/.test(shards))
+    throw new CliError(EXIT.usage, "--shards must be a number, such as 16");
+  return {
+    ...(regions !== undefined && { regions: copiesOf(listed(regions)) }),
+    // `home ls` writes a star after each beginning.
+    ...(buckets !== undefined && { buckets: listed(buckets).map((prefix) => prefix.replace(/\*$/, "")) }),
+    ...(shards !== undefined && { shards: Number(shards) }),
+    ...(outside !== undefined && { outside }),
+    ...(together !== undefined && { together }),
+  };
+}
+
+function copiesOf(pairs: readonly string[]): Record<string, number | string> {
+  const copies = new Map<string, number | string>();
+  for (const pair of pairs) {
+    const [, region, count] = /^([^=]+)=(\d{1,3}|all)$/.exec(pair) ?? [];
+    if (region === undefined || count === undefined)
+      throw new CliError(EXIT.usage, `--regions takes a region with its copies, such as eu=3 or eu=all, not ${pair}`);
+    if (copies.has(region)) throw new CliError(EXIT.usage, `--regions names ${region} twice`);
+    copies.set(region, count === "all" ? count : Number(count));
+  }
+  return Object.fromEntries(copies);
+}
+
+function removeCommand(): Command {
+  const command = new Command("rm")
+    .description("remove a home that has no records")
+    .argument("<home>")
+    .option(...REASON)
+    .action(async (home: string, options: SetOptions, self: Command) => {
+      const { out, client } = contextOf(self);
+      await client.request("DELETE", pathOf(home), { headers: writeHeaders(options) });
+      out.result({ home, removed: true }, () => out.line(`home ${home} is removed`));
+    });
+  return withExamples(command, ["once its buckets are empty", "home rm eu"]);
+}
+
+interface LoadView {
+  readonly shards?: readonly (Pick<ShardView, "shard" | "holds" | "bytes"> &
+    Record<"readsPerSecond" | "writesPerSecond", number>)[];
+  readonly hotKeys?: readonly { readonly path: string; readonly shard: string; readonly requestsPerSecond: number }[];
+}
+
+function loadCommand(): Command {
+  const command = new Command("load")
+    .description("list the busiest shards and keys of the last seconds")
+    .action(async (_options, self: Command) => {
+      const { out, client } = contextOf(self);
+      const { shards = [], hotKeys = [] } = await client.get<LoadView>("/cluster/load");
+      out.result({ shards, hotKeys }, () => {
+        out.table(
+          ["shard", "holders", "reads/s", "writes/s", "size"],
+          shards.map((one) => [
+            ...[one.shard, one.holds.join(" ")],
+            ...[formatCount(one.readsPerSecond), formatCount(one.writesPerSecond), formatBytes(one.bytes)],
+          ]),
+        );
+        if (hotKeys.length === 0) return;
+        out.line();
+        out.table(
+          ["key", "shard", "requests/s, at least"],
+          hotKeys.map(({ path, shard, requestsPerSecond }) => [path, shard, formatCount(requestsPerSecond)]),
+        );
+      });
+    });
+  return withExamples(command, ["where the load is", "home load"]);
+}

@@ -1,0 +1,136 @@
+import type { Status } from "../answers.ts";
+import { useAsked, type Watched } from "../node.ts";
+import { Table, Terminal, Waiting } from "../parts.tsx";
+import { sizeText } from "./last-hour.tsx";
+import { grouped } from "./overview.tsx";
+
+interface ShardView {
+  readonly shard: string;
+  readonly holds: readonly string[];
+  readonly ready: readonly string[];
+  readonly wanted: number;
+  readonly bytes: number;
+  readonly records: number;
+  readonly change?: { readonly kind: "coming" | "going"; readonly node: string; readonly waits: string | null };
+}
+
+interface HomeView {
+  readonly home: string;
+  readonly buckets: readonly string[];
+  readonly moved: readonly string[];
+  readonly regions: Readonly<Record<string, number | "all">>;
+  readonly outside: "send-on" | "refuse";
+  readonly bytes: number;
+  readonly records: number;
+  readonly holders: readonly ShardView[];
+}
+
+interface LoadView {
+  readonly shards?: readonly {
+    readonly shard: string;
+    readonly readsPerSecond: number;
+    readonly writesPerSecond: number;
+  }[];
+  readonly hotKeys?: readonly { readonly path: string; readonly shard: string; readonly requestsPerSecond: number }[];
+}
+
+const HOMES_MS = 2_000;
+const LOAD_MS = 5_000;
+
+export function Homes({ status }: { status: Watched<Status> }) {
+  const { data, problem } = useAsked<{ homes: readonly HomeView[]; advice: readonly string[] }>(
+    "/cluster/homes",
+    HOMES_MS,
+  );
+  const load = useAsked<LoadView>("/cluster/load", LOAD_MS).data ?? {};
+  if (!data) return <Waiting problem={problem} />;
+  const { homes, advice } = data;
+  return (
+    <>
+      <h1>
+        {homes.length === 0 ? "Every node holds all data" : homes.length === 1 ? "1 home" : `${homes.length} homes`}
+      </h1>
+      {homes.length === 0 && (
+        <p>
+          A home keeps buckets in some regions, or spreads them over several nodes:{" "}
+          <code>starling home set eu --regions eu=3 --buckets eu-</code>
+        </p>
+      )}
+      {advice.map((line) => (
+        <p key={line} class="unsure">
+          {line}
+        </p>
+      ))}
+      {homes.map((home) => (
+        <Home key={home.home} home={home} nodes={status.data?.nodes ?? []} load={load} />
+      ))}
+      {!!load.hotKeys?.length && <HotKeys keys={load.hotKeys} />}
+      <Terminal path="/cluster/homes" command="home ls" />
+    </>
+  );
+}
+
+function Home({ home, nodes, load }: { home: HomeView; nodes: Status["nodes"]; load: LoadView }) {
+  const inside = nodes
+    .filter(({ region }) => region !== null && Object.hasOwn(home.regions, region))
+    .map(({ id }) => id);
+  const columns = [...new Set([...inside, ...home.holders.flatMap(({ holds }) => holds)])];
+  const buckets = [...home.buckets.map((prefix) => `${prefix}…`), ...home.moved].join(", ") || "none";
+  const copies = Object.entries(home.regions).map(([region, count]) => `${count} in ${region}`);
+  const figures = ["records", "size", "requests/s"];
+  return (
+    <>
+      <h2>{home.home}</h2>
+      <p>
+        Buckets: {buckets}. Copies: {copies.join(", ")}. {grouped(home.records)} records, {sizeText(home.bytes)} in one
+        copy. Nodes of other regions {home.outside === "refuse" ? "refuse requests" : "send requests on"}.
+      </p>
+      <Table heads={["shard", ...columns, ...figures]} numbers={figures} label={`Shards of ${home.home}`}>
+        {home.holders.map((shard) => {
+          const busy = load.shards?.find((one) => one.shard === shard.shard);
+          return (
+            <tr key={shard.shard}>
+              <th scope="row" class={shard.ready.length < shard.wanted ? "bad" : undefined}>
+                {shard.shard}
+              </th>
+              {columns.map((node) => (
+                <Holder key={node} shard={shard} node={node} />
+              ))}
+              <td class="number">{grouped(shard.records)}</td>
+              <td class="number">{sizeText(shard.bytes)}</td>
+              <td class="number">{busy ? grouped(Math.round(busy.readsPerSecond + busy.writesPerSecond)) : "–"}</td>
+            </tr>
+          );
+        })}
+      </Table>
+    </>
+  );
+}
+
+function Holder({ shard: { holds, ready, change }, node }: { shard: ShardView; node: string }) {
+  if (change?.node === node)
+    return (
+      <td class="unsure" title={change.waits ?? undefined}>
+        {change.kind}
+      </td>
+    );
+  if (!holds.includes(node)) return <td />;
+  return ready.includes(node) ? <td class="good">holds</td> : <td class="bad">not ready</td>;
+}
+
+function HotKeys({ keys }: { keys: NonNullable<LoadView["hotKeys"]> }) {
+  return (
+    <>
+      <h2>Hottest keys</h2>
+      <Table heads={["key", "shard", "requests/s"]} numbers={["requests/s"]} label="Hottest keys">
+        {keys.map(({ path, shard, requestsPerSecond }) => (
+          <tr key={path}>
+            <th scope="row">{path}</th>
+            <td>{shard}</td>
+            <td class="number">{grouped(Math.round(requestsPerSecond))}</td>
+          </tr>
+        ))}
+      </Table>
+    </>
+  );
+}

@@ -1,0 +1,126 @@
+import type { HomeFigures } from "../../observability/seen.ts";
+import { allStandings, type ReportOf, type Standing } from "../../placement/load/standing.ts";
+import { type Advice, adviceFor } from "../../placement/planning/advice.ts";
+import type { View } from "../call/json.ts";
+import type { HttpDeps } from "../deps.ts";
+
+// What status and health say about the shards of homes.
+
+type Deps = Pick<HttpDeps, "placement" | "plane">;
+
+/** The most shards that a sentence names. */
+const NAMED_MAX = 8;
+
+export function reportsAt({ placement }: Deps): ReportOf {
+  return (node) => placement?.reports.freshOf(node);
+}
+
+/** The data that every node holds, then the shards that this node serves. */
+export function replicasOf({ replica, placement }: Pick<HttpDeps, "replica" | "placement">): HttpDeps["replica"][] {
+  const served = placement?.shards.all.filter(({ isServing }) => isServing) ?? [];
+  return [replica, ...served.map((held) => held.replica)];
+}
+
+export function standingsAt(deps: Deps): Standing[] {
+  const { state } = deps.plane;
+  return state ? allStandings(state, reportsAt(deps)) : [];
+}
+
+/** What the homes need from an operator soon. */
+export function adviceAt(deps: Deps): readonly string[] {
+  return neededAt(deps).map(({ message }) => message);
+}
+
+function neededAt({ plane, placement }: Deps): readonly Advice[] {
+  return plane.state && placement ? adviceFor(plane.state, placement.reports) : [];
+}
+
+/** What `/metrics` says about homes; undefined in a cluster that never had one. */
+export function homeFigures(deps: Deps): HomeFigures | undefined {
+  const { placement, plane } = deps;
+  if (!placement || !plane.state?.sharding) return undefined;
+  const { shards } = placement;
+  const { changing = 0, shortOfCopies = 0 } = shardsSummary(deps) ?? {};
+  return {
+    ...{ changing, shortOfCopies, writes: shards.writes, held: shards.all.length, notReady: shards.notReady().length },
+    replicas: shards.all.map(({ replica }) => replica),
+    needingNodes: new Set(neededAt(deps).map(({ home }) => home)).size,
+  };
+}
+
+type Summary = Record<"homes" | "shards" | "records" | "changing" | "shortOfCopies", number> & { converged: boolean };
+
+/** The figures of all homes together; undefined in a cluster without homes. */
+export function shardsSummary(deps: Deps): Summary | undefined {
+  const all = standingsAt(deps);
+  if (all.length === 0) return undefined;
+  const counted = (isSo: (one: Standing) => boolean): number => all.filter(isSo).length;
+  return {
+    homes: deps.plane.state?.homes.size ?? 0,
+    shards: all.length,
+    records: all.reduce((sum, { records }) => sum + records, 0),
+    changing: counted(({ holders }) => holders.change !== undefined),
+    shortOfCopies: counted(({ ready, wanted }) => ready.length < wanted),
+    converged: all.every((one) => isSameNow(deps, one)),
+  };
+}
+
+/** The holders' reports are some seconds old, but this node knows its own digest. */
+function isSameNow({ placement }: Deps, { shard, holders, isSame }: Standing): boolean {
+  const held = placement?.shards.find(shard.number);
+  if (isSame !== true || !held?.isServing) return isSame === true;
+  const told = placement?.reports.of(holders.holds[0] ?? "")?.shards.get(shard.number);
+  return told?.digest === held.replica.status().digest;
+}
+
+/** The shards of which this node has a folder; undefined in a cluster without homes. */
+export function ownShardsView({ placement, plane }: Deps): View | undefined {
+  if (!placement || !plane.state?.sharding) return undefined;
+  return placement.shards.all.map(({ shard, role, replica, isReady }) => {
+    const { digest, records, behindEntries } = replica.status();
+    const waits = placement.shards.waits.get(shard.name) ?? null;
+    return { shard: shard.name, role, ready: isReady, digest, records, behindEntries, waits };
+  });
+}
+
+interface Finding {
+  readonly ok: boolean;
+  readonly detail: string;
+}
+
+/** The health of the shards that this node holds. */
+export function shardsFinding({ placement, plane }: Deps): Finding | null {
+  if (!placement || !plane.state?.homes.size) return null;
+  const { shards } = placement;
+  const late = shards.notReady().map(({ name }) => name);
+  if (late.length > 0)
+    return { ok: false, detail: `not ready: ${named(late)} (${shards.waits.get(late[0] ?? "") ?? "opening"})` };
+  const damaged = shards.all.filter(({ replica }) =>
+    replica.status().partitions.some(({ damagedLeaves }) => damagedLeaves > 0),
+  );
+  if (damaged.length === 0) return { ok: true, detail: `${shards.all.length} here, all ready` };
+  return {
+    ok: false,
+    detail: `damaged leaves in ${named(damaged.map(({ shard }) => shard.name))}: POST /cluster/repair`,
+  };
+}
+
+/** The health of all homes, by what the holders have reported. */
+export function homesFinding(deps: Deps): Finding | null {
+  const all = standingsAt(deps);
+  if (all.length === 0) return null;
+  const names = (isSo: (one: Standing) => boolean): string[] => all.filter(isSo).map(({ shard }) => shard.name);
+  const none = names(({ ready }) => ready.length === 0);
+  const short = names(({ ready, wanted }) => ready.length > 0 && ready.length < wanted);
+  const wrong = [
+    ...(none.length > 0 ? [`no holder is ready of ${named(none)}`] : []),
+    ...(short.length > 0 ? [`too few holders are ready of ${named(short)}`] : []),
+    ...adviceAt(deps),
+  ];
+  return { ok: wrong.length === 0, detail: wrong.join("; ") || `all ${all.length} shards have their copies` };
+}
+
+function named(names: readonly string[]): string {
+  const more = names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : "";
+  return names.slice(0, NAMED_MAX).join(", ") + more;
+}

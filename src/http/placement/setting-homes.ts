@@ -1,0 +1,185 @@
+import { z } from "@hono/zod-openapi";
+import type { Result } from "../../control/apply.ts";
+import {
+  copiesSchema,
+  EVERYWHERE_NAME,
+  type Home,
+  type HomeMap,
+  type HomeSettings,
+  homeName,
+  homeOf,
+  homeSettingsSchema,
+  SHARDS_USUAL,
+} from "../../control/homes.ts";
+import { name } from "../../control/schemas.ts";
+import { type ControlState, needsLevel } from "../../control/state.ts";
+import { compareText } from "../../kernel/bytes.ts";
+import type { Counted } from "../../placement/load/census.ts";
+import { firstHolders } from "../../placement/planning/first-holders.ts";
+import { type Api, baseHeaders, jsonResponse } from "../api/api.ts";
+import {
+  type Ask,
+  agree,
+  checkWrite,
+  elsewhere,
+  readSmallJson,
+  stateOf,
+  timeoutOf,
+  versionTag,
+  wishOf,
+} from "../api/control.ts";
+import type { Call } from "../call/call.ts";
+import { check } from "../call/check.ts";
+import { ProblemError } from "../call/problem.ts";
+import { homeIn, homeView } from "./homes.ts";
+
+const { buckets, shards, outside, together } = homeSettingsSchema.shape;
+export const homeRequest = z.strictObject({
+  buckets: buckets.exactOptional(),
+  regions: z.record(name, copiesSchema).exactOptional(),
+  shards: shards.exactOptional(),
+  outside: outside.exactOptional(),
+  together: together.exactOptional(),
+});
+
+/** A member that has just started may not have opened its shards yet. */
+const OPEN_MS = 2_000;
+const REQUEST_BYTES = 8_192;
+const NEW_HOME = { buckets: [], regions: [], shards: SHARDS_USUAL, outside: "send-on", together: null } as const;
+
+/** `PUT /cluster/homes/{name}`: what the request leaves out stays as it is. The answer comes when all members know the home, so that the
+ *  next write is right at every node. `waitingFor` names the members that were not ready in time. */
+export async function putHome(api: Api, call: Call, id: string): Promise<Response> {
+  checkWrite(call);
+  const other = elsewhere(api, call);
+  if (other) return other;
+  const home = check(homeName, id, "bad-home");
+  const asked = check(homeRequest, await readSmallJson(call, REQUEST_BYTES), "bad-home");
+  needsLevel(stateOf(api), 3, "homes");
+  const state = await api.plane.read(timeoutOf(call));
+  const old = state.homes.get(home);
+  const version = await setHome(api, call, state, home, settingsOf(asked, old));
+  const members = await censusOf(api, stateOf(api), timeoutOf(call));
+  const waitingFor = [...members].flatMap(([node, told]) =>
+    told && told.version >= version && told.isReady ? [] : [node],
+  );
+  const now = stateOf(api);
+  const view = { ...homeView(api, now, homeIn(now, home)), waitingFor };
+  return jsonResponse(api, call, view, { headers: { etag: versionTag(version) } });
+}
+
+function settingsOf(
+  { regions: asked, ...rest }: z.infer<typeof homeRequest>,
+  old: Readonly<Home> | undefined,
+): HomeSettings {
+  const { buckets, regions, shards, outside, together } = old ?? NEW_HOME;
+  const listed = asked ? Object.entries(asked).map(([region, copies]) => ({ region, copies })) : [...regions];
+  if (listed.length === 0)
+    throw new ProblemError("bad-home", 'name the regions of the home, each with its copies: {"regions": {"eu": 3}}');
+  listed.sort((a, b) => compareText(a.region, b.region));
+  return check(homeSettingsSchema, { buckets, shards, outside, together, ...rest, regions: listed }, "bad-home");
+}
+
+/** @returns the version that the change has made */
+async function setHome(
+  api: Api,
+  call: Call,
+  state: ControlState,
+  home: string,
+  settings: HomeSettings,
+): Promise<number> {
+  const old = state.homes.get(home);
+  mustHaveNodes(state, settings, old);
+  const ask: Ask = { kind: "set-home", home, settings, holders: old ? [] : firstHolders(state, settings) };
+  mustBeTaken(api.plane.preview(wishOf(api, call, ask, old?.version ?? 0)));
+  if (String(settings.buckets) !== String(old?.buckets ?? [])) {
+    const next = {
+      ...state,
+      homes: new Map(state.homes).set(home, { first: 0, holders: [], version: 0, home, ...settings }),
+    };
+    mustStayWhereTheyAre(await bucketsOfAll(api, state), state, next);
+  }
+  return agree(api, call, ask, old?.version ?? 0);
+}
+
+/** Residency is a wall: a home is not made with fewer copies than it asks for, nor in another region instead. */
+function mustHaveNodes({ members }: ControlState, { regions }: HomeSettings, old: Readonly<Home> | undefined): void {
+  const active = [...members.values()].filter(({ state }) => state === "active");
+  for (const { region, copies } of regions) {
+    if (old?.regions.some((one) => one.region === region && one.copies === copies)) continue;
+    const nodes = active.filter((member) => member.region === region).length;
+    if (nodes >= (copies === "all" ? 1 : copies)) continue;
+    const all = [...new Set(active.map((member) => member.region))].sort().join(", ");
+    const why =
+      nodes === 0
+        ? `no active node is in region ${region}; the regions are ${all}`
+        : `region ${region} has ${nodes} active nodes, and each of ${copies} copies needs a node of its own: ask for fewer, or let nodes join`;
+    throw new ProblemError("too-few-nodes", why, { status: 409 });
+  }
+}
+
+type Buckets = NonNullable<Counted["buckets"]>;
+
+function censusOf({ placement }: Api, state: ControlState, waitMs: number): Promise<Map<string, Counted | null>> {
+  if (!placement) throw new ProblemError("not-found", "this node holds no shards");
+  return placement.census.take(state, waitMs);
+}
+
+/** The buckets of which any member has records. Throws 503 `member-away`. */
+async function bucketsOfAll(api: Api, state: ControlState): Promise<Buckets> {
+  const members = [...(await censusOf(api, state, OPEN_MS))];
+  const away = members.flatMap(([node, told]) => (told?.buckets && told.version >= state.version ? [] : [node]));
+  if (away.length > 0)
+    throw new ProblemError(
+      "member-away",
+      `${away.join(", ")} can't be asked, and may have records of these buckets or go on writing them: try again when all members can be reached, or remove those that are dead`,
+      { status: 503, members: { nodes: away } },
+    );
+  return members.flatMap(([, told]) => told?.buckets ?? []);
+}
+
+/** A change of prefixes moves no data. So records would stay where no request looks for them. */
+function mustStayWhereTheyAre(found: Buckets, before: HomeMap, after: HomeMap): void {
+  const nameIn = (map: HomeMap, bucket: string): string => homeOf(map, bucket)?.home ?? EVERYWHERE_NAME;
+  const all = [...new Set(found.map(({ bucket }) => bucket))].sort();
+  const taken = all.filter((bucket) => nameIn(before, bucket) !== nameIn(after, bucket));
+  const [first] = taken;
+  if (first === undefined) return;
+  const to = nameIn(after, first);
+  const others = taken.length > 1 ? ` (and ${taken.length - 1} more)` : "";
+  throw new ProblemError(
+    "bucket-has-records",
+    `bucket ${first}${others} has records in ${nameIn(before, first)}, and would live in ${to} after this change. Leave its prefix as it is for now, run \`starling move ${first} --to ${to}\`, and change the prefix afterwards`,
+    { status: 409, members: { buckets: taken.slice(0, 100) } },
+  );
+}
+
+/** `DELETE /cluster/homes/{name}`: only an empty home can go. It gives up its buckets first, so that no write arrives after the count. */
+export async function deleteHome(api: Api, call: Call, id: string): Promise<Response> {
+  checkWrite(call);
+  const other = elsewhere(api, call);
+  if (other) return other;
+  const state = await api.plane.read(timeoutOf(call));
+  const old = homeIn(state, id);
+  const ask: Ask = { kind: "set-home", home: old.home, settings: null, holders: [] };
+  mustBeTaken(api.plane.preview(wishOf(api, call, ask)));
+  mustBeEmpty(await bucketsOfAll(api, state), old);
+  const closed = await setHome(api, call, state, old.home, settingsOf({ buckets: [] }, old));
+  mustBeEmpty(await bucketsOfAll(api, stateOf(api)), old);
+  const wish = { ...wishOf(api, call, ask), ifVersion: closed };
+  const version = mustBeTaken(await api.plane.propose(wish, timeoutOf(call)));
+  return new Response(null, { status: 204, headers: { ...baseHeaders(api, call), etag: versionTag(version) } });
+}
+
+/** @returns the version that the change makes */
+function mustBeTaken(result: Result): number {
+  if (!result.ok) throw new ProblemError(result.slug, result.message, { status: result.status });
+  return result.version;
+}
+
+function mustBeEmpty(found: Buckets, { home }: Readonly<Home>): void {
+  const left = [...new Set(found.filter((one) => one.home === home).map(({ bucket }) => bucket))].sort();
+  if (left.length === 0) return;
+  const message = `home ${home} has records in ${left.slice(0, 5).join(", ")}: drop these buckets or move them first`;
+  throw new ProblemError("bucket-has-records", message, { status: 409, members: { buckets: left.slice(0, 100) } });
+}

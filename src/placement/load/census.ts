@@ -1,0 +1,89 @@
+import { z } from "zod";
+import type { ControlState } from "../../control/state.ts";
+import { count, parseBody, text } from "../../peer/frames.ts";
+import { LinkError } from "../../peer/link.ts";
+import type { Replica } from "../../replication/replica.ts";
+import { ignorePassing } from "../../replication/terms/passing.ts";
+import { within } from "../../world/within.ts";
+import type { World } from "../../world/world.ts";
+import type { Shards } from "../holding/shards.ts";
+import { EVERYWHERE } from "../map.ts";
+import type { ClientLinks } from "../sending/client-links.ts";
+
+const KIND = "census";
+const LEARN_MS = 2_000;
+const LOOK_MS = 50;
+
+const questionHead = z.object({ version: count, waitMs: count.max(30_000) });
+const answerHead = z.object({
+  /** The version of the member's state. */
+  version: count,
+  /** True if all shards that the member holds are ready. */
+  isReady: z.boolean(),
+  /** The buckets of which the member has records, in each replica. Null if it couldn't count them. */
+  buckets: z.array(z.object({ home: text, bucket: text })).nullable(),
+});
+export type Counted = z.infer<typeof answerHead>;
+
+export interface CensusOptions {
+  readonly world: World;
+  readonly everywhere: Replica;
+  readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<void> };
+  readonly shards: Shards;
+  readonly links: ClientLinks;
+}
+
+/** Asks each member which buckets it has. A member that was cut off may have the only records of a bucket, so no other node can answer
+ *  for it. Members learn the asking node's state first: from then on they write by that state. */
+export class Census {
+  readonly #o: CensusOptions;
+
+  constructor(options: CensusOptions) {
+    this.#o = options;
+    options.links.serve(KIND, async (channel, first, from) => {
+      const { version, waitMs } = parseBody(questionHead, first.head);
+      const { plane, world } = options;
+      if ((plane.state?.version ?? 0) < version) await within(world, LEARN_MS, plane.learnFrom(from));
+      channel.send({ head: await this.#count(waitMs), isLast: true });
+    });
+  }
+
+  /** By member; null for one that can't be reached.
+   *  @param waitMs how long each member waits for its shards to be ready */
+  async take({ members, version }: ControlState, waitMs = 0): Promise<Map<string, Counted | null>> {
+    const answers = [...members.keys()]
+      .sort()
+      .map(async (node) => [node, await this.#ask(node, version, waitMs)] as const);
+    return new Map(await Promise.all(answers));
+  }
+
+  async #ask(node: string, version: number, waitMs: number): Promise<Counted | null> {
+    if (node === this.#o.everywhere.node) return this.#count(waitMs);
+    try {
+      const channel = await this.#o.links.open(node, KIND, { head: { version, waitMs }, isLast: true });
+      return parseBody(answerHead, (await channel.next()).head);
+    } catch (error) {
+      if (!(error instanceof LinkError)) throw error;
+      return null;
+    }
+  }
+
+  async #count(waitMs: number): Promise<Counted> {
+    const { world, everywhere, shards, plane } = this.#o;
+    const untilMs = world.clock.monotonicMs() + waitMs;
+    while (shards.notReady().length > 0 && world.clock.monotonicMs() < untilMs)
+      await new Promise<void>((resume) => void world.timers.after(LOOK_MS, resume));
+    const version = plane.state?.version ?? 0;
+    const replicas = [{ shard: EVERYWHERE, replica: everywhere }, ...shards.all].map(async ({ shard, replica }) => {
+      // Writes that were admitted by an earlier state are committed first.
+      await replica.alone(async () => {});
+      const own = (await replica.buckets()).filter(({ bucket }) => !bucket.startsWith("$"));
+      return own.map(({ bucket }) => `${shard.home} ${bucket}`);
+    });
+    const found = await Promise.all(replicas).catch(ignorePassing);
+    const buckets = [...new Set(found?.flat())]
+      .map((both) => both.split(" "))
+      .map(([home = "", bucket = ""]) => ({ home, bucket }));
+    return { version, isReady: shards.notReady().length === 0, buckets: found && shards.areOpen ? buckets : null };
+  }
+}

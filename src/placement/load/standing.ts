@@ -1,0 +1,55 @@
+import type { Holders, Home } from "../../control/homes.ts";
+import type { ControlState } from "../../control/state.ts";
+import { type Shard, shardsOf } from "../map.ts";
+import type { NodeReport, ShardReport } from "./reports.ts";
+
+// Pure: how each shard stands, by the table and by what its holders have reported.
+
+/** A node's recent report; undefined if the node is silent. */
+export type ReportOf = (node: string) => NodeReport | undefined;
+
+export interface Standing extends Pick<ShardReport, "bytes" | "records" | "conflicts" | "reads" | "writes"> {
+  readonly shard: Shard;
+  readonly holders: Holders;
+  /** The holders that have lately said that they are ready. */
+  readonly ready: readonly string[];
+  /** How many holders the home asks for. */
+  readonly wanted: number;
+  /** True if all holders have reported the same digest; null if one is silent and the others agree. */
+  readonly isSame: boolean | null;
+}
+
+export function standingsOf(state: ControlState, home: Readonly<Home>, reportOf: ReportOf): Standing[] {
+  const wanted = copiesWanted(state, home);
+  return shardsOf(home).flatMap((shard) => {
+    const holders = home.holders[shard.index];
+    return holders ? [{ shard, holders, wanted, ...toldOf(shard, holders, reportOf) }] : [];
+  });
+}
+
+export function allStandings(state: ControlState, reportOf: ReportOf): Standing[] {
+  return [...state.homes.values()].flatMap((home) => standingsOf(state, home, reportOf));
+}
+
+function copiesWanted({ members }: ControlState, { regions }: Readonly<Home>): number {
+  const nodesIn = (region: string): number =>
+    [...members.values()].filter((one) => one.region === region && ["active", "maintenance"].includes(one.state))
+      .length;
+  return regions.reduce((sum, { region, copies }) => sum + (copies === "all" ? nodesIn(region) : copies), 0);
+}
+
+function toldOf(shard: Shard, { holds }: Holders, reportOf: ReportOf): Omit<Standing, "shard" | "holders" | "wanted"> {
+  const told = holds.flatMap((node) => {
+    const report = reportOf(node)?.shards.get(shard.number);
+    return report ? [{ node, ...report }] : [];
+  });
+  const most = (of: "bytes" | "records" | "conflicts"): number => Math.max(0, ...told.map((one) => one[of]));
+  const sum = (of: "reads" | "writes"): number => told.reduce((all, one) => all + one[of], 0);
+  const digests = new Set(told.map(({ digest }) => digest));
+  return {
+    ...{ bytes: most("bytes"), records: most("records"), conflicts: most("conflicts") },
+    ...{ reads: sum("reads"), writes: sum("writes") },
+    ready: told.filter(({ isReady }) => isReady).map(({ node }) => node),
+    isSame: digests.size > 1 ? false : told.length === holds.length && told.length > 0 ? true : null,
+  };
+}
