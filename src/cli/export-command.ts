@@ -20,8 +20,11 @@ export function exportCommand(): Command {
         ...(bucket === undefined ? {} : { bucket }),
         ...(options.prefix === undefined ? {} : { prefix: options.prefix }),
       });
-      const { body } = await client.request("GET", `/v1/export?${query}`);
+      const { body, headers } = await client.request("GET", `/v1/export?${query}`);
       if (!body) throw new CliError(EXIT.unavailable, "the node sent no records");
+      const leftOut = headers.get("starling-left-out");
+      if (leftOut !== null)
+        out.note(`the export lacks the buckets of home ${leftOut}: only nodes in its regions serve them`);
       const target = await openTarget(options.out, body);
       const progress = new Progress({
         total: 0,

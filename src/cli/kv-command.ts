@@ -232,12 +232,22 @@ function listCommand(): Command {
   );
 }
 
+interface BucketList {
+  readonly buckets: readonly { readonly bucket: string; readonly records: number }[];
+  readonly missing?: readonly string[];
+  readonly leftOut?: readonly string[];
+}
+
 function bucketsCommand(): Command {
   const command = new Command("buckets")
     .description("list the buckets, with the number of records in each")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<{ buckets: readonly { bucket: string; records: number }[] }>("/v1/kv");
+      const answer = await client.get<BucketList>("/v1/kv");
+      const { missing, leftOut } = answer;
+      if (missing) out.note(`the counts lack shard ${missing.join(", ")}: no holder answers`);
+      if (leftOut)
+        out.note(`the list lacks the buckets of home ${leftOut.join(", ")}: only nodes in its regions serve them`);
       out.result(answer, () =>
         out.table(
           ["bucket", "records"],

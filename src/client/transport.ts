@@ -42,6 +42,10 @@ const AWAY_MS = 5_000;
 const LIMITED_MS = 30_000;
 // How long a node waits for missing data of the session, if an older answer is accepted as well.
 const OLDER_AFTER_MS = 200;
+// For this time, a node that doesn't serve a bucket is asked last for that bucket.
+const ELSEWHERE_MS = 60_000;
+// If no node reaches a holder of a shard, all nodes are asked again this often, a second apart.
+const HOLDER_ROUNDS = 3;
 // The number of session tokens that a node accepts in one header.
 const TOKENS_MAX = 16;
 const NAME = "idempotency-key";
@@ -129,19 +133,23 @@ export class Transport {
     return takesName ? this.write(ask) : this.#send(ask, { isRepeatable: false, isWhole: true });
   }
 
-  async #send(ask: Ask, sending: Sending = {}): Promise<Response> {
+  async #send(ask: Ask, sending: Sending = {}, round = 0): Promise<Response> {
     const { isRepeatable = true, maybeAt = new Set(), isWhole = false } = sending;
     // Each answer stands for those that its request carried: a read that must know all is asked until it carried the last.
     const carriesAll = this.#session.length <= TOKENS_MAX || !ask.path.includes("r=session");
     let last: unknown = new StarlingError("no-nodes", "connect needs the address of at least one node", 0);
     // What a node says counts for more than another one's silence.
     let said: StarlingError | null = null;
-    for (const node of this.#inOrder()) {
+    const bucket = /^\/v1\/\w+\/([^/?]+)/.exec(ask.path)?.[1];
+    for (const node of this.#inOrder(bucket)) {
       try {
         const answer = await this.#try(node, ask, isWhole);
         if (!(answer instanceof StarlingError)) return carriesAll ? answer : this.#send(ask, sending);
-        said = answer;
-        if (!isRead(ask) && UNSURE.includes(answer.slug)) maybeAt.add(node);
+        if (answer.status === 421) this.#awayUntilMs.set(`${node} ${bucket}`, Date.now() + ELSEWHERE_MS);
+        if (answer.status !== 421 || !said) said = answer;
+        // A node sends a named write on to the next holder, so one that is lost may have taken it.
+        const isUnsure = UNSURE.includes(answer.slug) || (isRepeatable && answer.slug === "no-holder");
+        if (!isRead(ask) && isUnsure) maybeAt.add(node);
       } catch (error) {
         if (error instanceof StarlingError) throw refusedBy(node, error, maybeAt);
         if (ask.signal?.aborted) throw error;
@@ -151,6 +159,10 @@ export class Transport {
       }
       if (maybeAt.size > 0 && !isRepeatable) break;
     }
+    if (said?.slug === "no-holder" && round < HOLDER_ROUNDS && (isRepeatable || maybeAt.size === 0)) {
+      await pause(1_000, ask.signal);
+      return this.#send(ask, { ...sending, maybeAt }, round + 1);
+    }
     if (maybeAt.size > 0) throw new OutcomeUnknownError(said ?? last);
     if (said ?? last instanceof StarlingError) throw said ?? last;
     // Who stands before the nodes and wants to know who asks goes on wanting that.
@@ -158,10 +170,11 @@ export class Transport {
     throw new StarlingError("no-answer", `no node answers: ${last} ${(last as Error).cause ?? ""}`, status);
   }
 
-  #inOrder(): string[] {
+  #inOrder(bucket: string | undefined): string[] {
     const nowMs = Date.now();
-    const isAway = (node: string): number => Number((this.#awayUntilMs.get(node) ?? 0) > nowMs);
-    return [...this.#options.nodes].sort((a, b) => isAway(a) - isAway(b));
+    const isAway = (name: string): number => Number((this.#awayUntilMs.get(name) ?? 0) > nowMs);
+    const rank = (node: string): number => isAway(node) + 2 * isAway(`${node} ${bucket}`);
+    return [...this.#options.nodes].sort((a, b) => rank(a) - rank(b));
   }
 
   // Returns why it took nothing, where another node may. Throws what no other node would take either.
@@ -198,7 +211,7 @@ export class Transport {
     const isLate = type === "level-not-met" && !isRead(ask);
     const Kind = isLate ? NotYetDurableError : StarlingError;
     const error = new Kind(String(type), String(detail), status, problem);
-    if (!isLate && [500, 503, 504].includes(status)) return error;
+    if (!isLate && [421, 500, 503, 504].includes(status)) return error;
     throw error;
   }
 
@@ -220,8 +233,10 @@ export class Transport {
   // An answer covers what its request had seen, and nothing that came meanwhile.
   #keep(token: string | null, sent: readonly string[]): void {
     if (token === null) return;
-    const others = this.#session.filter((one) => !sent.includes(one) && one !== token);
-    this.#session = [...others, token];
+    // In a cluster with homes, an answer may have a few tokens.
+    const tokens = token.split(", ");
+    const others = this.#session.filter((one) => !sent.includes(one) && !tokens.includes(one));
+    this.#session = [...others, ...tokens];
   }
 }
 

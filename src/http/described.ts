@@ -74,7 +74,7 @@ const OWN_OPERATIONS: Readonly<Record<string, Described>> = {
   "post /v1/batch": { id: "batch", json: data.batchResults, headers: [...SESSION, "Preference-Applied"] },
   "get /v1/receipts/{id}": { id: "getReceipt", json: data.receipt },
   "post /v1/import": { id: "importRecords", json: data.imported },
-  "get /v1/export": { id: "exportRecords" },
+  "get /v1/export": { id: "exportRecords", headers: ["Starling-Left-Out"] },
   "get /v1/explain/{bucket}/{key}": { id: "explainRecord", json: data.explained },
   "get /v1/history/{bucket}/{key}": { id: "getRecordHistory", json: conflicts.history },
   ...conflictsAt("/v1/conflicts", ""),

@@ -95,7 +95,7 @@ function dataRoutes(api: Api): Route[] {
       method: "get",
       path: "/v1/kv/{bucket}",
       summary: "Lists keys in the order of their UTF-8 bytes",
-      query: ["prefix", "delimiter", "limit", "cursor", "values", "r", "timeoutMs"],
+      query: ["prefix", "delimiter", "limit", "cursor", "values", "partial", "r", "timeoutMs"],
       headers: ["Starling-Session"],
       answers: { 200: "a page of keys with type, size and conflict mark, which may be empty; `cursor` goes on" },
       handle,

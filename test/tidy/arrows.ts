@@ -239,6 +239,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/config/types.ts",
     "src/config/units.ts",
     "type src/storage/store.ts",
+    "src/storage/key-order.ts",
     "src/replication/api.ts",
     "type src/replication/terms/owners.ts",
     "src/replication/requests/requests.ts",
@@ -259,6 +260,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "type src/backup/making",
     "src/world/world.ts",
     "src/world/shaping.ts",
+    "src/world/within.ts",
   ],
 
   // Speaks HTTP like any client; reads configuration files, and the log lines of the nodes that `dev` starts.

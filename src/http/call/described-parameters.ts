@@ -61,6 +61,9 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
   }),
   live: flag.openapi({ description: "Sends the rows first, and then each change of them." }),
   limit: z.int().min(1).max(1_000).openapi({ description: "The most items in one page; the default is 100." }),
+  partial: flag.openapi({
+    description: "For a bucket in a home: lists the keys of the shards that answer, and names the others in `missing`.",
+  }),
   prefix: z.string().openapi({ description: "Only keys that begin with this text." }),
   proof: z.string().openapi({
     description:
@@ -128,7 +131,7 @@ export const REQUEST_HEADERS: Readonly<Record<string, z.ZodType>> = {
     .openapi({ description: "A reason, which is stored with the change: UTF-8, at most 256 characters." }),
   "Starling-Session": z.string().openapi({
     description:
-      "The token of your last answer. After several requests at once, send all their tokens, separated by commas, at most 16. The next answer has one token that replaces them.",
+      "The token of your last answer. After several requests at once, send all their tokens, separated by commas, at most 16. The tokens of the next answer replace them.",
   }),
 };
 
@@ -154,11 +157,12 @@ export const ANSWER_HEADERS = {
   "Starling-Context-Omitted": "too-large: the token doesn't fit into a header.",
   "Starling-Durable": "How many owners in each region have the write on disk now: eu=1, us=0.",
   "Starling-Expires": "When the record expires. The header is absent if it never does.",
+  "Starling-Left-Out": "The homes whose buckets the answer lacks, because only nodes of other regions serve them.",
   "Starling-Node": "The node that answered. While the node that you asked is still catching up, this is another node.",
   "Starling-Region": "The region of that node.",
   "Starling-Request-Id": "The id of the request. The log of the node has it, too.",
   "Starling-Session":
-    "Send this token with your next request. With r=session, any node then shows you your own writes.",
+    "Send this token with your next request. With r=session, any node then shows you your own writes. In a cluster with homes it may be a list of up to 4 tokens.",
   "Starling-Session-Omitted": "too-large: continue to use the tokens that you have.",
   "Starling-Staleness":
     "How old the data of this node can be, in ms: the time since this node last had everything that the other owners had. `unknown` until it has heard from all of them.",

@@ -103,10 +103,11 @@ export class ShardCalls {
     );
     const addresses = inside.flatMap(({ id }) => clientAddressOf(api, id) ?? []).map((one) => urlOf(api, one, call));
     const regions = home.regions.map(({ region }) => region);
+    const [first] = addresses.sort();
     throw new ProblemError(
       "lives-elsewhere",
-      `this bucket lives in home ${home.home}, and only nodes in ${regions.join(", ")} serve it: ask one of those`,
-      { status: 421, members: { home: home.home, regions, addresses: addresses.sort() } },
+      `this bucket lives in home ${home.home}, and only nodes in ${regions.join(", ")} serve it: ask one of those${first ? `, such as ${first}` : ""}`,
+      { status: 421, members: { home: home.home, regions, addresses } },
     );
   }
 

@@ -1,0 +1,38 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { runProgram } from "../../src/cli/program.ts";
+
+const notHere = (): never => {
+  throw new Error("this needs a process of its own");
+};
+
+test("commands over all buckets say which homes and shards their result lacks", async () => {
+  const server = createServer((_, response) => {
+    response.setHeader("starling-node", "us1").setHeader("starling-left-out", "eu");
+    response.end(`${JSON.stringify({ buckets: [], missing: ["us.3"], leftOut: ["eu"] })}\n`);
+  });
+  await new Promise<void>((listening) => server.listen(0, "127.0.0.1", listening));
+  const folder = mkdtempSync(join(tmpdir(), "starling-cli-"));
+  const notes = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+  vi.spyOn(process.stdout, "write").mockReturnValue(true);
+  onTestFinished(() => {
+    vi.restoreAllMocks();
+    server.close();
+    rmSync(folder, { recursive: true });
+  });
+  const node = ["--node", `http://127.0.0.1:${(server.address() as AddressInfo).port}`];
+  const parts = { version: "", main: "", runNode: notHere, waitFor: notHere, recover: notHere, openRestoring: notHere };
+  for (const args of [
+    ["kv", "buckets"],
+    ["export", "--out", join(folder, "all.ndjson")],
+  ])
+    expect(await runProgram([process.execPath, "starling", ...args, ...node], parts)).toBe(0);
+  const said = notes.mock.calls.map(([text]) => text).join("");
+  expect(said).toMatch(
+    /counts lack shard us\.3.*list lacks the buckets of home eu.*export lacks the buckets of home eu/s,
+  );
+});
