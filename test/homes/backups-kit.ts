@@ -5,13 +5,14 @@ import type { Plan } from "../../src/backup/restoring/plan.ts";
 import { configFor, Restoring } from "../../src/backup/restoring/restoring.ts";
 import { present } from "../../src/kernel/assert.ts";
 import { startNode } from "../../src/node.ts";
+import { allShards, type Shard } from "../../src/placement/map.ts";
 import type { Target } from "../../src/world/archives.ts";
 import type { World } from "../../src/world/world.ts";
 import { inCluster } from "../plane/clusters.ts";
 import { memoryArchives } from "../sim/archives.ts";
 import { archiveOf } from "../sim/backups.ts";
 import type { SimCluster, SimClusterOptions } from "../sim/cluster.ts";
-import { founded, nodesIn, sendJson } from "../sim/homes.ts";
+import { founded, heldAt, holdersNow, newestState, nodesIn, sendJson } from "../sim/homes.ts";
 
 export const EVERY_MS = 20_000;
 
@@ -32,6 +33,15 @@ export function withBackups(
     await run(c);
   };
   return inCluster(seed, whenFounded, { nodes: nodesIn(counts), tuning, ...options, config });
+}
+
+export const shardsOf = (c: SimCluster): Shard[] => allShards(newestState(c));
+
+export function digestsOf(c: SimCluster): string[] {
+  return shardsOf(c).map((shard) => {
+    const [holder = ""] = holdersNow(c, shard).holds.filter((node) => c.isAlive(node));
+    return present(heldAt(c, holder, shard), "it is settled").replica.status().digest;
+  });
 }
 
 export function placesOf(c: SimCluster, ...regions: string[]): Map<string, Target> {

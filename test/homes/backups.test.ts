@@ -2,26 +2,26 @@ import { describe, expect, it } from "vitest";
 import { verifyCluster } from "../../src/backup/archive/verify-all.ts";
 import { SHARDS_AT_ONCE } from "../../src/backup/making/of-shards.ts";
 import { present } from "../../src/kernel/assert.ts";
-import { allShards, type Shard } from "../../src/placement/map.ts";
+import type { Shard } from "../../src/placement/map.ts";
 import { TargetError } from "../../src/world/archives.ts";
 import type { World } from "../../src/world/world.ts";
-import type { SimCluster } from "../sim/cluster.ts";
-import { heldAt, holdersNow, newestState, runningAt, setHome, settled, takeSteps } from "../sim/homes.ts";
-import { del, get, ops, put } from "../sim/scenarios/kit.ts";
-import { all, archiveIn, backUpNow, EVERY_MS, placesOf, Restorer, withBackups } from "./backups-kit.ts";
+import { heldAt, holdersNow, setHome, settled, takeSteps } from "../sim/homes.ts";
+import { del, ops, put } from "../sim/scenarios/kit.ts";
+import {
+  all,
+  archiveIn,
+  backUpNow,
+  digestsOf,
+  EVERY_MS,
+  placesOf,
+  Restorer,
+  shardsOf,
+  withBackups,
+} from "./backups-kit.ts";
 
 const EU = { buckets: ["b"], regions: { eu: 2 }, shards: 2 };
 const HOUR_MS = 3_600_000;
 const NEWEST = Number.POSITIVE_INFINITY;
-
-const shardsOf = (c: SimCluster): Shard[] => allShards(newestState(c));
-
-function digestsOf(c: SimCluster): string[] {
-  return shardsOf(c).map((shard) => {
-    const [holder = ""] = holdersNow(c, shard).holds.filter((node) => c.isAlive(node));
-    return present(heldAt(c, holder, shard), "it is settled").replica.status().digest;
-  });
-}
 
 /** Lets a test watch or fail each request of a node to a place for backups. */
 function watching(onRequest: (verb: string, name: string) => (() => void) | undefined) {
@@ -205,65 +205,4 @@ describe("the backups of a shard", () => {
       { extras },
     );
   });
-});
-
-describe("a restore with homes", () => {
-  it("tells a home from an earlier one with the same name, and refuses moments at which it can't tell", () =>
-    withBackups(6, { eu: 1 }, async (c) => {
-      const restorer = new Restorer(c);
-      const home = { ...EU, regions: { eu: 1 }, shards: 1 };
-      await setHome(c, "eu", home);
-      await put(c, "eu1", "k", "first");
-      await backUpNow(c, "eu1");
-      const first = { atMs: restorer.nowMs, digests: digestsOf(c) };
-      await backUpNow(c, "eu1");
-      await del(c, "eu1", "k");
-      const betweenMs = restorer.nowMs;
-      const said = { by: "tester", reason: null, ifVersion: null };
-      await runningAt(c, "eu1").plane.propose(
-        { kind: "set-home", home: "eu", settings: null, holders: [], ...said },
-        9_000,
-      );
-      await settled(c);
-      await setHome(c, "eu", home);
-      await put(c, "eu1", "k", "second");
-      await backUpNow(c, "eu1");
-
-      const archive = archiveIn(c, "eu");
-      const restored = async (atMs: number): Promise<string[]> =>
-        Promise.all((await restorer.restoring.planBucket(archive, atMs, "b")).map((plan) => restorer.digestOf(plan)));
-      expect([await restored(first.atMs), await restored(NEWEST)]).toEqual([first.digests, digestsOf(c)]);
-      await expect(restored(betweenMs)).rejects.toThrow("bucket b got another home between the backups of");
-      expect(await verifyCluster(archive, placesOf(c, "eu"), null)).toMatchObject({
-        findings: [],
-        shards: [
-          { shard: "eu.0", number: 1, isRemoved: true },
-          { shard: "eu.0", number: 2, isRemoved: false },
-        ],
-      });
-    }));
-
-  it("offers each shard the last writes of a lost holder, through a node outside", () =>
-    withBackups(7, { eu: 2, us: 1 }, async (c) => {
-      await setHome(c, "eu", EU);
-      await put(c, "eu1", "deleted", 1, "?w=all");
-      await backUpNow(c, "eu1");
-      for (const other of ["eu2", "us1"]) c.kernel.cut("eu1", other);
-      for (let i = 0; i < 6; i++) await put(c, "eu1", `k${i}`, i);
-      await del(c, "eu2", "deleted");
-      expect((await backUpNow(c, "eu1")).state).toBe("done");
-      c.crash("eu1");
-      expect(await get(c, "eu2", "k5")).toBe(404);
-      const offered = await new Restorer(c).restoring.offer(archiveIn(c, "eu"), async (method, path, body) => {
-        const headers = { "content-type": "application/octet-stream" };
-        const answer = await c.request("us1", { method, path, headers, ...(body && { body: new Uint8Array(body) }) });
-        const text = await answer.text();
-        if (answer.status !== 200) throw new Error(text);
-        return new Response(text);
-      });
-      expect(offered).toEqual({ taken: 6, waiting: 0, leftOut: [] });
-      expect([await get(c, "us1", "k0"), await get(c, "us1", "k5"), await get(c, "us1", "deleted")]).toEqual([
-        0, 5, 404,
-      ]);
-    }));
 });

@@ -42,6 +42,7 @@ export async function makeDirectory(
   const { result, ...made } = await makeData(plan, place, {
     ...wishes,
     finally: async (replica) => {
+      if ("shards" in plan) await removeCopies(replica, plan);
       const counters = await countersOf(replica, reopens);
       vectors = replica.written();
       return counters;
@@ -67,6 +68,7 @@ export async function makeShard(plan: ShardPlan, { config, world }: Place, reope
   const { shard } = plan;
   const inFolder = { ...config, node: { ...config.node, dataDir: folderOf(config, shard.name) } };
   const finish = async (replica: Replica): Promise<BoundedCounter[]> => {
+    await removeCopies(replica, plan);
     const counters = await countersOf(replica, reopens);
     if ((await replica.remember(WHOLE_NOTE, "yes")) && (await replica.remember(SHARD_NOTE, markOf(config, shard))))
       return counters;
@@ -75,6 +77,16 @@ export async function makeShard(plan: ShardPlan, { config, world }: Place, reope
   const place = { config: inFolder, world, use: "shard" } as const;
   const { digest, records, waiting, result } = await makeData(plan, place, { finally: finish });
   return { shard: shard.name, digest, records, waiting, counters: present(result, "it was finished") };
+}
+
+async function removeCopies(replica: Replica, { copies }: ShardPlan): Promise<void> {
+  if (copies.size === 0) return;
+  for (const { bucket } of await replica.buckets()) {
+    if (!copies.has(bucket)) continue;
+    let after: string | null = null;
+    do ({ next: after } = await replica.carrying.clear(bucket, after, { attempt: 0, upTo: null }));
+    while (after !== null);
+  }
 }
 
 async function countersOf(replica: Replica, reopens: boolean): Promise<BoundedCounter[]> {

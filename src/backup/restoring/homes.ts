@@ -1,6 +1,5 @@
 import { withKeysFollowing } from "../../control/home-commands.ts";
-import { EVERYWHERE_NAME, type Holders, homeOf, isInside, SHARDS_OF_NODE_MAX } from "../../control/homes.ts";
-import type { Move } from "../../control/moves.ts";
+import { type Holders, homeOf, isInside, SHARDS_OF_NODE_MAX } from "../../control/homes.ts";
 import { type ControlState, sorted } from "../../control/state.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { allShards, EVERYWHERE, type Shard, shardsOf } from "../../placement/map.ts";
@@ -25,13 +24,11 @@ export interface ClusterPlan extends ShardPlan {
   readonly shards: readonly ShardPlan[];
   readonly later: readonly Shard[];
   readonly without: readonly Shard[];
-  /** Moves that were under way at about that time. */
-  readonly moves: readonly Move[];
 }
 
 /** Throws InputError unless the new cluster gets all data, but for the shards that the choice names. */
 export async function planCluster(survey: Survey, choice: Choice): Promise<ClusterPlan> {
-  const { state, next } = survey;
+  const { state } = survey;
   const without = shardsNamed(state, choice.without ?? "");
   const isIn = (some: readonly Shard[], { number }: Shard): boolean => some.some((one) => one.number === number);
   const later = shardsNamed(state, choice.later ?? "").filter((shard) => !isIn(without, shard));
@@ -46,9 +43,8 @@ export async function planCluster(survey: Survey, choice: Choice): Promise<Clust
       `${error.message}. If these backups are lost, --without lets the shards begin empty`,
     );
   });
-  const moves = [...new Map([...(next?.state.moves ?? []), ...state.moves]).values()];
   const newestMs = Math.min(...[everywhere, ...shards].flatMap((plan) => plan?.newestMs ?? []));
-  return { ...(everywhere as ShardPlan), newestMs, shards, later, without, moves };
+  return { ...(everywhere as ShardPlan), newestMs, shards, later, without };
 }
 
 /** The plans of the shards that `planCluster` has left for later. */
@@ -115,20 +111,13 @@ export function withHomesOf(founded: ControlState, plan: ClusterPlan, node: stri
     ([name, home]) =>
       [name, { ...home, version, holders: home.holders.map((_, i) => holdersOf(home.first + i)) }] as const,
   );
-  const pins = new Map(old.pins);
-  // A move ends where the bucket lives now, and the other home deletes what it has of the bucket.
-  const moves = plan.moves.map((move) => {
-    const { bucket } = move;
-    const home = homeOf(old, bucket)?.home ?? EVERYWHERE_NAME;
-    pins.set(bucket, { bucket, home });
-    const phase = home === move.to ? "clearing" : "cancelling";
-    return [bucket, { ...move, phase, since: version, attempt: version, isPaused: false }] as const;
-  });
+  // No move goes on, so a bucket that was about to leave needs no pin.
+  const pins = [...old.pins].filter(([bucket]) => homeOf(old, bucket) !== homeOf({ homes: old.homes }, bucket));
   const keys = [...founded.bucketKeys].map(([bucket, key]) => {
     const { homes: named } = newest.bucketKeys.get(bucket) ?? {};
     return [bucket, { ...key, ...(named && { homes: named }) }] as const;
   });
   const sharding = { made: old.sharding.made, version, mapVersion: version };
-  const tables = { homes: new Map(homes), pins, moves: new Map(moves), bucketKeys: new Map(keys) };
+  const tables = { homes: new Map(homes), pins: new Map(pins), bucketKeys: new Map(keys) };
   return withKeysFollowing({ ...founded, ...tables, sharding });
 }

@@ -5,6 +5,7 @@ import { InputError, present } from "../../kernel/assert.ts";
 import { layoutOfShard } from "../../placement/holding/folders.ts";
 import { EVERYWHERE, type Shard, shardsOfBucket } from "../../placement/map.ts";
 import { type Archive, type ShardBackups, timeOfManifest } from "../archive/archive.ts";
+import { chainFor } from "../archive/chain.ts";
 import { decodeControl } from "../archive/contents.ts";
 import { inTurns } from "../archive/in-turns.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
@@ -15,6 +16,9 @@ import { type DatedPlan, planRestore, stateIn } from "./plan.ts";
 /** What a restore reads for one replica. */
 export interface ShardPlan extends DatedPlan {
   readonly shard: Shard;
+  /** Buckets that live elsewhere, and of which a move may have left a copy here. A node would take that copy for acknowledged writes, and
+   *  put it beside the bucket's records. */
+  readonly copies: ReadonlySet<string>;
 }
 
 interface Seen {
@@ -34,7 +38,8 @@ export class Survey {
   readonly atMs: number;
   /** The newest configuration up to that time. */
   readonly state: ControlState;
-  /** The first configuration after that time; null if no later backup exists, or if a backup was made at that very time. */
+  /** The first configuration after that time; null if no later backup exists, if a backup was made at that very time, and
+   *  without homes. */
   readonly next: Known | null;
   readonly newest: ControlState;
   readonly #stateMs: number;
@@ -49,14 +54,14 @@ export class Survey {
     const own = (manifest: StoredManifest | undefined): Seen[] => (manifest ? [{ archive, manifest }] : []);
     const ownNewest = own(manifests[newestConfigured(manifests)]);
     const ownBefore = Number.isFinite(atMs) ? own(manifests.findLast((one) => one.atMs <= atMs)) : ownNewest;
-    // The plan says why.
-    if (ownBefore.length === 0) await planRestore({ get: archive.get, manifests: async () => manifests }, atMs);
+    // Throws, and names the first backup.
+    if (ownBefore.length === 0) chainFor(manifests, atMs);
     const shards = ofShards.flat();
     const then = newestOf([...ownBefore, ...shards.filter(({ manifest }) => manifest.atMs <= atMs)]);
     const [next] = [...manifests.flatMap(own), ...shards]
       .filter(({ manifest }) => manifest.atMs >= atMs && !isNewer(then.manifest, manifest))
       .sort((a, b) => a.manifest.atMs - b.manifest.atMs);
-    const isBetween = next && next.manifest.atMs > atMs;
+    const isBetween = next && next.manifest.atMs > atMs && (next.manifest.homes ?? then.manifest.homes) !== undefined;
     return new Survey(
       { archive, atMs, manifests, found },
       await known(then),
@@ -128,7 +133,7 @@ export class Survey {
         ? new InputError(error.slug, `shard ${shard.name}: ${error.message}`)
         : error;
     });
-    if (!newest.sharding) return { ...plan, shard };
+    if (!newest.sharding) return { ...plan, shard, copies: new Set() };
     const isOlder = plan.newest.founding === state.founding && plan.newest.version < state.version;
     const come = (isOlder ? movedBetween(plan.newest, state, bucket) : []).find(
       (one) => firstOf(state, one) === shard.number - shard.index,
@@ -140,7 +145,9 @@ export class Survey {
           `--at ${timeText(plan.newestMs)} gives the data from before the move`,
       );
     const layout = isShard ? layoutOfShard(plan.layout) : plan.layout;
-    return { ...plan, shard, state, newest, layout, bucketKeys: keysFor(shard, plan.bucketKeys, newest) };
+    const moved = [plan.newest, state, this.next?.state ?? state].flatMap(movedIn);
+    const copies = new Set(moved.filter((one) => firstOf(state, one) !== shard.number - shard.index));
+    return { ...plan, shard, copies, state, newest, layout, bucketKeys: keysFor(shard, plan.bucketKeys, newest) };
   }
 }
 
@@ -171,9 +178,13 @@ function firstOf(state: ControlState, bucket: string): number {
   return homeOf(state, bucket)?.first ?? EVERYWHERE.number;
 }
 
+function movedIn({ pins, endedMoves = [] }: ControlState): string[] {
+  return [...pins.keys(), ...endedMoves.map(({ bucket }) => bucket)];
+}
+
 /** @param only null: all buckets that have ever moved */
 function movedBetween(a: ControlState, b: ControlState, only: string | null): string[] {
-  const buckets = only === null ? [...a.pins.keys(), ...b.pins.keys()] : [only];
+  const buckets = only === null ? [a, b].flatMap(movedIn) : [only];
   return buckets.filter((bucket) => firstOf(a, bucket) !== firstOf(b, bucket));
 }
 
