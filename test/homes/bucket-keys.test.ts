@@ -5,7 +5,7 @@ import { allShards, type Shard } from "../../src/placement/map.ts";
 import type { WrappingKeys } from "../../src/world/world.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { foldersAt, holdersNow, newestState, sendJson, setHome, settled, takeSteps } from "../sim/homes.ts";
-import { everywhere, get, put } from "../sim/scenarios/kit.ts";
+import { everywhere, get, put, said } from "../sim/scenarios/kit.ts";
 import { all, archiveIn, backUpNow, Restorer, withBackups } from "./backups-kit.ts";
 
 const EU = { buckets: ["b"], regions: { eu: 2 }, shards: 1 };
@@ -81,6 +81,12 @@ describe("an encrypted bucket in a home", () => {
       const nodes = holds.map((node) => ({ node, state: "encrypted", plainIsLeft: false }));
       expect(await onKey(c, "PUT")).toMatchObject([200, { nodes }]);
       expect(await onKey(c, "GET")).toMatchObject([200, { nodes }]);
+      // Both changes would bring the key to us1.
+      for (const [method, body] of [
+        ["PUT", { regions: { eu: 2, us: 1 } }],
+        ["DELETE", undefined],
+      ] as const)
+        expect(await said(await sendJson(c, "eu1", method, "/cluster/homes/eu", body))).toMatch(/^400 .*us1 can't/);
       await put(c, "us1", "k", SECRET, "?w=all");
 
       files.delay = () => c.kernel.sleep(3_000);

@@ -1,5 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import type { Result } from "../../control/apply.ts";
+import { withKeysFollowing } from "../../control/home-commands.ts";
 import {
   copiesSchema,
   EVERYWHERE_NAME,
@@ -31,6 +32,7 @@ import {
 import type { Call } from "../call/call.ts";
 import { check } from "../call/check.ts";
 import { ProblemError } from "../call/problem.ts";
+import { mustHaveKeysFor } from "../security/bucket-keys.ts";
 import { homeIn, homeView } from "./homes.ts";
 
 const { buckets, shards, outside, together } = homeSettingsSchema.shape;
@@ -92,13 +94,11 @@ async function setHome(
   mustHaveNodes(state, settings, old);
   const ask: Ask = { kind: "set-home", home, settings, holders: old ? [] : firstHolders(state, settings) };
   mustBeTaken(api.plane.preview(wishOf(api, call, ask, old?.version ?? 0)));
-  if (String(settings.buckets) !== String(old?.buckets ?? [])) {
-    const next = {
-      ...state,
-      homes: new Map(state.homes).set(home, { first: 0, holders: [], version: 0, home, ...settings }),
-    };
+  const after = { first: 0, holders: [], version: 0, ...old, home, ...settings };
+  const next = { ...state, homes: new Map(state.homes).set(home, after) };
+  if (String(settings.buckets) !== String(old?.buckets ?? []))
     mustStayWhereTheyAre(await bucketsOfAll(api, state), state, next);
-  }
+  await mustHaveKeysFor(api, withKeysFollowing(next));
   return agree(api, call, ask, old?.version ?? 0);
 }
 
