@@ -1,4 +1,6 @@
 import { describe, expect, it } from "vitest";
+import * as Y from "yjs";
+import "../../src/documents/yjs.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { settled } from "../sim/homes.ts";
 import { type Ask, clientAt, numbered, OUTSIDE, pagesOf, puts, type Reply, withHome } from "./records-kit.ts";
@@ -176,10 +178,27 @@ async function singleRecords({ c, ask, bucket }: Stage): Promise<void> {
     for (const key of ["k", "short", "show/seats"]) await ask(`${method} ${at(key)}`);
 }
 
+async function documents({ ask, bucket }: Stage): Promise<void> {
+  const doc = new Y.Doc();
+  doc.clientID = 1;
+  doc.getText("body").insert(0, "Hello");
+  const state = Buffer.from(Y.encodeStateAsUpdate(doc)).toString("base64");
+  const lines = numbered(5).map((key) => ({ bucket, key, type: "document", engine: "yjs", state }));
+  await ask("POST /v1/import", linesOf(...lines, { ...lines[0], state: "AAAAA" }));
+  const at = `/v1/documents/${bucket}/k0001`;
+  const text = { accept: "text/plain", "content-type": "text/plain" };
+  await ask(`GET /v1/export?bucket=${bucket}`);
+  await ask(`PUT ${at}?field=body`, "Hello, world", text);
+  await ask(`GET ${at}?field=body`, undefined, text);
+  for (const request of [`GET ${at}`, `GET /v1/kv/${bucket}`, `DELETE ${at}`, `GET /v1/kv/${bucket}?values`])
+    await ask(request);
+}
+
 describe("a node that holds no shard of a home answers as for a bucket without a home", () => {
   it("to listings", () => expectAlike(1, {}, listings));
   it("to batches", () => expectAlike(2, { together: "/" }, batches));
   it("to imports and exports", () => expectAlike(3, {}, importsAndExports));
+  it("to calls about documents", () => expectAlike(6, {}, documents));
   it("to deletions", () => expectAlike(4, {}, deletions));
   it("to calls about single records, their ends and their holds", () =>
     expectAlike(5, { together: "/" }, singleRecords));

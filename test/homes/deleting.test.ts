@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { REMEMBERED } from "../../src/http/api/deletions.ts";
 import { SILENT_MS_MAX } from "../../src/http/homes/records/deleting.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { settled } from "../sim/homes.ts";
@@ -29,6 +30,17 @@ describe("a deletion in a home", () => {
         state: "cancelled",
         progress: { done: RECORDS - records },
       });
+    }));
+
+  it("is forgotten after the latest ones", () =>
+    withHome(3, { shards: 1 }, async (c) => {
+      const ask = clientAt(c, OUTSIDE);
+      const operations: (string | null)[] = [];
+      for (let i = 0; i <= REMEMBERED; i++)
+        operations.push((await ask("DELETE /v1/kv/homed?prefix=MARKER")).headers.get("location"));
+      expect([(await ask(`GET ${operations[0]}`)).status, (await ask(`GET ${operations[1]}`)).status]).toEqual([
+        404, 200,
+      ]);
     }));
 
   it("fails with the shard's name if a holder is lost, and doesn't begin without one", () =>

@@ -2,6 +2,7 @@ import { describe, expect, it, vi } from "vitest";
 import { HELD_BYTES_MAX } from "../../src/http/homes/records/import.ts";
 import { present } from "../../src/kernel/assert.ts";
 import { runningAt, setHome, settled } from "../sim/homes.ts";
+import { beginMove, movesEnded } from "../sim/moves.ts";
 import { clientAt, holdersOfKey, numbered, OUTSIDE, withHome } from "./records-kit.ts";
 
 const fileOf = (bucket: string, keys: readonly string[], value: unknown = 1): string =>
@@ -41,6 +42,28 @@ describe("an import and an export over homes", () => {
       c.start("eu2");
       expect((await ask("POST /v1/import", request.body, named)).json).toMatchObject({ written: 40 });
       expect((await ask("GET /v1/export?bucket=homed")).text).toBe(request.body);
+    }));
+
+  it("go on while their bucket moves into a home", () =>
+    withHome(4, {}, async (c) => {
+      const ask = clientAt(c, OUTSIDE);
+      const parts = [fileOf("b", numbered(7, "a"), "x".repeat(400_000))];
+      await ask("POST /v1/import", parts[0]);
+      const { body } = await c.request(OUTSIDE, { method: "GET", path: "/v1/export?bucket=b&prefix=a" });
+      const reader = present(body, "an export has a body").getReader();
+      let page = await reader.read();
+
+      await beginMove(c, "eu1", "eu");
+      await c.until(() => runningAt(c, OUTSIDE).plane.state?.moves.get("b")?.phase === "closing", 60_000, "closing");
+      parts.push(fileOf("b", numbered(20, "b")));
+      expect((await ask("POST /v1/import", parts[1])).json).toEqual({ written: 20, empty: 0, refused: 0, errors: [] });
+      await movesEnded(c);
+
+      const asked = vi.spyOn(runningAt(c, OUTSIDE).placement.sending, "ask");
+      let text = "";
+      for (; page.value; page = await reader.read()) text += new TextDecoder().decode(page.value);
+      expect([text === parts[0], asked.mock.calls.length > 0]).toEqual([true, true]);
+      expect((await ask("GET /v1/export?prefix=b")).text).toBe(parts[1]);
     }));
 
   it("hold only some of a large file in memory, and the export goes on when its holder dies", () =>

@@ -125,6 +125,9 @@ export class Deletions {
     for (let after: RowKey | null | undefined; after !== null; ) {
       const range = { bucket, prefix, ...PAGE };
       const page = await this.#replica.scan(after ? { ...range, after: after.key } : range);
+      // A scan finds nothing of a bucket that has moved away, and the deletion would seem to be done.
+      if (!this.#replica.owners.isListed({ bucket }))
+        throw new Unavailable("moved", `bucket ${bucket} has moved to another home: delete again`);
       if (page.rows.length > 0) yield page.rows;
       after = page.next;
     }

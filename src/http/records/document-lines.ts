@@ -71,7 +71,7 @@ export async function importDocument(api: Api, line: JsonObject, editor: Editor)
       await api.documents.use(at, engine, (room) => room.change(async () => update, editor));
       return;
     } catch (error) {
-      if (!(error instanceof Unavailable) || attempt === RETRIES) throw error;
+      if (!(error instanceof Unavailable) || error.slug === "moved" || attempt === RETRIES) throw error;
       await new Promise<void>((resume) => api.world.timers.after(RETRY_MS * 2 ** attempt, resume));
     }
 }

@@ -6,6 +6,7 @@ import { mustBeReadable } from "../api/readable.ts";
 import { type Call, checkParameters, parseQuery } from "../call/call.ts";
 import { checkBucket } from "../call/target.ts";
 import { documentLine } from "./document-lines.ts";
+import { mustLiveHere } from "./listing.ts";
 import { recordLine } from "./records.ts";
 
 /** Rows that an export reads at a time. More: fewer reads of the store; fewer: less memory for each export. */
@@ -62,6 +63,7 @@ async function* pagesOf(api: Api, buckets: readonly string[], prefix: string): A
     while (after !== null) {
       const range = { bucket, prefix, limit: PAGE_ROWS, maxBytes: PAGE_BYTES };
       const { rows, next } = await api.replica.scan(after ? { ...range, after: after.key } : range);
+      mustLiveHere(api, bucket);
       let lines = "";
       for (const row of rows) {
         const made = lineOf(api, row);

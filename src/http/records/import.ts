@@ -117,12 +117,16 @@ export class ImportRun implements Importer {
   readonly tally: Tally = new Tally();
   failure: Unavailable | Error | null = null;
 
-  constructor(api: Api, call: Call) {
+  readonly #moved: number[] | undefined;
+
+  /** @param moved gets the numbers of the lines whose bucket has moved to another replica; without it, such a line stops the import */
+  constructor(api: Api, call: Call, moved?: number[]) {
     const { caller, headers, id: requestId } = call;
     const reason = reasonOf(headers.get("starling-reason"));
     this.#api = api;
     this.#call = call;
     this.#caller = caller;
+    this.#moved = moved;
     this.#by = { author: caller.name, requestId, ...(reason !== undefined && { reason }) };
   }
 
@@ -154,7 +158,7 @@ export class ImportRun implements Importer {
       })
       .catch((error: Error) => {
         if (error instanceof InputError) this.tally.refuse(number, error);
-        else this.failure = error;
+        else if (!this.#passesOn(number, error)) this.failure = error;
       })
       .finally(() => this.#inFlight.delete(written));
     this.#inFlight.add(written);
@@ -217,6 +221,7 @@ export class ImportRun implements Importer {
     const waiting: Held[] = [];
     for (const [i, held] of batch.entries()) {
       const result = results[i];
+      if (this.#passesOn(held.line, result)) continue;
       if (result instanceof Unavailable && !isLast) waiting.push(held);
       else if (result instanceof InputError) this.tally.refuse(held.line, result);
       else if (result instanceof Error) this.failure = result;
@@ -225,6 +230,12 @@ export class ImportRun implements Importer {
       else this.tally.written += 1;
     }
     return waiting;
+  }
+
+  #passesOn(line: number, result: unknown): boolean {
+    if (!this.#moved || !(result instanceof Unavailable) || result.slug !== "moved") return false;
+    this.#moved.push(line);
+    return true;
   }
 
   #named({ line }: Held, writes: readonly WriteRequest[]): readonly WriteRequest[] {

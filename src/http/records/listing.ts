@@ -1,7 +1,7 @@
-import type { Page, PartitionSeen } from "../../replication/api.ts";
+import { type Page, type PartitionSeen, Unavailable } from "../../replication/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { WholeAnswer } from "../../world/world.ts";
-import { type Api, addSession, baseHeaders } from "../api/api.ts";
+import { type Api, addSession, baseHeaders, livesHere } from "../api/api.ts";
 import { type Call, checkParameters, flagOf, integerOf, type Query } from "../call/call.ts";
 import type { Facts } from "../call/facts.ts";
 import { toJson, type View } from "../call/json.ts";
@@ -62,12 +62,18 @@ export interface KeyPage {
   readonly seen: readonly PartitionSeen[];
 }
 
+/** To be called after a scan. A replica hides a bucket as soon as it has moved away, so the scan may have missed keys. */
+export function mustLiveHere(api: Api, bucket: string): void {
+  if (!livesHere(api, bucket)) throw new Unavailable("moved", `bucket ${bucket} has just moved: try again`);
+}
+
 export async function readKeyPage(api: Api, listing: Omit<Listing, "isPartial">, maxBytes: number): Promise<KeyPage> {
   const { bucket, prefix, delimiter, limit, withValues, after } = listing;
   const range = { bucket, prefix, limit, maxBytes };
   const from = after === undefined ? range : { ...range, after };
   const found: Page & Partial<FolderPage> =
     delimiter === "" ? await api.replica.scan(from) : await scanFolder(api.replica, from, delimiter);
+  mustLiveHere(api, bucket);
   const { rows, next } = withValues ? await wholePage(api, found) : factsPage(api, found);
   return {
     folders: found.folders,

@@ -1,13 +1,12 @@
 import type { z } from "@hono/zod-openapi";
-import { homeOf } from "../../../control/homes.ts";
 import { utf8 } from "../../../kernel/bytes.ts";
 import type { Shard } from "../../../placement/map.ts";
-import { Moved } from "../../../placement/sending/sending-on.ts";
 import { noteAct } from "../../api/api.ts";
 import { mustBeReadable } from "../../api/readable.ts";
 import { type Call, checkParameters, parseQuery } from "../../call/call.ts";
 import { checkBucket } from "../../call/target.ts";
 import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../records/export.ts";
+import { mustLiveHere } from "../../records/listing.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Way } from "../way.ts";
 import { bucketsFor } from "./bucket-counts.ts";
@@ -18,11 +17,11 @@ import {
   fromEach,
   hasMoved,
   type PartCall,
-  patiently,
   prefixToNote,
   shardsMissing,
   shardsOfPrefix,
   stateNow,
+  unlessMoved,
   whileUnmoved,
 } from "./parts.ts";
 
@@ -39,6 +38,7 @@ export const EXPORT_PAGE: PartCall<z.infer<typeof rangeSchema>, Stretch> = {
     call.caller.must("read", range.bucket);
     await mustBeReadable(api);
     const { rows, next } = await api.replica.scan(after === undefined ? range : { ...range, after });
+    mustLiveHere(api, range.bucket);
     const entries: Entry[] = [];
     let bytes = 0;
     for (const row of rows) {
@@ -53,12 +53,13 @@ export const EXPORT_PAGE: PartCall<z.infer<typeof rangeSchema>, Stretch> = {
   },
 };
 
-export const exportOfHomes: Way = (calls, { call }, state) => {
+export const exportOfHomes: Way = (calls, { call }) => {
   const query = parseQuery(call.search);
   checkParameters(query, ["bucket", "prefix"]);
   const [named, prefix] = [query.get("bucket"), query.get("prefix") ?? ""];
   if (named === undefined) return exportAll(calls, call, prefix);
-  return homeOf(state, named) ? exportOne(calls, call, checkBucket(named), prefix) : null;
+  // A bucket without a home goes this way too, because it may move while it is read.
+  return exportOne(calls, call, checkBucket(named), prefix);
 };
 
 async function exportOne(calls: ShardCalls, call: Call, bucket: string, prefix: string): Promise<Response> {
@@ -99,18 +100,18 @@ async function* pagesOf(calls: ShardCalls, call: Call, bucket: string, prefix: s
     const state = stateNow(calls);
     const scanOf =
       (shard: Shard): Scan =>
-      (from, size) => {
+      async (from, size) => {
         const question = { bucket, prefix, after: from, ...size };
-        return patiently(calls.api, () => askPart(calls, EXPORT_PAGE, { shard, call, question }));
+        const part = await unlessMoved(calls, state, () => askPart(calls, EXPORT_PAGE, { shard, call, question }));
+        return part ?? { entries: [], next: null };
       };
     const shards = shardsOfPrefix(calls, bucket, prefix);
     const scan: MergedScan = new MergedScan(shards.map(scanOf), after);
     const parts = Math.min(FULL_PARTS, shards.length);
     while (after !== null) {
-      const page: Stretch | null = await scan
-        .page({ limit: parts * PAGE_ROWS, maxBytes: parts * PAGE_BYTES })
-        .catch((error: unknown) => (error instanceof Moved && hasMoved(calls, state) ? null : Promise.reject(error)));
-      if (!page || hasMoved(calls, state)) break;
+      const page: Stretch = await scan.page({ limit: parts * PAGE_ROWS, maxBytes: parts * PAGE_BYTES });
+      // The page may lack keys then: the old home deletes its copy.
+      if (hasMoved(calls, state)) break;
       if (page.entries.length > 0) yield utf8(page.entries.map(([, line]) => `${line}\n`).join(""));
       after = page.next;
     }

@@ -1,6 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import type { ControlState } from "../../../control/state.ts";
-import { InputError } from "../../../kernel/assert.ts";
+import { InputError, present } from "../../../kernel/assert.ts";
 import { EMPTY_BYTES, Reader, Writer } from "../../../kernel/bytes.ts";
 import { groupBy } from "../../../kernel/group-by.ts";
 import { UNREAD_BYTES_MAX } from "../../../peer/channels.ts";
@@ -19,7 +19,7 @@ import { checkImport, type Importer, ImportRun, importWith, mustHaveRoom, parseL
 import { Tally } from "../../records/import-tally.ts";
 import { callWith } from "../carried.ts";
 import type { ShardCalls } from "../shard-calls.ts";
-import { hasMoved, isPassing, patiently, saidIn, stateNow } from "./parts.ts";
+import { hasMoved, isPassing, saidIn, stateNow, unlessMoved } from "./parts.ts";
 
 // `POST /v1/import` in a cluster with homes: lines are gathered by replica, and sent in parts.
 
@@ -39,6 +39,8 @@ const outcomeSchema = z.object({
   empty: z.int(),
   refused: z.int(),
   errors: z.array(z.object({ line: z.int(), slug: z.string(), detail: z.string() })),
+  /** The numbers of the lines that were not written because their bucket has moved. */
+  moved: z.array(z.int()),
   /** Why the replica has not taken all lines. */
   failure: z.string().nullable(),
 });
@@ -46,12 +48,13 @@ const outcomeSchema = z.object({
 /** Writes the lines of one part. Each line has the number that the client counts, which names it in errors and in named requests. */
 export async function importPart(api: Api, call: Call): Promise<Response> {
   mustHaveRoom(api);
-  const run = new ImportRun(api, call);
+  const moved: number[] = [];
+  const run = new ImportRun(api, call, moved);
   for (const input = new Reader(call.body ?? EMPTY_BYTES); input.left > 0 && !run.failure; )
     await run.take({ number: input.uint(), bytes: input.bytes() });
   await run.finish();
   if (run.failure && !(run.failure instanceof Unavailable)) throw run.failure;
-  return jsonResponse(api, call, { ...run.tally.summary(), failure: run.failure?.message ?? null });
+  return jsonResponse(api, call, { ...run.tally.summary(), moved, failure: run.failure?.message ?? null });
 }
 
 export function importInHomes(calls: ShardCalls, call: Call): Promise<Response> {
@@ -182,7 +185,7 @@ class Gathering implements Importer {
     if (waitMs > 0) await new Promise<void>((resume) => void world.timers.after(waitMs, resume));
     await lane.sent;
     if (this.failure) return;
-    lane.sent = this.#write(lines, true)
+    lane.sent = this.#write(lines)
       .catch((error: Error) => {
         this.failure ??= error;
       })
@@ -192,33 +195,33 @@ class Gathering implements Importer {
       });
   }
 
-  /** @param mayCutAgain true if lines whose bucket has just moved may go to their new shards */
-  async #write(lines: readonly Gathered[], mayCutAgain: boolean): Promise<void> {
+  /** Lines whose bucket moves meanwhile go on to their new shards. */
+  async #write(lines: readonly Gathered[]): Promise<void> {
     const isStale = hasMoved(this.#calls, this.#state);
     const parts = isStale ? [...groupBy(lines, (line) => this.#shardOf(line).number).values()] : [lines];
     const state = stateNow(this.#calls);
-    for (const part of parts)
-      try {
-        await patiently(this.#calls.api, () => this.#writePart(part, state));
-      } catch (error) {
-        if (!(error instanceof Moved && mayCutAgain)) throw error;
-        await this.#write(part, false);
-      }
+    for (const part of parts) {
+      const left = await unlessMoved(this.#calls, state, () => this.#writePart(part));
+      if (left?.length === 0) continue;
+      // The holder may have heard of the move before this node.
+      await unlessMoved(this.#calls, state, () => Promise.reject(new Moved()));
+      await this.#write(left ?? part);
+    }
   }
 
-  /** @param state the state in which these lines share a shard */
-  async #writePart(lines: readonly Gathered[], state: ControlState): Promise<void> {
-    const [first] = lines;
-    if (hasMoved(this.#calls, state)) throw new Moved();
-    if (!first) return;
+  /** Resolves with the lines that the replica has not taken because their bucket has moved. */
+  async #writePart(lines: readonly Gathered[]): Promise<readonly Gathered[]> {
+    const shard = this.#shardOf(present(lines[0], "a part has a line"));
     const out = new Writer();
     for (const { number, bytes } of lines) out.uint(number).bytes(bytes);
     // The lines were counted against the caller's limits already.
     const caller = new Principal(this.#call.caller.name, this.#call.caller.grants);
     const asked = { call: { ...callWith(this.#call, { body: out.finish() }), caller }, route: IMPORT_PART, named: "" };
-    const { failure, ...summary } = await saidIn(outcomeSchema, await this.#calls.ask(this.#shardOf(first), asked));
+    const { failure, moved, ...summary } = await saidIn(outcomeSchema, await this.#calls.ask(shard, asked));
     this.tally.add(summary);
     if (failure !== null) throw new Unavailable("import-stopped", failure);
+    const numbers = new Set(moved);
+    return lines.filter(({ number }) => numbers.has(number));
   }
 
   async stopped(): Promise<Error> {

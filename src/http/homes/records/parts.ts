@@ -111,16 +111,23 @@ export function noteMissing(missing: Map<string, Refusal>, { name }: Shard): (er
 const RETRIES = 7;
 const RETRY_MS = 100;
 
-/** For calls that have done much already, and can't cheaply begin again. */
-export async function patiently<Said>({ world }: Api, ask: () => Promise<Said>): Promise<Said> {
-  for (let attempt = 0; ; attempt++)
+/** Asks patiently, for calls that have done much already and can't cheaply begin again. Resolves with null, having done nothing, once
+ *  buckets have other homes than in the state by which the shard was chosen. */
+export async function unlessMoved<Said>(
+  calls: ShardCalls,
+  state: ControlState,
+  ask: () => Promise<Said>,
+): Promise<Said | null> {
+  for (let attempt = 0; !hasMoved(calls, state); attempt++)
     try {
       return await ask();
     } catch (error) {
-      const isAway = ["no-holder", "catching-up", "store-closed"].includes(asRefusal(error).slug);
+      const isAway = ["no-holder", "catching-up", "store-closed", "moved"].includes(asRefusal(error).slug);
       if (!isAway || attempt === RETRIES) throw error;
-      await new Promise<void>((resume) => void world.timers.after(RETRY_MS * 2 ** attempt, resume));
+      if (hasMoved(calls, state)) break;
+      await new Promise<void>((resume) => void calls.api.world.timers.after(RETRY_MS * 2 ** attempt, resume));
     }
+  return null;
 }
 
 // ---- which shards
