@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import pg from "pg";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, expect, test, vi } from "vitest";
 import { freePorts, json } from "./cluster.ts";
 import { LifeCluster, type LifeNode } from "./life.ts";
 
@@ -67,10 +67,11 @@ async function follow({ url }: LifeNode, sql: string, signal: AbortSignal) {
 
 test("statements and a live query in us go on while the keepers in eu are killed, and no file in us has a record", async () => {
   const eu1 = await cluster.found("eu1");
-  for (const id of ["eu2", "eu3", "us1"]) await cluster.join(id, eu1);
+  for (const id of ["eu2", "eu3"]) await cluster.join(id, eu1);
   const [port = 0] = await freePorts(1);
-  await cluster.kill("us1", "SIGTERM");
-  const us = await cluster.start("us1", ["--postgres.bind", `127.0.0.1:${port}`]);
+  vi.stubEnv("STARLING_POSTGRES_BIND", `127.0.0.1:${port}`);
+  const us = await cluster.join("us1", eu1);
+  vi.unstubAllEnvs();
   const isDone = (method: string, path: string, body: unknown, status = 200) =>
     expect.poll(() => send(us, method, path, body), PATIENCE).toMatchObject({ status });
   const write = (key: string) => isDone("PUT", `/v1/kv/people/${key}`, { name: `${MARKER} ${key}` }, 204);

@@ -19,8 +19,17 @@ async function write(c: SimCluster, node: string, count: number, prefix = "k"): 
 
 const firstShard = (c: SimCluster): Shard => present(allShards(newestState(c))[0], "there is a home");
 
-/** One shard with two holders in eu, in a home that has us too. The steward is paused, so the keeper there holds nothing. */
-async function fedFromAfar(kit: Kit, c: SimCluster): Promise<{ readonly rows: Rows; readonly source: string }> {
+interface Apart {
+  /** The rows that the table has without the write that only `source` has. */
+  readonly rows: Rows;
+  /** The holder that feeds the keeper in us. */
+  readonly source: string;
+  readonly other: string;
+}
+
+/** One shard with two holders in eu, in a home that has us too. The steward is paused, so the keeper there holds nothing. At the end
+ *  the holders are cut off from each other, and each has a write of its own. */
+async function fedFromAfar(kit: Kit, c: SimCluster): Promise<Apart> {
   await setHome(c, "eu", { ...EU, shards: 1 });
   const said = { by: "tester", reason: null, ifVersion: null };
   await agreed(c, "eu1", { kind: "rebalance", order: { what: "pause" }, ...said });
@@ -29,7 +38,13 @@ async function fedFromAfar(kit: Kit, c: SimCluster): Promise<{ readonly rows: Ro
   await kit.declare();
   expect(holdersNow(c, firstShard(c)).holds).toEqual(["eu1", "eu2"]);
   await c.kernel.sleep(12_000);
-  return { rows, source: (await put(c, "us1", "k0", 0)).headers.get("starling-node") ?? "" };
+  c.kernel.cut("eu1", "eu2");
+  for (const node of ["eu1", "eu2"]) await put(c, node, node, 1);
+  await c.kernel.sleep(1_000);
+  const shown = await kit.ask("us1");
+  const [source, other] = "eu1" in shown ? ["eu1", "eu2"] : ["eu2", "eu1"];
+  expect(shown).toEqual({ ...rows, [source]: 1 });
+  return { rows: { ...rows, [other]: 1 }, source, other };
 }
 
 describe("a table of a bucket in a home", () => {
@@ -73,16 +88,10 @@ describe("a table of a bucket in a home", () => {
   it("goes on at the next holder without building anew, and forgets what only the lost holder had", () =>
     withTables(3, { eu: 2, us: 1 }, async (kit, c) => {
       const { rows, source } = await fedFromAfar(kit, c);
-      const other = source === "eu1" ? "eu2" : "eu1";
       const watched = await kit.watch("us1");
-      c.kernel.cut("eu1", "eu2");
-      await put(c, source, "lost", 1);
-      await put(c, other, "unheard", 2);
-      await c.kernel.sleep(1_000);
-      expect(watched.history.at(-1)).toEqual({ ...rows, lost: 1 });
       c.crash(source);
       await c.kernel.sleep(3_000);
-      expect(watched.history.at(-1)).toEqual({ ...rows, unheard: 2 });
+      expect(watched.history.at(-1)).toEqual(rows);
       expect(watched.events.filter((kind) => kind !== "changes")).toEqual(["snapshot"]);
       // The next holder has read no record to fill the table.
       expect((await kit.status("us1")).keepers).toContainEqual(expect.objectContaining({ node: "us1", done: 0 }));
@@ -90,12 +99,9 @@ describe("a table of a bucket in a home", () => {
 
   it("goes on from its marks after a restart, also for rows that only a lost holder had", () =>
     withTables(4, { eu: 2, us: 1 }, async (kit, c) => {
-      const { rows, source } = await fedFromAfar(kit, c);
-      c.kernel.cut("eu1", "eu2");
-      await put(c, source, "lost", 1);
-      await c.kernel.sleep(1_000);
+      const { rows, source, other } = await fedFromAfar(kit, c);
       for (const node of ["us1", source]) c.crash(node);
-      await put(c, source === "eu1" ? "eu2" : "eu1", "missed", 2);
+      await put(c, other, "missed", 2);
       await startOne(c, "us1");
       await c.kernel.sleep(20_000);
       expect((await kit.status("us1")).keepers).toContainEqual(
@@ -107,13 +113,11 @@ describe("a table of a bucket in a home", () => {
   it("gets the rows of a shard anew from a holder that lacks its mark", () =>
     withTables(5, { eu: 2, us: 1 }, async (kit, c) => {
       const { rows, source } = await fedFromAfar(kit, c);
-      c.kernel.cut("eu1", "eu2");
-      await put(c, source, "lost", 1);
       await c.kernel.sleep(20_000);
       c.crash(source);
       await c.kernel.sleep(8_000);
       expect((await kit.status("us1")).keepers).toContainEqual(
-        expect.objectContaining({ node: "us1", state: "ready", done: 10 }),
+        expect.objectContaining({ node: "us1", state: "ready", done: 11 }),
       );
       expect(await kit.ask("us1")).toEqual(rows);
     }));

@@ -146,7 +146,12 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   "fast-check": { why: "Laws on random cases", where: ["test", "test kits"] },
   pg: {
     why: "The real client reads tables",
-    where: ["test/postgres", "test/e2e/secure-callers.test.ts", "test/e2e/postgres-clients.test.ts"],
+    where: [
+      "test/e2e/homes-tables.test.ts",
+      "test/postgres",
+      "test/e2e/secure-callers.test.ts",
+      "test/e2e/postgres-clients.test.ts",
+    ],
   },
   "playwright-core": { why: "Drives the installed Chromium", where: ["test/e2e"] },
   "react-dom": {
