@@ -1,8 +1,9 @@
 import { describe, expect, it, vi } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { ANSWER_SESSIONS_MAX } from "../../src/http/call/session-list.ts";
+import { ANSWER_SESSIONS_MAX, sessionList } from "../../src/http/call/session-list.ts";
 import { MAX_TOKEN_CHARS } from "../../src/http/call/tokens.ts";
 import { SHORT_CHARS } from "../../src/http/homes/long-sessions.ts";
+import type { PartitionSeen } from "../../src/replication/api.ts";
 import { put, ReplicaCluster } from "../replication/cluster.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { runningAt } from "../sim/homes.ts";
@@ -78,4 +79,14 @@ it("a write stays in a session while the asked owner lacks it, whatever the othe
     const ahead = [{ partition, vector: new VersionVector(vector.entries().map(([actor, seq]) => [actor, seq + 1])) }];
     expect(cluster.at("eu").notEverywhere(ahead)).toEqual(ahead);
   });
+});
+
+it("a list of tokens covers each partition once, and is left out if it needs more than four", () => {
+  const tokens = {
+    session: (seen: readonly PartitionSeen[]) =>
+      seen.length > 3 ? null : seen.map(({ partition }) => partition).join("-"),
+  };
+  const seen = Array.from({ length: 13 }, (_, partition) => ({ partition, vector: new VersionVector() }));
+  expect(sessionList(tokens, seen.slice(0, 11))).toBe("0-1-2, 3-4-5, 6-7-8, 9-10");
+  expect(sessionList(tokens, seen)).toBeNull();
 });
