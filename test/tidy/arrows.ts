@@ -238,8 +238,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/config/settings.ts",
     "src/config/types.ts",
     "src/config/units.ts",
-    "type src/storage/store.ts",
-    "src/storage/key-order.ts",
+    ...["type src/storage/store.ts", "src/storage/key-order.ts"],
     "src/replication/api.ts",
     "type src/replication/terms/owners.ts",
     "src/replication/requests/requests.ts",
@@ -258,9 +257,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     ...["src/backup/archive/contents.ts", "src/backup/archive/in-turns.ts"],
     "type src/backup/archive",
     "type src/backup/making",
-    "src/world/world.ts",
-    "src/world/shaping.ts",
-    "src/world/within.ts",
+    ...["src/world/world.ts", "src/world/shaping.ts", "src/world/within.ts"],
   ],
 
   // Speaks HTTP like any client; reads configuration files, and the log lines of the nodes that `dev` starts.
@@ -347,9 +344,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/gossip-memory.ts",
     "src/telling.ts",
     "src/reloading.ts",
-    "src/world/world.ts",
-    "src/world/shaping.ts",
-    "src/world/within.ts",
+    ...["src/world/world.ts", "src/world/shaping.ts", "src/world/within.ts"],
   ],
   "src/hearing.ts": ["src/kernel", "gossip/drivers", "src/replication", "src/members.ts", "src/gossip-memory.ts"],
   "src/telling.ts": [
