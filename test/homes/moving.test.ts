@@ -183,3 +183,24 @@ it("refuses moves that make no sense, and the removal of a home that a bucket ha
     const result = c.member("us1").running?.plane.preview({ ...removal, by: "tester", reason: null, ifVersion: null });
     expect(result).toMatchObject({ ok: false, slug: "home-in-use" });
   }));
+
+it("an encrypted bucket moves from one home to a larger one, sealed on every disk, and its fields still merge", () =>
+  withHome(6, async (c) => {
+    await setHome(c, "wide", { buckets: [], regions: { eu: 1, us: 1 }, shards: 4 });
+    await setHome(c, "eu", { buckets: ["b"], regions: { eu: 2 } });
+    expect(await said(await c.request("eu1", { method: "PUT", path: "/v1/buckets/b/key" }))).toMatch(/^20/);
+    expect((await sendJson(c, "eu1", "PUT", "/v1/policies/b", { show: "json-merge" })).status).toBe(200);
+    await c.kernel.sleep(2_000);
+    await put(c, "eu1", "k", { secret: "MARKER", a: 0, b: 0 }, "?w=all");
+    c.kernel.cut("eu1", "eu2");
+    await put(c, "eu1", "k", { secret: "MARKER", a: 1, b: 0 });
+    await put(c, "eu2", "k", { secret: "MARKER", a: 0, b: 2 });
+    c.heal();
+    await moved(c, "eu1", "wide");
+    expect(await get(c, "us1", "k")).toEqual({ secret: "MARKER", a: 1, b: 2 });
+    const held = c.member("us1").running?.placement.shards.all ?? [];
+    const rows = await Promise.all(
+      held.map(({ store }) => store.scanKeys({ bucket: "b", prefix: "", limit: 9, maxBytes: 999 })),
+    );
+    expect(rows.flat().map(({ body }) => Buffer.from(body ?? []).includes("MARKER"))).toEqual([false]);
+  }));

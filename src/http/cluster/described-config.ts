@@ -27,6 +27,8 @@ export const config = z
         members: z.record(z.string(), tree),
         removed: z.record(z.string(), tree),
         placement: tree,
+        homes: z.record(z.string(), tree).optional(),
+        pins: z.record(z.string(), tree).optional(),
         buckets: z.record(z.string(), tree),
         policies: z.record(z.string(), tree),
         tables: z.record(z.string(), tree),

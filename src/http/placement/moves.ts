@@ -1,10 +1,9 @@
 import { z } from "@hono/zod-openapi";
+import { EVERYWHERE_NAME, homeOf } from "../../control/homes.ts";
 import type { EndedMove, Move } from "../../control/moves.ts";
 import { bucketName, name } from "../../control/schemas.ts";
 import { type ControlState, needsLevel, sorted } from "../../control/state.ts";
-import { present } from "../../kernel/assert.ts";
 import { serving, shardsNamed } from "../../placement/moving/homes.ts";
-import type { Moves } from "../../placement/moving/moves.ts";
 import { type Api, jsonResponse, rfc3339 } from "../api/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf, wishOf } from "../api/control.ts";
 import { change, get, type Route } from "../api/route.ts";
@@ -36,10 +35,6 @@ export function moveRoutes(api: Api): Route[] {
   ];
 }
 
-function movesOf(api: Api): Moves {
-  return present(api.placement, "a node that has homes has a placement").moves;
-}
-
 async function startMove(api: Api, call: Call, named: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
@@ -58,7 +53,8 @@ async function startMove(api: Api, call: Call, named: string): Promise<Response>
   const holders = new Set(shardsNamed(state, to).flatMap((shard) => serving(state, shard)));
   if (key) await api.bucketKeys.mustOpen(key, [...holders]);
   if (dryRun) {
-    const { from, records, unreachable } = await movesOf(api).survey(state, bucket);
+    const from = homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
+    const { records = null, unreachable = [] } = (await api.placement?.moves.survey(state, bucket, from)) ?? {};
     return jsonResponse(api, call, { dryRun, bucket, from, to, records, unreachable });
   }
   await agree(api, call, ask);
@@ -103,7 +99,12 @@ function begunView({ since, bucket, from, to, startedAtMs }: Move | EndedMove): 
 }
 
 async function runningView(api: Api, move: Move): Promise<View> {
-  const { done, total, lastRoundMs, waitsFor } = await movesOf(api).progressOf(move);
+  const {
+    done = 0,
+    total = null,
+    lastRoundMs = null,
+    waitsFor = null,
+  } = (await api.placement?.moves.progressOf(move)) ?? {};
   const { isPaused, phase, coordinator } = move;
   return {
     ...begunView(move),

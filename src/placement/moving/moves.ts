@@ -1,5 +1,4 @@
 import type { Config } from "../../config/types.ts";
-import { EVERYWHERE_NAME, homeOf } from "../../control/homes.ts";
 import type { Move } from "../../control/moves.ts";
 import type { ControlState } from "../../control/state.ts";
 import type { NodeId } from "../../kernel/ids.ts";
@@ -43,7 +42,6 @@ export interface MovesOptions {
 
 /** What a move would meet. */
 export interface Survey {
-  readonly from: string;
   /** Null if a shard has no holder that answers. */
   readonly records: number | null;
   readonly unreachable: readonly string[];
@@ -104,9 +102,8 @@ export class Moves {
     });
   }
 
-  async survey(state: ControlState, bucket: string): Promise<Survey> {
+  async survey(state: ControlState, bucket: string, from: string): Promise<Survey> {
     const tools = this.#tools;
-    const from = homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
     const members = [...state.members.keys()].sort();
     const pings = members.map((node) => tools.calls.ask(node, "ping", {}, SHORT_MS).catch(ignorePassing));
     const counts = shardsNamed(state, from).map((shard) =>
@@ -114,7 +111,6 @@ export class Moves {
     );
     const [answers, begun] = await Promise.all([Promise.all(pings), Promise.all(counts)]);
     return {
-      from,
       records: begun.includes(undefined) ? null : begun.reduce((sum, one) => sum + (one?.records ?? 0), 0),
       unreachable: members.filter((_, i) => answers[i] === undefined),
     };

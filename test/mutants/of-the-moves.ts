@@ -1,0 +1,28 @@
+// Moves of buckets that leave out one of their rules (docs/internals.md, A bucket that moves).
+
+import type { Finder, Mutant } from "./mutant.ts";
+import { inFile } from "./mutant.ts";
+
+const byRule = (named: RegExp): Finder => ({ tests: "test/homes/moving-rules.test.ts", named });
+
+const coordinator = inFile("src/placement/moving/coordinator.ts");
+const fence = inFile("src/placement/holding/fence.ts");
+
+export const ofTheMoves: readonly Mutant[] = [
+  fence("move-without-closing", byRule(/rule 1/), ['if (isRight && move?.phase === "closing")', "if (move && !move)"]),
+  coordinator("mover-without-vectors", byRule(/rule 2/), ["attempt.level(olds, ", "attempt.level(olds.slice(0, 0), "]),
+  coordinator("switch-before-all-holders-have-it", byRule(/rule 3/), [
+    "nodes: serving(state, shard) })));",
+    "nodes: serving(state, shard).slice(0, 1) })));",
+  ]),
+  coordinator("mover-without-level", byRule(/rule 4/), ["attempt.level(news),", "attempt.level(news.slice(0, 0)),"]),
+  fence("writes-of-attempts-have-no-name", byRule(/earlier attempt/), ["move?.attempt === attempt &&", "move &&"]),
+  inFile("src/control/move-commands.ts")("attempts-have-no-name", byRule(/earlier attempt/), [
+    "command.attempt !== move.attempt || ",
+    "",
+  ]),
+  inFile("src/placement/moving/answers.ts")("closing-forgotten-in-a-crash", byRule(/after a crash/), [
+    "await replicas.keepState();",
+    "await null;",
+  ]),
+];
