@@ -127,9 +127,14 @@ it("a hold moves with its counter, and the move waits while it would part the tw
 
 it("hides the unfinished copy, copies nothing while paused, and removes the copy when cancelled", () =>
   withHome(4, async (c) => {
-    await put(c, "us1", "both", "us");
+    setApart(c, "us1");
+    for (const node of ["us1", "eu1"]) await put(c, node, "both", node);
+    c.heal();
     await c.converged();
-    await put(c, "eu1", "both", "eu", "", { "starling-context": "none" });
+    expect(await c.replica("eu1").countConflicts()).toBe(1);
+    const shards = c.member("eu1").running?.placement.shards.all ?? [];
+    const told: string[] = [];
+    for (const { replica } of shards) replica.subscribe(({ kind }) => void (kind === "conflict" && told.push(kind)));
     expect(await post(c, "us1", "/v1/buckets/b/move", { to: "eu", dryRun: true })).toContain('"records":1');
     expect(phaseOf(c)).toBeUndefined();
     c.crash("us1");
@@ -140,7 +145,7 @@ it("hides the unfinished copy, copies nothing while paused, and removes the copy
       waitsFor: "us1 can't be reached",
     });
     expect(await storedIn(c)).toContain("eu1:eu");
-    const shards = c.member("eu1").running?.placement.shards.all ?? [];
+    expect(told).toEqual([]);
     for (const { replica } of shards)
       expect([await replica.buckets(), await replica.countConflicts()]).toEqual([[], 0]);
 
