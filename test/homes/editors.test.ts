@@ -1,8 +1,10 @@
-import { beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it, vi } from "vitest";
 import { engineOf } from "../../src/documents/engines.ts";
+import { Channel } from "../../src/peer/channels.ts";
 import { YjsClient } from "../documents/yjs-client.ts";
 import type { SimCluster } from "../sim/cluster.ts";
-import { heldAt, setHome, settled, takeSteps } from "../sim/homes.ts";
+import { heldAt, runningAt, sendJson, setHome, settled, takeSteps } from "../sim/homes.ts";
+import { moved } from "../sim/moves.ts";
 import { get } from "../sim/scenarios/kit.ts";
 import { EU, shardOf, withHome } from "./streams-kit.ts";
 
@@ -124,4 +126,63 @@ describe("editors of documents in a home", () => {
       await closed(c, client);
       expect(client.socket?.closed).toMatch(/^1013 no holder of shard eu\.\d .*eu1, eu2/);
     }));
+
+  it("go on in the new home when their bucket moves, with what they typed meanwhile", () =>
+    withHome(7, { buckets: [] }, async (c) => {
+      const client = await connected(c, "us1", 1, "hocuspocus", NAMES);
+      for (const home of ["eu", "everywhere"]) {
+        for (const name of NAMES) client.type(name, "before ");
+        const events = await c.request("us1", { method: "GET", path: "/v1/documents/b/a/events" });
+        const told = events.text().catch(() => "broke off");
+        await moved(c, "eu1", home);
+        expect(await told).not.toContain("deleted");
+        expect(client.socket?.closed).toEqual(CONNECT_AGAIN);
+        for (const name of NAMES) client.type(name, `${home} `);
+        await client.connect(c, "us1");
+        await c.kernel.sleep(2_000);
+      }
+      for (const name of NAMES) expect(await get(c, "eu2", name)).toEqual({ text: "before eu before everywhere " });
+    }));
+
+  it("have the rights of each document's token, which no holder sees", () =>
+    withHome(
+      8,
+      { shards: 1 },
+      async (c) => {
+        const tokenFor = async (...verbs: string[]): Promise<string> => {
+          const role = verbs.join("-");
+          await sendJson(c, "us1", "PUT", `/v1/roles/${role}`, {
+            grants: verbs.map((verb) => ({ verb, bucketPrefix: "b" })),
+          });
+          return JSON.parse(await (await sendJson(c, "us1", "POST", "/v1/tokens", { roles: [role] })).text()).secret;
+        };
+        const [reads, writes] = [await tokenFor("read"), await tokenFor("read", "write")];
+        const opened = vi.spyOn(runningAt(c, "us1").placement.sending, "ask");
+        const sent = vi.spyOn(Channel.prototype, "send");
+        const client = new YjsClient(1, "hocuspocus", ["a", "b", "c"]);
+        // A client that makes up the verdict of a node is as unknown as any other.
+        await client.connect(c, "us1", JSON.stringify({ editor: { author: "admin" }, mayWrite: true }));
+        await c.kernel.sleep(1_000);
+        expect([client.heard.filter((line) => line.includes("denied")).length, opened.mock.calls]).toEqual([3, []]);
+        client.show("a", writes);
+        client.show("b", reads);
+        client.show("c", writes);
+        client.show("c", "unknown");
+        for (const name of ["a", "b", "c"]) client.type(name, "typed");
+        await c.kernel.sleep(1_000);
+        expect(await Promise.all(["a", "b", "c"].map((name) => get(c, "eu1", name)))).toEqual([
+          { text: "typed" },
+          404,
+          404,
+        ]);
+        expect(sent.mock.calls.some(([{ bytes = [] }]) => Buffer.from(bytes).includes(writes))).toBe(false);
+        sent.mockRestore();
+        await sendJson(c, "us1", "PUT", "/v1/roles/read", { grants: [{ verb: "read", bucketPrefix: "other" }] });
+        await closed(c, client);
+        expect(client.socket?.closed).toBe("1013 your rights have changed: connect again");
+        await setHome(c, "eu", { ...EU, shards: 1, outside: "refuse" });
+        await expect(client.connect(c, "us1")).rejects.toThrow(/^421 (?!.*addresses)/);
+      },
+      { secured: true },
+    ));
 });

@@ -4,9 +4,9 @@ import { EMPTY_BYTES, fromUtf8 } from "../../src/kernel/bytes.ts";
 import type { Shard } from "../../src/placement/map.ts";
 import { inCluster } from "../plane/clusters.ts";
 import type { SimCluster, SimClusterOptions } from "../sim/cluster.ts";
-import { founded, nodesIn, runningAt, setHome } from "../sim/homes.ts";
+import { founded, nodesIn, runningAt, sendJson, setHome } from "../sim/homes.ts";
 import { LifeNetwork } from "../sim/network.ts";
-import { put } from "../sim/scenarios/kit.ts";
+import { type Follower, put, said } from "../sim/scenarios/kit.ts";
 
 // What the tests of streams and sockets share. Bucket `b` lives in home `eu`, and `us1` is outside.
 
@@ -43,6 +43,28 @@ export async function write(
     expect((await put(c, node, `${name}${i}`, i)).status).toBe(204);
     all.set(`${name}${i}`, i);
   }
+}
+
+/** Writes so many keys with one value, in batches. */
+export async function writeMany(
+  c: SimCluster,
+  node: string,
+  name: string,
+  count: number,
+  value: unknown = 1,
+): Promise<Map<string, unknown>> {
+  const keys = Array.from({ length: count }, (_, i) => `${name}${i}`);
+  const size = typeof value === "string" ? 25 : 500;
+  for (let at = 0; at < count; at += size) {
+    const items = keys.slice(at, at + size).map((key) => ({ action: "put", bucket: "b", key, value }));
+    expect(await said(await sendJson(c, node, "POST", "/v1/batch", { items }))).toMatch(/^200 /);
+  }
+  return new Map(keys.map((key) => [key, value]));
+}
+
+/** How many snapshots a reader's last stream had. */
+export function snapshots({ told }: Follower): number {
+  return told.filter((line) => line.startsWith("snapshot")).length;
 }
 
 export interface Socket {

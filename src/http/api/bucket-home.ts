@@ -2,7 +2,8 @@ import { homeOf, isInside } from "../../control/homes.ts";
 import { EVERYWHERE, type Shard } from "../../placement/map.ts";
 import type { Api } from "./api.ts";
 
-// What a lasting stream must know of its bucket's home: the bucket may move while the stream goes on.
+// What a lasting stream must know of its bucket's home: the bucket may move while the stream goes on. The old home deletes its copy only
+// after each member has saved the switch, so a stream that ends at the switch passes on none of those deletions.
 
 /** False once the bucket lives in another home than this shard's, or if its home lets no values pass through this node any more. */
 export function isServedBy({ plane, replica }: Pick<Api, "plane" | "replica">, bucket: string, shard: Shard): boolean {
@@ -17,10 +18,4 @@ export function onLeaving(api: Api, bucket: string, shard: Shard, listener: () =
   const stop = api.plane.onChange(look);
   look();
   return stop;
-}
-
-/** After a move the old home deletes its copy, and those deletions may come to a node before the news of the move. Each node knows of the
- *  closing before that. So while this is true, a stream holds deletions back: the closing ends in a move, or in a cancellation. */
-export function isClosing({ plane }: Pick<Api, "plane">, bucket: string): boolean {
-  return plane.state?.moves.get(bucket)?.phase === "closing";
 }

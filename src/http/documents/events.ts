@@ -1,7 +1,7 @@
 import { nodeOfActor } from "../../kernel/ids.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { type Api, baseHeaders, rfc3339 } from "../api/api.ts";
-import { isClosing, isServedBy, onLeaving } from "../api/bucket-home.ts";
+import { onLeaving } from "../api/bucket-home.ts";
 import { EventQueue, type Push } from "../api/event-queue.ts";
 import { MAX_STREAMS } from "../api/sse.ts";
 import { type Call, checkParameters, type Query } from "../call/call.ts";
@@ -20,32 +20,24 @@ export function makeDocumentEvents(api: Api): (call: Call, key: RowKey, query: Q
       );
     const stream: EventQueue = new EventQueue(api.world.timers, (push) => {
       streams += 1;
-      const stops = subscribe(api, key, push);
+      const stop = subscribe(api, key, push);
       const end = (): void => {
         streams -= 1;
       };
-      return [...stops, onLeaving(api, key.bucket, api.shard, () => stream.end()), end];
+      return [stop, onLeaving(api, key.bucket, api.shard, () => stream.end()), end];
     });
     const headers = { ...baseHeaders(api, call), "content-type": "text/event-stream", "cache-control": "no-store" };
     return new Response(stream.body, { headers });
   };
 }
 
-function subscribe(api: Api, { bucket, key }: RowKey, push: Push): (() => void)[] {
-  const { replica } = api;
-  let isDeleted = false;
-  const tellDeletion = (): void => {
-    if (!isDeleted || isClosing(api, bucket) || !isServedBy(api, bucket, api.shard)) return;
-    isDeleted = false;
-    push("deleted", {});
-  };
+function subscribe({ replica }: Api, { bucket, key }: RowKey, push: Push): () => void {
   push("open", { bucket, key, node: replica.node });
-  const stop = replica.subscribe((event) => {
+  return replica.subscribe((event) => {
     if (event.kind !== "edited" && event.kind !== "committed") return;
     if (event.key.key !== key || event.key.bucket !== bucket) return;
     if (event.kind === "committed") {
-      isDeleted = event.row.cells.size === 0;
-      tellDeletion();
+      if (event.row.cells.size === 0) push("deleted", {});
       return;
     }
     for (const { dot, stamp, edits, update } of event.parts) {
@@ -61,5 +53,4 @@ function subscribe(api: Api, { bucket, key }: RowKey, push: Push): (() => void)[
       });
     }
   });
-  return [stop, api.plane.onChange(tellDeletion)];
 }

@@ -2,7 +2,7 @@ import type { ChangedKeys, Reached, ReadResult } from "../../replication/api.ts"
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
 import type { Timer } from "../../world/world.ts";
 import type { Api } from "../api/api.ts";
-import { isClosing, isServedBy } from "../api/bucket-home.ts";
+import { isServedBy } from "../api/bucket-home.ts";
 import { HEARTBEAT_MS } from "../api/sse.ts";
 import type { Facts } from "../call/facts.ts";
 import { toJson } from "../call/json.ts";
@@ -30,8 +30,6 @@ export interface Piece<Place = FeedPlace> {
   readonly after?: Place | undefined;
 }
 
-const NOTHING: Piece = { text: "" };
-
 export interface FeedOptions {
   readonly scope: Scope;
   readonly form: Form;
@@ -54,7 +52,6 @@ export class Feed {
   #placeMs = 0;
   /** True if the reader has a place to go on from. False while a snapshot is being sent. */
   #hasPlace = false;
-  #isHeldBack = false;
   #wake: (() => void) | null = null;
   #heartbeat: Timer | null = null;
   #ended = false;
@@ -73,7 +70,7 @@ export class Feed {
       // While the clock was wrong, this reader may have been told that the record still exists.
       if (event.isKnown && !this.#changes.wasClockSet()) return;
       this.#changes.noteCommit(event.key);
-      if (this.#changes.isWaiting && !this.#isHeldBack) this.#rouse();
+      if (this.#changes.isWaiting) this.#rouse();
     });
     this.#policies = from ? from.policies : this.#policiesNow;
     this.#stops = [stop, api.plane.onChange(() => this.#follow())];
@@ -99,15 +96,11 @@ export class Feed {
 
   #follow(): void {
     if (this.#hasMoved) this.end();
-    else if (this.#isHeldBack ? !this.#isClosing : this.#isOutdated) this.#rouse();
+    else if (this.#isOutdated) this.#rouse();
   }
 
   get #hasMoved(): boolean {
     return !isServedBy(this.#api, this.#o.scope.bucket, this.#api.shard);
-  }
-
-  get #isClosing(): boolean {
-    return isClosing(this.#api, this.#o.scope.bucket);
   }
 
   async *#tell(): AsyncGenerator<Piece, void> {
@@ -210,7 +203,6 @@ export class Feed {
       }
       const read = await this.#api.replica.read(key);
       const facts = this.#api.factsOf(key, read);
-      if (!facts && this.#isClosing) yield* this.#heldBack();
       text += facts ? this.#record(key, facts) : await this.#gone(key, read);
     }
     const isWhole = !this.#changes.wasClockSet() && !this.#changes.hasAnyChanged(keys);
@@ -218,34 +210,20 @@ export class Feed {
     if (piece.before || piece.after || text !== "") yield piece;
   }
 
-  /** Lets a deletion wait until the closing has ended: in a move, which ends this feed, or in a cancellation. */
-  async *#heldBack(): AsyncGenerator<Piece, void> {
-    this.#isHeldBack = true;
-    while (this.#isClosing && !this.#ended) {
-      await this.#roused();
-      yield NOTHING;
-    }
-    this.#isHeldBack = false;
-  }
-
   /** Waits for a change. From time to time gives a sign that the node is still there. */
   async *#quiet(): AsyncGenerator<Piece, void> {
-    await this.#roused();
+    await new Promise<void>((resolve) => {
+      this.#wake = resolve;
+    });
     if (this.#hasNews || this.#isOutdated || this.#ended) return;
     if (this.#api.world.clock.monotonicMs() - this.#placeMs >= TOKEN_MS) yield* this.#news();
-    else yield NOTHING;
+    else yield { text: "" };
   }
 
   #beat(): void {
     this.#heartbeat = this.#api.world.timers.after(HEARTBEAT_MS, () => {
       this.#rouse();
       this.#beat();
-    });
-  }
-
-  #roused(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#wake = resolve;
     });
   }
 
