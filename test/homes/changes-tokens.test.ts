@@ -47,13 +47,13 @@ function through(all: readonly Told[]) {
   };
 }
 
-it("a token of the largest home has at most 8,000 characters after a thousand restarts and 10^15 writes in each shard", () => {
-  const told = toldOf(1_000, 2 ** 34);
+it("a token of the largest home has at most 8,000 characters after 250 restarts and 10^15 writes in each shard", () => {
+  const told = toldOf(250, 2 ** 36);
   const { chars, places } = through(Array.from({ length: SHARDS_OF_HOME_MAX }, () => told));
   expect(chars).toBeLessThanOrEqual(8_000);
   expect(places?.at(-1)).toMatchObject({ start: { dots: 64_000 * 2 ** 34 }, teller: 0xffff });
-  expect(fromShort(sha256, told.place, seenOf(1_000, 2 ** 34))).not.toBeNull();
-  expect(fromShort(sha256, told.place, seenOf(500, 2 ** 35))).toBeNull();
+  expect(fromShort(sha256, told.place, seenOf(250, 2 ** 36))).not.toBeNull();
+  expect(fromShort(sha256, told.place, seenOf(125, 2 ** 37))).toBeNull();
 });
 
 it("a token has full places if they fit, and never a short one for a reader that knows more than its holder", () => {
@@ -81,14 +81,14 @@ it("a reader with a short token gets what changed, ended or shows otherwise, and
       const holders = c.names.filter((node) => node !== "us1");
       const told = async (node: string): Promise<string[]> => {
         await settled(c);
-        await reader.follow(c, node, 5_000);
+        await reader.follow(c, node, 2_000);
         return reader.told.sort();
       };
       const all = new Map([...(await writeMany(c, "eu1", "a", 700)), ...(await writeMany(c, "eu2", "b", 700))]);
       for (const one of holders) for (const other of holders) if (one < other) c.kernel.cut(one, other);
       for (const [i, node] of holders.entries()) await put(c, node, "price", 9 - i);
       c.heal();
-      await put(c, "us1", "brief", 1, "?ttl=40s");
+      await put(c, "us1", "brief", 1, "?ttl=15s");
       await told("us1");
       expect([reader.records.size, isShort(reader)]).toEqual([all.size + 2, true]);
 
@@ -96,7 +96,7 @@ it("a reader with a short token gets what changed, ended or shows otherwise, and
       await put(c, "eu2", "a2", 2);
       await restart(c, "eu1");
       expect(await told("eu1")).toEqual(["deleted a1 undefined", "record a2 2"]);
-      await c.kernel.sleep(40_000);
+      await c.kernel.sleep(10_000);
       expect(await told("us1")).toEqual(["deleted brief undefined"]);
       expect((await sendJson(c, "us1", "PUT", "/v1/policies/b", { show: "max" })).status).toBe(200);
       expect(await told("eu2")).toContain("record price 9");

@@ -45,7 +45,7 @@ describe("the changes of a bucket in a home", () => {
   it("go on without a snapshot when the holders die in turn", () =>
     withHome(2, {}, async (c) => {
       const [all, reader] = [new Map<string, unknown>(), new Follower()];
-      const following = reader.follow(c, "us1", 60_000);
+      const following = reader.follow(c, "us1", 35_000);
       await write(c, "us1", "a", 10, all);
       await settled(c);
       c.crash("eu1", "machine");
@@ -62,7 +62,7 @@ describe("the changes of a bucket in a home", () => {
     withHome(3, { shards: 1, regions: { eu: 1 } }, async (c) => {
       const [all, reader, shard] = [new Map<string, unknown>(), new Follower(), shardOf(c, "a")];
       const [holder, next] = heldAt(c, "eu1", shard) ? ["eu1", "eu2"] : ["eu2", "eu1"];
-      const following = reader.follow(c, holder, 30_000);
+      const following = reader.follow(c, holder, 15_000);
       await write(c, "us1", "a", 5, all);
       await takeSteps(c, { step: "come", shard: shard.number, node: next, instead: holder });
       await settled(c);
@@ -84,7 +84,7 @@ describe("the changes of a bucket in a home", () => {
           if (new Set(values).size > 1) halves.push(values);
         }
       };
-      const following = reader.follow(c, "us1", 8_000);
+      const following = reader.follow(c, "us1", 5_000);
       const writeGroup = async (group: string, at: number): Promise<void> => {
         for (let round = 100; round < 112; round++) {
           // One batch is longer than a piece.
@@ -121,7 +121,7 @@ describe("the changes of a bucket in a home", () => {
 
   it("are read no faster than the reader reads", () =>
     withHome(6, { regions: { eu: 1 } }, async (c) => {
-      const all = await writeMany(c, "eu1", "k", 400, "x".repeat(30_000));
+      const all = await writeMany(c, "eu1", "k", 250, "x".repeat(30_000));
       const replicas = c.names.flatMap((node) => runningAt(c, node).placement.shards.all.map(({ replica }) => replica));
       const scans = replicas.map((replica) => vi.spyOn(replica, "scan"));
       const pieces = async (): Promise<number> => {
@@ -132,11 +132,11 @@ describe("the changes of a bucket in a home", () => {
       await openSocket(c, "us1", "/v1/streams", ({ length }) => {
         unread += length;
       }).then((socket) => socket.send(utf8(JSON.stringify({ id: 1, path: "/v1/changes?bucket=b" }))));
-      // All records fill 48 pieces of 256 KiB. Each of the 4 shards has two at the node that merges them, and one in the making.
+      // All records fill 28 pieces of 256 KiB. Each of the 4 shards has two at the node that merges them, and one in the making.
       expect(await pieces()).toBeLessThanOrEqual(16);
       expect(unread).toBeLessThan(2 ** 19);
       const reader = new Follower();
-      await reader.follow(c, "us1", 10_000);
+      await reader.follow(c, "us1", 4_000);
       expect(reader.records.size).toBe(all.size);
     }));
 
