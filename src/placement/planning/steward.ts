@@ -79,8 +79,8 @@ export class ShardSteward {
     const listenedMs = nowMs - (this.#watch?.sinceMs ?? this.#openedMs);
     const heardAtMs = isGossiped ? null : plane.heardAtMs(node);
     const gossipMs = isGossiped ? 0 : heardAtMs === null ? listenedMs : world.clock.wallMs() - heardAtMs;
-    const reportMs = isTelling ? 0 : Math.min(listenedMs, nowMs - (reports.of(node)?.atMs ?? this.#openedMs));
-    return { absentMs: Math.max(1, gossipMs, reportMs), silentMs: Math.min(gossipMs, reportMs) };
+    const reportMs = Math.min(listenedMs, nowMs - (reports.of(node)?.atMs ?? this.#openedMs));
+    return { absentMs: Math.max(1, gossipMs, isTelling ? 0 : reportMs), silentMs: Math.min(gossipMs, reportMs) };
   }
 
   #follow(): void {

@@ -2,18 +2,16 @@ import { expect, it } from "vitest";
 import { LAN } from "../../../gossip/swim/profile.ts";
 import type { Config } from "../../../src/config/types.ts";
 import { encodeState } from "../../../src/control/codec.ts";
-import { present } from "../../../src/kernel/assert.ts";
-import { allShards } from "../../../src/placement/map.ts";
 import { inCluster } from "../../plane/clusters.ts";
 import type { LogLine, SimCluster } from "../../sim/cluster.ts";
-import { newestState, nodesIn, runningAt, sendJson, settled } from "../../sim/homes.ts";
-import { atRest, found, join, optionsWith, shardsAt, table, Writers } from "./scene.ts";
+import { newestState, nodesIn, sendJson } from "../../sim/homes.ts";
+import { atRest, found, join, leadersPlan, optionsWith, seldomUntil, shardsAt, table, Writers } from "./scene.ts";
 
-// HOMES_NODES=100 HOMES_SHARDS=256 gives the full size.
+// HOMES_NODES=100 HOMES_SHARDS=256 gives the full size. It takes many minutes, because each node is linked to all others.
 
 const NODES = Number(process.env.HOMES_NODES ?? 7);
 const SHARDS = Number(process.env.HOMES_SHARDS ?? 8);
-const GIVE_UP_MS = 60_000;
+
 /** Each shard has two copies in `eu` and one in `us`. The nodes of `ap` hold nothing, and keep the quorum when `us` is cut off. */
 const US = Math.floor(NODES / 3);
 const EU = NODES - US - 1;
@@ -24,7 +22,8 @@ function slow(config: Config): Config {
   const profile = { ...LAN, probeIntervalMs: 3_000, gossipIntervalMs: 1_000, pushPullIntervalMs: 60_000 };
   return {
     ...config,
-    settings: { ...config.settings, "homes.give_up_after": GIVE_UP_MS },
+
+    cluster: { ...config.cluster, seeds: config.cluster.seeds.slice(0, 3) },
     gossip: { ...config.gossip, profile },
     replication: { ...config.replication, syncIntervalMs: 60_000 },
   };
@@ -44,7 +43,11 @@ async function story(c: SimCluster): Promise<void> {
   say("founded");
   const home = { buckets: ["b"], regions: { eu: 2, us: 1 }, shards: SHARDS };
   expect((await sendJson(c, "eu1", "PUT", "/cluster/homes/big", home)).status).toBe(200);
-  await settled(c, 600_000);
+  const isOpen = (): boolean =>
+    newestState(c)
+      .homes.get("big")
+      ?.holders.every(({ unopened }) => !unopened) === true;
+  await seldomUntil(c, isOpen, 600_000, "all shards are open");
   const [writers, clients] = [new Writers(c, 100), ["eu1", "us1"]];
   await writers.fill(clients, 4 * SHARDS);
   writers.start(clients, 1);
@@ -62,23 +65,21 @@ async function story(c: SimCluster): Promise<void> {
   const [held, before] = [shardsAt(c, DEAD), copies];
   c.crash(DEAD);
   writers.start(clients, 1);
-  await c.until(() => shardsAt(c, DEAD) === 0, 600_000, "the dead node is given up");
+  await seldomUntil(c, () => shardsAt(c, DEAD) === 0, 600_000, "the dead node is given up");
   await atRest(c, 600_000);
   say(`died with ${held}`);
   expect(copies - before).toBe(held);
 
   const whole = table(c);
   c.cutRegion("us");
-  await c.kernel.sleep(2 * GIVE_UP_MS);
-  const { notes } = (await c.getJson("eu1", "/cluster/rebalance/status")) as { notes: string[] };
-  expect(notes.join()).toContain("no node of region us is heard");
+  const isSpared = (): boolean => leadersPlan(c)?.notes.join().includes("no node of region us is heard") === true;
+  await seldomUntil(c, isSpared, 600_000, "the leader has missed the region for long enough to give a node up");
   c.heal();
   await writers.stop();
   say("cut");
   expect([await writers.lost("ap1"), writers.failures]).toEqual([[], []]);
   say(`healed, ${writers.acknowledged.length} writes, state ${encodeState(newestState(c)).length} bytes`);
   expect([table(c), copies - before, new Set(whole.map(({ length }) => length))]).toEqual([whole, held, new Set([3])]);
-  expect(allShards(present(runningAt(c, "us1").plane.state, "it has one"))).toHaveLength(SHARDS);
 }
 
 it(

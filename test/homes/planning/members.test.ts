@@ -107,13 +107,9 @@ it("a draining node and a node that copies from it are killed: the others make t
       await atRest(c);
       await writers.stop();
       const asked = present(others[0], "three are left");
+      // Until the killed nodes are given up, a shard that both held has no quorum.
+      expect(writers.failures.filter((failure) => !failure.includes("level-not-met"))).toEqual([]);
       expect([await writers.lost(asked), table(c)]).toEqual([[], Array(8).fill(others)]);
-      if (process.env.HOMES_WRITES)
-        console.log(
-          writers.acknowledged.length,
-          writers.failures.length,
-          [...new Set(writers.failures.map((f) => f.slice(5, 60)))].slice(0, 8),
-        );
       for (const node of killed) await startOne(c, node);
       await c.until(isGone(c, "eu1"), 120_000, "the drain ends");
       await atRest(c);

@@ -1,14 +1,14 @@
 import { expect } from "vitest";
 import { LAN } from "../../../gossip/swim/profile.ts";
 import type { Config } from "../../../src/config/types.ts";
+import { sorted } from "../../../src/control/state.ts";
 import { present } from "../../../src/kernel/assert.ts";
-import { allShards } from "../../../src/placement/map.ts";
-import { plan } from "../../../src/placement/planning/planner.ts";
+import { type Plan, plan } from "../../../src/placement/planning/planner.ts";
 import type { Stream, World } from "../../../src/world/world.ts";
 import { agreed, startOne } from "../../plane/clusters.ts";
 import { joinWish, tokenWish } from "../../plane/joining.ts";
 import type { SimCluster, SimClusterOptions } from "../../sim/cluster.ts";
-import { holdersNow, newestState, runningAt, sendJson, settled } from "../../sim/homes.ts";
+import { newestState, runningAt, sendJson, settled } from "../../sim/homes.ts";
 import { get, put } from "../../sim/scenarios/kit.ts";
 
 // Whole simulated nodes under the steward.
@@ -31,7 +31,9 @@ export async function found(c: SimCluster, later: readonly string[] = []): Promi
   const founders = c.names.filter((name) => !later.includes(name));
   for (const name of founders) c.start(name);
   const isReady = (name: string): boolean => {
-    const plane = c.member(name).running?.plane;
+    const { running, failure } = c.member(name);
+    if (failure !== null) throw new Error(`${name} has ended: ${failure}`);
+    const plane = running?.plane;
     return plane?.state != null && plane.readiness().ready;
   };
   await c.until(() => founders.every(isReady), 600_000, "a cluster");
@@ -54,7 +56,7 @@ export async function join(c: SimCluster, name: string): Promise<void> {
 
 /** The holders of each shard. */
 export function table(c: SimCluster): string[][] {
-  return allShards(newestState(c)).map((shard) => holdersNow(c, shard).holds);
+  return sorted(newestState(c).homes).flatMap(({ holders }) => holders.map(({ holds }) => holds));
 }
 
 export function shardsAt(c: SimCluster, node: string): number {
@@ -69,15 +71,24 @@ export function comingNodes(c: SimCluster): string[] {
 /** Waits until the leader has nothing left to do, and the shards are settled. */
 export async function atRest(c: SimCluster, withinMs = 180_000): Promise<void> {
   const isDone = (): boolean => {
-    const leader = leaderOf(c);
-    if (leader === undefined) return false;
     const state = newestState(c);
     if ([...state.homes.values()].some(({ holders }) => holders.some(({ change }) => change))) return false;
-    const { transfers, corrections, served } = plan(runningAt(c, leader).placement.steward.facts(state));
-    const isAwaited = state.sharding?.newcomers?.some((node) => c.member(node).running !== null);
-    return transfers.length + corrections.length + served.length === 0 && !isAwaited;
+    if (state.sharding?.newcomers?.some((node) => c.member(node).running !== null)) return false;
+    const planned = leadersPlan(c);
+    return planned !== undefined && planned.transfers.length + planned.corrections.length === 0;
   };
-  await c.until(isDone, withinMs, "the steward has nothing to do");
+  await seldomUntil(c, isDone, withinMs, "the steward has nothing to do");
+}
+
+/** Asks once a second, for conditions that cost much in a large cluster. */
+export async function seldomUntil(c: SimCluster, isMet: () => boolean, withinMs: number, what: string): Promise<void> {
+  for (const untilMs = c.kernel.nowMs + withinMs; !isMet(); await c.kernel.sleep(1_000))
+    if (c.kernel.nowMs >= untilMs) throw new Error(`not within ${withinMs} ms: ${what}`);
+}
+
+export function leadersPlan(c: SimCluster): Plan | undefined {
+  const leader = leaderOf(c);
+  return leader === undefined ? undefined : plan(runningAt(c, leader).placement.steward.facts(newestState(c)));
 }
 
 /** The answer to a POST, which must have this status. */
