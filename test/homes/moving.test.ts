@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import * as Y from "yjs";
 import { inCluster } from "../plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
@@ -208,4 +208,23 @@ it("an encrypted bucket moves from one home to a larger one, sealed on every dis
       held.map(({ store }) => store.scanKeys({ bucket: "b", prefix: "", limit: 9, maxBytes: 999 })),
     );
     expect(rows.flat().map(({ body }) => Buffer.from(body ?? []).includes("MARKER"))).toEqual([false]);
+  }));
+
+it("carries only the new edits of a document that people go on editing", () =>
+  withHome(7, async (c) => {
+    const doc = new Y.Doc();
+    doc.clientID = 1;
+    await edit(c, "eu1", doc, "a");
+    c.crash("us1");
+    await beginMove(c, "eu1", "eu");
+    await c.kernel.sleep(8_000);
+    const reads = ["eu1", "eu2"].map((node) => vi.spyOn(c.replica(node).carrying.source, "read"));
+    for (const text of "bcd") {
+      await edit(c, "eu1", doc, text);
+      await c.kernel.sleep(3_000);
+    }
+    expect(reads.flatMap(({ mock }) => mock.calls)).toEqual([]);
+    await c.startAll();
+    await movesEnded(c);
+    expect(await get(c, "us1", "doc")).toEqual({ text: "abcd" });
   }));

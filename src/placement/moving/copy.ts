@@ -7,6 +7,7 @@ import { receiptBuckets } from "../../replication/requests/receipts.ts";
 import { type Shard, shardOfKey } from "../map.ts";
 import { type Attempt, AttemptOver, inOrder } from "./attempt.ts";
 import { allOf } from "./calls.ts";
+import { CarriedEdits } from "./edits.ts";
 import { afterMove, shardsNamed, staying } from "./homes.ts";
 import type { Answer, Ask, Packed, Vectors } from "./questions.ts";
 
@@ -43,6 +44,7 @@ export class Copy {
   readonly movers: readonly Mover[];
   readonly #left: Range[];
   readonly #maps: { readonly before: HomeMap; readonly after: HomeMap };
+  readonly #edits = new CarriedEdits();
   #serial = 0;
   /** False while a hold may exist that the move would part from its counter. */
   #areHoldsFit = false;
@@ -104,15 +106,18 @@ export class Copy {
   async follow(): Promise<void> {
     for (let open = [...this.#olds, ...this.movers]; open.length > 0; ) {
       const found = await allOf(open.map((at) => this.#changesOf(at)));
-      const changed = found.flatMap(({ records }) => records);
-      const receipts = found.flatMap(({ records }, i) => (open[i] && "node" in open[i] ? [] : records));
+      const recordsOf = (areNew: boolean): Packed[] =>
+        open.flatMap((at, i) => ("node" in at === areNew ? (found[i]?.records ?? []) : []));
       const reached = new Map(open.map((at, i) => [at, present(found[i], "each shard has answered").told]));
-      const named = receipts.filter(([, , , ofRecord]) => ofRecord.length > 0);
-      await this.#carry(
-        changed.map(([key]) => key),
-        named,
-        reached,
+      const [changes, foreign] = [recordsOf(false), recordsOf(true).map(([key]) => key)];
+      const named = changes.flatMap(([key, , , receipts]): Packed[] =>
+        receipts.length > 0 ? [[key, null, [], receipts]] : [],
       );
+      const { appended, whole } = this.#edits.sort(changes, foreign);
+      await this.#carry(whole, [...appended, ...named], reached).catch((error: unknown) => {
+        this.#edits.forget();
+        throw error;
+      });
       if (found.some(({ holds }) => this.#apartAmong(holds))) this.#areHoldsFit = false;
       for (const [at, told] of reached) at.told = told;
       open = open.filter((_, i) => !found[i]?.isEnd);
@@ -179,13 +184,14 @@ export class Copy {
   }
 
   /** Reads these records in the old home now, and writes them to the new one.
+   *  @param others is written with them
    *  @param reached what the holders that are read must have, where that is more than was told */
   async #carry(
     keys: readonly string[],
-    receipts: readonly Packed[] = [],
+    others: readonly Packed[] = [],
     reached?: ReadonlyMap<Old, Vectors>,
   ): Promise<void> {
-    let more = receipts;
+    let more = others;
     const byOld = this.#byShard(this.#maps.before, this.#olds, [...new Set(keys)], (key) => key);
     for (let open = [...byOld]; open.length > 0; open = open.filter(([, left]) => left.length > 0)) {
       const readSome = async ([old, left]: [Old, string[]]): Promise<Packed[]> => {
@@ -203,6 +209,7 @@ export class Copy {
       await this.#write([...(await allOf(open.slice(0, READS_AT_ONCE).map(readSome))).flat(), ...more]);
       more = [];
     }
+    if (more.length > 0) await this.#write(more);
   }
 
   async #write(records: readonly Packed[]): Promise<void> {
@@ -212,6 +219,7 @@ export class Copy {
     const writeSome = ([{ shard, node }, some]: [Mover, Packed[]]): Promise<null> =>
       tools.calls.ask(node, "write", { bucket: this.#bucket, shard: shard.number, attempt, serial, records: some });
     await allOf([...byMover].map(writeSome));
+    this.#edits.note(records);
   }
 
   #byShard<S, T>(map: HomeMap, shards: readonly S[], items: readonly T[], keyOf: (item: T) => string): Map<S, T[]> {

@@ -8,7 +8,7 @@ import { keysOfRequest, type Receipt, readReceipt } from "../requests/receipts.t
 import type { Owners } from "../terms/owners.ts";
 import type { CarriedWrite, WriteRequest } from "../terms/records.ts";
 import { Unavailable } from "../terms/unavailable.ts";
-import { planBeside, planInstead, planRemoval } from "./plan.ts";
+import { planBeside, planEdits, planInstead, planRemoval } from "./plan.ts";
 import { type Carried, Source, type SourceOptions, STEP } from "./source.ts";
 import { valuesToCarry } from "./values.ts";
 
@@ -39,7 +39,11 @@ export class Carrying {
     for (const record of records) {
       const at = { bucket, key: record.key };
       writes.push(...record.receipts.map(({ mark }) => writeOf(at, { attempt, plan: () => [] }, mark)));
-      if (record.body === null) continue;
+      if (record.body === null) {
+        const plan: CarriedWrite["plan"] = (row, next) => planEdits({ row, next }, record.parts);
+        if (record.parts.length > 0) writes.push(writeOf(at, { attempt, plan }));
+        continue;
+      }
       const [from, parts] = [sourceOf(record, []), await this.#partsFor(at, record)];
       const plan: CarriedWrite["plan"] = (row, next) =>
         planInstead({ row, parts, next }, valuesToCarry(from, next.actor));

@@ -5,6 +5,7 @@ import {
   compareHlc,
   documentValue,
   dotKey,
+  ENGINES,
   endCell,
   lifeOf,
   MAX_REMOVES,
@@ -65,6 +66,22 @@ export function planBeside({ row, parts, next }: Target, values: readonly Value[
   };
   const steps = new Steps(next);
   steps.addWithEnds(values.filter((value) => !isThere(value)));
+  return steps.all;
+}
+
+/** Appends edits to the row's document. */
+export function planEdits({ row, next }: Omit<Target, "parts">, edits: readonly Part[]): CarriedStep[] {
+  const steps = new Steps(next);
+  for (const engine of ENGINES) {
+    const live = [...row.cells.values()].find(
+      ({ content }) => content.kind === "document" && content.engine === engine,
+    );
+    steps.addEdits(
+      [],
+      edits.filter((edit) => edit.engine === engine),
+      live?.dot,
+    );
+  }
   return steps.all;
 }
 
@@ -163,12 +180,15 @@ class Steps {
   #add(values: readonly Lacking[]): void {
     for (const { stamp, adds } of byStamp(values.filter(({ parts }) => !parts)))
       for (const some of inParts(adds)) this.#push({ adds: some, removes: [], stamp });
-    for (const { path, parts = [], after } of values) {
-      let last = after;
-      for (const { engine, update, stamp } of parts) {
-        const adds = [{ path, content: { kind: "document", engine, update } } as const];
-        last = this.#push({ adds, removes: last ? [last] : [], stamp });
-      }
+    for (const { path, parts = [], after } of values) this.addEdits(path, parts, after);
+  }
+
+  /** Each edit extends the one before it. */
+  addEdits(path: readonly string[], edits: readonly Part[], after: Dot | undefined): void {
+    let last = after;
+    for (const { engine, update, stamp } of edits) {
+      const adds = [{ path, content: { kind: "document", engine, update } } as const];
+      last = this.#push({ adds, removes: last ? [last] : [], stamp });
     }
   }
 }

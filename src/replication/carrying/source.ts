@@ -7,6 +7,7 @@ import {
   EMPTY_ROW,
   encodeRow,
   isDocument,
+  partsOf,
   valueInSteps,
 } from "../../../crdt/index.ts";
 import { EMPTY_BYTES } from "../../kernel/bytes.ts";
@@ -27,7 +28,7 @@ import type { Pipeline } from "../writing/pipeline.ts";
 /** What one replica has of a record, for another replica. */
 export interface Carried {
   readonly key: string;
-  /** The encoded row, or no bytes if there is none. Null: this says nothing about the row. */
+  /** The encoded row, or no bytes if there is none. Null: the row stays, and gets `parts` as further edits. */
   readonly body: Uint8Array | null;
   readonly parts: readonly Part[];
   readonly receipts: readonly Receipt[];
@@ -46,7 +47,7 @@ export interface Some {
 }
 
 export interface Changes {
-  /** Without bodies. */
+  /** One for each entry, without a body. An edit of a document has its part. */
   readonly records: readonly Carried[];
   /** New holds that are in the bucket, or that took from a counter there. */
   readonly holds: readonly HoldAt[];
@@ -135,11 +136,11 @@ export class Source {
     const told = since.map((vector) => vector.copy());
     const now = this.#o.partitions.map(({ state }) => state.vector.copy());
     const found = { records: [] as Carried[], holds: [] as HoldAt[], told };
-    let entries = 0;
+    let [entries, bytes] = [0, 0];
     for (const [partition, mine] of told.entries())
       for (const { actor, to } of now[partition]?.missingFrom(mine) ?? [])
         while (actor !== except && mine.seq(actor) < to) {
-          if (entries >= ENTRIES_MAX) return { ...found, isEnd: false };
+          if (entries >= ENTRIES_MAX || bytes >= STEP.maxBytes) return { ...found, isEnd: false };
           const next = mine.seq(actor) + 1;
           const log = await this.#o.store.readLogOf(partition, actor, next, STEP.limit, STEP.maxBytes);
           if ((log[0]?.first ?? Number.POSITIVE_INFINITY) > next) return null;
@@ -150,6 +151,7 @@ export class Source {
             mine.rise(actor, last);
           }
           entries += log.length;
+          bytes += log.reduce((sum, { body }) => sum + body.length, 0);
         }
     return { ...found, isEnd: true };
   }
@@ -206,7 +208,8 @@ function noteChange(bucket: string, body: Uint8Array, found: { records: Carried[
   }
   if (entry.bucket !== bucket) return;
   const receipt = receiptOf(entry, EMPTY_ROW, []);
-  found.records.push({ key: entry.key, body: null, parts: [], receipts: receipt ? [receipt] : [] });
+  const parts = entry.adds.length === 1 ? partsOf(entry) : [];
+  found.records.push({ key: entry.key, body: null, parts, receipts: receipt ? [receipt] : [] });
 }
 
 function holdsAbout(bucket: string, at: RowKey, row: Row): HoldAt[] {

@@ -1,0 +1,72 @@
+import { decodeRow, dotKey, type Part, type Row } from "../../../crdt/index.ts";
+import { LruMap } from "../../kernel/bounded-map.ts";
+import { type Packed, packed, unpacked } from "./questions.ts";
+
+/** Dots that are remembered, of all documents together. A document that is forgotten is read whole at its next change. */
+const DOTS_MAX = 500_000;
+
+/** Knows which edits of documents the new home has, so that a round carries only the new ones. To read a document whole takes as long
+ *  as its history is, and rounds would never get short while people type. */
+export class CarriedEdits {
+  readonly #dots = new LruMap<string, Set<string>>(DOTS_MAX);
+
+  /** To be called for records that were read whole. */
+  note(records: readonly Packed[]): void {
+    for (const [key, body, parts] of records) {
+      if (body === null) continue;
+      if (parts.length === 0 || !isPlainDocument(decodeRow(body))) this.#dots.delete(key);
+      else this.#dots.set(key, new Set(parts.map(([dot]) => dot)), parts.length);
+    }
+  }
+
+  /** To be called after a write that may have failed. */
+  forget(): void {
+    this.#dots.clear();
+  }
+
+  /** Sorts the log entries of a round into edits that can be appended, and the keys of records that must be read whole.
+   *  @param others keys that must be read whole anyway */
+  sort(changes: readonly Packed[], others: readonly string[]): { appended: Packed[]; whole: string[] } {
+    const whole = new Set([...others, ...changes.flatMap(([key, , parts]) => (parts.length === 0 ? [key] : []))]);
+    const byKey = new Map<string, Part[]>();
+    for (const change of changes) {
+      if (whole.has(change[0])) continue;
+      const edits = byKey.get(change[0]) ?? [];
+      byKey.set(change[0], edits);
+      edits.push(...unpacked(change).parts);
+    }
+    const appended: Packed[] = [];
+    for (const [key, edits] of byKey) {
+      const known = this.#dots.get(key);
+      const parts = known && inOrder(edits, known);
+      if (!known || !parts) whole.add(key);
+      else {
+        this.#dots.set(key, known, known.size);
+        appended.push(packed({ key, body: null, parts, receipts: [] }));
+      }
+    }
+    return { appended, whole: [...whole] };
+  }
+}
+
+/** With a stub, an edit that is still to come may be deleted already. With an end, an edit may begin another life. */
+function isPlainDocument({ cells, stubs, copies }: Row): boolean {
+  return stubs.size === 0 && !copies && [...cells.values()].every(({ content }) => content.kind === "document");
+}
+
+/** The edits that aren't known, each after those that it extends; they are known afterwards. Null if one extends an unknown edit. */
+function inOrder(edits: readonly Part[], known: Set<string>): Part[] | null {
+  const ordered: Part[] = [];
+  let left = edits.filter(({ dot }) => !known.has(dotKey(dot))).sort((a, b) => a.sinceMs - b.sinceMs);
+  while (left.length > 0) {
+    const waiting: Part[] = [];
+    for (const part of left)
+      if (part.extends.every((dot) => known.has(dotKey(dot)))) {
+        known.add(dotKey(part.dot));
+        ordered.push(part);
+      } else waiting.push(part);
+    if (waiting.length === left.length) return null;
+    left = waiting;
+  }
+  return ordered;
+}
