@@ -1,7 +1,7 @@
 import { z } from "@hono/zod-openapi";
-import { transfer } from "../placement/rebalance-described.ts";
 import { vectorOfPartition } from "../records/described.ts";
 import { homesSummary, load, ownShard } from "./described-load.ts";
+import { transfer } from "./described-transfer.ts";
 
 const count = z.int().min(0);
 const known = count.nullable().openapi({ description: "Null if this isn't known." });

@@ -17,8 +17,8 @@ import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts"
 import { check } from "../call/check.ts";
 import type { View } from "../call/json.ts";
 import { ProblemError } from "../call/problem.ts";
-import { lastCopiesAt, shardsOfDrain } from "../placement/rebalance-leaving.ts";
 import { deletionView } from "../records/deleting.ts";
+import { lastCopiesAt, shardsOfDrain } from "./leaving-shards.ts";
 
 // Ways for members to leave the cluster: after handing over their data (drain, decommission, leave), or by force (remove).
 

@@ -1,21 +1,7 @@
 import { z } from "@hono/zod-openapi";
-import { CAUSES } from "../../control/rebalancing.ts";
+import { transfer } from "../cluster/described-transfer.ts";
 
 const count = z.int().min(0);
-
-export const transfer = z
-  .object({
-    shard: z.string(),
-    from: z.string().nullable(),
-    to: z.string().nullable(),
-    state: z.enum(["copying", "handing-over", "planned"]),
-    cause: z.enum(CAUSES).nullable(),
-    why: z.string(),
-    waits: z.string().nullable(),
-    bytes: count,
-    bytesLeft: count,
-  })
-  .openapi("Transfer");
 
 export const rebalance = z
   .object({

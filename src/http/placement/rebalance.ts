@@ -1,13 +1,12 @@
 import { z } from "@hono/zod-openapi";
 import type { Order } from "../../control/rebalancing.ts";
-import { askedIn, type Plan, plan } from "../../placement/planning/planner.ts";
-import { type Moving, type Progress, progressOf } from "../../placement/planning/progress.ts";
+import { askedIn } from "../../placement/planning/planner.ts";
 import { type Api, jsonResponse } from "../api/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJsonIfAny, stateOf } from "../api/control.ts";
 import { change, get, type Route } from "../api/route.ts";
 import { type Call, checkParameters, parseQuery } from "../call/call.ts";
 import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
+import { type Outlook, outlook, transferView } from "../cluster/transfers.ts";
 
 // The calls by which operators see and steer the moving of shards between nodes.
 
@@ -59,21 +58,6 @@ function agreeOn(api: Api, call: Call, order: Order): Promise<number> {
   return agree(api, call, { kind: "rebalance", order });
 }
 
-interface Outlook extends Progress {
-  readonly plan: Plan;
-}
-
-const NO_PLAN: Plan = { corrections: [], transfers: [], notes: [], served: [], obsolete: [] };
-
-/** Each node has the table and the reports, so it plans as the leader does. */
-export function outlook(api: Api, isAsked: boolean): Outlook {
-  const state = stateOf(api);
-  if (state.homes.size === 0 || !api.placement) return { plan: NO_PLAN, moving: [], bytesLeft: 0, leftMs: 0 };
-  const facts = api.placement.steward.facts(state);
-  const planned = plan(facts, isAsked);
-  return { plan: planned, ...progressOf(facts, planned, api.world.clock.wallMs()) };
-}
-
 function statusView(api: Api, { plan, moving, bytesLeft, leftMs }: Outlook) {
   const { version, sharding, homes } = stateOf(api);
   const corrections = plan.corrections.map(({ step, shard, node, why }) =>
@@ -91,8 +75,4 @@ function statusView(api: Api, { plan, moving, bytesLeft, leftMs }: Outlook) {
     leftMs: halt && moving.some(({ state }) => state === "planned") ? null : leftMs,
     notes: [...noHomes, ...corrections, ...plan.notes],
   };
-}
-
-export function transferView({ shard, from, to, state, cause, why, waits, bytes, bytesLeft }: Moving): View {
-  return { shard: shard.name, from, to, state, cause, why, waits, bytes, bytesLeft };
 }

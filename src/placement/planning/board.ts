@@ -6,8 +6,9 @@ import { type Shard, shardAt } from "../map.ts";
 import { bytesOf, type Facts, isAway, isLiving, isLost, TAKES_ABOVE } from "./facts.ts";
 import { fairShares, sum } from "./shares.ts";
 
-/** Smaller shards count as this large. So empty shards are spread by their number, and not by the chance sizes of their files. */
-const SIZE_MIN_BYTES = 2 ** 20;
+/** Smaller shards count as this large. So empty shards are spread by their number, and not by the sizes of their files, which
+ *  differ by some MiB of write-ahead log. */
+const SIZE_MIN_BYTES = 16 * 2 ** 20;
 /** Below this many requests a second in all homes, load is noise. */
 const LOAD_MIN = 10;
 /** Sums of the same shards in another order differ by less than this. */

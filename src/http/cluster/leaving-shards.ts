@@ -4,7 +4,7 @@ import { allShards, holdersOf } from "../../placement/map.ts";
 import { listed } from "../../placement/planning/notes.ts";
 import type { Api } from "../api/api.ts";
 import type { View } from "../call/json.ts";
-import { outlook, transferView } from "./rebalance.ts";
+import { outlook, transferView } from "./transfers.ts";
 
 // What the calls about a leaving member say of its shards. Without homes they say nothing.
 

@@ -1,0 +1,26 @@
+import { type Plan, plan } from "../../placement/planning/planner.ts";
+import { type Moving, type Progress, progressOf } from "../../placement/planning/progress.ts";
+import type { Api } from "../api/api.ts";
+import { stateOf } from "../api/control.ts";
+import type { View } from "../call/json.ts";
+
+// The shards that move between nodes, as rebalances and drains show them.
+
+export interface Outlook extends Progress {
+  readonly plan: Plan;
+}
+
+const NO_PLAN: Plan = { corrections: [], transfers: [], notes: [], served: [], obsolete: [] };
+
+/** Each node has the table and the reports, so it plans as the leader does. */
+export function outlook(api: Api, isAsked: boolean): Outlook {
+  const state = stateOf(api);
+  if (state.homes.size === 0 || !api.placement) return { plan: NO_PLAN, moving: [], bytesLeft: 0, leftMs: 0 };
+  const facts = api.placement.steward.facts(state);
+  const planned = plan(facts, isAsked);
+  return { plan: planned, ...progressOf(facts, planned, api.world.clock.wallMs()) };
+}
+
+export function transferView({ shard, from, to, state, cause, why, waits, bytes, bytesLeft }: Moving): View {
+  return { shard: shard.name, from, to, state, cause, why, waits, bytes, bytesLeft };
+}
