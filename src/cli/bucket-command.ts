@@ -1,4 +1,6 @@
 import { Command } from "commander";
+import { dropCommand } from "./bucket-drop.ts";
+import { createCommand, listAllCommand, setCommand } from "./bucket-settings.ts";
 import { type Context, contextOf, withExamples } from "./context.ts";
 import { CliError, EXIT } from "./exit.ts";
 import { formatCount } from "./format.ts";
@@ -20,10 +22,14 @@ interface ReasonOption {
   readonly reason?: string;
 }
 
-/** `starling bucket`: encrypts the values of a bucket on disk. */
+/** `starling bucket`: settings of buckets, and the keys that encrypt their values on disk. */
 export function bucketCommand(): Command {
   return new Command("bucket")
-    .description("encrypt buckets on the disks of all nodes, and destroy their keys")
+    .description("create, list, change and drop buckets; encrypt them, and destroy their keys")
+    .addCommand(createCommand())
+    .addCommand(listAllCommand())
+    .addCommand(setCommand())
+    .addCommand(dropCommand())
     .addCommand(listCommand())
     .addCommand(encryptCommand())
     .addCommand(rewrapCommand())
@@ -33,7 +39,7 @@ export function bucketCommand(): Command {
 function listCommand(): Command {
   const command = new Command("ls")
     .description(
-      "list encrypted buckets, also those whose key was destroyed; for one bucket, show the state of each node",
+      "list only encrypted buckets, also those whose key was destroyed; for one bucket, show the state of each node",
     )
     .argument("[bucket]")
     .action(async (bucket: string | undefined, _options, self: Command) => {

@@ -125,7 +125,12 @@ export function unreachable(url: string, error: unknown): Error {
 
 async function problemError(response: Response): Promise<CliError> {
   const text = await response.text();
-  const exitCode = response.status === 404 ? EXIT.notFound : response.status < 500 ? EXIT.refused : EXIT.unavailable;
+  const exitCode =
+    response.status === 404
+      ? EXIT.notFound
+      : response.status < 500 || response.status === 507
+        ? EXIT.refused
+        : EXIT.unavailable;
   const problem = parseProblem(text);
   const detail = problem ? (problem.detail ?? problem.title) : text.slice(0, 200);
   const hint = response.status === 401 ? "; set STARLING_TOKEN to your token, or use --token-file" : "";

@@ -1,6 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import { ACCESS_COMMANDS } from "./access.ts";
 import type { Command, CommandOf, Kind } from "./commands.ts";
+import { dropBucket, endDrop } from "./drop-commands.ts";
 import { endRuns } from "./ended-runs.ts";
 import { changeHolders, reportHolder } from "./holder-commands.ts";
 import { setHome, setRouting } from "./home-commands.ts";
@@ -62,6 +63,8 @@ type Handler<K extends Kind> = (state: ControlState, command: CommandOf<K>, vers
 const HANDLERS: { readonly [K in Exclude<Kind, "init">]: Handler<K> } = {
   ...MEMBER_COMMANDS,
   ...SETTING_COMMANDS,
+  "drop-bucket": dropBucket,
+  "end-drop": endDrop,
   "end-runs": endRuns,
   "set-home": setHome,
   "set-routing": setRouting,
@@ -129,7 +132,8 @@ function mustBeVersion(state: ControlState, command: Command): void {
 /** The version that `ifVersion` is compared with; 0 if the thing doesn't exist. */
 export function versionFor(state: ControlState, command: Command): number {
   if (command.kind === "set-policy") return state.policies.get(placeOfPolicy(command))?.version ?? 0;
-  if (command.kind === "set-bucket") return state.buckets.get(command.bucket)?.version ?? 0;
+  if (command.kind === "set-bucket" || command.kind === "drop-bucket")
+    return state.buckets.get(command.bucket)?.version ?? 0;
   if (command.kind === "set-security") return state.security?.version ?? 0;
   if (command.kind === "set-text") return presentText(state, command.name)?.version ?? 0;
   if (command.kind === "set-table") return state.tables.get(command.table)?.version ?? 0;

@@ -5,6 +5,7 @@ import type { Sha256 } from "../kernel/hashing.ts";
 import type { Control, RecentCommand, Result } from "./apply.ts";
 import { RECENT_MAX } from "./apply.ts";
 import { type Command, commandSchema } from "./commands.ts";
+import { DROPS_BYTES_MAX, DROPS_MAX, dropSchema, ENDED_DROPS_MAX, endedDropSchema } from "./drops.ts";
 import { HOMES_BYTES_MAX, HOMES_MAX, homeSchema, shardingSchema } from "./homes.ts";
 import {
   ENDED_MOVES_MAX,
@@ -53,7 +54,8 @@ import { agreedTextSchema, TEXTS_BYTES_MAX, TEXTS_MAX } from "./texts.ts";
 /** The longest text takes half of this, if each of its characters is escaped. Commands about many shards may take all of it, all others
  *  less than 4 KiB. */
 export const COMMAND_BYTES_MAX = 131_072;
-export const STATE_BYTES_MAX: number = 7 * 2 ** 20 + TEXTS_BYTES_MAX + HOMES_BYTES_MAX + MOVES_BYTES_MAX;
+export const STATE_BYTES_MAX: number =
+  7 * 2 ** 20 + TEXTS_BYTES_MAX + HOMES_BYTES_MAX + MOVES_BYTES_MAX + DROPS_BYTES_MAX;
 /** Limit for the state together with the recent commands. */
 export const SNAPSHOT_BYTES_MAX: number = STATE_BYTES_MAX + 2 ** 20;
 
@@ -109,6 +111,8 @@ const stateSchema = z.strictObject({
   moves: z.array(moveSchema).min(1).max(MOVES_MAX).exactOptional(),
   endedMoves: z.array(endedMoveSchema).min(1).max(ENDED_MOVES_MAX).exactOptional(),
   buckets: z.array(bucketSchema).max(MANY_MAX),
+  drops: z.array(dropSchema).min(1).max(DROPS_MAX).exactOptional(),
+  endedDrops: z.array(endedDropSchema).min(1).max(ENDED_DROPS_MAX).exactOptional(),
   policies: z.array(bucketPolicySchema).max(MANY_MAX),
   /** From feature level 2 on. Left out if there are none, because nodes of level 1 can't read it. */
   tables: z.array(agreedTableSchema).min(1).max(TABLES_MAX).exactOptional(),

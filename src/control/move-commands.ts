@@ -1,4 +1,5 @@
 import type { CommandOf } from "./commands.ts";
+import { mustNotBeDropping } from "./drop-commands.ts";
 import { remapped, withKeysFollowing } from "./home-commands.ts";
 import { EVERYWHERE_NAME, homeOf } from "./homes.ts";
 import { ENDED_MOVES_MAX, type EndedMove, MOVES_MAX, type Move, type Phase, PINS_MAX } from "./moves.ts";
@@ -12,6 +13,7 @@ type Report = CommandOf<"move-report">;
 export function moveBucket(state: ControlState, command: CommandOf<"move-bucket">, since: number): ControlState {
   const { bucket, to } = command;
   const from = homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
+  mustNotBeDropping(state, bucket);
   const running = state.moves.get(bucket);
   if (running) refuse("bucket-moves", `bucket ${bucket} moves to ${running.to} already: wait, or cancel that`);
   if (to !== EVERYWHERE_NAME && !state.homes.has(to))

@@ -55,6 +55,8 @@ export const REFUSALS = {
   "no-such-move": 404,
   "bucket-moves": 409,
   "same-home": 409,
+  "bucket-dropping": 409,
+  "no-such-drop": 404,
 } as const;
 
 export type Slug = keyof typeof REFUSALS;

@@ -1,5 +1,6 @@
 import { utf8Length } from "../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
+import { mustNotBeDropping } from "./drop-commands.ts";
 import { homeOf } from "./homes.ts";
 import { refuse, type Slug } from "./refusals.ts";
 import { type BucketPolicy, MANY_BYTES_MAX, MANY_LEVEL, MANY_MAX, MAX, type SetPolicy } from "./schemas.ts";
@@ -41,6 +42,7 @@ function past({ version, policy, by, reason, atMs }: BucketPolicy): SetPolicy {
 
 function setBucket(state: ControlState, command: CommandOf<"set-bucket">, version: number): ControlState {
   const { bucket, settings } = command;
+  mustNotBeDropping(state, bucket);
   if (settings === null)
     return { ...state, buckets: dropped(state.buckets, bucket, "no-such-bucket", `bucket ${bucket} has no settings`) };
   const next = { ...settings, bucket, version };

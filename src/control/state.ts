@@ -1,6 +1,7 @@
 import type { z } from "zod";
 import { InputError } from "../kernel/assert.ts";
 import { compareText } from "../kernel/bytes.ts";
+import type { Drop, EndedDrop } from "./drops.ts";
 import type { Home, Sharding } from "./homes.ts";
 import type { EndedMove, Move, Pin } from "./moves.ts";
 import type {
@@ -45,6 +46,9 @@ export interface ControlState {
   /** The last moves that ended, the oldest first. */
   readonly endedMoves?: Readonly<EndedMove>[];
   readonly buckets: ReadonlyMap<string, Readonly<Bucket>>;
+  /** Both are absent while they are empty, and have the oldest drop first. */
+  readonly drops?: Readonly<Drop>[];
+  readonly endedDrops?: Readonly<EndedDrop>[];
   /** The key is made by `placeOfPolicy`. */
   readonly policies: ReadonlyMap<string, Readonly<BucketPolicy>>;
   readonly tables: ReadonlyMap<string, Readonly<AgreedTable>>;

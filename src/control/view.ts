@@ -29,6 +29,7 @@ export function viewOf(state: ControlState): Tree {
     ...(state.homes.size > 0 && { homes: treeOf(state.homes, ({ holders: _, ...shown }) => shown) }),
     ...(state.pins.size > 0 && { pins: treeOf(state.pins, (pin) => ({ ...pin })) }),
     buckets: treeOf(state.buckets, (bucket) => ({ ...bucket })),
+    ...(state.drops && { drops: treeOf(new Map(state.drops.map((one) => [one.bucket, one])), (one) => ({ ...one })) }),
     policies: treeOf(state.policies, (policy) => ({ ...policy })),
     tables: treeOf(state.tables, (table) => ({ ...table }) as unknown as Tree),
     joinTokens: treeOf(state.joinTokens, ({ hash: _, ...shown }) => shown),

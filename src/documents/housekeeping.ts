@@ -11,7 +11,7 @@ import type { Engines } from "./engines.ts";
 import { dotsBelowTop, planFold } from "./fold-plan.ts";
 
 export interface HousekeepingOptions {
-  readonly replica: Pick<ReplicaApi, "documents" | "deletion">;
+  readonly replica: Pick<ReplicaApi, "documents" | "deletion" | "owners">;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -95,7 +95,7 @@ export class Housekeeping {
       this.#deleted.delete(idOf(key));
       return;
     }
-    const historyFromMs = clock.wallMs() - replication.historyMs;
+    const historyFromMs = clock.wallMs() - replica.owners.rules.historyMsOf(key.bucket, replication.historyMs);
     const deletion = live.length === 0 ? await replica.deletion(key) : undefined;
     if (deletion && deletion.atMs >= historyFromMs) return; // the deletion can still be undone, however old the text is
     const steps = planFold(parts, live, { isSettled: replica.documents.settled(key), historyFromMs });

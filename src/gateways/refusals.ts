@@ -4,6 +4,8 @@ const FINAL: ReadonlyMap<string, number> = new Map([
   ["bad-update", 400],
   ["too-deep", 400],
   ["wrong-engine", 409],
+  ["bucket-type", 409],
+  ["bucket-dropping", 409],
   ["document-too-large", 413],
   ["row-too-large", 413],
   ["write-too-large", 413],

@@ -4,7 +4,6 @@ import { questionSchema } from "../joining/words.ts";
 import type { Api } from "./api/api.ts";
 import { change, get, REFUSED, type Route } from "./api/route.ts";
 import {
-  bucketSettingsRequest,
   finalizeSchema,
   joinRequestSchema,
   joinTokenRequestSchema,
@@ -13,6 +12,7 @@ import {
   removeSchema,
   setPolicySchema,
 } from "./api/schemas.ts";
+import { bucketRoutes } from "./buckets/routes.ts";
 import type { Call } from "./call/call.ts";
 import { putAutopilot } from "./cluster/config.ts";
 import { makeConfigReader } from "./cluster/config-watch.ts";
@@ -37,7 +37,6 @@ import {
   putPolicyOfCluster,
 } from "./conflicts/policies.ts";
 import { simulatePolicy } from "./conflicts/simulate.ts";
-import { deleteBucketSettings, getBucketSettings, putBucketSettings } from "./records/buckets.ts";
 import { destroyBucketKey, getBucketKey, putBucketKey } from "./security/bucket-keys.ts";
 import { invite } from "./security/invite.ts";
 import { createToken, listTokens, revokeToken } from "./security/join-tokens.ts";
@@ -54,6 +53,7 @@ export function controlRoutes(api: Api): Route[] {
     ...textRoutes(api),
     ...policyRoutes(api),
     ...bucketRoutes(api),
+    ...bucketKeyRoutes(api),
     ...tokenRoutes(api),
   ];
 }
@@ -298,32 +298,6 @@ function policyRoutes(api: Api): Route[] {
       types: [JSON_BODY, "application/x-ndjson"],
       handle: (call, bucket) => simulatePolicy(api, call, bucket),
     },
-  ];
-}
-
-function bucketRoutes(api: Api): Route[] {
-  const path = "/v1/buckets/{bucket}";
-  return [
-    {
-      ...get(path, "Returns the settings of a bucket", (call, bucket) => getBucketSettings(api, call, bucket)),
-      headers: ["If-None-Match"],
-    },
-    {
-      ...change(
-        "put",
-        path,
-        "Sets how long records of a bucket live whose writers don't say so themselves",
-        (call, bucket) => putBucketSettings(api, call, bucket),
-      ),
-      body: { [JSON_BODY]: bucketSettingsRequest },
-    },
-    {
-      ...change("delete", path, "Removes the settings of a bucket: new records no longer expire", (call, bucket) =>
-        deleteBucketSettings(api, call, bucket),
-      ),
-      answers: { 204: "nothing is set", 404: "`no-such-bucket`", 412: "`version-mismatch`", ...REFUSED },
-    },
-    ...bucketKeyRoutes(api),
   ];
 }
 

@@ -1,5 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import { CALLS } from "../config/names.ts";
+import * as buckets from "./buckets/described.ts";
 import type { AnswerHeader } from "./call/described-parameters.ts";
 import * as cluster from "./cluster/described.ts";
 import * as backup from "./cluster/described-backup.ts";
@@ -180,8 +181,12 @@ const OWN_OPERATIONS: Readonly<Record<string, Described>> = {
   "post /v1/policies/{bucket}/simulate": { id: "simulatePolicy", json: config.simulated },
   "get /cluster/conflicts/policies": { id: "listPoliciesOfCluster", json: config.policies },
   "put /cluster/conflicts/policies": { id: "putPolicyOfCluster", json: config.policySet, headers: VERSION },
-  "get /v1/buckets/{bucket}": { id: "getBucketSettings", json: config.bucket, headers: VERSION },
-  "put /v1/buckets/{bucket}": { id: "putBucketSettings", json: config.bucket, headers: VERSION },
+  "get /v1/buckets": { id: "listBucketsWithSettings", json: buckets.list },
+  "post /v1/buckets/{bucket}/drop": { id: "dropBucket", json: { 200: buckets.dropTrial, 202: buckets.drop } },
+  "get /v1/buckets/{bucket}/drop": { id: "getDrop", json: buckets.drop },
+  "delete /v1/buckets/{bucket}/drop": { id: "cancelDrop", json: buckets.drop },
+  "get /v1/buckets/{bucket}": { id: "getBucketSettings", json: buckets.bucket, headers: VERSION },
+  "put /v1/buckets/{bucket}": { id: "putBucketSettings", json: buckets.bucket, headers: VERSION },
   "delete /v1/buckets/{bucket}": { id: "deleteBucketSettings", headers: VERSION },
   "get /cluster/moves": { id: "listMoves", json: moves },
   "get /v1/buckets/{bucket}/move": { id: "getMove", json: move },

@@ -4,6 +4,7 @@ import type { ControlPlane } from "../plane/plane.ts";
 import type { Closer } from "../storage/closing.ts";
 import type { RowKey } from "../storage/store.ts";
 import type { Address } from "../world/world.ts";
+import { Buckets } from "./buckets/buckets.ts";
 import type { ShardParts } from "./holding/held-shard.ts";
 import type { Portions } from "./holding/portions.ts";
 import { Shards } from "./holding/shards.ts";
@@ -30,6 +31,7 @@ export interface Placement {
   readonly links: ClientLinks;
   readonly order: HolderOrder;
   readonly moves: Moves;
+  readonly buckets: Buckets;
   readonly reports: Reports;
   readonly census: Census;
   readonly steward: ShardSteward;
@@ -55,7 +57,9 @@ export function openPlacement({ portions, ...given }: PlacementParts, closers: C
   const sending = new SendingOn({ world, self: config.node.id, plane, shards, links, order });
   const moves = new Moves({ ...given, config, shards, links });
   closers.push(() => moves.stop());
+  const buckets = new Buckets({ ...given, self: config.node.id, replicas: moves.replicas, shards, links, order });
+  closers.push(() => buckets.stop());
   const hashing = { sha256: world.sha256, salt: config.cluster.salt };
   const shardOf = (key: RowKey): Shard => (plane.state ? shardOfKey(plane.state, hashing, key) : EVERYWHERE);
-  return { shards, moves, sending, links, order, reports, census, steward, shardOf };
+  return { shards, moves, buckets, sending, links, order, reports, census, steward, shardOf };
 }

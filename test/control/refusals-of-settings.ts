@@ -71,6 +71,19 @@ export const ofSettings: readonly Case[] = [
     bucket: "b",
     settings: null,
   }),
+  refused("no-such-drop", "no drop runs", /not being dropped/, three, "end-drop", {
+    bucket: "b",
+    since: null,
+    outcome: "cancelled",
+  }),
+  refused(
+    "bucket-dropping",
+    "the bucket is being dropped",
+    /cancel/,
+    () => three().ok("drop-bucket", { bucket: "b" }),
+    "set-bucket",
+    { bucket: "b", settings: null },
+  ),
   refused("no-such-table", "there is no table to drop", /stock/, three, "set-table", {
     table: "stock",
     declaration: null,

@@ -288,3 +288,18 @@ test("where nobody must show one, a token says whose a write is, and a wrong one
   expect(JSON.stringify(await node.json("GET", "/v1/explain/shop/a"))).toContain('"author":"ada"');
   expect(JSON.stringify(await node.json("GET", "/v1/explain/shop/b"))).toContain('"author":"anonymous"');
 });
+
+test("a quota and a history need `admin`, and the list of buckets has only those that the caller may read", async () => {
+  const node = guarded();
+  const { secret } = await tokenFor(node, "policy:shop read:shop");
+  for (const bucket of ["shop", "other"])
+    await node.call("PUT", `/v1/buckets/${bucket}`, as(DISK, body({ quota: "1GB" })));
+  const change = (settings: Json) => asked(node, "PUT", "/v1/buckets/shop", as(secret, body(settings)));
+  expect(await change({ type: "set", ttl: "1h" })).toEqual([200, ""]);
+  for (const settings of [{ quota: null }, { history: "7d" }])
+    expect(await change(settings)).toEqual([403, "forbidden"]);
+  expect(await asked(node, "DELETE", "/v1/buckets/shop", as(secret))).toEqual([403, "forbidden"]);
+  expect(await (await node.call("GET", "/v1/buckets", as(secret))).json()).toMatchObject({
+    buckets: [{ bucket: "shop" }],
+  });
+});

@@ -39,6 +39,7 @@ describe("the API describes itself", () => {
         "no-such-limits",
         "no-such-text",
         "no-such-home",
+        "no-such-drop",
         "no-such-move",
         "unknown-node",
       ]).toContain(type);

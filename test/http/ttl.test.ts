@@ -144,9 +144,10 @@ test("a ttl without a unit, too short or too long is refused, and nothing is wri
 
 test("what a bucket says is agreed on, with its version", async () => {
   const path = "/v1/buckets/sessions";
-  expect(await node.json("GET", path)).toEqual({ bucket: "sessions", version: 0, ttl: null });
+  const others = { type: null, quota: null, history: null };
+  expect(await node.json("GET", path)).toEqual({ bucket: "sessions", version: 0, ttl: null, ...others });
   const { version } = await node.json("PUT", path, { ttl: "90m" });
-  expect(await node.json("GET", path)).toEqual({ bucket: "sessions", version, ttl: "90m" });
+  expect(await node.json("GET", path)).toEqual({ bucket: "sessions", version, ttl: "90m", ...others });
   expect(node.plane.state && ttlsOf(node.plane.state)).toEqual(new Map([["sessions", 90 * 60_000]]));
   expect((await node.call("DELETE", path)).status).toBe(204);
   expect(await node.json("GET", path)).toMatchObject({ ttl: null });

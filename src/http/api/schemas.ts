@@ -98,10 +98,6 @@ export const resolveAllSchema = z
   .openapi("ResolveAll", { description: "The parameters select the conflicts, as they do for the list." });
 export const bringBackSchema = z.strictObject({ reason: z.string().optional() }).openapi("BringBack");
 
-export const bucketSettingsRequest = z.strictObject({ ttl: z.string() }).openapi("BucketSettings", {
-  description: "How long records live whose writers don't say so themselves: 90s, 12h, 30d.",
-});
-
 const moment = z.iso.datetime({ offset: true, error: "must be a time as 2026-11-30T09:00:00Z" });
 export const undoSchema = z
   .strictObject({

@@ -15,6 +15,9 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
   }),
   author: z.string().openapi({ description: "Only values that this author wrote." }),
   bucket: z.string().openapi({ description: "Only data of this bucket." }),
+  bytes: flag.openapi({
+    description: "Also counts the bytes of buckets without a quota. This reads all their records.",
+  }),
   cluster: z
     .string()
     .openapi({ description: "The name of the cluster. A node of another cluster refuses the request." }),

@@ -53,6 +53,8 @@ const STATUS = new Map<string, number>([
   ["not-acceptable", 406],
   ["gossip-not-encrypted", 409],
   ["wrong-type", 409],
+  ["bucket-type", 409],
+  ["bucket-dropping", 409],
   ["out-of-bounds", 409],
   ["no-bounds", 409],
   ["key-in-use", 409],
@@ -99,6 +101,7 @@ const STATUS = new Map<string, number>([
   ["store-closed", 503],
   ["session-not-met", 504],
   ["level-not-met", 504],
+  ["quota-exceeded", 507],
 ]);
 
 export const PROBLEM_TYPE = "application/problem+json";

@@ -111,10 +111,6 @@ export const bucketKey = z
 const lostWithKey = z.object({ bucket: z.string(), dryRun: z.boolean(), records: count }).openapi("LostWithKey");
 export const destroyedKey = z.union([bucketKey, lostWithKey]);
 
-export const bucket = z
-  .object({ bucket: z.string(), version: count, ttl: z.string().nullable() })
-  .openapi("Bucket", { description: "`ttl`: how long records live whose writers don't say so themselves." });
-
 const format = z.enum(["yaml", "json"]);
 const textVersion = {
   version: count,

@@ -29,8 +29,8 @@ async function storedOrThrow(api: Api, key: RowKey): Promise<StoredDocument> {
   throw new ProblemError("unknown", `there is no document ${key.bucket}/${key.key} at this node`);
 }
 
-function historyFromMs({ world, config }: Api): number {
-  return world.clock.wallMs() - config.replication.historyMs;
+function historyFromMs({ world, config, replica }: Api, { bucket }: RowKey): number {
+  return world.clock.wallMs() - replica.owners.rules.historyMsOf(bucket, config.replication.historyMs);
 }
 
 function regionOf(api: Api, { dot }: Part): string | null {
@@ -43,7 +43,7 @@ export async function getHistory(api: Api, call: Call, key: RowKey, query: Query
   checkParameters(query, HISTORY_PARAMETERS);
   const limit = integerOf(query, "limit", { min: 1, max: 1_000, otherwise: 100 });
   const isEach = flagOf(query, "each");
-  const isWanted = wantedBy(api, query);
+  const isWanted = wantedBy(api, key, query);
   const scope = `history\0${key.bucket}\0${key.key}`;
   const cursor = query.get("cursor");
   const after = cursor === undefined ? null : api.tokens.openCursor(scope, cursor);
@@ -60,16 +60,16 @@ export async function getHistory(api: Api, call: Call, key: RowKey, query: Query
     key: key.key,
     engine,
     deleted: deletion ? { by: deletion.author, at: rfc3339(deletion.atMs), reason: deletion.reason } : undefined,
-    edits: shown.map((session) => sessionView(api, session)),
+    edits: shown.map((session) => sessionView(api, key, session)),
     cursor: last && api.tokens.cursor(scope, placeOf(last)),
   };
   return { status: 200, headers: { ...baseHeaders(api, call), "content-type": JSON_TYPE }, body: toJson(view) };
 }
 
-function wantedBy(api: Api, query: Query): (part: Part) => boolean {
+function wantedBy(api: Api, key: RowKey, query: Query): (part: Part) => boolean {
   const author = query.get("author");
   const region = query.get("region");
-  const since = historyFromMs(api);
+  const since = historyFromMs(api, key);
   const fromMs = momentOf(query, "from") ?? Number.NEGATIVE_INFINITY;
   const toMs = momentOf(query, "to") ?? Number.POSITIVE_INFINITY;
   return (part) =>
@@ -89,9 +89,9 @@ function isAfter({ dot, stamp }: Part, [ms, counter, last]: readonly string[]): 
   return order < 0 || (order === 0 && compareDots(dot, parseDotKey(last ?? "")) < 0);
 }
 
-function sessionView(api: Api, { parts, isUndone }: Session): View {
+function sessionView(api: Api, key: RowKey, { parts, isUndone }: Session): View {
   const newest = present(parts[0], "a session has an edit");
-  const isKnown = !parts.some((part) => isMixed(part, historyFromMs(api)));
+  const isKnown = !parts.some((part) => isMixed(part, historyFromMs(api, key)));
   const sum = (of: (part: Part) => number): number => parts.reduce((total, part) => total + of(part), 0);
   return {
     // Null if the edits may come from several authors, and are too old to tell.
@@ -114,12 +114,12 @@ export async function postUndo(api: Api, call: Call, key: RowKey, query: Query):
   checkType(call, [JSON_TYPE]);
   const body = check(undoSchema, await readJson(call, api.config.limits.bodyBytes), "bad-undo");
   const terms = await termsOf(api, call, key, query);
-  const fromMs = Math.max(Date.parse(body.from), historyFromMs(api));
+  const fromMs = Math.max(Date.parse(body.from), historyFromMs(api, key));
   const toMs = body.to === undefined ? api.world.clock.wallMs() : Date.parse(body.to);
-  if (toMs < historyFromMs(api))
+  if (toMs < historyFromMs(api, key))
     throw new InputError(
       "too-long-ago",
-      `who wrote what is known from ${rfc3339(historyFromMs(api))} on (replication.history): older edits can't be undone`,
+      `who wrote what is known from ${rfc3339(historyFromMs(api, key))} on (replication.history, or the bucket's history): older edits can't be undone`,
     );
   const span = [rfc3339(fromMs), rfc3339(toMs)] as const;
   const reason = checkReason(undoReason(body.author, ...span, body.reason ?? terms.reason));

@@ -144,7 +144,12 @@ const OWN_RIGHTS: Readonly<Record<string, Right>> = {
   "get /v1/tables/{id}": "read some",
   "put /v1/tables/{id}": "policy some",
   "delete /v1/tables/{id}": "policy some",
+  "get /v1/buckets": "read some",
+  "get /v1/buckets/{bucket}/drop": "read",
+  "post /v1/buckets/{bucket}/drop": "admin",
+  "delete /v1/buckets/{bucket}/drop": "admin",
   "get /v1/buckets/{bucket}": "read",
+  // A change of the quota or of the history also needs `admin`.
   "put /v1/buckets/{bucket}": "policy",
   "delete /v1/buckets/{bucket}": "policy",
   "get /cluster/moves": "read some",

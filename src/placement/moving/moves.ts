@@ -52,7 +52,7 @@ export interface Survey {
 export class Moves {
   readonly #o: MovesOptions;
   readonly #tools: Tools;
-  readonly #replicas: Replicas;
+  readonly replicas: Replicas;
   readonly #strays: Strays;
   readonly #looks: Looks;
   readonly #strayLooks: Looks;
@@ -69,11 +69,11 @@ export class Moves {
     const { world, config, plane, links, isAlive } = options;
     this.#o = options;
     const [self, hashing] = [config.node.id, { sha256: world.sha256, salt: config.cluster.salt }];
-    this.#replicas = new Replicas({ ...options, hashing });
+    this.replicas = new Replicas({ ...options, hashing });
     const progress = async ({ bucket }: { bucket: string }): Promise<Progress> => this.#progressHere(bucket);
-    const handlers = { ...new Answers(world, this.#replicas).handlers, progress };
+    const handlers = { ...new Answers(world, this.replicas).handlers, progress };
     this.#tools = { world, self, hashing, plane, isAlive, calls: new Calls({ world, self, plane, links, handlers }) };
-    this.#strays = new Strays(this.#tools, this.#replicas);
+    this.#strays = new Strays(this.#tools, this.replicas);
     this.#looks = new Looks(world, async () => this.#look());
     this.#strayLooks = new Looks(world, async () => {
       await this.#strays.look().catch((error: unknown) => this.#fail(error));
@@ -126,7 +126,7 @@ export class Moves {
     const { state } = this.#o.plane;
     if (state === this.#followed) return;
     this.#followed = state;
-    this.#replicas.follow();
+    this.replicas.follow();
     if (state?.moves.size) this.#looks.within(0);
     if (state?.homes.size) this.#strayLooks.within(STRAYS_MS);
   }

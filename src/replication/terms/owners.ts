@@ -4,6 +4,7 @@ import type { NodeId, Region } from "../../kernel/ids.ts";
 import type { Address } from "../../world/world.ts";
 import { AwaitedHomes } from "./awaited-homes.ts";
 import { AwaitedKeys } from "./awaited-keys.ts";
+import { BucketRules } from "./bucket-rules.ts";
 import { EndedRuns } from "./ended-runs.ts";
 import type { WriteRequest } from "./records.ts";
 import { Unavailable } from "./unavailable.ts";
@@ -33,6 +34,7 @@ export class Owners {
   mayNoteCopies = true;
   /** By bucket: how long records live if their writers set no time, in ms. The cluster agreed on this, too. */
   ttls: ReadonlyMap<string, number> = new Map();
+  readonly rules: BucketRules = new BucketRules();
   /** Buckets whose keys are destroyed. This node tells nobody what is left of them. */
   destroyed: ReadonlySet<string> = new Set();
   readonly keys: AwaitedKeys = new AwaitedKeys();

@@ -1,4 +1,4 @@
-import { decodeEntry, mayCut, VersionVector } from "../../../crdt/index.ts";
+import { bucketOfEntry, decodeEntry, mayCut, VersionVector } from "../../../crdt/index.ts";
 import type { Config } from "../../config/types.ts";
 import type { ActorId } from "../../kernel/ids.ts";
 import type { LogRecord } from "../../storage/store.ts";
@@ -19,6 +19,9 @@ export interface RetentionOptions extends RepairOptions {
   /** The acknowledgements of all other owners count. */
   readonly owners: Owners;
 }
+
+/** How many times its own history the entry of a bucket stays: to find out whether a cut is due, for a cut, and when the log is too large. */
+const STRETCH = { due: 1 + PART, cut: 1, noRoom: 0 } as const;
 
 /** Cuts the log from its old end, as far as nobody needs it any more (I6), and the journal from its own old end. */
 export class Retention {
@@ -50,11 +53,11 @@ export class Retention {
     if (oldestAtMs === null || oldestAtMs >= dueMs) return 0;
     let total = 0;
     for (const p of partitions) {
-      if ((await this.#oldestOf(p)) >= dueMs) continue;
+      if ((await this.#oldestOf(p, STRETCH.due)) >= dueMs) continue;
       await this.#repair.scrub(p.id);
       let cut: number;
       do {
-        cut = await this.#cutSome(p, beforeMs);
+        cut = await this.#cutSome(p, beforeMs, STRETCH.cut);
         total += cut;
       } while (cut > 0);
     }
@@ -68,14 +71,14 @@ export class Retention {
     for (let total = 0; ; ) {
       if ((await store.logSize()).bytes <= replication.logMaxBytes * (1 - PART)) return total;
       const oldest = new Map<Partition, number>();
-      for (const p of partitions) oldest.set(p, await this.#oldestOf(p));
+      for (const p of partitions) oldest.set(p, await this.#oldestOf(p, STRETCH.noRoom));
       const beforeMs = this.#partAfter(Math.min(...oldest.values()));
       let cut = 0;
       for (const [p, atMs] of oldest) {
         if (atMs >= beforeMs) continue;
         if (!checked.has(p)) await this.#repair.scrub(p.id);
         checked.add(p);
-        cut += await this.#cutSome(p, beforeMs);
+        cut += await this.#cutSome(p, beforeMs, STRETCH.noRoom);
       }
       if (cut === 0) return total;
       total += cut;
@@ -89,53 +92,76 @@ export class Retention {
   }
 
   /** When the oldest record was applied that may be cut; Infinity if none may. */
-  async #oldestOf(p: Partition): Promise<number> {
+  async #oldestOf(p: Partition, stretch: number): Promise<number> {
     let oldestMs = Number.POSITIVE_INFINITY;
     if (p.damaged.size > 0) return oldestMs;
     for (const [actor] of p.state.vector.entries()) {
-      const [first] = await this.#cuttable(p, actor, Number.POSITIVE_INFINITY, 1);
+      const [first] = await this.#cuttable(p, actor, Number.POSITIVE_INFINITY, stretch, 1);
       if (first) oldestMs = Math.min(oldestMs, first.atMs);
     }
     return oldestMs;
   }
 
-  async #cutSome(p: Partition, beforeMs: number): Promise<number> {
+  async #cutSome(p: Partition, beforeMs: number, stretch: number): Promise<number> {
     const gone: LogRecord[] = [];
     for (const [actor] of p.state.vector.entries()) {
       // Most often the first one stays already, for as long as a peer is away: ask for it alone.
-      const [first] = await this.#cuttable(p, actor, beforeMs, 1);
-      if (first) gone.push(...(await this.#cuttable(p, actor, beforeMs, CUT_RECORDS)));
+      const [first] = await this.#cuttable(p, actor, beforeMs, stretch, 1);
+      if (first) gone.push(...(await this.#cuttable(p, actor, beforeMs, stretch, CUT_RECORDS)));
     }
     return gone.length === 0 ? 0 : this.#o.pipeline.alone(() => this.#cut(p, gone));
   }
 
   /** The records at the old end of an actor's log that may be cut. A record that must stay keeps all later ones of its actor, but none
    *  of other actors, as it would in one log for all. */
-  async #cuttable(p: Partition, actor: ActorId, beforeMs: number, limit: number): Promise<readonly LogRecord[]> {
-    const { store, owners } = this.#o;
+  async #cuttable(
+    p: Partition,
+    actor: ActorId,
+    beforeMs: number,
+    stretch: number,
+    limit: number,
+  ): Promise<readonly LogRecord[]> {
+    const { store, owners, world } = this.#o;
+    const nowMs = world.clock.wallMs();
     const acks = owners.others.map(({ id }) => p.acks.get(id) ?? new VersionVector());
     const stays = ({ atMs, body }: LogRecord): boolean => atMs >= beforeMs || !mayCut(p.state, decodeEntry(body), acks);
+    const isHistory = ({ atMs, body }: LogRecord): boolean => {
+      const keptMs = owners.rules.longestHistoryMs > 0 ? stretch * owners.rules.historyMsOf(bucketOfEntry(body), 0) : 0;
+      return keptMs > 0 && atMs >= nowMs - keptMs;
+    };
     const records = await store.readLogOf(p.id, actor, 1, limit, CUT_BYTES);
-    const end = records.findIndex(stays);
+    const end = records.findIndex((record) => stays(record) || isHistory(record));
     return end < 0 ? records : records.slice(0, end);
   }
 
+  /** The history of a deleted key begins at the note of its deletion. So these notes stay for the longest history of a bucket, but no
+   *  longer than the log does. */
+  async #deletionsFromMs(): Promise<number> {
+    const { store, owners, world, replication } = this.#o;
+    const { longestHistoryMs } = owners.rules;
+    const nowMs = world.clock.wallMs();
+    const usualMs = nowMs - replication.historyMs;
+    if (longestHistoryMs <= replication.historyMs) return usualMs;
+    const { oldestAtMs } = await store.logSize();
+    return Math.min(usualMs, Math.max(nowMs - longestHistoryMs, oldestAtMs ?? usualMs));
+  }
+
   async #cut(p: Partition, gone: readonly LogRecord[]): Promise<number> {
+    const deletions = await this.#deletionsFromMs();
     // Only beside sound rows: whoever is behind the floor will need them. They were checked just before,
     // while writers went on: damage that came since leaves what the same damage after the cut would leave.
     if (p.damaged.size > 0) return 0;
-    const { pipeline, world, replication } = this.#o;
+    const { pipeline } = this.#o;
     const { floor } = p.state;
     const upTo = new Map(gone.map(({ actor, last }) => [actor, last]));
     for (const [actor, last] of upTo) if (floor.seq(actor) < last) floor.rise(actor, last);
-    const nowMs = world.clock.wallMs();
     const isCut = await pipeline.cut({
       // Not up to the floor: that of an adopted copy may lie above records that nobody else has yet.
       cutLog: [...upTo].map(([actor, seq]) => ({ partition: p.id, actor, seq })),
       floors: [...upTo.keys()].map((actor) => ({ partition: p.id, actor, seq: floor.seq(actor) })),
       // The saved sums must not need what is cut here.
       sums: pipeline.sumsToSave([p]),
-      forgetBeforeMs: { deletions: nowMs - replication.historyMs, journal: 0 },
+      forgetBeforeMs: { deletions, journal: 0 },
     });
     return isCut ? gone.length : 0;
   }

@@ -1,6 +1,7 @@
+import { listBuckets } from "../../buckets/list.ts";
 import type { Subject } from "../way.ts";
 import { BATCH_PART, batchInHomes } from "./batch.ts";
-import { listBucketsOfHomes, serveBucketCounts } from "./bucket-counts.ts";
+import { bucketsFor, listBucketsOfHomes, serveBucketCounts } from "./bucket-counts.ts";
 import { DELETION_PROGRESS, DELETION_START, DELETION_TRIAL, SpreadDeletions } from "./deleting.ts";
 import { EXPORT_PAGE, exportOfHomes } from "./export.ts";
 import { IMPORT_PART, importInHomes, importPart } from "./import.ts";
@@ -15,6 +16,7 @@ export const RECORDS: Subject = {
     const deletions = new SpreadDeletions(calls);
     return {
       "get /v1/kv": (_, { call }) => listBucketsOfHomes(calls, call),
+      "get /v1/buckets": (_, { call }) => listBuckets(calls.api, call, () => bucketsFor(calls, call)),
       "get /v1/kv/{bucket}": listKeysOfHome,
       "post /v1/batch": batchInHomes,
       "get /v1/receipts/{id}": getReceiptOfShards,

@@ -1,0 +1,121 @@
+import { Command } from "commander";
+import { type Context, contextOf, withExamples } from "./context.ts";
+import { CliError, EXIT } from "./exit.ts";
+import { formatBytes, formatCount } from "./format.ts";
+import { writeHeaders } from "./write-options.ts";
+
+const SETTINGS = ["type", "quota", "history", "ttl"] as const;
+type Setting = (typeof SETTINGS)[number];
+type SettingOptions = Partial<Record<Setting | "reason", string>>;
+
+interface Settings extends Readonly<Record<Setting, string | null>> {
+  readonly bucket: string;
+  readonly version: number;
+}
+
+interface Listed extends Settings {
+  readonly home: string;
+  readonly state: string;
+  readonly records: number | null;
+  readonly bytes: number | null;
+  readonly quotaBytes: number | null;
+}
+
+interface List {
+  readonly buckets: readonly Listed[];
+  readonly missing?: readonly string[];
+  readonly leftOut?: readonly string[];
+}
+
+export function bucketPath(bucket: string): string {
+  return `/v1/buckets/${encodeURIComponent(bucket)}`;
+}
+
+function withSettings(command: Command): Command {
+  return command
+    .argument("<bucket>")
+    .option("--type <type>", "the only type of record that it takes: register, counter, flag, set, map or document")
+    .option("--quota <size>", "refuse new values while the bucket has this much: 500MiB, 10GB")
+    .option("--history <time>", "keep the history of its keys at least this long, while the log has room: 7d")
+    .option("--ttl <time>", "how long records live whose writers don't say so themselves: 90s, 12h, 30d")
+    .option("--reason <text>", "the reason for the change, which is stored with it");
+}
+
+export function createCommand(): Command {
+  const command = withSettings(new Command("create"))
+    .description(
+      "create a bucket on all nodes, with settings. A bucket without settings also begins with its first write",
+    )
+    .action(async (bucket: string, options: SettingOptions, self: Command) => {
+      const context = contextOf(self);
+      await put(context, bucket, options, { "if-match": '"0"' }).catch(async (error: unknown) => {
+        if (!(error instanceof CliError && error.message.includes("version-mismatch"))) throw error;
+        throw new CliError(EXIT.refused, `bucket ${bucket} was created already: change it with starling bucket set`);
+      });
+    });
+  return withExamples(
+    command,
+    ["only counters", "bucket create visits --type counter"],
+    ["a limit, and a month of history", "bucket create orders --quota 10GiB --history 30d"],
+  );
+}
+
+export function setCommand(): Command {
+  const command = withSettings(new Command("set"))
+    .description("change settings of a bucket; the value none removes a setting. Records that exist stay as they are")
+    .action(async (bucket: string, options: SettingOptions, self: Command) => {
+      if (SETTINGS.every((name) => options[name] === undefined))
+        throw new CliError(EXIT.usage, "name a setting: --type, --quota, --history or --ttl");
+      await put(contextOf(self), bucket, options);
+    });
+  return withExamples(
+    command,
+    ["more room", "bucket set orders --quota 20GiB"],
+    ["any type again", "bucket set visits --type none"],
+  );
+}
+
+async function put(
+  { client, out }: Context,
+  bucket: string,
+  options: SettingOptions,
+  condition: Readonly<Record<string, string>> = {},
+): Promise<void> {
+  const named = SETTINGS.filter((name) => options[name] !== undefined);
+  const body = Object.fromEntries(named.map((name) => [name, options[name] === "none" ? null : options[name]]));
+  const headers = { ...writeHeaders(options), ...condition };
+  const answer = await client.json<Settings>("PUT", bucketPath(bucket), body, { headers });
+  out.result(answer, () =>
+    out.table(["bucket", ...SETTINGS], [[bucket, ...SETTINGS.map((name) => answer[name] ?? "")]]),
+  );
+}
+
+export function listAllCommand(): Command {
+  const command = new Command("list")
+    .description("list the buckets that were created or have records, with their homes, sizes and settings")
+    .argument("[bucket]", "only this bucket")
+    .option("--bytes", "also count the bytes of buckets without a quota, which reads all their records")
+    .action(async (bucket: string | undefined, options: { bytes?: boolean }, self: Command) => {
+      const { client, out } = contextOf(self);
+      const query = new URLSearchParams({ ...(bucket && { bucket }), ...(options.bytes && { bytes: "true" }) });
+      const answer = await client.get<List>(`/v1/buckets?${query}`);
+      if (bucket && answer.buckets.length === 0 && !answer.missing && !answer.leftOut)
+        throw new CliError(EXIT.notFound, `there is no bucket ${bucket}: it has neither records nor settings`);
+      out.result(answer, () => {
+        out.table(["bucket", "home", "records", "bytes", ...SETTINGS, "state"], answer.buckets.map(rowOf));
+        if (answer.missing) out.note(`no holder of ${answer.missing.join(", ")} has answered: buckets may be missing`);
+        if (answer.leftOut) out.note(`only nodes in their regions list all buckets of ${answer.leftOut.join(", ")}`);
+      });
+    });
+  return withExamples(command, ["all of them", "bucket list"], ["how large one is", "bucket list orders --bytes"]);
+}
+
+function rowOf(one: Listed): string[] {
+  const { bucket, home, records, bytes, quotaBytes, state } = one;
+  const isFull = bytes !== null && quotaBytes !== null && bytes >= quotaBytes;
+  return [
+    ...[bucket, home, records === null ? "?" : formatCount(records), bytes === null ? "" : formatBytes(bytes)],
+    ...SETTINGS.map((name) => one[name] ?? ""),
+    state === "open" && isFull ? "full" : state,
+  ];
+}

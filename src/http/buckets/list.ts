@@ -1,0 +1,68 @@
+import { dropOf } from "../../control/drops.ts";
+import { EVERYWHERE_NAME, homeOf } from "../../control/homes.ts";
+import { bucketName } from "../../control/schemas.ts";
+import { compareText } from "../../kernel/bytes.ts";
+import { shardsOfBucket } from "../../placement/map.ts";
+import { type Api, jsonResponse } from "../api/api.ts";
+import { stateOf } from "../api/control.ts";
+import { mustBeReadable } from "../api/readable.ts";
+import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts";
+import { check } from "../call/check.ts";
+import type { View } from "../call/json.ts";
+import { settingsView } from "./settings.ts";
+
+/** The records of each bucket that the caller may read. */
+export interface Counted {
+  readonly records: ReadonlyMap<string, number>;
+  /** By name: shards of which no holder has answered. */
+  readonly missing: ReadonlyMap<string, unknown>;
+  /** Homes that this node may not serve. */
+  readonly leftOut: readonly string[];
+}
+
+/** `GET /v1/buckets`: the buckets that were created by agreement, and those that have records.
+ *  @param count by default, counts the data that every node holds */
+export async function listBuckets(
+  api: Api,
+  call: Call,
+  count: () => Promise<Counted> = () => countHere(api),
+): Promise<Response> {
+  const query = parseQuery(call.search);
+  checkParameters(query, ["bucket", "bytes"]);
+  const only = query.has("bucket") ? check(bucketName, query.get("bucket"), "bad-bucket") : null;
+  const mayCount = flagOf(query, "bytes");
+  const { records, missing, leftOut } = await count();
+  const state = stateOf(api);
+  const names = [
+    ...new Set([...records.keys(), ...state.buckets.keys(), ...(state.drops ?? []).map((one) => one.bucket)]),
+  ]
+    .filter((bucket) => (only === null || bucket === only) && call.caller.may("read", bucket))
+    .sort(compareText);
+  const quotaOf = (bucket: string): number | null => state.buckets.get(bucket)?.quotaBytes ?? null;
+  const measured = names.filter((bucket) => mayCount || quotaOf(bucket) !== null);
+  const bytes = await api.placement?.buckets.quotas.bytesOf(state, measured, mayCount);
+  const viewOf = (bucket: string): View => {
+    const agreed = state.buckets.get(bucket);
+    const home = homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
+    const isMissing = missing.size > 0 && shardsOfBucket(state, bucket).some(({ name }) => missing.has(name));
+    return {
+      ...settingsView(bucket, agreed?.version ?? 0, agreed),
+      home,
+      state: dropOf(state, bucket) ? "dropping" : state.moves.has(bucket) ? "moving" : "open",
+      records: isMissing || leftOut.includes(home) ? null : (records.get(bucket) ?? 0),
+      bytes: bytes?.get(bucket) ?? null,
+      quotaBytes: quotaOf(bucket),
+    };
+  };
+  return jsonResponse(api, call, {
+    buckets: names.map(viewOf),
+    missing: missing.size > 0 ? [...missing.keys()].sort() : undefined,
+    leftOut: leftOut.length > 0 ? leftOut : undefined,
+  });
+}
+
+async function countHere(api: Api): Promise<Counted> {
+  await mustBeReadable(api);
+  const found = (await api.replica.buckets()).filter(({ bucket }) => !bucket.startsWith("$"));
+  return { records: new Map(found.map(({ bucket, rows }) => [bucket, rows])), missing: new Map(), leftOut: [] };
+}

@@ -1,0 +1,81 @@
+import type { ControlState } from "../../control/state.ts";
+import type { ControlPlane } from "../../plane/plane.ts";
+import { isPassing } from "../../replication/terms/passing.ts";
+import type { World } from "../../world/world.ts";
+import type { Shards } from "../holding/shards.ts";
+import type { Replicas } from "../moving/replicas.ts";
+import type { ClientLinks } from "../sending/client-links.ts";
+import type { HolderOrder } from "../sending/holder-order.ts";
+import { Drops } from "./drops.ts";
+import { Emptying } from "./emptying.ts";
+import { type Handlers, Questions } from "./questions.ts";
+import { Quotas } from "./quotas.ts";
+import { mayDiffer, type RulesByHome, rulesByHome } from "./rules.ts";
+
+export interface BucketsOptions {
+  readonly world: World;
+  readonly self: string;
+  readonly plane: ControlPlane;
+  readonly replicas: Replicas;
+  readonly shards: Pick<Shards, "onOpen">;
+  readonly links: ClientLinks;
+  readonly order: HolderOrder;
+  readonly onFailure: (reason: string) => void;
+}
+
+/** Makes all replicas of this node keep to the agreed settings of buckets. Without such settings it starts no timer. */
+export class Buckets {
+  readonly quotas: Quotas;
+  readonly drops: Drops;
+  readonly #o: BucketsOptions;
+  readonly #stopFollowing: () => void;
+  #followed: ControlState | null = null;
+  #rules: RulesByHome = new Map();
+  #isStopped = false;
+
+  constructor(options: BucketsOptions) {
+    this.#o = options;
+    const onFailure = (error: unknown): void => {
+      if (!this.#isStopped && !isPassing(error)) options.onFailure(String(error));
+    };
+    const emptying = new Emptying({ ...options, applyRules: () => this.#applyRules() });
+    const handlers: Handlers = {
+      bytes: (ask) => this.quotas.answer(ask),
+      left: (ask, from) => emptying.left(ask, from),
+      clear: (ask) => emptying.clear(ask),
+    };
+    const questions = new Questions({ ...options, handlers });
+    this.quotas = new Quotas({ ...options, questions, onFailure });
+    this.drops = new Drops({ ...options, questions, onFailure });
+    const follow = (): void => {
+      this.#applyRules();
+      this.drops.follow();
+    };
+    this.#stopFollowing = options.plane.onChange(follow);
+    options.shards.onOpen(follow);
+    follow();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#stopFollowing();
+    this.quotas.stop();
+    this.drops.stop();
+  }
+
+  #applyRules(): void {
+    const { plane, replicas } = this.#o;
+    const { state } = plane;
+    if (state && mayDiffer(this.#followed, state)) this.#rules = rulesByHome(state);
+    this.#followed = state;
+    let hasChanged = false;
+    for (const { shard, replica } of replicas.all) {
+      const rules = this.#rules.get(shard.home) ?? null;
+      if (rules === replica.owners.rules.byBucket) continue;
+      replica.owners.rules.set(rules);
+      replica.bucketBytes.forgetOthers();
+      hasChanged = true;
+    }
+    if (hasChanged) this.quotas.follow();
+  }
+}

@@ -1,0 +1,120 @@
+import type { VersionVector } from "../../../crdt/index.ts";
+import { type Drop, dropOf } from "../../control/drops.ts";
+import { EVERYWHERE_NAME, homeOf } from "../../control/homes.ts";
+import type { ControlPlane } from "../../plane/plane.ts";
+import { type ReadResult, Unavailable, type WriteRequest } from "../../replication/api.ts";
+import { ending, holdsIn } from "../../replication/holds/hold.ts";
+import type { Replica } from "../../replication/replica.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { within } from "../../world/within.ts";
+import type { World } from "../../world/world.ts";
+import { shardsOfBucket } from "../map.ts";
+import type { Here, Replicas } from "../moving/replicas.ts";
+import type { Answer, Ask } from "./questions.ts";
+
+const PAGE = { prefix: "", limit: 200, maxBytes: 2 ** 20 };
+/** How long a node waits for a newer state. */
+const LEARN_MS = 2_000;
+/** How long a node deletes before it answers. The leader then looks again at all members. */
+export const CLEAR_MS = 5_000;
+
+export interface EmptyingOptions {
+  readonly world: World;
+  readonly plane: Pick<ControlPlane, "state" | "learnFrom" | "read">;
+  readonly replicas: Replicas;
+  /** Gives each replica the rules of the present state. */
+  readonly applyRules: () => void;
+}
+
+type Found = RowKey & ReadResult;
+
+/** What this node does for the drop of a bucket. */
+export class Emptying {
+  readonly #o: EmptyingOptions;
+
+  constructor(options: EmptyingOptions) {
+    this.#o = options;
+  }
+
+  /** Looks at all replicas, not only at those of the bucket's home: stray records would be carried there after the drop. */
+  async left({ bucket, since }: Ask<"left">, from: string): Promise<Answer<"left">> {
+    const { replicas } = this.#o;
+    if (since !== null) await this.#stopWriting(bucket, since, from);
+    const { state } = replicas;
+    await replicas.among(shardsOfBucket(state, bucket));
+    const home = homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
+    const leftIn = async ({ shard, replica }: Here): Promise<Answer<"left">> => {
+      // Writes that were planned before the rule came are committed after this.
+      if (since !== null) await replica.alone(async () => {});
+      const isServing = replica.owners.notServing === null;
+      if (!(await replica.carrying.source.has(bucket)) || (isServing && !(await showsAny(replica, bucket)))) return [];
+      const records = (await replica.buckets()).find((one) => one.bucket === bucket)?.rows ?? 0;
+      return [{ shard: shard.number, records, mayClear: isServing && shard.home === home }];
+    };
+    return (await Promise.all(replicas.all.map(leftIn))).flat();
+  }
+
+  /** The state is saved, because a node that has said that it writes no more must not write after a crash either. */
+  async #stopWriting(bucket: string, since: number, from: string): Promise<void> {
+    const { world, plane, replicas, applyRules } = this.#o;
+    if ((plane.state?.version ?? 0) < since) await within(world, LEARN_MS, plane.learnFrom(from));
+    if (dropOf(plane.state, bucket)?.since !== since)
+      throw new Unavailable("drop-waits", "it doesn't know of the drop");
+    applyRules();
+    await replicas.keepState();
+  }
+
+  /** Deletes only values that were here before the leader confirmed that the drop still runs. So a question that comes late deletes
+   *  nothing that a client has written after the drop. */
+  async clear({ bucket, since, shard }: Ask<"clear">): Promise<null> {
+    const { world, plane, replicas } = this.#o;
+    const { replica } = replicas.open(shard);
+    const vectors = await replica.carrying.source.vectors();
+    const drop = dropOf(await plane.read(LEARN_MS), bucket);
+    if (drop?.since !== since) return null;
+    const untilMs = world.clock.monotonicMs() + CLEAR_MS;
+    for await (const rows of pagesOf(replica, bucket)) {
+      const startedMs = world.clock.monotonicMs();
+      if (dropOf(plane.state, bucket)?.since !== since) break;
+      await this.#delete(replica, rows, vectors, drop);
+      const nowMs = world.clock.monotonicMs();
+      if (nowMs >= untilMs) break;
+      // A pause as long as the work leaves half of the time to other requests.
+      await new Promise<void>((resolve) => void world.timers.after(Math.ceil(nowMs - startedMs), resolve));
+    }
+    return null;
+  }
+
+  /** A hold is given back, since its counter may lie in another bucket. The next round meets each record that was refused. */
+  async #delete(
+    replica: Replica,
+    rows: readonly Found[],
+    vectors: readonly VersionVector[],
+    drop: Drop,
+  ): Promise<void> {
+    const said = { author: drop.by, reason: drop.reason ?? "its bucket was dropped" };
+    const writes: WriteRequest[] = [];
+    for (const { bucket, key, row, partition } of rows) {
+      const vector = vectors[partition];
+      if (!vector) continue;
+      const holds = holdsIn(row).filter(({ dots }) => dots.every((dot) => vector.covers(dot)));
+      const terms = { ...said, sha256: this.#o.world.sha256 };
+      if (holds.length > 0) await replica.writeAll(ending({ bucket, key }, holds, "given back", terms), true);
+      else writes.push({ bucket, key, ops: [{ path: [], removeAll: true }], seen: { vector }, ...said });
+    }
+    await replica.writeAll(writes);
+  }
+}
+
+async function* pagesOf(replica: Replica, bucket: string): AsyncGenerator<readonly Found[]> {
+  for (let after: RowKey | null | undefined; after !== null; ) {
+    const page = await replica.scan({ bucket, ...PAGE, ...(after && { after: after.key }) });
+    if (page.rows.length > 0) yield page.rows;
+    after = page.next;
+  }
+}
+
+/** False if all stored records are over. The sweeper removes those. */
+async function showsAny(replica: Replica, bucket: string): Promise<boolean> {
+  return !replica.owners.destroyed.has(bucket) && !(await pagesOf(replica, bucket).next()).done;
+}

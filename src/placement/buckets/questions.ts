@@ -1,0 +1,93 @@
+import { z } from "zod";
+import { SHARDS_MAX } from "../../control/homes.ts";
+import { bucketName, MANY_MAX } from "../../control/schemas.ts";
+import { copyBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
+import type { Channel, Message } from "../../peer/channels.ts";
+import { count, decodeBody, encodeBody, parseBody, text } from "../../peer/frames.ts";
+import { LinkError } from "../../peer/link.ts";
+import { Unavailable } from "../../replication/api.ts";
+import { isPassing } from "../../replication/terms/passing.ts";
+import type { Timer, World } from "../../world/world.ts";
+import type { ClientLinks } from "../sending/client-links.ts";
+
+// What nodes ask each other about whole buckets. No key and no value travels, so these questions may leave a home's regions.
+
+const CHANNEL = "buckets";
+
+const QUESTIONS = {
+  /** The bytes of buckets in these shards, or null for a shard that the node doesn't serve. The answer has the buckets with a quota that
+   *  were counted, and those in `count`, which are counted now if need be. */
+  bytes: {
+    ask: z.object({ shards: z.array(count).max(SHARDS_MAX), count: z.array(bucketName).max(MANY_MAX) }),
+    answer: z.array(z.array(z.tuple([bucketName, count])).nullable()),
+  },
+  /** The replicas of the node that have records of the bucket. With `since`, the node has stopped writing for that drop. */
+  left: {
+    ask: z.object({ bucket: bucketName, since: count.nullable() }),
+    answer: z.array(z.object({ shard: count, records: count, mayClear: z.boolean() })),
+  },
+  /** Deletes records of the bucket in one replica, for some seconds. */
+  clear: { ask: z.object({ bucket: bucketName, since: count, shard: count }), answer: z.null() },
+} as const;
+
+type Kind = keyof typeof QUESTIONS;
+export type Ask<K extends Kind> = z.infer<(typeof QUESTIONS)[K]["ask"]>;
+export type Answer<K extends Kind> = z.infer<(typeof QUESTIONS)[K]["answer"]>;
+export type Handlers = { readonly [K in Kind]: (ask: Ask<K>, from: string) => Promise<Answer<K>> };
+
+const questionHead = z.enum(Object.keys(QUESTIONS) as [Kind, ...Kind[]]);
+const refusalHead = z.object({ refusal: text.nullable() });
+
+export interface QuestionsOptions {
+  readonly world: World;
+  readonly self: string;
+  readonly links: ClientLinks;
+  readonly handlers: Handlers;
+}
+
+/** Asks any member, this node included. */
+export class Questions {
+  readonly #o: QuestionsOptions;
+
+  constructor(options: QuestionsOptions) {
+    this.#o = options;
+    options.links.serve(CHANNEL, (channel, first, from) => this.#take(channel, first, from));
+  }
+
+  /** Resolves with the answer, or with an error whose message names the node and says why there is none. */
+  async ask<K extends Kind>(node: string, kind: K, ask: Ask<K>, timeoutMs: number): Promise<Answer<K> | Error> {
+    const { world, self, handlers, links } = this.#o;
+    let timer: Timer | undefined;
+    const late = new Promise<never>((_, reject) => {
+      timer = world.timers.after(timeoutMs, () => reject(new LinkError("no answer in time")));
+    });
+    const send = async (): Promise<Answer<K>> => {
+      const channel = await links.open(node, CHANNEL, { head: kind, bytes: copyBytes(encodeBody(ask)), isLast: true });
+      late.catch(() => channel.close("no answer in time"));
+      const { head, bytes = EMPTY_BYTES } = await channel.next();
+      const { refusal } = parseBody(refusalHead, head);
+      if (refusal !== null) throw new Unavailable("refused", refusal);
+      return parseBody<unknown>(QUESTIONS[kind].answer, decodeBody(bytes)) as Answer<K>;
+    };
+    try {
+      return await Promise.race([node === self ? handlers[kind](ask, self) : send(), late]);
+    } catch (error) {
+      if (!isPassing(error)) throw error;
+      return new Error(error instanceof LinkError ? `${node} doesn't answer` : `${node}: ${error.message}`);
+    } finally {
+      timer?.cancel();
+    }
+  }
+
+  async #take(channel: Channel, first: Message, from: string): Promise<void> {
+    const kind = parseBody(questionHead, first.head);
+    try {
+      const ask = parseBody<unknown>(QUESTIONS[kind].ask, decodeBody(first.bytes ?? EMPTY_BYTES));
+      const answer = await this.#o.handlers[kind](ask as never, from);
+      channel.send({ head: { refusal: null }, bytes: copyBytes(encodeBody(answer)), isLast: true });
+    } catch (error) {
+      if (!isPassing(error)) throw error;
+      channel.send({ head: { refusal: error.message.slice(0, 1_000) }, isLast: true });
+    }
+  }
+}

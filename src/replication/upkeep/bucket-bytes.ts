@@ -1,0 +1,136 @@
+import { utf8Length } from "../../kernel/bytes.ts";
+import type { RowRead, Store } from "../../storage/store.ts";
+import type { World } from "../../world/world.ts";
+import { recordBeside } from "../rows/beside.ts";
+import { partsBucket } from "../rows/document-parts.ts";
+import type { BucketRules } from "../terms/bucket-rules.ts";
+import type { Published } from "../writing/pipeline.ts";
+import { pagesOf } from "./whole-buckets.ts";
+
+const STEP = { limit: 500, maxBytes: 2 ** 20 };
+/** After a count, a bucket rests this many times as long as the count took. So counting takes at most 2 % of the time for one bucket. */
+const REST_FACTOR = 50;
+const REST_MS_MIN = 5_000;
+
+export interface BucketBytesOptions {
+  readonly store: Store;
+  readonly world: Pick<World, "clock" | "timers">;
+  readonly rules: BucketRules;
+}
+
+interface Tally {
+  isCounted: boolean;
+  /** True if the bucket was written since its last count began. */
+  hasChanged: boolean;
+  /** What commits have added since the last count began. */
+  addedBytes: number;
+  restsUntilMs: number;
+}
+
+/** Knows the bytes of each bucket with a quota in one replica: keys, rows, and the edits of documents that exist. A count reads the whole
+ *  bucket, and each commit changes the number afterwards. A commit can't tell what the deletion of a document frees, and knows the size
+ *  of a large row only roughly, so a bucket that changes is counted again from time to time. */
+export class BucketBytes {
+  readonly #o: BucketBytesOptions;
+  readonly #tallies = new Map<string, Tally>();
+  #isRefreshing = false;
+
+  constructor(options: BucketBytesOptions) {
+    this.#o = options;
+  }
+
+  /** Undefined unless the bucket has a quota and was counted. */
+  known(bucket: string): number | undefined {
+    return this.#tallies.get(bucket)?.isCounted ? this.#o.rules.bytesHere.get(bucket) : undefined;
+  }
+
+  committed({ rows, edits }: Published): void {
+    const { withQuota } = this.#o.rules;
+    if (withQuota.size === 0) return;
+    for (const { place, beforeBytes, committedBytes } of rows) {
+      if (!withQuota.has(place.bucket)) continue;
+      const keys = Number(committedBytes > 0) - Number(beforeBytes > 0);
+      this.#add(place.bucket, committedBytes - beforeBytes + keys * utf8Length(place.key));
+    }
+    for (const { place, part } of edits) if (withQuota.has(place.bucket)) this.#add(place.bucket, part.update.length);
+  }
+
+  /** Counts the buckets with a quota that are due, one after the other. Rejects if the store does. */
+  async refresh(): Promise<void> {
+    if (this.#isRefreshing) return;
+    this.#isRefreshing = true;
+    const { rules, world } = this.#o;
+    try {
+      for (const bucket of rules.withQuota) {
+        const tally = this.#tallyOf(bucket);
+        if (!tally.isCounted || (tally.hasChanged && world.clock.monotonicMs() >= tally.restsUntilMs))
+          await this.#recount(bucket, tally);
+      }
+    } finally {
+      this.#isRefreshing = false;
+    }
+  }
+
+  /** To be called when the rules have changed. Nobody follows the writes to a bucket without a quota, so its count becomes wrong. */
+  forgetOthers(): void {
+    for (const bucket of this.#tallies.keys()) if (!this.#o.rules.withQuota.has(bucket)) this.#tallies.delete(bucket);
+  }
+
+  /** Reads the whole bucket. */
+  async count(bucket: string): Promise<number> {
+    const { store } = this.#o;
+    let bytes = 0;
+    for await (const rows of pagesOf(store, { bucket, prefix: "", ...STEP })) {
+      for (const { key, body } of rows) bytes += utf8Length(key) + (body?.length ?? 0);
+      await this.#pause();
+    }
+    for await (const parts of pagesOf(store, { bucket: partsBucket, prefix: `${bucket}/`, ...STEP })) {
+      bytes += await this.#ofLiveDocuments(bucket, parts);
+      await this.#pause();
+    }
+    return bytes;
+  }
+
+  /** The edits of a deleted document stay for undo. They don't count, or a deletion would free no room. */
+  async #ofLiveDocuments(bucket: string, parts: readonly RowRead[]): Promise<number> {
+    const byKey = new Map<string, number>();
+    for (const part of parts) {
+      const { key } = recordBeside(part).record;
+      byKey.set(key, (byKey.get(key) ?? 0) + (part.body?.length ?? 0));
+    }
+    const rows = await this.#o.store.readRows([...byKey.keys()].map((key) => ({ bucket, key })));
+    return rows.reduce((sum, row) => sum + (row ? (byKey.get(row.key) ?? 0) : 0), 0);
+  }
+
+  async #recount(bucket: string, tally: Tally): Promise<void> {
+    const { rules, world } = this.#o;
+    const startedMs = world.clock.monotonicMs();
+    tally.hasChanged = false;
+    tally.addedBytes = 0;
+    const bytes = await this.count(bucket);
+    if (this.#tallies.get(bucket) !== tally) return;
+    const nowMs = world.clock.monotonicMs();
+    // The count may have seen some of the commits that came meanwhile. These commits cause another count, which corrects that.
+    rules.bytesHere.set(bucket, Math.max(0, bytes + tally.addedBytes));
+    tally.isCounted = true;
+    tally.restsUntilMs = nowMs + Math.max(REST_MS_MIN, REST_FACTOR * (nowMs - startedMs));
+  }
+
+  #add(bucket: string, bytes: number): void {
+    const { bytesHere } = this.#o.rules;
+    const tally = this.#tallyOf(bucket);
+    tally.hasChanged = true;
+    tally.addedBytes += bytes;
+    bytesHere.set(bucket, Math.max(0, (bytesHere.get(bucket) ?? 0) + bytes));
+  }
+
+  #tallyOf(bucket: string): Tally {
+    const tally = this.#tallies.get(bucket) ?? { isCounted: false, hasChanged: false, addedBytes: 0, restsUntilMs: 0 };
+    this.#tallies.set(bucket, tally);
+    return tally;
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => this.#o.world.timers.soon(resolve));
+  }
+}

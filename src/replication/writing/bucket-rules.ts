@@ -1,0 +1,46 @@
+import type { BackOp, Content, Op } from "../../../crdt/index.ts";
+import { slotTypeOf, slotTypeOfOp } from "../../../crdt/index.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { isHoldType } from "../holds/hold.ts";
+import type { BucketRule } from "../terms/bucket-rules.ts";
+import type { WriteRequest } from "../terms/records.ts";
+
+/** The operations that bring values. All others remove values, or are what nodes do with the shares of counters with bounds. */
+const BRINGS: ReadonlySet<string> = new Set(["assign", "increment", "bound", "enable", "add", "edit"]);
+
+/** Throws InputError if the bucket's settings forbid this write of this node. Entries of other nodes never come here (I3).
+ *  @param usedBytes the bytes of the whole bucket, as far as this replica knows them */
+export function checkBucketRule(request: WriteRequest, rule: BucketRule, usedBytes: number): void {
+  const { bucket, ops, settles, endsHolds } = request;
+  const bringing = ops.filter((op) => "back" in op || ("slot" in op && BRINGS.has(op.slot.op)));
+  if (bringing.length === 0) return;
+  if (rule.isDropping)
+    throw new InputError(
+      "bucket-dropping",
+      `bucket ${bucket} is being dropped, and takes no new values until that ends`,
+    );
+  // These replace values that the bucket has already.
+  if (settles || endsHolds) return;
+  const other = rule.type === null ? undefined : bringing.flatMap(typesOf).find((type) => type !== rule.type);
+  if (other !== undefined)
+    throw new InputError(
+      "bucket-type",
+      `bucket ${bucket} takes only records of type ${rule.type}, and this write is for a ${other}`,
+    );
+  if (rule.quotaBytes !== null && usedBytes >= rule.quotaBytes)
+    throw new InputError(
+      "quota-exceeded",
+      `bucket ${bucket} has ${usedBytes} bytes, and its quota is ${rule.quotaBytes}: delete records, or raise the quota`,
+    );
+}
+
+/** The types of record that an operation writes. A hold has none, so that it may lie in the bucket of its counter. */
+function typesOf(op: Op | BackOp): string[] {
+  if (op.path.length > 0) return ["map"];
+  if ("back" in op) return op.back.filter(isValue).map((content) => withoutBounds(slotTypeOf(content)));
+  if (!("slot" in op) || (op.slot.op === "assign" && isHoldType(op.slot.contentType))) return [];
+  return [withoutBounds(slotTypeOfOp(op.slot))];
+}
+
+const isValue = ({ kind }: Content): boolean => kind !== "expiry";
+const withoutBounds = (type: string): string => (type === "bounded" ? "counter" : type);
