@@ -17,6 +17,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(): Promise<Report> }>
   conflicts: () => import("./conflicts.ts"),
   queries: () => import("./queries.ts"),
   documents: () => import("./documents.ts"),
+  homes: () => import("./homes.ts"),
   large: () => import("./large.ts"),
 };
 

@@ -18,6 +18,8 @@ export interface NodeOptions {
   readonly nodeFlags?: readonly string[];
   /** Of the node, as `--name value`; asked again at each start. */
   readonly settings?: () => readonly string[];
+  /** Of all nodes. Left out: each node is in a region of its own. */
+  readonly region?: string;
 }
 
 /** Writes these records, or fails. */
@@ -33,19 +35,21 @@ export async function importAll({ url }: Pick<BenchNode, "url">, lines: readonly
 export async function withNodes<T>(
   names: readonly string[],
   run: (nodes: BenchNode[]) => Promise<T>,
-  { nodeFlags = [], settings = () => [] }: NodeOptions = {},
+  { nodeFlags = [], settings = () => [], region }: NodeOptions = {},
 ): Promise<T> {
   const dir = mkdtempSync(join(tmpdir(), "starling-bench-"));
   const base = somePort(20_000);
   const port = (i: number, k: number): number => base + 10 * i + k;
-  const owners = names.map((name, i) => `{ id = "${name}", region = "${name}", peer = "127.0.0.1:${port(i, 3)}" }`);
+  const owners = names.map(
+    (name, i) => `{ id = "${name}", region = "${region ?? name}", peer = "127.0.0.1:${port(i, 3)}" }`,
+  );
   const nodes: BenchNode[] = [];
   try {
     for (const [i, name] of names.entries()) {
       const file = join(dir, `${name}.toml`);
       writeFileSync(
         file,
-        `[node]\nid = "${name}"\nregion = "${name}"\ndata_dir = "${join(dir, name)}"\n` +
+        `[node]\nid = "${name}"\nregion = "${region ?? name}"\ndata_dir = "${join(dir, name)}"\n` +
           `[client]\nbind = "127.0.0.1:${port(i, 1)}"\n[gossip]\nbind = "127.0.0.1:${port(i, 2)}"\nlabel = "bench"\n` +
           `[peer]\nbind = "127.0.0.1:${port(i, 3)}"\n[log]\nlevel = "warn"\n` +
           `[cluster]\nid = "bench"\nname = "bench"\nsalt = "000102030405060708090a0b0c0d0e0f"\n` +

@@ -1,6 +1,7 @@
-import { execFileSync } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { promisify } from "node:util";
 
 export interface Load {
   readonly url: string;
@@ -42,19 +43,29 @@ export function warmUp(dir: string, load: Load): Measured {
 }
 
 /** What `wrk` does to a server that is warm. */
-export function measure(dir: string, { url, script, connections, seconds }: Load): Measured {
+export function measure(dir: string, load: Load): Measured {
   const file = join(dir, "load.lua");
-  writeFileSync(file, script + DONE);
-  return run(file, url, connections, seconds);
+  writeFileSync(file, load.script + DONE);
+  return figuresIn(execFileSync("wrk", argumentsFor(file, load), { encoding: "utf8" }), load.url);
+}
+
+/** Measures several warm servers at the same time. */
+export function measureTogether(dir: string, loads: readonly Load[]): Promise<Measured[]> {
+  const one = async (load: Load, i: number): Promise<Measured> => {
+    const file = join(dir, `load-${i}.lua`);
+    writeFileSync(file, load.script + DONE);
+    return figuresIn((await promisify(execFile)("wrk", argumentsFor(file, load))).stdout, load.url);
+  };
+  return Promise.all(loads.map(one));
 }
 
 /** PUTs of a short text to a thousand keys of this bucket. */
-export function putsTo(bucket: string): string {
+export function putsTo(bucket: string, keyPrefix = "new"): string {
   return `
 local n = 0
 request = function()
   n = n + 1
-  return wrk.format("PUT", "/v1/kv/${bucket}/new" .. (n % 1000), {["Content-Type"] = "text/plain"}, "${"x".repeat(100)}")
+  return wrk.format("PUT", "/v1/kv/${bucket}/${keyPrefix}" .. (n % 1000), {["Content-Type"] = "text/plain"}, "${"x".repeat(100)}")
 end`;
 }
 
@@ -73,14 +84,11 @@ export function shares(dir: string, of: string, beside: string, load: Omit<Load,
   });
 }
 
-function run(file: string, url: string, connections: number, seconds: number): Measured {
-  const output = execFileSync(
-    "wrk",
-    ["-t1", `-c${connections}`, `-d${seconds}s`, "--timeout", "10s", "-s", file, url],
-    {
-      encoding: "utf8",
-    },
-  );
+function argumentsFor(file: string, { url, connections, seconds }: Load): string[] {
+  return ["-t1", `-c${connections}`, `-d${seconds}s`, "--timeout", "10s", "-s", file, url];
+}
+
+function figuresIn(output: string, url: string): Measured {
   const failed = /Non-2xx or 3xx responses: (\d+)|Socket errors: (.*)/.exec(output);
   if (failed) throw new Error(`wrk against ${url}: ${failed[0]}`);
   const [requests, perSecond, p50Ms, p99Ms] = (/^measured (.*)$/m.exec(output)?.[1] ?? "").split(" ").map(Number);

@@ -1,0 +1,171 @@
+import { randomBytes } from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { flag } from "./flags.ts";
+import { type Figure, machineLine, median, type Report } from "./machine.ts";
+import { cpuSecondsOf, sleep, until } from "./member.ts";
+import { type BenchNode, importAll, withNodes } from "./nodes.ts";
+import { measureTogether, putsTo } from "./wrk.ts";
+
+// Question: how much more do 3, 6 and 9 nodes hold and write than one, when a home keeps three copies?
+// Peer: the same nodes with a bucket that lives everywhere.
+// Run: npm run -s bench -- homes [--seconds 4] [--turns 3] [--records 20000] [--nodes 6]
+
+const SIZES = [1, 3, 6, 9];
+const COPIES = 3;
+const SHARDS = 16;
+const REGION = "eu";
+/** Of all clients together. */
+const CONNECTIONS = 252;
+const VALUE_BYTES = 1_000;
+const WARM_UP_SECONDS = 5;
+const SETTLE_MS = 120_000;
+const MIB = 2 ** 20;
+
+/** The names of buckets. A home has the name of its bucket. */
+const EVERYWHERE = "all";
+const HOME = "home";
+/** On one node, these show what a file for each shard costs. */
+const SMALLER_HOMES = { one: 1, eight: 8 };
+
+interface Writes {
+  readonly perSecond: number;
+  /** Processor time for each write. */
+  readonly allNodesUs: number;
+  readonly busiestNodeUs: number;
+}
+
+interface Seen {
+  readonly size: number;
+  readonly writes: ReadonlyMap<string, Writes>;
+  /** What an import has added to the fullest node. */
+  readonly bytes: ReadonlyMap<string, number>;
+}
+
+export async function run(): Promise<Report> {
+  const dir = mkdtempSync(join(tmpdir(), "starling-bench-"));
+  const seen: Seen[] = [];
+  try {
+    for (const size of process.argv.includes("--nodes") ? [flag("nodes", 1)] : SIZES) {
+      const names = Array.from({ length: size }, (_, i) => `${REGION}${i + 1}`);
+      seen.push(await withNodes(names, (nodes) => measure(dir, nodes), { region: REGION }));
+    }
+  } finally {
+    rmSync(dir, { recursive: true, force: true });
+  }
+  return {
+    bench: "homes",
+    question: "how much more do 3, 6 and 9 nodes hold and write than one, when a home keeps three copies?",
+    machine: machineLine(),
+    peers: ["the same nodes with a bucket that lives everywhere"],
+    method: [
+      `processes on loopback; a home of ${SHARDS} shards with ${COPIES} copies, or one copy on one node`,
+      `writes: ${CONNECTIONS} connections spread over all nodes, PUTs of 100 bytes; the median of ${flag("turns", 3)} turns`,
+      "all nodes share this machine's cores, so writes a second fall with each node: read the processor time",
+      "processor time is counted until all copies are equal; the busiest node's time limits a cluster of separate machines",
+      `bytes: what ${flag("records", 20_000)} records of ${VALUE_BYTES} bytes add to the fullest node, log included`,
+    ],
+    figures: seen.flatMap(figuresOf),
+  };
+}
+
+async function measure(dir: string, nodes: readonly BenchNode[]): Promise<Seen> {
+  const homes = { [HOME]: SHARDS, ...(nodes.length === 1 && SMALLER_HOMES) };
+  for (const [home, shards] of Object.entries(homes)) await makeHome(nodes, home, shards);
+  const bytes = new Map<string, number>();
+  for (const bucket of [HOME, EVERYWHERE]) bytes.set(bucket, await bytesAdded(nodes, bucket));
+  const turns = new Map([EVERYWHERE, ...Object.keys(homes)].map((bucket): [string, Writes[]] => [bucket, []]));
+  for (const bucket of [EVERYWHERE, HOME]) await write(dir, nodes, bucket, WARM_UP_SECONDS);
+  for (let turn = 0; turn < flag("turns", 3); turn++)
+    for (const [bucket, all] of turns) all.push(await write(dir, nodes, bucket, flag("seconds", 4)));
+  const middle = (all: readonly Writes[]): Writes => ({
+    perSecond: median(all.map(({ perSecond }) => perSecond)),
+    allNodesUs: median(all.map(({ allNodesUs }) => allNodesUs)),
+    busiestNodeUs: median(all.map(({ busiestNodeUs }) => busiestNodeUs)),
+  });
+  return { size: nodes.length, bytes, writes: new Map([...turns].map(([bucket, all]) => [bucket, middle(all)])) };
+}
+
+async function makeHome(nodes: readonly BenchNode[], home: string, shards: number): Promise<void> {
+  const body = JSON.stringify({ buckets: [home], regions: { [REGION]: Math.min(COPIES, nodes.length) }, shards });
+  const init = { method: "PUT", headers: { "content-type": "application/json" }, body };
+  // A new cluster refuses homes until it has a leader.
+  const isMade = async (): Promise<boolean> => {
+    const response = await fetch(`${nodes[0]?.url}/cluster/homes/${home}`, init);
+    const { waitingFor } = (await response.json()) as { waitingFor?: string[] };
+    return waitingFor?.length === 0;
+  };
+  await until(`home ${home} is ready`, isMade, SETTLE_MS);
+}
+
+/** Waits until all copies of each shard, and of the data that lives everywhere, have one digest. */
+async function settle(nodes: readonly BenchNode[]): Promise<void> {
+  type Status = { digest: string; shards?: { shard: string; digest: string }[] };
+  const isSettled = async (): Promise<boolean> => {
+    const ask = async ({ url }: BenchNode) => (await (await fetch(`${url}/cluster/sync/status`)).json()) as Status;
+    const all = await Promise.all(nodes.map(ask));
+    const copies = all.flatMap(({ digest, shards = [] }) => [{ shard: EVERYWHERE, digest }, ...shards]);
+    const digests = new Map(copies.map(({ shard, digest }) => [shard, digest]));
+    if (copies.every(({ shard, digest }) => digests.get(shard) === digest)) return true;
+    await sleep(200);
+    return false;
+  };
+  await until("all copies are equal", isSettled, SETTLE_MS);
+}
+
+async function bytesAdded(nodes: readonly BenchNode[], bucket: string): Promise<number> {
+  const bytesAt = async ({ url }: BenchNode): Promise<number> =>
+    Number(/^starling_data_bytes (\S+)$/m.exec(await (await fetch(`${url}/metrics`)).text())?.[1]);
+  const before = await Promise.all(nodes.map(bytesAt));
+  const lines = Array.from({ length: flag("records", 20_000) }, (_, n) =>
+    JSON.stringify({ bucket, key: `r${n}`, value: randomBytes(VALUE_BYTES / 2).toString("hex") }),
+  );
+  await importAll({ url: nodes[0]?.url ?? "" }, lines);
+  await settle(nodes);
+  const after = await Promise.all(nodes.map(bytesAt));
+  return Math.max(...after.map((bytes, i) => bytes - (before[i] ?? 0)));
+}
+
+async function write(dir: string, nodes: readonly BenchNode[], bucket: string, seconds: number): Promise<Writes> {
+  const before = nodes.map(cpuSecondsOf);
+  const connections = Math.floor(CONNECTIONS / nodes.length);
+  // Each node has keys of its own: writes to one key at several nodes would measure conflicts.
+  const loads = nodes.map(({ url, name }) => ({ url, script: putsTo(bucket, `${name}-`), connections, seconds }));
+  const measured = await measureTogether(dir, loads);
+  await settle(nodes);
+  const writes = measured.reduce((sum, { requests }) => sum + requests, 0);
+  const eachUs = nodes.map((node, i) => (1e6 * (cpuSecondsOf(node) - (before[i] ?? 0))) / writes);
+  return {
+    perSecond: measured.reduce((sum, { perSecond }) => sum + perSecond, 0),
+    allNodesUs: eachUs.reduce((sum, us) => sum + us),
+    busiestNodeUs: Math.max(...eachUs),
+  };
+}
+
+function figuresOf({ size, writes, bytes }: Seen): Figure[] {
+  const nodes = size === 1 ? "1 node" : `${size} nodes`;
+  const ofBucket = (bucket: string, place: string): Figure[] => [
+    { name: `${nodes}, ${place}: writes`, value: writes.get(bucket)?.perSecond ?? 0, unit: "/s" },
+    { name: `${nodes}, ${place}: time of all nodes`, value: writes.get(bucket)?.allNodesUs ?? 0, unit: "µs a write" },
+    {
+      name: `${nodes}, ${place}: time of the busiest`,
+      value: writes.get(bucket)?.busiestNodeUs ?? 0,
+      unit: "µs a write",
+    },
+    { name: `${nodes}, ${place}: fullest node`, value: (bytes.get(bucket) ?? 0) / MIB, unit: "MiB" },
+  ];
+  const capacity: Figure = {
+    name: `${nodes}: capacity of the home to everywhere`,
+    value: (bytes.get(EVERYWHERE) ?? 0) / (bytes.get(HOME) ?? 0),
+    unit: "×",
+    note: `nodes / copies = ${size / Math.min(COPIES, size)}`,
+  };
+  const timeOf = (bucket: string): number => writes.get(bucket)?.allNodesUs ?? 0;
+  const files = Object.entries(size === 1 ? { ...SMALLER_HOMES, [HOME]: SHARDS } : {}).map(([bucket, shards]) => ({
+    name: `${nodes}, shards = ${shards}: time a write, to everywhere`,
+    value: timeOf(bucket) / timeOf(EVERYWHERE),
+    unit: "×",
+  }));
+  return [...ofBucket(HOME, "home"), ...ofBucket(EVERYWHERE, "everywhere"), capacity, ...files];
+}
