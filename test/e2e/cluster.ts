@@ -55,6 +55,8 @@ export interface ClusterOptions {
   readonly extra?: string;
   /** Where a node listens, by its name; loopback where nothing is said. */
   readonly hosts?: ReadonlyMap<string, string>;
+  /** Left out: a region has the name of its one node. */
+  readonly regionOf?: (name: string) => string;
   /** With TLS, gossip keys and tokens; `fetch` and command lines of the test know them. */
   readonly secured?: boolean;
   /** What stands before a node's command line: a program that runs it somewhere else, with the same process id. */
@@ -109,12 +111,13 @@ export class RealCluster {
   }
 
   #config(node: RealNode): string {
+    const { regionOf = (name) => name } = this.#options;
     const owners = this.nodes.map(
-      (n) => `{ id = "${n.name}", region = "${n.name}", peer = "${n.host}:${n.ports.peer}" }`,
+      (n) => `{ id = "${n.name}", region = "${regionOf(n.name)}", peer = "${n.host}:${n.ports.peer}" }`,
     );
     return `[node]
 id = "${node.name}"
-region = "${node.name}"
+region = "${regionOf(node.name)}"
 data_dir = "${node.dataDir}"
 [client]
 bind = "${node.host}:${node.ports.client}"

@@ -223,6 +223,7 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
     const places = [
       "",
       "#/nodes",
+      "#/homes",
       "#/conflicts",
       "#/policies",
       "#/data",
