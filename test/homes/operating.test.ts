@@ -6,6 +6,7 @@ import { foldersAt, founded, newestState, nodesIn, sendJson, setHome, settled } 
 import { del, get, put } from "../sim/scenarios/kit.ts";
 
 const EU = { buckets: ["b"], regions: { eu: 2 }, shards: 2 };
+const BOTH_READY = { ready: ["eu1", "eu2"] };
 
 function withNodes(seed: number, run: (c: SimCluster) => Promise<void>): Promise<void> {
   const begun = async (c: SimCluster): Promise<void> => {
@@ -28,6 +29,8 @@ describe("PUT /cluster/homes", () => {
         200,
         { home: "eu", shards: 2, waitingFor: [] },
       ]);
+      for (const node of c.names)
+        expect(await c.getJson(node, "/cluster/homes/eu")).toMatchObject({ holders: [BOTH_READY, BOTH_READY] });
       for (const node of c.names) expect((await put(c, node, node, 1, "?w=all")).status).toBe(204);
       for (const node of c.names) expect(await c.replica(node).buckets()).toEqual([]);
     }));

@@ -75,7 +75,7 @@ function Home({ home, nodes, load }: { home: HomeView; nodes: Status["nodes"]; l
     .filter(({ region }) => region !== null && Object.hasOwn(home.regions, region))
     .map(({ id }) => id);
   const columns = [...new Set([...inside, ...home.holders.flatMap(({ holds }) => holds)])];
-  const buckets = [...home.buckets.map((prefix) => `${prefix}…`), ...home.moved].join(", ") || "none";
+  const buckets = [...home.buckets.map((prefix) => `${prefix}*`), ...home.moved].join(", ") || "none";
   const copies = Object.entries(home.regions).map(([region, count]) => `${count} in ${region}`);
   const figures = ["records", "size", "requests/s"];
   return (

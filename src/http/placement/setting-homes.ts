@@ -113,7 +113,7 @@ function mustHaveNodes({ members }: ControlState, { regions }: HomeSettings, old
     const why =
       nodes === 0
         ? `no active node is in region ${region}; the regions are ${all}`
-        : `region ${region} has ${nodes} active nodes, and each of ${copies} copies needs a node of its own: ask for fewer, or let nodes join`;
+        : `region ${region} has ${nodes} active ${nodes === 1 ? "node" : "nodes"}, and each of ${copies} copies needs a node of its own: ask for fewer, or let nodes join`;
     throw new ProblemError("too-few-nodes", why, { status: 409 });
   }
 }

@@ -9,6 +9,7 @@ import type { World } from "../../world/world.ts";
 import type { Shards } from "../holding/shards.ts";
 import { EVERYWHERE } from "../map.ts";
 import type { ClientLinks } from "../sending/client-links.ts";
+import type { Reports } from "./reports.ts";
 
 const KIND = "census";
 const LEARN_MS = 2_000;
@@ -31,6 +32,7 @@ export interface CensusOptions {
   readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<void> };
   readonly shards: Shards;
   readonly links: ClientLinks;
+  readonly reports: Pick<Reports, "tellNow">;
 }
 
 /** Asks each member which buckets it has. A member that was cut off may have the only records of a bucket, so no other node can answer
@@ -73,6 +75,8 @@ export class Census {
     const untilMs = world.clock.monotonicMs() + waitMs;
     while (shards.notReady().length > 0 && world.clock.monotonicMs() < untilMs)
       await new Promise<void>((resume) => void world.timers.after(LOOK_MS, resume));
+    // Else the status of a new home would say for some seconds that no holder is ready.
+    if (shards.all.length > 0) await this.#o.reports.tellNow();
     const version = plane.state?.version ?? 0;
     const replicas = [{ shard: EVERYWHERE, replica: everywhere }, ...shards.all].map(async ({ shard, replica }) => {
       // Writes that were admitted by an earlier state are committed first.

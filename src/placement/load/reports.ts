@@ -106,6 +106,12 @@ export class Reports {
     return report && this.#o.world.clock.monotonicMs() - report.atMs < 3 * this.everyMs ? report : undefined;
   }
 
+  /** Reports out of turn, and resolves when the nodes that can be reached have the report. */
+  async tellNow(): Promise<void> {
+    await this.#measure().catch(ignorePassing);
+    await this.#tell(Number.POSITIVE_INFINITY);
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#stopFollowing();
@@ -123,17 +129,24 @@ export class Reports {
   }
 
   async #round(): Promise<void> {
-    const { everywhere, plane, world } = this.#o;
+    const { plane, world } = this.#o;
     await this.#measure().catch(ignorePassing);
     for (const node of this.#reports.keys()) if (!plane.state?.members.has(node)) this.#reports.delete(node);
-    const sinceMs = world.clock.monotonicMs() - this.everyMs / 2;
-    for (const peer of everywhere.readiness.peers()) {
-      if (!peer.isUp || (this.#reports.get(peer.node)?.atMs ?? sinceMs) > sinceMs) continue;
-      void peer
+    void this.#tell(world.clock.monotonicMs() - this.everyMs / 2);
+  }
+
+  /** Leaves out the nodes with which this node has exchanged reports after `sinceMs`. */
+  async #tell(sinceMs: number): Promise<void> {
+    const due = this.#o.everywhere.readiness
+      .peers()
+      .filter(({ isUp, node }) => isUp && (this.#reports.get(node)?.atMs ?? sinceMs) <= sinceMs);
+    const answers = due.map((peer) =>
+      peer
         .ask(QUESTION, this.#own, TIMEOUT_MS)
         .then((body) => this.#keep(peer.node, parseBody(reportBody, body)))
-        .catch(ignorePassing);
-    }
+        .catch(ignorePassing),
+    );
+    await Promise.all(answers);
   }
 
   async #measure(): Promise<void> {
