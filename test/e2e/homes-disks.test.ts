@@ -6,10 +6,11 @@ import { RealCluster, until } from "./cluster.ts";
 import { missing } from "./faults.ts";
 import { importAt, makeHome, must, regionOf, shardsConverged } from "./homes-kit.ts";
 
-/** E2E_HOMES_DISK_MB=300 E2E_HOMES_DATA_MB=500 E2E_HOMES_SHARDS=32 is the acceptance run. */
-const DISK_MB = Number(process.env.E2E_HOMES_DISK_MB ?? 50);
-const DATA_MB = Number(process.env.E2E_HOMES_DATA_MB ?? 55);
+/** E2E_HOMES_DISK_MB=300 E2E_HOMES_DATA_MB=500 E2E_HOMES_SHARDS=32 E2E_HOMES_COPIES=2 is the acceptance run. */
+const DISK_MB = Number(process.env.E2E_HOMES_DISK_MB ?? 40);
+const DATA_MB = Number(process.env.E2E_HOMES_DATA_MB ?? 45);
 const SHARDS = Number(process.env.E2E_HOMES_SHARDS ?? 8);
+const COPIES = Number(process.env.E2E_HOMES_COPIES ?? 1);
 const VALUE_BYTES = 100_000;
 const RECORDS = (DATA_MB * 1e6) / VALUE_BYTES;
 const RECORDS_OF_IMPORT = 10;
@@ -37,7 +38,7 @@ describe.skipIf(lacking)("a home that is larger than each disk (skipped without 
       mounted.push(dataDir);
     }
     await cluster.startAll();
-    await makeHome(cluster, "big", { buckets: ["big"], regions: { eu: 2 }, shards: SHARDS });
+    await makeHome(cluster, "big", { buckets: ["big"], regions: { eu: COPIES }, shards: SHARDS });
   });
   afterAll(async () => {
     await Promise.all(cluster.nodes.map(({ name }) => cluster.kill(name)));
@@ -52,7 +53,7 @@ describe.skipIf(lacking)("a home that is larger than each disk (skipped without 
       const numbers = Array.from({ length: Math.min(RECORDS_OF_IMPORT, RECORDS - from) }, (_, i) => from + i);
       const records = numbers.map((n) => ({ bucket: "big", key: `r${n}`, value: textOf(n) }));
       const { url } = cluster.nodes[(from / RECORDS_OF_IMPORT) % cluster.nodes.length] ?? cluster.node("eu1");
-      await until("the disks have room", async () => Math.max(...used()) < ROOM_FOR_IMPORT, 60_000);
+      await until("the disks have room", async () => Math.max(...used()) < ROOM_FOR_IMPORT, 15_000);
       await importAt(url, records);
     }
     await shardsConverged(cluster);
@@ -64,7 +65,9 @@ describe.skipIf(lacking)("a home that is larger than each disk (skipped without 
         `r${n}`,
       ).toBe(true);
     }
-    console.log(`${DATA_MB} MB twice on five disks of ${DISK_MB} MB; used: ${used().map((share) => share.toFixed(2))}`);
+    console.log(
+      `${DATA_MB} MB, ${COPIES} times, on five disks of ${DISK_MB} MB; used: ${used().map((share) => share.toFixed(2))}`,
+    );
     expect(Math.max(...used())).toBeLessThanOrEqual(0.85);
   });
 });

@@ -13,7 +13,8 @@ const DISK_SHARE_MAX = 1 / 8;
 const CHECKPOINT_PAGES = 8192;
 export const PAGE_BYTES = 4096;
 // Free pages are reused; a file that is a quarter holes gives some back with each commit, a MiB at a time to keep commits short.
-const FREE_PAGES_MIN = 2048;
+/** The free pages that a file may keep in any case, as a part of the WAL's limit: 8 MiB, and less for a shard or on a small disk. */
+const FREE_PART_MIN = 1 / 8;
 const FREE_SHARE_MIN = 0.25;
 const VACUUM_PAGES = 256;
 
@@ -100,7 +101,7 @@ export class Checkpoints {
       this.#pagesThen = found.checkpointed < found.log || this.#isWriting() ? found.log : 0;
       const { freelist_count: free } = await this.#connection.one<{ freelist_count: number }>("PRAGMA freelist_count");
       const { page_count: pages } = await this.#connection.one<{ page_count: number }>("PRAGMA page_count");
-      this.vacuumPages = free >= FREE_PAGES_MIN && free >= FREE_SHARE_MIN * pages ? VACUUM_PAGES : 0;
+      this.vacuumPages = free >= FREE_PART_MIN * this.#backstop && free >= FREE_SHARE_MIN * pages ? VACUUM_PAGES : 0;
     } catch (error) {
       // Nothing may be written after it.
       this.#onFailure(error);
