@@ -1,6 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { type Dot, emptyPartition, encodeEntry, HLC_ZERO, VersionVector } from "../../crdt/index.ts";
+import { nodeOfActor } from "../../src/kernel/ids.ts";
 import type { Partition } from "../../src/replication/rows/partitions.ts";
+import { Owners } from "../../src/replication/terms/owners.ts";
 import { Retention, type RetentionOptions } from "../../src/replication/upkeep/retention.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import { type Commit, commitOf, type LogRecord } from "../../src/storage/store.ts";
@@ -33,7 +35,7 @@ function makeNode(
   const logged: string[] = [];
   const world = { clock, log: { warn: (event: string) => void logged.push(event) } };
   const replication = { journalMaxBytes: 1e9, ...bounds };
-  const options = { store, partitions, pipeline, owners: { others: [] }, world, replication };
+  const options = { store, partitions, pipeline, owners: new Owners(nodeOfActor(EU), []), world, replication };
   /** How often the rows of each partition were read. */
   const checks = partitions.map(() => 0);
   const repair = {
