@@ -316,9 +316,7 @@ export class ControlPlane implements PlaneApi {
   }
 
   /** Resolves with true once the present state is on disk for the next start, and with false if there is no room. */
-  keep(): Promise<boolean> {
-    return this.#keeper.save();
-  }
+  readonly keep = (): Promise<boolean> => this.#keeper.save();
 
   preview(wish: Wish): Result {
     return this.#machine.preview(commandOf(wish, this.state?.version ?? 0, this.#o.world));
