@@ -11,6 +11,8 @@ export interface SimFinder {
   readonly sim: readonly SimFault[] | "drawn";
   /** These found it before: they are tried first, then all from 1 on. */
   readonly seeds?: readonly number[];
+  /** True: each seed has a home. Otherwise none has. */
+  readonly homes?: boolean;
 }
 
 export type RulesFinder =

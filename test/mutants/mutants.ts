@@ -5,6 +5,7 @@ import { ofTheControl } from "./of-the-control.ts";
 import { ofTheDocuments } from "./of-the-documents.ts";
 import { ofTheDriver } from "./of-the-driver.ts";
 import { ofTheGossip } from "./of-the-gossip.ts";
+import { ofTheHomes } from "./of-the-homes.ts";
 import { ofTheMoves } from "./of-the-moves.ts";
 import { ofTheNode } from "./of-the-node.ts";
 import { ofThePlane } from "./of-the-plane.ts";
@@ -27,6 +28,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofThePlane,
   ...ofThePromises,
   ...ofTheMoves,
+  ...ofTheHomes,
 ];
 
 /** Every mutant of the model, by name: those here and those that can't be. */

@@ -1,6 +1,9 @@
 import type { Rng } from "../../src/kernel/rng.ts";
+import type { Ledger } from "./checkers/ledger.ts";
 import type { SimCluster } from "./cluster.ts";
+import { PROMISED } from "./customer.ts";
 import type { ClientResponse, PlainRequest } from "./http.ts";
+import type { Replicas, SimReplica } from "./replicas.ts";
 import { pick } from "./workload.ts";
 
 const JSON_TYPE = { "content-type": "application/json" };
@@ -29,19 +32,41 @@ export interface Ask {
 /** Asks like a client library: a write has a name, and goes to other nodes under the same name until an answer arrives. */
 export class Asker {
   readonly cluster: SimCluster;
+  readonly replicas: Replicas;
   readonly rng: Rng;
   readonly #timeoutMs: number;
   /** Simulated time at which it gives up. */
   untilMs: number = Number.POSITIVE_INFINITY;
 
-  constructor(cluster: SimCluster, rng: Rng, timeoutMs: number) {
+  constructor(cluster: SimCluster, replicas: Replicas, rng: Rng, timeoutMs: number) {
     this.cluster = cluster;
+    this.replicas = replicas;
     this.rng = rng;
     this.#timeoutMs = timeoutMs;
   }
 
   get nodes(): readonly string[] {
-    return this.cluster.names;
+    return this.replicas.serving(PROMISED);
+  }
+
+  /** True if holders answer for the customers' bucket, whichever node is asked. */
+  get isInHome(): boolean {
+    return this.replicas.isInHome(PROMISED);
+  }
+
+  replicaOf(key: string): SimReplica {
+    return this.replicas.of({ bucket: PROMISED, key });
+  }
+
+  ledgerOf(key: string): Ledger {
+    return this.replicaOf(key).ledger;
+  }
+
+  /** The nodes whose copy of this key has not caught up with the others. */
+  behind(key: string): string[] {
+    const replica = this.replicaOf(key);
+    if (!replica.isShard) return this.cluster.names.filter((node) => !this.isReady(node));
+    return this.cluster.names.filter((node) => !replica.at(node)?.readiness.check().ready);
   }
 
   /** Has this node caught up with the others? */

@@ -53,11 +53,17 @@ export class Archivist implements Customer {
     }
   }
 
-  async check(ledger: Ledger, violations: Violations): Promise<void> {
-    const { cluster, rng, nodes } = this.#asker;
+  async check(violations: Violations): Promise<void> {
+    const { cluster, rng, nodes, replicas } = this.#asker;
     const why = await this.#backUp(pick(nodes, rng));
     if (why !== null) violations.add("backups are made", why);
     const archive = archiveOf(cluster);
+    for (const { shard, isShard, ledger } of replicas.all)
+      await this.#checkArchive(isShard ? archive.ofShard(shard) : archive, ledger, violations);
+  }
+
+  async #checkArchive(archive: Archive, ledger: Ledger, violations: Violations): Promise<void> {
+    const { rng } = this.#asker;
     const manifests = await archive.manifests();
     const [first, last] = [manifests[0], manifests.at(-1)];
     if (!first || !last) return;

@@ -2,6 +2,7 @@ import { closeSync, openSync, writeSync } from "node:fs";
 import { cpuUsage, hrtime } from "node:process";
 import { parseArgs } from "node:util";
 import { PROMISES, type PromiseName } from "./customers.ts";
+import { HOME_FAULTS } from "./home-plan.ts";
 import type { Fault, PlanOptions } from "./plan.ts";
 import { FAULTS } from "./plan.ts";
 import { shrink } from "./shrink.ts";
@@ -17,6 +18,7 @@ const HELP = `Simulates whole clusters under faults, and checks them.
       --shrink                                  reduces each failure, and prints the command that replays it
       --secured yes|no                          with tokens and encrypted gossip, as every fifth seed is
       --promises a,b                            customers who rely on these, on all, or on none
+      --homes yes|no                            with the clients' buckets in a home, as half of the seeds have them
       --small                                   some seconds instead of ten minutes
   npm run -s sim -- --seed 42 --trace FILE      writes every event as a line of JSON: {ms, node, kind, detail}`;
 
@@ -92,6 +94,7 @@ function parse(args: readonly string[]): Asked | string {
     faults: text,
     secured: text,
     promises: text,
+    homes: text,
     small: flag,
     shrink: flag,
     trace: text,
@@ -113,7 +116,8 @@ function parse(args: readonly string[]): Asked | string {
       ...(values.clients !== undefined && { clients: within("clients", values.clients, 1, 32) }),
       ...(until !== undefined && { untilMs: within("until-ms", until, 1, 3_600_000_000) }),
       ...(values.faults !== undefined && { faults: faultsOf(values.faults) }),
-      ...(values.secured !== undefined && { secured: isYes(values.secured) }),
+      ...(values.secured !== undefined && { secured: isYes("secured", values.secured) }),
+      ...(values.homes !== undefined && { homes: isYes("homes", values.homes) }),
       ...(values.promises !== undefined && { promises: promisesOf(values.promises) }),
       ...(values.small && { small: true }),
     };
@@ -135,7 +139,7 @@ function withTraceValue(args: readonly string[]): string[] {
 
 function faultsOf(text: string): Fault[] {
   if (text === "none") return [];
-  return text.split(",").map((name) => known("fault", FAULTS, name));
+  return text.split(",").map((name) => known("fault", [...FAULTS, ...HOME_FAULTS], name));
 }
 
 function promisesOf(text: string): readonly PromiseName[] {
@@ -157,8 +161,8 @@ function seedsOf(text: string): [number, number] {
   return [first, last];
 }
 
-function isYes(text: string): boolean {
-  if (text !== "yes" && text !== "no") throw new Error("--secured is yes or no");
+function isYes(name: string, text: string): boolean {
+  if (text !== "yes" && text !== "no") throw new Error(`--${name} is yes or no`);
   return text === "yes";
 }
 
@@ -177,5 +181,6 @@ function jsonLine({ seed, ok, traceHash, events, virtualMs, operations, violatio
 function textLine({ seed, ok, traceHash, events, virtualMs, operations, plan }: SimResult): string {
   const faults = [...plan.faults.keys()].join(", ") || "none";
   const figures = `${events} events, ${virtualMs} ms, ${operations} operations, ${plan.nodes.length} nodes`;
-  return `seed ${seed} ${ok ? "ok" : "FAILED"} ${traceHash}: ${figures}, faults: ${faults}`;
+  const home = plan.home ? `, a home of ${plan.home.shards} shards` : "";
+  return `seed ${seed} ${ok ? "ok" : "FAILED"} ${traceHash}: ${figures}${home}, faults: ${faults}`;
 }

@@ -5,10 +5,11 @@ import type { Rng } from "../../src/kernel/rng.ts";
 import type { PartitionSeen } from "../../src/replication/api.ts";
 import type { RowKey } from "../../src/storage/store.ts";
 import type { History, Seen, WriteAttempt } from "./checkers/history.ts";
-import { keyId } from "./checkers/history.ts";
+import { ANY_HOLDER, keyId } from "./checkers/history.ts";
 import { bearer, type SimCluster } from "./cluster.ts";
 import { Editor, UPDATE_TYPE } from "./editor.ts";
 import type { ClientResponse, PlainRequest } from "./http.ts";
+import { itemOf, requestOf } from "./intents.ts";
 import { drawAnyIntent } from "./near-limits.ts";
 import type { Hours } from "./plan.ts";
 import type { HotKey, Intent } from "./workload.ts";
@@ -18,7 +19,10 @@ export interface ClientOptions {
   readonly name: string;
   readonly cluster: SimCluster;
   readonly history: History;
-  readonly tokens: Tokens;
+  /** Opens the contexts of this key; without a key, sessions. */
+  readonly tokensOf: (key?: RowKey) => Tokens;
+  /** True if holders answer for its keys, whichever node it asks. */
+  readonly isInHome: boolean;
   readonly keys: readonly HotKey[];
   readonly rng: Rng;
   /** Where it usually turns to. */
@@ -111,7 +115,7 @@ export class Client {
 
   /** Most tokens are opened again and again. */
   #openSession(token: string): readonly PartitionSeen[] {
-    if (this.#opened?.token !== token) this.#opened = { token, seen: this.#o.tokens.openSession(token) };
+    if (this.#opened?.token !== token) this.#opened = { token, seen: this.#o.tokensOf().openSessions(token) };
     return this.#opened.seen;
   }
 
@@ -203,22 +207,32 @@ export class Client {
 
   #judge(attempt: WriteAttempt, status: number, type: string): void {
     attempt.answer = `${status} ${type}`;
-    attempt.outcome = type === "storage-failed" || status === 500 ? "unknown" : "refused";
+    attempt.outcome = type === "storage-failed" || type === "outcome-unknown" || status === 500 ? "unknown" : "refused";
   }
 
   #seen(
     { node, key, sentMs }: Pick<WriteAttempt, "node" | "key" | "sentMs">,
     context: string | null,
     response: ClientResponse,
+    isMerged = false,
   ): Seen {
     const token = response.headers.get("starling-session");
-    const opened = context === null ? null : this.#o.tokens.openContext(key, context);
+    const opened = context === null ? null : this.#o.tokensOf(key).openContext(key, context);
     const dots = opened && "dots" in opened ? new Set<DotKey>(opened.dots.map(dotKey)) : null;
     const session = token === null ? null : this.#openSession(token);
     // A node that catches up has others answer.
-    const by = response.headers.get("starling-node") ?? node;
+    const by = isMerged ? ANY_HOLDER : (response.headers.get("starling-node") ?? node);
     const isAbsent = response.status === 404;
-    const seen: Seen = { node: by, key, sentMs, doneMs: this.#o.cluster.kernel.nowMs, dots, isAbsent, session };
+    const seen: Seen = {
+      node: by,
+      key,
+      sentMs,
+      doneMs: this.#o.cluster.kernel.nowMs,
+      dots,
+      isAbsent,
+      isMerged,
+      session,
+    };
     // A context that lists no dots can't be followed: don't use it.
     if (context !== null && dots) this.#contexts.set(keyId(key), { token: context, seen });
     return seen;
@@ -263,7 +277,7 @@ export class Client {
       else {
         attempt.outcome = "acknowledged";
         attempt.answer = String(result?.status);
-        attempt.reply = this.#seen(attempt, result?.context ?? null, response);
+        attempt.reply = this.#seen(attempt, result?.context ?? null, response, this.#o.isInHome);
       }
     }
     this.#keepSession(response);
@@ -288,7 +302,14 @@ export class Client {
     const key: HotKey = { bucket: BUCKET, key: conflict.key, kind: "register" };
     const sibling = pick(place.siblings, rng);
     const dots = new Set(place.siblings.flatMap((one) => one.dots.map(({ dot }) => dotKey(parseDotKey(dot)))));
-    const seen: Seen = { node, key, sentMs, doneMs: cluster.kernel.nowMs, dots, session: null };
+    const seen: Seen = {
+      node: this.#o.isInHome ? ANY_HOLDER : node,
+      key,
+      sentMs,
+      doneMs: cluster.kernel.nowMs,
+      dots,
+      session: null,
+    };
     const [chosen] = sibling.dots;
     if (!chosen) return;
     const attempt = this.#begin(node, put(key, sibling.value), { token: "", seen }, null);
@@ -349,42 +370,4 @@ interface ListedConflict {
     readonly kind: string;
     readonly siblings: readonly { readonly value: unknown; readonly dots: readonly { readonly dot: string }[] }[];
   }[];
-}
-
-function requestOf({ key, wire }: Intent, headers: Record<string, string>): PlainRequest {
-  const path = `/v1/kv/${key.bucket}/${key.key}`;
-  const json = { ...headers, "content-type": "application/json" };
-  switch (wire.call) {
-    case "put":
-      return { method: "PUT", path, headers: json, body: JSON.stringify(wire.value) };
-    case "delete":
-      return { method: "DELETE", path, headers };
-    case "ops":
-      return {
-        method: "POST",
-        path: `/v1/ops/${key.bucket}/${key.key}`,
-        headers: json,
-        body: JSON.stringify({ ops: wire.ops }),
-      };
-    case "edit":
-      return {
-        method: "POST",
-        path: `/v1/documents/${key.bucket}/${key.key}`,
-        headers: { ...headers, "content-type": UPDATE_TYPE },
-        body: wire.update,
-      };
-  }
-}
-
-function itemOf({ key: { bucket, key }, wire }: Intent): Record<string, unknown> {
-  switch (wire.call) {
-    case "put":
-      return { action: "put", bucket, key, value: wire.value };
-    case "delete":
-      return { action: "delete", bucket, key };
-    case "ops":
-      return { action: "ops", bucket, key, ops: wire.ops };
-    case "edit":
-      throw new Error("an edit of a document is a request of its own");
-  }
 }

@@ -11,25 +11,18 @@ import type { Tuning } from "../../src/replication/parts.ts";
 import type { Replica } from "../../src/replication/replica.ts";
 import type { RaftImage } from "../../src/storage/memory/raft-store.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
-import { type Commit, type Store, StoreFailedError } from "../../src/storage/store.ts";
+import { StoreFailedError } from "../../src/storage/store.ts";
 import { sha256 } from "../../src/world/real/world.ts";
 import type { Disk, Log, World, WrappingKeys } from "../../src/world/world.ts";
 import { configOf } from "../replication/cluster.ts";
 import type { ClientResponse, PlainRequest, RequestOptions } from "./http.ts";
 import type { Death } from "./life.ts";
 import { EVERYONE } from "./links.ts";
+import { DATA_DIR, type DiskObserver, heardLog, type LogLine, observedDisk, SHARDS_DIR } from "./observed.ts";
 import type { NodeOptions, SimNode } from "./world.ts";
 import { SimKernel } from "./world.ts";
 
-/** Who watches the disks: sees what is durable, when, and nothing else of a node. */
-export interface DiskObserver {
-  /** A process begins with what its disk holds. */
-  opened(node: string, image: StoreImage): void;
-  /** A commit was handed to the disk: from now on it may become durable. */
-  committing(node: string): void;
-  /** It is durable, and its process was told. */
-  committed(node: string, commit: Commit): void;
-}
+export type { DiskObserver, LogLine };
 
 export type NodeSpec = Pick<NodeOptions, "name" | "region" | "clock">;
 
@@ -38,7 +31,10 @@ export interface SimClusterOptions {
   /** `eu`, `us` and `ap`, each in a region of its own, unless told. */
   readonly nodes?: readonly NodeSpec[];
   readonly config?: (config: Config, name: string) => Config;
+  /** Watches the data that every node holds. */
   readonly observer?: DiskObserver;
+  /** Watches any folder, instead of `observer`. */
+  readonly observerOf?: (folder: string) => DiskObserver | undefined;
   readonly tuning?: (name: string) => Tuning;
   readonly raft?: Partial<RaftSettings>;
   /** Gossip is encrypted, and nodes ask who speaks. */
@@ -53,18 +49,10 @@ export interface SimClusterOptions {
   readonly onLog?: (line: LogLine) => void;
 }
 
-export interface LogLine {
-  readonly node: string;
-  readonly level: "debug" | "info" | "warn" | "error";
-  readonly event: string;
-  readonly fields: Readonly<Record<string, unknown>>;
-}
-
 export const bearer = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });
 
 export const THREE_REGIONS: readonly NodeSpec[] = ["eu", "us", "ap"].map((name) => ({ name, region: name }));
 
-const DATA_DIR = "/data";
 const CLIENT_PORT = 7001;
 const POLL_MS = 100;
 
@@ -81,6 +69,8 @@ const WRAPPING_KEYS: WrappingKeys = {
 export interface WholeImage {
   readonly data: StoreImage;
   readonly raft: RaftImage;
+  /** By the shard's name. */
+  readonly shards?: ReadonlyMap<string, StoreImage>;
 }
 
 /** A machine of the cluster, and the process on it, if any. */
@@ -106,6 +96,7 @@ export class SimCluster {
   onNodeFailed: (name: string, reason: string) => void = () => {};
   /** Called when a node has ended because it is no member any more. */
   onNodeLeft: (name: string) => void = () => {};
+  onNodeStarted: (name: string, running: RunningNode) => void = () => {};
 
   constructor(options: SimClusterOptions) {
     this.#options = options;
@@ -186,6 +177,7 @@ export class SimCluster {
       (running) => {
         if (!node.alive) return;
         member.running = running;
+        this.onNodeStarted(name, running);
         void running.failed.then((reason) => this.#ended(member, node, reason));
         void running.gone.then(() => running.stop()).then(() => this.#left(member, node));
       },
@@ -220,17 +212,9 @@ export class SimCluster {
   }
 
   #observed(node: SimNode): Disk {
-    const { observer } = this.#options;
-    if (!observer) return node.world.disk;
-    return {
-      ...node.world.disk,
-      openStore: async (dataDir) => {
-        const store = await node.world.disk.openStore(dataDir);
-        if (dataDir !== DATA_DIR) return store;
-        observer.opened(node.name, present(node.disk.snapshot(dataDir), "an open store has an image"));
-        return observeCommits(store, observer, node.name);
-      },
-    };
+    const { observer, observerOf } = this.#options;
+    if (!observer && !observerOf) return node.world.disk;
+    return observedDisk(node, observerOf ?? ((folder) => (folder === DATA_DIR ? observer : undefined)));
   }
 
   /** Starts all that don't run, and waits until they are up. */
@@ -261,13 +245,13 @@ export class SimCluster {
   }
 
   /** What its disk holds now. */
-  image(name: string): StoreImage | undefined {
-    return this.member(name).node?.disk.snapshot(DATA_DIR);
+  image(name: string, folder = DATA_DIR): StoreImage | undefined {
+    return this.member(name).node?.disk.snapshot(folder);
   }
 
   /** Puts an older image back, after its process has ended. */
-  restoreImage(name: string, image: StoreImage): void {
-    present(this.member(name).node, `${name} ran before`).disk.restore(DATA_DIR, image);
+  restoreImage(name: string, image: StoreImage, folder = DATA_DIR): void {
+    present(this.member(name).node, `${name} ran before`).disk.restore(folder, image);
   }
 
   /** Empties its data directory, after its process has ended. */
@@ -277,17 +261,21 @@ export class SimCluster {
   }
 
   /** Puts the whole directory back as `whole` had it, after its process has ended. */
-  restoreWhole(name: string, { data, raft }: WholeImage): void {
+  restoreWhole(name: string, { data, raft, shards = new Map() }: WholeImage): void {
     const { disk } = present(this.member(name).node, `${name} ran before`);
     disk.restore(DATA_DIR, data);
     disk.restoreRaft(DATA_DIR, raft);
+    disk.empty(SHARDS_DIR);
+    for (const [shard, image] of shards) disk.restore(`${SHARDS_DIR}/${shard}`, image);
   }
 
   /** What its disk holds now, Raft's log included. */
   wholeImage(name: string): WholeImage {
     const { disk } = present(this.member(name).node, `${name} ran before`);
     const [data, raft] = [disk.snapshot(DATA_DIR), disk.raftImage(DATA_DIR)];
-    return { data: present(data, "it ran before"), raft: present(raft, "it ran before") };
+    const imageOf = (shard: string): StoreImage => present(disk.snapshot(`${SHARDS_DIR}/${shard}`), "it is listed");
+    const shards = new Map(disk.storesIn(SHARDS_DIR).map((shard) => [shard, imageOf(shard)]));
+    return { data: present(data, "it ran before"), raft: present(raft, "it ran before"), shards };
   }
 
   // ---- the network
@@ -369,30 +357,4 @@ export class SimCluster {
       await this.kernel.sleep(POLL_MS);
     }
   }
-}
-
-function observeCommits(store: Store, observer: DiskObserver, node: string): Store {
-  const commit = store.commit.bind(store);
-  store.commit = async (changes) => {
-    observer.committing(node);
-    await commit(changes);
-    observer.committed(node, changes);
-  };
-  return store;
-}
-
-function heardLog(log: Log, hear: (line: Omit<LogLine, "node">) => void): Log {
-  const at =
-    (level: LogLine["level"]): Log["info"] =>
-    (event, fields = {}) => {
-      hear({ level, event, fields });
-      log[level](event, fields);
-    };
-  return {
-    debug: at("debug"),
-    info: at("info"),
-    warn: at("warn"),
-    error: at("error"),
-    child: (fields) => heardLog(log.child(fields), hear),
-  };
 }

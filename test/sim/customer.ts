@@ -1,6 +1,5 @@
 import type { TableRow } from "../../src/queries/rows.ts";
 import type { Violations } from "./checkers/history.ts";
-import type { Ledger } from "./checkers/ledger.ts";
 
 /** The bucket of all that customers write: their own checkers judge it, by what was promised to them. */
 export const PROMISED = "promised";
@@ -16,5 +15,5 @@ export interface Customer {
   /** Hears what a node's table of this bucket holds after each of its transactions. */
   sawTable?(node: string, rows: ReadonlyMap<string, TableRow>): void;
   /** Faults are over, and all nodes have the same. */
-  check(ledger: Ledger, violations: Violations): Promise<void>;
+  check(violations: Violations): Promise<void>;
 }

@@ -4,7 +4,6 @@ import type { TableRow } from "../../src/queries/rows.ts";
 import { Asker } from "./asker.ts";
 import { Archivist } from "./backups.ts";
 import type { Violations } from "./checkers/history.ts";
-import type { Ledger } from "./checkers/ledger.ts";
 import type { SimCluster } from "./cluster.ts";
 import type { Customer } from "./customer.ts";
 import { Carts, Lasting } from "./ending.ts";
@@ -12,6 +11,7 @@ import { FeedReaders } from "./feed-readers.ts";
 import { NamedWrites } from "./named-writes.ts";
 import type { Fault } from "./plan.ts";
 import { Quorums } from "./quorums.ts";
+import type { Replicas } from "./replicas.ts";
 import { Selling } from "./selling.ts";
 import { Texts } from "./texts.ts";
 import { Transfers } from "./transfers.ts";
@@ -34,11 +34,11 @@ export const PROMISES = [
 ] as const;
 export type PromiseName = (typeof PROMISES)[number];
 
-const MAKE: Readonly<Record<PromiseName, (asker: Asker, plan: Asked, ledger: Ledger) => Customer>> = {
+const MAKE: Readonly<Record<PromiseName, (asker: Asker, plan: Asked) => Customer>> = {
   values: (asker) => new NamedWrites(asker, ["order", "members"], 2),
   counts: (asker) => new NamedWrites(asker, ["visits"], 1),
   patches: (asker) => new NamedWrites(asker, ["sheet"], 1),
-  transfers: (asker, _, ledger) => new Transfers(asker, ledger),
+  transfers: (asker) => new Transfers(asker),
   changes: (asker, plan) => new FeedReaders(asker, 2, hasSoundClocks(plan)),
   carts: (asker, plan) => new Carts(asker, plan.historyMs > LONG_RUN_MS, hasSoundClocks(plan)),
   ends: (asker) => new Lasting(asker),
@@ -70,19 +70,21 @@ const QUIET_MS = 15_000;
 /** All customers of a run. */
 export class Customers {
   readonly #cluster: SimCluster;
+  readonly #replicas: Replicas;
   readonly #askers: readonly Asker[];
   readonly #all: readonly Customer[];
   #working: Promise<unknown> = Promise.resolve();
 
-  constructor(cluster: SimCluster, plan: Asked, ledger: Ledger, timeoutMs: number) {
+  constructor(cluster: SimCluster, plan: Asked, replicas: Replicas, timeoutMs: number) {
     const { promises, seed } = plan;
     this.#cluster = cluster;
+    this.#replicas = replicas;
     // Each has its own chance: a run without one of them is as before for the others' requests.
     this.#askers = promises.map((name) => {
       const rng = seededRng(seed + 0xc057 * (1 + PROMISES.indexOf(name)));
-      return new Asker(cluster, rng, timeoutMs);
+      return new Asker(cluster, replicas, rng, timeoutMs);
     });
-    this.#all = promises.map((name, i) => MAKE[name](this.#askers[i] as Asker, plan, ledger));
+    this.#all = promises.map((name, i) => MAKE[name](this.#askers[i] as Asker, plan));
   }
 
   async prepare(nowMs: number): Promise<void> {
@@ -114,20 +116,21 @@ export class Customers {
 
   /** Waits for most of the records that have ended to be removed: so that little changes by itself later. A node whose clock was
    *  wrong may look late. */
-  async quiet(ledger: Ledger): Promise<void> {
+  async quiet(): Promise<void> {
     const { names } = this.#cluster;
     const hasEnded = (name: string): boolean => {
       const nowMs = this.#cluster.member(name).node?.clock.wallMs() ?? 0;
-      return [...ledger.disk(name).rows.values()].some(
-        (row) => (firstEndOf(row) ?? Number.POSITIVE_INFINITY) < nowMs + SOON_MS,
-      );
+      const here = this.#replicas.all.filter(({ ledger }) => ledger.hasDisk(name));
+      return here
+        .flatMap(({ ledger }) => [...ledger.disk(name).rows.values()])
+        .some((row) => (firstEndOf(row) ?? Number.POSITIVE_INFINITY) < nowMs + SOON_MS);
     };
     const { kernel } = this.#cluster;
     for (const untilMs = kernel.nowMs + QUIET_MS; names.some(hasEnded) && kernel.nowMs < untilMs; )
       await kernel.sleep(200);
   }
 
-  async check(ledger: Ledger, violations: Violations): Promise<void> {
-    for (const customer of this.#all) await customer.check(ledger, violations);
+  async check(violations: Violations): Promise<void> {
+    for (const customer of this.#all) await customer.check(violations);
   }
 }

@@ -1,6 +1,7 @@
 import type { Rng } from "../../src/kernel/rng.ts";
-import type { Ledger } from "./checkers/ledger.ts";
 import type { SimCluster } from "./cluster.ts";
+import { hasDamage } from "./disk-faults.ts";
+import type { Replicas } from "./replicas.ts";
 import { pick } from "./workload.ts";
 
 /** Fewer can't do without one. */
@@ -11,20 +12,34 @@ const LEAVES_WITHIN_MS = 240_000;
 /** Members that go for good: in peace, once others have all that they had, or by force. One in each run. */
 export class Departures {
   readonly #cluster: SimCluster;
-  readonly #ledger: Ledger;
+  readonly #replicas: Replicas;
   readonly #rng: Rng;
   #going: Promise<void> | null = null;
 
-  constructor(cluster: SimCluster, ledger: Ledger, rng: Rng) {
+  constructor(cluster: SimCluster, replicas: Replicas, rng: Rng) {
     this.#cluster = cluster;
-    this.#ledger = ledger;
+    this.#replicas = replicas;
     this.#rng = rng;
     cluster.onNodeLeft = (name) => this.#leave(name);
   }
 
   begin(how: "leave" | "remove", name: string): void {
     if (this.#going || this.#cluster.names.length < NODES_MIN || (how === "remove" && !this.#canGo(name))) return;
+    if (this.#isNeededByHome(how, name)) return;
     this.#going = how === "leave" ? this.#decommission(name) : this.#remove(name);
+  }
+
+  /** A home can't do without the last node of its regions, nor a damaged shard without the holder that is to heal it. And the cluster
+   *  refuses a drain that would leave a region with fewer nodes than copies. */
+  #isNeededByHome(how: "leave" | "remove", name: string): boolean {
+    const { home, shards } = this.#replicas;
+    const regionOf = (node: string): string => this.#cluster.member(node).spec.region;
+    const others = this.#cluster.names.filter((other) => other !== name);
+    const copies = home?.regions[regionOf(name)] ?? 0;
+    const left = others.filter((other) => regionOf(other) === regionOf(name)).length;
+    if (how === "leave" && left < (copies === "all" ? 1 : copies)) return true;
+    const isLast = !others.some((other) => this.#replicas.isInside(other));
+    return shards.some((replica) => isLast || hasDamage(replica, name));
   }
 
   /** A group that has lost its majority can't agree that a member is removed. Until three members vote, each may be the one too many: the
@@ -68,12 +83,16 @@ export class Departures {
     const member = this.#cluster.member(name);
     if (member.hasLeft) return;
     member.hasLeft = true;
-    this.#ledger.left(name);
+    for (const { ledger } of this.#replicas.all) {
+      ledger.disks.givenUp.add(name);
+      ledger.left(name);
+    }
   }
 
   async #ask(name: string, what: string, status: number): Promise<void> {
     const headers = { "content-type": "application/json" };
     const request = { method: "POST", path: `/cluster/nodes/${name}/${what}`, headers, body: '{"cluster":"test"}' };
+    const untilMs = this.#cluster.kernel.nowMs + LEAVES_WITHIN_MS;
     for (;;) {
       const others = this.#cluster.names.filter((other) => other !== name);
       const answer = await this.#cluster
@@ -81,6 +100,7 @@ export class Departures {
         .catch(() => null);
       // Who asks again after a lost answer is told that it is gone already.
       if (answer?.status === status || answer?.status === 404) return;
+      if (this.#cluster.kernel.nowMs > untilMs) throw new Error(`${request.path}: ${await answer?.text()}`);
       await this.#cluster.kernel.sleep(TRY_MS);
     }
   }

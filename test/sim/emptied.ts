@@ -1,16 +1,20 @@
 import { type Rng, shuffle } from "../../src/kernel/rng.ts";
 import { EMPTY_IMAGE } from "../../src/storage/memory/image.ts";
-import type { Ledger } from "./checkers/ledger.ts";
 import type { SimCluster } from "./cluster.ts";
+import type { Replicas } from "./replicas.ts";
 
 /** A node's process ends, and its next one finds an empty data directory: Raft's log, its copy of the data and what it knew of
  *  its cluster are gone. What it alone had is lost and excused. */
-export function emptyDirectory(cluster: SimCluster, ledger: Ledger, name: string): void {
+export function emptyDirectory(cluster: SimCluster, { everywhere, shards }: Replicas, name: string): void {
   if (isOneOfTwoVoters(cluster, name)) return;
   cluster.crash(name);
   const before = cluster.image(name);
   if (!before) return;
-  ledger.restored(name, before, EMPTY_IMAGE);
+  everywhere.ledger.restored(name, before, EMPTY_IMAGE);
+  for (const replica of shards) {
+    const image = replica.image(name);
+    if (image) replica.ledger.emptied(name, image);
+  }
   cluster.wipe(name);
 }
 

@@ -2,7 +2,6 @@ import type { Rng } from "../../src/kernel/rng.ts";
 import type { Asker } from "./asker.ts";
 import type { Written } from "./checkers/disk-state.ts";
 import type { Violations } from "./checkers/history.ts";
-import type { Ledger } from "./checkers/ledger.ts";
 import { type Customer, opsPath, PROMISED, recordPath } from "./customer.ts";
 import { pick } from "./workload.ts";
 
@@ -17,6 +16,8 @@ const APART_MS = 500;
 interface Shown {
   readonly elements: readonly string[];
   readonly sentMs: number;
+  /** The node whose copy it was. */
+  readonly by: string;
 }
 
 interface Cart {
@@ -59,14 +60,21 @@ export class Carts implements Customer {
       const sentMs = cluster.kernel.nowMs;
       const node = isHome ? home : pick(nodes, rng);
       // One that has not caught up takes writes, and shows what it has.
-      const wasReady = this.#asker.isReady(node);
-      const elements = await this.#add(cart, node, `${name}.${i}`, isLast ? LONG : `${BRIEF_S}s`);
-      if (!isHome || elements === null) continue;
-      const isReady = wasReady && this.#asker.isReady(node);
+      const wasBehind = this.#behind(cart, node);
+      const added = await this.#add(cart, node, `${name}.${i}`, isLast ? LONG : `${BRIEF_S}s`);
+      if (!isHome || added === null) continue;
+      const { elements, by }: Omit<Shown, "sentMs"> = added;
+      const isReady = ![...wasBehind, ...this.#behind(cart, node)].includes(by);
       if (isLast && isReady) cart.promised.set(`${name}.${i}`, elements);
-      if (last && isReady) this.#compare(cart, last, elements);
-      last = isReady ? { elements, sentMs } : null;
+      if (last !== null && last.by === by && isReady) this.#compare(cart, last, elements);
+      last = isReady ? { elements, sentMs, by } : null;
     }
+  }
+
+  /** Of the nodes that may answer a request to this one. */
+  #behind({ key }: Cart, node: string): readonly string[] {
+    if (this.#asker.isInHome) return this.#asker.behind(key);
+    return this.#asker.isReady(node) ? [] : [node];
   }
 
   /** Whoever goes on using a cart in time finds all that was in it. */
@@ -77,7 +85,7 @@ export class Carts implements Customer {
     for (const element of before.elements) if (!elements.includes(element)) early.push({ element, text });
   }
 
-  async #add({ key }: Cart, node: string, name: string, ttl: string): Promise<readonly string[] | null> {
+  async #add({ key }: Cart, node: string, name: string, ttl: string): Promise<Omit<Shown, "sentMs"> | null> {
     const ask = {
       method: "POST",
       path: `${opsPath(key)}?ttl=${ttl}`,
@@ -86,24 +94,25 @@ export class Carts implements Customer {
     };
     const answer = await this.#asker.once(node, ask);
     if (answer?.status !== 200) return null;
-    return JSON.parse(answer.text) as string[];
+    return { elements: JSON.parse(answer.text) as string[], by: answer.headers.get("starling-node") ?? node };
   }
 
-  async check(ledger: Ledger, violations: Violations): Promise<void> {
+  async check(violations: Violations): Promise<void> {
     // Behind a cut that is longer than the logs reach back, others may have removed what was prolonged there.
     if (!this.#isLongHistory) return;
     for (const { element, text } of this.#carts.flatMap(({ early }) => early))
-      if (!ledger.byTag.get(element)?.every(({ lost }) => lost))
+      if (!this.#asker.replicas.isLost(element))
         violations.add("what was prolonged stays", `${text} lacked ${element}`);
     for (const { key, promised } of this.#carts) {
       const shown = await this.#asker.cluster.getJsonIfAny(pick(this.#asker.nodes, this.#asker.rng), recordPath(key));
       const has = new Set((shown as string[] | null) ?? []);
+      const ledger = this.#asker.ledgerOf(key);
       const writes = ledger.byKey.get(`${PROMISED}/${key}`) ?? [];
       for (const [name, elements] of promised) {
         const [write] = ledger.byTag.get(name) ?? [];
         if (!write || write.lost || writes.some((later) => shortens(later, write))) continue;
         for (const element of elements)
-          if (!has.has(element) && !ledger.byTag.get(element)?.every(({ lost }) => lost))
+          if (!has.has(element) && !this.#asker.replicas.isLost(element))
             violations.add(
               "what was prolonged stays",
               `${key} lacks ${element}, which was there when ${name} gave it ${LONG}`,
@@ -143,12 +152,12 @@ export class Lasting implements Customer {
     }
   }
 
-  async check(ledger: Ledger, violations: Violations): Promise<void> {
+  async check(violations: Violations): Promise<void> {
     for (const node of this.#asker.nodes) {
       const shown = await this.#asker.cluster.getJsonIfAny(node, recordPath("guests"));
       const has = new Set((shown as string[] | null) ?? []);
       for (const name of this.#told)
-        if (!has.has(name) && !ledger.byTag.get(name)?.every(({ lost }) => lost))
+        if (!has.has(name) && !this.#asker.replicas.isLost(name))
           violations.add("ends are not early", `guests at ${node} lacks ${name}, which lives ${LONG}`);
     }
   }

@@ -4,11 +4,11 @@ import { present } from "../../src/kernel/assert.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import { damageSums } from "../../src/storage/memory/store.ts";
 import { Violations } from "./checkers/history.ts";
-import { Ledger } from "./checkers/ledger.ts";
 import { SimCluster, type SimClusterOptions, THREE_REGIONS } from "./cluster.ts";
 import type { SimDisk } from "./disk.ts";
 import { Trouble } from "./faults.ts";
 import { drawPlan, type Fault } from "./plan.ts";
+import { Replicas } from "./replicas.ts";
 
 /** Many keys in each leaf: different rows of one leaf get garbled at different nodes. */
 const LAYOUT = { partitionBits: 0, leafBits: 1 };
@@ -25,17 +25,20 @@ interface Scene {
 
 function makeScene(seed: number, nodes: number, more: Partial<SimClusterOptions> = {}): Scene {
   const violations = new Violations();
-  const ledger: Ledger = new Ledger(violations, () => cluster.kernel.nowMs, LAYOUT);
+  const replicas: Replicas = new Replicas(() => cluster, violations, { layout: LAYOUT, home: null });
   const cluster = new SimCluster({
     seed,
     nodes: THREE_REGIONS.slice(0, nodes),
-    observer: ledger,
+    observer: replicas.everywhere.ledger,
     tuning: () => ({ layout: LAYOUT }),
     ...more,
   });
-  const trouble = new Trouble(cluster, ledger, seededRng(seed));
+  const trouble = new Trouble(cluster, replicas, seededRng(seed));
   const strike: Scene["strike"] = (faults) =>
-    trouble.start({ ...drawPlan({ seed }), faults: new Map(Object.entries(faults) as [Fault, number][]) });
+    trouble.start({
+      ...drawPlan({ seed, homes: false }),
+      faults: new Map(Object.entries(faults) as [Fault, number][]),
+    });
   return { cluster, trouble, violations, strike };
 }
 

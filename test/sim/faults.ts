@@ -1,16 +1,14 @@
 import { assertNever } from "../../src/kernel/assert.ts";
 import type { Rng } from "../../src/kernel/rng.ts";
-import type { StoreImage } from "../../src/storage/memory/store.ts";
-import { damageRow, damageSums } from "../../src/storage/memory/store.ts";
-import { seqOf } from "./checkers/disk-state.ts";
-import { type KeyId, keyId, recordId } from "./checkers/history.ts";
-import type { Ledger } from "./checkers/ledger.ts";
 import type { SimCluster } from "./cluster.ts";
 import { Departures } from "./departures.ts";
 import type { SimDisk } from "./disk.ts";
+import { DiskTrouble } from "./disk-faults.ts";
 import { emptyBetweenCuts, emptyDirectory } from "./emptied.ts";
+import { HolderTrouble } from "./holder-faults.ts";
 import { EVERYONE } from "./links.ts";
 import type { Fault, Plan } from "./plan.ts";
+import type { Replicas } from "./replicas.ts";
 import { pick } from "./workload.ts";
 
 /** How long a machine stays down, a cut lasts, and so on: mostly short, sometimes long. */
@@ -38,14 +36,24 @@ const TOLD_OTHERWISE: ReadonlySet<Fault> = new Set([
   "stall",
   "limits",
   "away",
+  "holders",
 ]);
+
+const ON_FILES = {
+  rollback: "rollBack",
+  damage: "damage",
+  "lost-sums": "loseSums",
+  "emptied-shard": "emptyShard",
+} as const;
 
 /** Lets a seed's faults happen, until told to end. */
 export class Trouble {
   readonly #cluster: SimCluster;
-  readonly #ledger: Ledger;
+  readonly #replicas: Replicas;
   readonly #rng: Rng;
-  readonly #images = new Map<string, StoreImage>();
+  readonly #disks: DiskTrouble;
+  readonly #holders: HolderTrouble;
+  #step: Promise<void> | null = null;
   /** Nodes to be killed while they commit. */
   readonly #armed = new Set<string>();
   readonly #restarts = new Set<Promise<void>>();
@@ -59,12 +67,14 @@ export class Trouble {
   readonly #departures: Departures;
   #isOver = false;
 
-  constructor(cluster: SimCluster, ledger: Ledger, rng: Rng) {
+  constructor(cluster: SimCluster, replicas: Replicas, rng: Rng) {
     this.#cluster = cluster;
-    this.#ledger = ledger;
+    this.#replicas = replicas;
     this.#rng = rng;
-    this.#departures = new Departures(cluster, ledger, rng);
-    ledger.onCommitting = (node) => this.#onCommitting(node);
+    this.#departures = new Departures(cluster, replicas, rng);
+    this.#disks = new DiskTrouble(cluster, replicas, rng);
+    this.#holders = new HolderTrouble(cluster, replicas, rng);
+    for (const { ledger } of replicas.all) ledger.onCommitting = (node) => this.#onCommitting(node);
   }
 
   start({ faults, historyMs, pace }: Plan): void {
@@ -78,6 +88,7 @@ export class Trouble {
     this.#isOver = true;
     await this.#away;
     await this.#wrongClock;
+    await this.#step;
     this.#armed.clear();
     for (const { node } of this.#cluster.members.values()) {
       node?.disk.spareNextCommit(); // what was armed would fail in the final reads
@@ -150,15 +161,17 @@ export class Trouble {
       case "stall":
         this.#cluster.stall(name, this.#between(STALL_MS));
         return;
-      case "rollback":
-        return this.#rollBack(name);
       case "fsync":
         this.#cluster.member(name).node?.disk.failNextCommit();
         return;
+      case "rollback":
       case "damage":
-        return this.#damage(name);
       case "lost-sums":
-        return this.#loseSums(name);
+      case "emptied-shard":
+        return this.#disks[ON_FILES[fault]](name) ? this.revive(name) : undefined;
+      case "holders":
+        this.#step = this.#holders.strike(name);
+        return this.#step;
       case "clock":
         this.#cluster.member(name).node?.clock.jump(this.#rng.below(20_000) - 10_000);
         return;
@@ -191,16 +204,11 @@ export class Trouble {
 
   async #empty(name: string): Promise<void> {
     const empty = (): void => {
-      if (!this.#isLastSound(name)) emptyDirectory(this.#cluster, this.#ledger, name);
+      if (!this.#disks.isLastSound(name)) emptyDirectory(this.#cluster, this.#replicas, name);
     };
     if (this.#rng.below(2) === 0) empty();
     else await emptyBetweenCuts(this.#cluster, name, { rng: this.#rng, empty, isOver: () => this.#isOver });
     return this.revive(name);
-  }
-
-  /** What is damaged elsewhere may be sound here alone. */
-  #isLastSound(name: string): boolean {
-    return this.#cluster.names.some((other) => other !== name && this.#damagedLeaves(other).size > 0);
   }
 
   /** Short ones are more frequent than long ones. */
@@ -307,94 +315,5 @@ export class Trouble {
     if (!node.alive) return;
     this.#cluster.crash(name);
     await this.revive(name);
-  }
-
-  /** Garbles a row of a stopped node, one that another node can heal: the last sound copy is nobody's to guess. */
-  async #damage(name: string): Promise<void> {
-    const others = this.#cluster.names.filter((other) => other !== name);
-    const image = this.#cluster.image(name);
-    if (!image || !this.#cluster.isAlive(name)) return;
-    const damaged = new Map(others.map((other) => [other, this.#damagedLeaves(other)]));
-    const canHeal = (other: string, id: KeyId): boolean =>
-      !damaged.get(other)?.has(this.#leafOf(id)) && this.#canHeal(other, name, id);
-    const rows = [...image.rows.values()].filter((row) => others.some((other) => canHeal(other, recordId(row))));
-    if (rows.length === 0) return;
-    const { bucket, key } = pick(rows, this.#rng);
-    await this.#befall(name, (image) => damageRow(image, bucket, key, "flip"));
-  }
-
-  /** Garbles what a stopped node saved of a partition's sums. Where its log was cut it doubts all leaves of that partition
-   *  then, so one other node must be able to heal them all. */
-  async #loseSums(name: string): Promise<void> {
-    const image = this.#cluster.image(name);
-    if (!image || image.sums.size === 0 || !this.#cluster.isAlive(name)) return;
-    const partition = pick([...image.sums.keys()], this.#rng);
-    const ids = this.#keysOf(new Set([partition]));
-    // Leaves without a key are doubted, too, and nobody can say of them that nothing is missing once all doubt them.
-    const isSound = (other: string): boolean => {
-      const { damaged, lostSums } = this.#cluster.image(other) ?? {};
-      return !lostSums?.has(partition) && ![...(damaged?.values() ?? [])].some((mark) => mark.partition === partition);
-    };
-    const canHealAll = (other: string): boolean => {
-      const damaged = this.#damagedLeaves(other);
-      return isSound(other) && ids.every((id) => !damaged.has(this.#leafOf(id)) && this.#canHeal(other, name, id));
-    };
-    if (!this.#cluster.names.some((other) => other !== name && canHealAll(other))) return;
-    await this.#befall(name, (image) => damageSums(image, partition));
-  }
-
-  /** Ends a process; its next one finds on the disk what became of it meanwhile. */
-  async #befall(name: string, become: (image: StoreImage) => StoreImage): Promise<void> {
-    this.#cluster.crash(name);
-    const image = this.#cluster.image(name);
-    if (image) this.#cluster.restoreImage(name, become(image));
-    await this.revive(name);
-  }
-
-  #keysOf(partitions: ReadonlySet<number>): KeyId[] {
-    return [...this.#ledger.byKey].filter(([, [write]]) => write && partitions.has(write.partition)).map(([id]) => id);
-  }
-
-  /** Leaves on a disk that are marked as damaged, hold a garbled row, or lost their sums. Asked of the disk itself: what
-   *  befalls a stopped node's the ledger hears only when the node is up again. */
-  #damagedLeaves(name: string): Set<string> {
-    const image = this.#cluster.image(name);
-    const marked = [...(image?.damaged.values() ?? [])].map(({ partition, leaf }) => `${partition} ${leaf}`);
-    const garbled = [...(image?.rows.values() ?? [])].filter(({ isSound }) => !isSound);
-    const doubted = this.#keysOf(image?.lostSums ?? new Set());
-    return new Set([...marked, ...[...garbled.map(recordId), ...doubted].map((id) => this.#leafOf(id))]);
-  }
-
-  #leafOf(id: KeyId): string {
-    const write = this.#ledger.byKey.get(id)?.[0];
-    return `${write?.partition} ${write?.leaf}`;
-  }
-
-  /** Has one disk all of a key's leaf, and does the other's log reach back far enough for it to follow? (Who lies below the
-   *  log would need a copy of the damaged partition first, and gets none.) */
-  #canHeal(other: string, name: string, id: KeyId): boolean {
-    const healer = this.#ledger.disk(other);
-    const { applied, floors } = this.#ledger.disk(name);
-    const leaf = new Set(this.#ledger.keysBeside(id));
-    const partition = this.#ledger.byKey.get(id)?.[0]?.partition;
-    if (partition === undefined) return false;
-    const follows = [...(floors.get(partition) ?? [])].every(
-      ([actor, seq]) => seqOf(healer.vectors, partition, actor) >= seq,
-    );
-    return follows && [...applied].every((write) => !leaf.has(keyId(write.key)) || healer.applied.has(write));
-  }
-
-  /** Puts an image back that was taken a while ago: a backup restored, a virtual machine rolled back. */
-  async #rollBack(name: string): Promise<void> {
-    const old = this.#images.get(name);
-    const image = this.#cluster.image(name);
-    if (image) this.#images.set(name, image);
-    if (!old || !image || !this.#cluster.isAlive(name)) return;
-    // The older image may lie below the log that is cut there, too.
-    if (this.#isLastSound(name)) return;
-    await this.#befall(name, (before) => {
-      this.#ledger.restored(name, before, old);
-      return old;
-    });
   }
 }

@@ -1,11 +1,12 @@
 import { expect, it } from "vitest";
 import { seededRng } from "../../src/kernel/rng.ts";
+import { LAYOUT } from "../../src/replication/replica.ts";
 import { Asker } from "./asker.ts";
 import { Violations } from "./checkers/history.ts";
-import { Ledger } from "./checkers/ledger.ts";
 import { SimCluster } from "./cluster.ts";
 import { opsPath } from "./customer.ts";
 import { FeedReaders } from "./feed-readers.ts";
+import { Replicas } from "./replicas.ts";
 
 const SLOW = { lossPercent: 0, duplicatePercent: 0, reorderPercent: 0, delayMs: 400, jitterMs: 0 };
 
@@ -19,11 +20,12 @@ class AtEu extends Asker {
 async function foundBy(Readers: typeof AtEu): Promise<readonly string[]> {
   const cluster = new SimCluster({ seed: 1 });
   const violations = new Violations();
+  const replicas = new Replicas(() => cluster, violations, { layout: LAYOUT, home: null });
   await cluster.kernel.run(async () => {
     await cluster.startAll();
     await cluster.converged();
     cluster.kernel.links.setQuality("eu", "eu", SLOW);
-    const readers = new FeedReaders(new Readers(cluster, seededRng(1), 5_000), 4, true);
+    const readers = new FeedReaders(new Readers(cluster, replicas, seededRng(1), 5_000), 4, true);
     const working = readers.work(cluster.kernel.nowMs + 4_000);
     for (let i = 0; i < 40; i++) {
       const headers = { "content-type": "application/json" };
@@ -39,7 +41,7 @@ async function foundBy(Readers: typeof AtEu): Promise<readonly string[]> {
     await working;
     cluster.heal();
     await cluster.converged();
-    await readers.check(new Ledger(violations, () => cluster.kernel.nowMs), violations);
+    await readers.check(violations);
   });
   return violations.list.map(({ invariant }) => invariant);
 }

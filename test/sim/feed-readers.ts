@@ -1,7 +1,6 @@
 import type { Rng } from "../../src/kernel/rng.ts";
 import type { Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
-import type { Ledger } from "./checkers/ledger.ts";
 import { ToldEnds } from "./checkers/told-ends.ts";
 import { type Customer, PROMISED } from "./customer.ts";
 import type { ClientResponse } from "./http.ts";
@@ -45,7 +44,7 @@ export class FeedReaders implements Customer {
     });
   }
 
-  async check(_: Ledger, violations: Violations): Promise<void> {
+  async check(violations: Violations): Promise<void> {
     for (const reader of this.#readers) await reader.check(violations);
   }
 }
@@ -91,7 +90,7 @@ class FeedReader {
     const headers = { accept: "application/x-ndjson" };
     const request = { method: "GET", path: `/v1/changes?bucket=${PROMISED}${since}`, headers };
     const onAnswered = (status: number): void => {
-      if (status === 200 && !this.#asker.isReady(node))
+      if (status === 200 && !this.#asker.isInHome && !this.#asker.isReady(node))
         this.#wrong.push(`${node} took a reader at ${Math.round(cluster.kernel.nowMs)} ms, before it had caught up`);
     };
     const response = await cluster.request(node, request, { timeoutMs: 5_000, onAnswered }).catch(() => null);
@@ -127,8 +126,10 @@ class FeedReader {
   }
 
   #isKnown(node: string, key: string): boolean {
-    const rows = this.#asker.cluster.image(node)?.rows.values() ?? [];
-    return [...rows].some((row) => row.bucket === PROMISED && row.key === key);
+    const replica = this.#asker.replicaOf(key);
+    const isAt = (holder: string): boolean =>
+      [...(replica.image(holder)?.rows.values() ?? [])].some((row) => row.bucket === PROMISED && row.key === key);
+    return (replica.isShard ? replica.nodes : [node]).every(isAt);
   }
 
   /** All nodes have the same, and the copy must be equal to that. */

@@ -1,7 +1,6 @@
 import type { Rng } from "../../src/kernel/rng.ts";
 import type { Ask, Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
-import type { Ledger } from "./checkers/ledger.ts";
 import type { NamedRequest } from "./checkers/named.ts";
 import { checkNamed, type ShownRecord } from "./checkers/named-records.ts";
 import { type Customer, opsPath, PROMISED, recordPath } from "./customer.ts";
@@ -67,11 +66,11 @@ export class NamedWrites implements Customer {
     sent.isDone = answer !== null && answer.status < 300;
   }
 
-  async check(ledger: Ledger, violations: Violations): Promise<void> {
+  async check(violations: Violations): Promise<void> {
     for (const key of this.#kinds) {
       const shown = await Promise.all(this.#asker.nodes.map((node) => this.#read(node, key)));
       const requests = [...this.#requests.values()].filter((sent) => sent.key === key);
-      checkNamed(`${PROMISED}/${key}`, requests, shown, ledger, violations);
+      checkNamed(`${PROMISED}/${key}`, requests, shown, this.#asker.ledgerOf(key), violations);
     }
   }
 

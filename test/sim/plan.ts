@@ -6,6 +6,7 @@ import type { Habits } from "./client.ts";
 import type { NodeSpec } from "./cluster.ts";
 import { THREE_REGIONS } from "./cluster.ts";
 import { PROMISES, type PromiseName } from "./customers.ts";
+import { drawHome, drawOutline, type HOME_FAULTS, type HomePlan } from "./home-plan.ts";
 import { drawNear } from "./near-limits.ts";
 import type { HotKey, Near } from "./workload.ts";
 import { drawKeys } from "./workload.ts";
@@ -36,7 +37,7 @@ export const FAULTS = [
   "leave",
   "remove",
 ] as const;
-export type Fault = (typeof FAULTS)[number];
+export type Fault = (typeof FAULTS)[number] | (typeof HOME_FAULTS)[number];
 
 /** Everything that a seed decides before its run begins. */
 export interface Plan {
@@ -64,6 +65,8 @@ export interface Plan {
   readonly isSecured: boolean;
   /** What customers rely on (customers.ts). */
   readonly promises: readonly PromiseName[];
+  /** Null: all data lives on every node. */
+  readonly home: HomePlan | null;
 }
 
 /** Clients come in waves: a few hundred requests spread evenly over ten minutes would hardly ever meet. */
@@ -98,6 +101,8 @@ export interface PlanOptions {
   readonly secured?: boolean;
   /** Half of them, as the seed draws, unless told. */
   readonly promises?: readonly PromiseName[];
+  /** Half of the seeds have a home, unless told. */
+  readonly homes?: boolean;
   /** Ends the busy time early, all before being as without it: where a failure is cut short. */
   readonly untilMs?: number;
 }
@@ -119,19 +124,24 @@ const STRAINED_EACH = 4;
 const LONG_HISTORY_MS = 24 * 3_600_000;
 /** In a run, on average: the first one soon, so that there are writes on both sides. */
 const AWAY_TIMES = 8;
+/** A change of holders is over within a second or two, and some faults show only when changes follow each other. */
+const HOLDERS_MORE = 2;
+/** Each shard has links of its own, so a second with a home costs more. */
+const BUSY_WITH_HOME = 0.6;
 const isAway = (fault: Fault): boolean => fault === "away";
 
 export function drawPlan(options: PlanOptions): Plan {
   const rng = seededRng(options.seed);
-  const nodes = drawNodes(rng, options);
+  const outline = drawOutline(options.seed, options.homes);
+  const nodes = drawNodes(rng, { ...outline, ...options });
   // Drawn in any case: to ask for what a seed draws anyway changes nothing.
   const small = options.small ?? false;
   const drawnBusyMs = small ? 12_000 + rng.below(20_000) : 600_000 + rng.below(60_000);
-  const busyMs = options.busyMs ?? drawnBusyMs;
+  const busyMs = options.busyMs ?? Math.round(drawnBusyMs * (outline ? BUSY_WITH_HOME : 1));
   const [strained, ...strain] = (small && strainOf(options)) || [];
   const promises = options.promises ?? (strained ? [strained] : small ? drawPromises(options.seed) : []);
   const drawnFaults = shuffle([...FAULTS], rng).slice(0, rng.below(6));
-  const chosen = options.faults ?? (strained ? strain : drawnFaults);
+  const chosen = options.faults ?? [...(strained ? strain : drawnFaults), ...(outline?.faults ?? [])];
   const drawnClients = 2 + rng.below(3);
   const clients = Array.from({ length: options.clients ?? drawnClients }, (_, i) => ({
     home: (nodes[i % nodes.length] as NodeSpec).name,
@@ -148,7 +158,12 @@ export function drawPlan(options: PlanOptions): Plan {
     clients,
     hours: small ? smallHours(nodes.length) : drawHours(rng, busyMs, clients),
     busyMs: Math.min(busyMs, options.untilMs ?? busyMs),
-    faults: new Map(chosen.map((fault) => [fault, busyMs / (isAway(fault) ? AWAY_TIMES : 1 + rng.below(8))])),
+    faults: new Map(
+      chosen.map((fault) => [
+        fault,
+        busyMs / (isAway(fault) ? AWAY_TIMES : 1 + rng.below(8)) / (fault === "holders" ? HOLDERS_MORE : 1),
+      ]),
+    ),
     // Few and small: what else costs is to hash and save what is empty. Now and then the real one.
     layout: rng.below(40) === 0 ? LAYOUT : { partitionBits: rng.below(4), leafBits: 1 + rng.below(4) },
     pace,
@@ -158,6 +173,7 @@ export function drawPlan(options: PlanOptions): Plan {
     cacheBytes: rng.below(3) === 0 ? 1 : 2 ** 20,
     isSecured: options.secured ?? options.seed % 5 === 0,
     promises,
+    home: outline && drawHome(options.seed, outline, nodes, promises),
   };
 }
 
@@ -223,7 +239,7 @@ function drawPace(rng: Rng, small: boolean, nodes: number): Pace {
 }
 
 /** Three nodes mostly; four or five share regions. */
-function drawNodes(rng: Rng, { nodes, regions }: PlanOptions): NodeSpec[] {
+function drawNodes(rng: Rng, { nodes, regions }: Pick<PlanOptions, "nodes" | "regions">): NodeSpec[] {
   const drawn = [3, 3, 3, 3, 3, 3, 3, 3, 4, 5][rng.below(10)] ?? 3;
   const count = nodes ?? drawn;
   return Array.from({ length: count }, (_, i) => {

@@ -1,6 +1,5 @@
 import type { Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
-import type { Ledger } from "./checkers/ledger.ts";
 import { type Customer, opsPath, recordPath } from "./customer.ts";
 import { pick } from "./workload.ts";
 
@@ -40,10 +39,15 @@ export class Quorums implements Customer {
     if (names.length > 0) this.#missing.push({ names, text });
   }
 
-  async check(ledger: Ledger, violations: Violations): Promise<void> {
+  async check(violations: Violations): Promise<void> {
+    const { replicas } = this.#asker;
+    const { ledger, isShard } = this.#asker.replicaOf(KEY);
+    // Without a holder that was given up, fewer than half of the holders may have a write.
+    const isGivenUp = (name: string): boolean =>
+      isShard && [...ledger.disks.givenUp].some((node) => ledger.byTag.get(name)?.[0]?.everAt.has(node));
     for (const { names, text } of this.#missing)
       for (const name of names)
-        if (!ledger.byTag.get(name)?.every(({ lost }) => lost))
+        if (!replicas.isLost(name) && !isGivenUp(name))
           violations.add("quorum reads are new", `${text}: ${name} was answered at w=quorum, and r=quorum lacks it`);
   }
 }

@@ -1,14 +1,18 @@
 import { Policies } from "../../src/conflicts/policy.ts";
+import { homeOf } from "../../src/control/homes.ts";
 import type { AgreedTable, Column, Declaration } from "../../src/control/tables.ts";
 import type { Rng } from "../../src/kernel/rng.ts";
+import { keepersOf } from "../../src/queries/homes/keepers.ts";
+import type { KeptTable } from "../../src/queries/machine.ts";
 import type { TableRow } from "../../src/queries/rows.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import type { KeyRange, RowRead } from "../../src/storage/store.ts";
 import type { FinalNode } from "./checkers/final.ts";
-import type { Violations } from "./checkers/history.ts";
+import { Violations } from "./checkers/history.ts";
 import { checkTable } from "./checkers/tables.ts";
 import type { SimCluster } from "./cluster.ts";
 import { PROMISED } from "./customer.ts";
+import type { Replicas } from "./replicas.ts";
 import { SimTables } from "./tables.ts";
 import { BUCKET } from "./workload.ts";
 
@@ -31,6 +35,7 @@ const THIRD: Declaration = { bucket: PROMISED, columns: [column("value", "json")
 /** A table over all that clients write, declared while they do, and once more otherwise; and one over what customers write. */
 export class RunTables {
   readonly #cluster: SimCluster;
+  readonly #replicas: Replicas;
   readonly #rng: Rng;
   readonly #files = new Map<string, SimTables>();
   readonly #hasCustomers: boolean;
@@ -38,8 +43,9 @@ export class RunTables {
   /** Hears what SQL may show of customers' records. */
   onShown: (node: string, rows: ReadonlyMap<string, TableRow>) => void = () => {};
 
-  constructor(cluster: SimCluster, rng: Rng, hasCustomers: boolean) {
+  constructor(cluster: SimCluster, replicas: Replicas, rng: Rng, hasCustomers: boolean) {
     this.#cluster = cluster;
+    this.#replicas = replicas;
     this.#rng = rng;
     this.#hasCustomers = hasCustomers;
   }
@@ -91,6 +97,10 @@ export class RunTables {
       // What it has heard of: the control plane may be without its majority for good.
       const table = this.#cluster.member(node.name).running?.plane.state?.tables.get(name);
       if (!table) continue;
+      if (this.#replicas.isInHome(table.declaration.bucket)) {
+        await this.#checkOfHome(node, table, untilMs, violations);
+        continue;
+      }
       while (!(await this.#isReady(node.name, table)) && kernel.nowMs < untilMs) await kernel.sleep(TRY_MS);
       if (await this.#isReady(node.name, table)) await this.#checkAt(node, table, violations);
       else violations.add("tables are built", `${node.name} has not built its table`);
@@ -98,11 +108,30 @@ export class RunTables {
     this.#isOver = true;
   }
 
-  async #checkAt(node: FinalNode, table: AgreedTable, violations: Violations): Promise<void> {
-    const { rows } = await this.#cluster
-      .replica(node.name)
-      .scan({ bucket: table.declaration.bucket, prefix: "", limit: 1_000, maxBytes: 2 ** 30 });
-    const scanned = new Map(rows.map((row) => [row.key, row]));
+  /** A keeper hears of changes a little later than the holders, and no node outside the home has a file of the table. */
+  async #checkOfHome(node: FinalNode, table: AgreedTable, untilMs: number, violations: Violations): Promise<void> {
+    const { kernel } = this.#cluster;
+    const state = this.#cluster.member(node.name).running?.plane.state;
+    const home = state && homeOf(state, table.declaration.bucket);
+    if (!this.#replicas.isInside(node.name) && this.of(node.name).names.some((file) => file.startsWith(table.table)))
+      violations.add("homes are walls", `${node.name} is outside, and has a file of table ${table.table}`);
+    if (!home || !keepersOf(state.members, home).includes(node.name)) return;
+    const kept = { ...table, firstShard: home.first };
+    for (; kernel.nowMs < untilMs; await kernel.sleep(TRY_MS)) {
+      const found = new Violations();
+      await this.#checkAt(node, kept, found);
+      if (found.count === 0) return;
+    }
+    await this.#checkAt(node, kept, violations);
+  }
+
+  async #checkAt(node: FinalNode, table: KeptTable, violations: Violations): Promise<void> {
+    const range = { bucket: table.declaration.bucket, prefix: "", limit: 1_000, maxBytes: 2 ** 30 };
+    const replicas = this.#replicas.isInHome(range.bucket)
+      ? this.#replicas.shards.flatMap((shard) => shard.at(shard.nodes[0] ?? "") ?? [])
+      : [this.#cluster.replica(node.name)];
+    const pages = await Promise.all(replicas.map((replica) => replica.scan(range)));
+    const scanned = new Map(pages.flatMap(({ rows }) => rows).map((row) => [row.key, row]));
     const policy = new Policies(() => this.#cluster.member(node.name).running?.plane.state ?? null).of(
       table.declaration.bucket,
       "",

@@ -1,7 +1,6 @@
 import type { Rng } from "../../src/kernel/rng.ts";
 import type { Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
-import type { Ledger } from "./checkers/ledger.ts";
 import type { NamedRequest } from "./checkers/named.ts";
 import { checkNamed, keptSum, type SentRequest, type ShownRecord } from "./checkers/named-records.ts";
 import { type Customer, opsPath, PROMISED, recordPath } from "./customer.ts";
@@ -48,8 +47,9 @@ export class Selling implements Customer {
     sent.isDone = answer !== null && answer.status < 300;
   }
 
-  async check(ledger: Ledger, violations: Violations): Promise<void> {
+  async check(violations: Violations): Promise<void> {
     const { cluster, nodes } = this.#asker;
+    const ledger = this.#asker.ledgerOf(TICKETS);
     const id = `${PROMISED}/${TICKETS}`;
     const left = keptSum(id, this.#sent, nodes[0] ?? "", ledger);
     if (left < 0) violations.add("nothing is oversold", `${-left} tickets more were sold than there were`);

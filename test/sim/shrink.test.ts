@@ -147,6 +147,7 @@ describe("a planted bug: acknowledged writes are lost when a node is stalled and
     const options: PlanOptions = {
       seed: 3,
       small: true,
+      homes: false,
       nodes: 3,
       busyMs: 8_000,
       faults: ["noise", "stall", "crash"],

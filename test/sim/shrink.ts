@@ -50,7 +50,7 @@ type Pinned = PlanOptions & {
 /** Asks for what the seed draws anyway: the same run, of which single parts can now be taken away. */
 export function pin(
   options: PlanOptions,
-  { nodes, clients, faults, busyMs, isSecured, promises }: Outcome["plan"],
+  { nodes, clients, faults, busyMs, isSecured, promises, home }: Outcome["plan"],
 ): Pinned {
   const untilMs = Math.ceil(busyMs);
   const drawn = {
@@ -59,6 +59,7 @@ export function pin(
     faults: [...faults.keys()],
     secured: isSecured,
     promises,
+    homes: home !== null,
   };
   return { ...options, ...drawn, untilMs };
 }
@@ -171,7 +172,7 @@ class Search<T extends Outcome> {
 
 /** Gives a run with these options. */
 export function commandOf({ seed, small, ...options }: PlanOptions): string {
-  const { nodes, regions, clients, faults, busyMs, secured, promises, untilMs } = options;
+  const { nodes, regions, clients, faults, busyMs, secured, promises, homes, untilMs } = options;
   const flags = {
     seed,
     nodes,
@@ -181,6 +182,7 @@ export function commandOf({ seed, small, ...options }: PlanOptions): string {
     faults: faults && (faults.join(",") || "none"),
     secured: secured === undefined ? undefined : secured ? "yes" : "no",
     promises: promises && (promises.join(",") || "none"),
+    homes: homes === undefined ? undefined : homes ? "yes" : "no",
     "until-ms": untilMs,
   };
   const given = Object.entries(flags).flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]));

@@ -4,15 +4,15 @@ import "../../src/documents/yjs.ts";
 import { Tokens } from "../../src/http/call/tokens.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import type { ControlPlane } from "../../src/plane/plane.ts";
+import type { RowKey } from "../../src/storage/store.ts";
 import { BACKUPS } from "./backups.ts";
 import { checkBases, type ShownConflict } from "./checkers/bases.ts";
 import { checkDocuments } from "./checkers/documents.ts";
-import type { Explained, FinalNode } from "./checkers/final.ts";
 import { checkFinal } from "./checkers/final.ts";
-import type { History, KeyId, Violation } from "./checkers/history.ts";
+import type { History, Violation } from "./checkers/history.ts";
 import { keyId, Violations } from "./checkers/history.ts";
-import { Ledger } from "./checkers/ledger.ts";
 import { Observer } from "./checkers/observer.ts";
+import { historyOfShard } from "./checkers/of-replica.ts";
 import { checkPolicies } from "./checkers/policies.ts";
 import { checkReads } from "./checkers/reads.ts";
 import { checkSessions } from "./checkers/sessions.ts";
@@ -23,14 +23,18 @@ import { SimCluster } from "./cluster.ts";
 import { PROMISED } from "./customer.ts";
 import { Customers } from "./customers.ts";
 import { Trouble } from "./faults.ts";
+import { Finals } from "./finals.ts";
+import { HOME } from "./home-plan.ts";
+import { HomeWatch, hasItsCopies } from "./home-watch.ts";
+import { founded, newestState, setHome, whyNotSettled } from "./homes.ts";
 import { SEGMENT_MS_MAX } from "./links.ts";
 import type { Plan, PlanOptions } from "./plan.ts";
 import { drawPlan } from "./plan.ts";
+import { Replicas, type SimReplica } from "./replicas.ts";
 import { RunTables } from "./run-tables.ts";
 import { commandOf } from "./shrink.ts";
 import { TALLY, Tally } from "./tally.ts";
 import type { TraceEvent } from "./trace.ts";
-import { BUCKET } from "./workload.ts";
 
 export interface SimResult {
   readonly seed: number;
@@ -50,7 +54,6 @@ export interface SimResult {
  *  and to pull what was missing in two rounds. */
 const SETTLE_MS = 60_000;
 const BACKUP_MS = 5_000;
-const FINAL_TRIES = 3;
 const SMALL_COPIES = { partBytes: 2_000, answerBytes: 300, stepBytes: 400 };
 /** Each answer takes a round trip: a record of megabytes must not take thousands. */
 const ANSWERS_PER_ROW = 10;
@@ -75,21 +78,27 @@ class Run {
   readonly #violations = new Violations();
   readonly #history: History = { writes: [], reads: [] };
   readonly #cluster: SimCluster;
-  readonly #ledger: Ledger;
-  readonly #observer: Observer;
+  readonly #replicas: Replicas;
+  readonly #watch: HomeWatch | null;
+  readonly #observers: ReadonlyMap<SimReplica, Observer>;
   readonly #tally: Tally;
   readonly #tables: RunTables;
   readonly #customers: Customers;
+  #hasHome = false;
 
   constructor(plan: Plan, onEvent: ((event: TraceEvent) => void) | undefined) {
     this.#plan = plan;
     const hasBackups = plan.promises.includes("backups");
-    this.#ledger = new Ledger(this.#violations, () => this.#cluster.kernel.nowMs, plan.layout);
+    this.#replicas = new Replicas(() => this.#cluster, this.#violations, plan);
+    const { ledger } = this.#replicas.everywhere;
+    const watch = plan.home && new HomeWatch(this.#replicas, this.#violations, () => this.#cluster.kernel.nowMs);
+    this.#watch = watch;
     this.#cluster = new SimCluster({
       seed: plan.seed,
       nodes: plan.nodes,
       secured: plan.isSecured,
-      observer: this.#ledger,
+      observer: ledger,
+      ...(watch && { observerOf: (folder) => watch.observerOf(folder), onLog: (line) => watch.wall.logged(line) }),
       tables: (name) => this.#tables.of(name),
       tuning: () => ({
         layout: plan.layout,
@@ -99,6 +108,8 @@ class Run {
       }),
       config: (config) => ({
         ...config,
+        // As a node starts whose directory was emptied but for `cluster.json`. Without that file it can't know of homes.
+        ...(this.#hasHome && { cluster: { ...config.cluster, start: { kind: "owners", isLost: true } } }),
         ...(hasBackups && { settings: { ...config.settings, "backup.to": BACKUPS, "backup.every": BACKUP_MS } }),
         gossip: { ...config.gossip, profile: PROFILES[plan.pace.gossip] },
         replication: { ...config.replication, syncIntervalMs: plan.pace.syncIntervalMs, historyMs: plan.historyMs },
@@ -106,18 +117,28 @@ class Run {
       }),
     });
     this.#violations.onAdd = ({ invariant, text }) => this.#cluster.kernel.note("violation", `${invariant}: ${text}`);
+    this.#cluster.onNodeStarted = (name, running) => watch?.started(name, running);
     if (onEvent) this.#cluster.kernel.onEvent = onEvent;
     this.#tally = new Tally(this.#cluster, seededRng(plan.seed + 0x7a11), 5 * plan.pace.heartbeatMs);
-    this.#tables = new RunTables(this.#cluster, seededRng(plan.seed + 0x7ab1e), plan.promises.length > 0);
-    this.#customers = new Customers(this.#cluster, plan, this.#ledger, 5 * plan.pace.heartbeatMs);
+    this.#tables = new RunTables(
+      this.#cluster,
+      this.#replicas,
+      seededRng(plan.seed + 0x7ab1e),
+      plan.promises.length > 0,
+    );
+    this.#customers = new Customers(this.#cluster, plan, this.#replicas, 5 * plan.pace.heartbeatMs);
     this.#tables.onShown = (node, rows) => {
       // Who copies refuses SQL. What is damaged is as it was before, and told so.
       const isReadable = this.#cluster.member(node).running?.replica.readiness.check(true).ready;
-      if (isReadable && this.#ledger.disk(node).damaged.size === 0) this.#customers.sawTable(node, rows);
+      if (isReadable && !this.#replicas.isInHome(PROMISED) && ledger.disk(node).damaged.size === 0)
+        this.#customers.sawTable(node, rows);
     };
     // Beside queued writes: per peer 32 frames under way and a few requests, and the node's own work.
     const queueDepth = plan.queuedWrites + 40 * plan.nodes.length;
-    this.#observer = new Observer(this.#ledger, this.#violations, { queueDepth, earlyEntries: 64 * 1_024 });
+    const bounds = { queueDepth, earlyEntries: 64 * 1_024 };
+    this.#observers = new Map(
+      this.#replicas.all.map((one) => [one, new Observer(one.ledger, this.#violations, bounds)]),
+    );
   }
 
   async go(): Promise<void> {
@@ -126,20 +147,32 @@ class Run {
     } catch (error) {
       this.#violations.add("runs to its end", error instanceof Error ? error.message : String(error));
     }
-    checkWrites(this.#history, this.#ledger, this.#violations);
-    checkReads(this.#history, this.#ledger, this.#violations);
-    checkSessions(this.#history, this.#ledger, this.#violations);
+    for (const replica of this.#replicas.all) {
+      const history = this.#historyOf(replica);
+      checkWrites(history, replica.ledger, this.#violations);
+      checkReads(history, replica.ledger, this.#violations);
+      // A read of any key must keep what the session has seen of this replica.
+      checkSessions(this.#historyOf(replica, true), replica.ledger, this.#violations);
+    }
+  }
+
+  #historyOf(replica: SimReplica, ofAllKeys = false): History {
+    if (!this.#plan.home) return this.#history;
+    const isHere = (key: RowKey): boolean => ofAllKeys || this.#replicas.of(key) === replica;
+    return historyOfShard(this.#history, replica.shard, replica.ledger, isHere);
   }
 
   async #body(): Promise<void> {
     const { kernel } = this.#cluster;
     const rng = seededRng(this.#plan.seed + 0x5eed);
-    const trouble = new Trouble(this.#cluster, this.#ledger, rng.fork());
+    const trouble = new Trouble(this.#cluster, this.#replicas, rng.fork());
     this.#cluster.onNodeFailed = (name, reason) => {
       if (!trouble.mayStop(name)) this.#violations.add("nodes go on", `${name} stopped by itself: ${reason}`);
       void trouble.revive(name);
     };
-    await this.#cluster.startAll();
+    const { home } = this.#plan;
+    await (home ? founded(this.#cluster).then(() => setHome(this.#cluster, HOME, home)) : this.#cluster.startAll());
+    this.#hasHome = home !== null;
     const token = this.#plan.isSecured ? await this.#makeToken() : null;
     await this.#customers.prepare(kernel.nowMs);
     trouble.start(this.#plan);
@@ -148,7 +181,9 @@ class Run {
     void this.#tables.declare(this.#plan.busyMs / 2);
     let busy = this.#plan.clients.length + 1;
     // Of two nodes that took a request on both sides of a cut, one takes it back: not where its disk forgot that.
-    const forgets = (["rollback", "emptied", "damage"] as const).some((fault) => this.#plan.faults.has(fault));
+    const forgets = (["rollback", "emptied", "emptied-shard", "damage"] as const).some((fault) =>
+      this.#plan.faults.has(fault),
+    );
     void this.#tally.run(forgets ? 0 : untilMs).then(() => busy--);
     for (const client of this.#clients(rng, token)) void client.run(untilMs).then(() => busy--);
     while (busy > 0) {
@@ -175,14 +210,18 @@ class Run {
     const cluster = this.#cluster;
     const { keys, hours } = this.#plan;
     const config = cluster.config(cluster.names[0] ?? "");
-    const tokens = new Tokens({ sha256: cluster.sha256, salt: config.cluster.salt, clusterId: config.cluster.id });
+    const parts = { sha256: cluster.sha256, salt: config.cluster.salt, clusterId: config.cluster.id };
+    const tokens = new Map(this.#replicas.all.map((one) => [one, new Tokens({ ...parts, shard: one.shard })]));
+    const tokensOf = (key?: RowKey): Tokens =>
+      tokens.get(key ? this.#replicas.of(key) : this.#replicas.everywhere) as Tokens;
     return this.#plan.clients.map(
       ({ home, habits }, i) =>
         new Client({
           name: `c${i}`,
           cluster,
           history: this.#history,
-          tokens,
+          tokensOf,
+          isInHome: this.#plan.home !== null,
           keys,
           rng: rng.fork(),
           home,
@@ -194,8 +233,12 @@ class Run {
   }
 
   #observe(): void {
-    for (const { spec, running } of this.#cluster.members.values())
-      if (running) this.#observer.look(spec.name, running.replica.status());
+    for (const [replica, observer] of this.#observers)
+      for (const name of this.#cluster.members.keys()) {
+        const status = replica.at(name)?.status();
+        // While a copy is adopted, the sums change a moment before their commit begins.
+        if (status && !replica.image(name)?.staged.size) observer.look(name, status);
+      }
   }
 
   /** A write that its client gave up may still be on its way, as long as the worst of segments: it is not for the end to
@@ -215,44 +258,61 @@ class Run {
     await this.#tally.end(kernel.nowMs + this.#settleMs());
     await this.#customers.end(kernel.nowMs + this.#settleMs());
     try {
-      await this.#customers.quiet(this.#ledger);
-      await this.#cluster.converged(this.#settleMs(), this.#ledger.orphans());
+      await this.#customers.quiet();
+      await this.#cluster.converged(this.#settleMs(), this.#replicas.everywhere.ledger.orphans());
       // One that was emptied has its copy by now, and finds that out once it has heard from all others.
       const isReady = (name: string): boolean => {
         const { readiness } = this.#cluster.replica(name);
         return readiness.peers().every(({ isUp }) => isUp) && readiness.check().ready;
       };
       await this.#cluster.until(() => names.every(isReady), this.#settleMs(), "all nodes answer for data");
+      await this.#homeSettled();
     } catch (error) {
       this.#violations.add("convergence", error instanceof Error ? error.message : String(error));
       return;
     }
-    await this.#checkLogs();
+    for (const replica of this.#replicas.all) await this.#checkLogs(replica);
     await kernel.sleep(1_000);
     this.#observe();
     // Last: what was asked of the control plane may be agreed long after its client gave up.
     await this.#oneConfiguration();
-    const finals = await this.#finals();
-    const isLost = (tag: string): boolean => this.#ledger.byTag.get(tag)?.every(({ lost }) => lost) ?? false;
-    checkFinal(finals, this.#ledger, this.#violations);
-    checkValues(finals, this.#history, this.#ledger, this.#violations);
-    checkDocuments(finals, this.#history, this.#ledger, this.#violations);
-    checkSums(finals, this.#history, isLost, this.#violations);
-    await this.#tables.check(finals, this.#settleMs(), this.#violations);
-    this.#tally.check(finals, this.#ledger, this.#violations);
-    await this.#customers.check(this.#ledger, this.#violations);
-    for (const key of this.#plan.keys) {
-      const reads = await Promise.all(names.map((name) => this.#cluster.replica(name).read(key)));
-      checkPolicies(
-        keyId(key),
-        reads.map(({ row }) => row),
-        this.#violations,
-      );
+    await this.#homeSettled();
+    for (const replica of this.#replicas.all) await this.#checkFinals(replica);
+    await this.#customers.check(this.#violations);
+    for (const replica of this.#replicas.all) for (const name of replica.nodes) this.#checkJournal(replica, name);
+    await this.#watch?.searchFiles(this.#cluster);
+  }
+
+  async #homeSettled(): Promise<void> {
+    const { home } = this.#plan;
+    if (!home) return;
+    const isOver = (): boolean => hasItsCopies(this.#cluster, home) && whyNotSettled(this.#cluster) === null;
+    await this.#cluster.until(isOver, 3 * this.#settleMs(), "the home is settled").catch((error: Error) => {
+      const holders = JSON.stringify(newestState(this.#cluster).homes.get(HOME)?.holders);
+      throw new Error(`${error.message}: ${whyNotSettled(this.#cluster) ?? "copies are not as asked"}; ${holders}`);
+    });
+  }
+
+  async #checkFinals(replica: SimReplica): Promise<void> {
+    const [{ ledger }, violations, history] = [replica, this.#violations, this.#historyOf(replica)];
+    const isHere = (key: RowKey): boolean => this.#replicas.of(key) === replica;
+    const finals = await new Finals(this.#cluster, this.#replicas, this.#plan.keys).of(replica);
+    checkFinal(finals, ledger, violations);
+    checkValues(finals, history, ledger, violations);
+    checkDocuments(finals, history, ledger, violations);
+    checkSums(finals, history, (tag) => this.#replicas.isLost(tag), violations);
+    if (!replica.isShard) await this.#tables.check(finals, this.#settleMs(), violations);
+    if (isHere(TALLY)) this.#tally.check(finals, ledger, violations);
+    for (const key of this.#plan.keys.filter(isHere)) {
+      const reads = await Promise.all(replica.nodes.flatMap((name) => replica.at(name)?.read(key) ?? []));
+      const rows = reads.map(({ row }) => row);
+      checkPolicies(keyId(key), rows, violations);
     }
-    const open = [...(finals[0]?.conflicts.values() ?? [])];
-    const shown = open.map((id) => this.#cluster.getJson(names[0] ?? "", `/v1/conflicts/${id}`));
-    checkBases((await Promise.all(shown)) as ShownConflict[], this.#ledger, this.#violations);
-    for (const name of names) this.#checkJournal(name);
+    const [first] = finals;
+    const shown = [...(first?.conflicts.values() ?? [])].map((id) =>
+      this.#cluster.getJson(first?.name ?? "", `/v1/conflicts/${id}`),
+    );
+    checkBases((await Promise.all(shown)) as ShownConflict[], ledger, violations);
   }
 
   /** What a conflict shows is for its policy to say. Without a majority for good nobody can tell the others. */
@@ -272,13 +332,13 @@ class Run {
   }
 
   /** With a short history, all logs must become empty; unless something is lost that they wait for. */
-  async #checkLogs(): Promise<void> {
-    const { names } = this.#cluster;
+  async #checkLogs(replica: SimReplica): Promise<void> {
+    const { ledger } = replica;
     const { historyMs, faults } = this.#plan;
     // What came while a clock was ahead is kept until that time has come.
     if (faults.has("wrong-clock")) return;
-    if (historyMs > 60_000 || [...this.#ledger.written.values()].some(({ lost }) => lost)) return;
-    const records = (): number[] => names.map((name) => this.#ledger.disk(name).log.size);
+    if (historyMs > 60_000 || [...ledger.written.values()].some(({ lost }) => lost)) return;
+    const records = (): number[] => replica.nodes.map((name) => ledger.disk(name).log.size);
     try {
       await this.#cluster.until(
         () => records().every((count) => count === 0),
@@ -286,70 +346,14 @@ class Run {
         "logs are cut",
       );
     } catch {
-      this.#violations.add("logs can be cut", `records left: ${records()}`);
+      this.#violations.add("logs can be cut", `records left in ${replica.shard.name}: ${records()}`);
     }
   }
 
-  #checkJournal(name: string): void {
-    const kept = new Set(this.#cluster.image(name)?.journal.map(({ seq }) => seq));
-    for (const seq of this.#ledger.disk(name).journalSeqs)
+  #checkJournal(replica: SimReplica, name: string): void {
+    const kept = new Set(replica.image(name)?.journal.map(({ seq }) => seq));
+    for (const seq of replica.ledger.disk(name).journalSeqs)
       if (!kept.has(seq)) this.#violations.add("journal is complete", `${name} lost record ${seq}`);
-  }
-
-  /** Of one moment: what has ended may be removed in between. */
-  async #finals(): Promise<FinalNode[]> {
-    for (let triesLeft = FINAL_TRIES; ; triesLeft--) {
-      const finals = await Promise.all(this.#cluster.names.map((name) => this.#finalOf(name)));
-      if (triesLeft === 0 || new Set(finals.map(({ digest }) => digest)).size === 1) return finals;
-      await this.#cluster.kernel.sleep(1_000);
-    }
-  }
-
-  async #finalOf(name: string): Promise<FinalNode> {
-    const get = (path: string): Promise<unknown> => this.#cluster.getJson(name, path);
-    const sync = (await get("/cluster/sync/status")) as Pick<
-      FinalNode,
-      "digest" | "records" | "earlyEntries" | "queuedWrites"
-    >;
-    const listing = (await get(`/v1/kv/${BUCKET}?values&limit=1000`)) as {
-      items: { key: string; value: unknown; conflict?: string }[];
-    };
-    const { conflicts } = (await get("/v1/conflicts?limit=1000")) as {
-      conflicts: { id: string; bucket: string; key: string }[];
-    };
-    const explained = new Map<KeyId, Explained>();
-    const promised = [...this.#ledger.byKey.values()].flatMap(([write]) =>
-      write?.key.bucket === PROMISED ? [write.key] : [],
-    );
-    await Promise.all(
-      [...this.#plan.keys, TALLY, ...promised].map(async (key) =>
-        explained.set(keyId(key), (await get(`/v1/explain/${key.bucket}/${key.key}`)) as Explained),
-      ),
-    );
-    const stored = new Map<KeyId, readonly Uint8Array[]>();
-    for (const key of this.#plan.keys.filter(({ kind }) => kind === "document")) {
-      const { parts } = await this.#cluster.replica(name).documents.read(key);
-      stored.set(
-        keyId(key),
-        parts.map(({ update }) => update),
-      );
-    }
-    return {
-      name,
-      stored,
-      digest: sync.digest,
-      records: sync.records,
-      earlyEntries: sync.earlyEntries,
-      queuedWrites: sync.queuedWrites,
-      explained,
-      conflicts: new Map(conflicts.map(({ id, ...key }) => [keyId(key), id])),
-      listed: new Map(
-        listing.items.map(({ key, value, conflict }) => [
-          keyId({ bucket: BUCKET, key }),
-          { value, conflict: conflict ?? null },
-        ]),
-      ),
-    };
   }
 
   result(options: PlanOptions): SimResult {
@@ -369,10 +373,11 @@ class Run {
   }
 
   #report(options: PlanOptions, list: readonly Violation[], count: number): string {
-    const { seed, nodes, faults, historyMs, pace } = this.#plan;
+    const { seed, nodes, faults, historyMs, pace, home } = this.#plan;
     return [
       `seed ${seed}: ${count} violations; replay with: ${commandOf(options)} --trace`,
       `${nodes.length} nodes, history ${historyMs} ms, sync every ${pace.syncIntervalMs} ms, faults ${[...faults.keys()].join(", ") || "none"}`,
+      ...(home ? [`home: ${JSON.stringify(home)}`] : []),
       ...list.map(({ invariant, text }) => `- ${invariant}: ${text}`),
       this.#cluster.kernel.report(undefined, "the end"),
     ].join("\n");

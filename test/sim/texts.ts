@@ -1,6 +1,5 @@
 import type { Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
-import type { Ledger } from "./checkers/ledger.ts";
 import { checkNamed, type SentRequest } from "./checkers/named-records.ts";
 import { type Customer, PROMISED } from "./customer.ts";
 import { pick } from "./workload.ts";
@@ -39,15 +38,17 @@ export class Texts implements Customer {
 
   /** One that has not caught up has another node answer, which says its name. */
   async #read(node: string): Promise<void> {
-    const before = this.#asker.isReady(node);
+    const isReady = (): boolean =>
+      this.#asker.isInHome ? !this.#asker.behind(KEY).includes(node) : this.#asker.isReady(node);
+    const before = isReady();
     const answer = await this.#asker.once(node, { method: "GET", path: PATH });
-    if (answer?.status !== 200 || before || this.#asker.isReady(node)) return;
+    if (answer?.status !== 200 || before || isReady()) return;
     if ((answer.headers.get("starling-node") ?? node) === node)
       this.#old.push(`${node} showed a document before it had caught up, at ${this.#asker.cluster.kernel.nowMs}`);
   }
 
-  async check(ledger: Ledger, violations: Violations): Promise<void> {
+  async check(violations: Violations): Promise<void> {
     for (const text of this.#old) violations.add("documents are no older than reads", text);
-    checkNamed(`${PROMISED}/${KEY}`, this.#sent, [], ledger, violations);
+    checkNamed(`${PROMISED}/${KEY}`, this.#sent, [], this.#asker.ledgerOf(KEY), violations);
   }
 }

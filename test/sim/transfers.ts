@@ -30,9 +30,9 @@ export class Transfers implements Customer {
   readonly #transfers: Transfer[] = [];
   readonly #wrong: string[] = [];
 
-  constructor(asker: Asker, ledger: Ledger) {
+  constructor(asker: Asker) {
     this.#asker = asker;
-    this.#ledger = ledger;
+    this.#ledger = asker.ledgerOf(ACCOUNT);
   }
 
   async work(untilMs: number): Promise<void> {
@@ -66,7 +66,8 @@ export class Transfers implements Customer {
   #isWhole(node: string, values: readonly number[]): boolean {
     const sum = sumOf(values);
     const batches = this.#transfers.map(({ moves }) => moves);
-    return sum === 0 || sum === sumOfTorn(batches, node, this.#ledger);
+    const holders = this.#asker.isInHome ? this.#ledger.disks.ever : [node];
+    return sum === 0 || holders.some((holder) => sum === sumOfTorn(batches, holder, this.#ledger));
   }
 
   async #look(rng: Rng, untilMs: number): Promise<void> {
@@ -95,7 +96,7 @@ export class Transfers implements Customer {
       this.#wrong.push(`${node} had the accounts ${values} in its table at ${Math.round(nowMs)} ms`);
   }
 
-  async check(ledger: Ledger, violations: Violations): Promise<void> {
+  async check(violations: Violations): Promise<void> {
     for (const text of this.#wrong) violations.add("batches show whole", text);
     for (const node of this.#asker.nodes) {
       const shown = await Promise.all(ACCOUNTS.map((key) => this.#asker.cluster.getJsonIfAny(node, recordPath(key))));
@@ -106,7 +107,7 @@ export class Transfers implements Customer {
         const sent = this.#transfers.flatMap(({ moves, isDone }) =>
           moves.filter((move) => move.key === key).map((request) => ({ request, isDone })),
         );
-        checkNamed(`${PROMISED}/${key}`, sent, [{ node, values: [values[i]] }], ledger, violations);
+        checkNamed(`${PROMISED}/${key}`, sent, [{ node, values: [values[i]] }], this.#ledger, violations);
       }
     }
   }

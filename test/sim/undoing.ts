@@ -1,6 +1,5 @@
 import type { Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
-import type { Ledger } from "./checkers/ledger.ts";
 import { type Customer, PROMISED, recordPath } from "./customer.ts";
 import { pick } from "./workload.ts";
 
@@ -49,7 +48,7 @@ export class Undoing implements Customer {
     return conflicts.find(({ key }) => key === KEY)?.id ?? null;
   }
 
-  async check(_: Ledger, violations: Violations): Promise<void> {
+  async check(violations: Violations): Promise<void> {
     const { cluster, nodes } = this.#asker;
     await cluster.kernel.sleep(1_000 * TTL_S + LATE_MS);
     for (const node of nodes) {

@@ -68,6 +68,8 @@ export interface DiskState {
   /** peer and partition → the vector that it was last said to have. */
   readonly acks: Map<string, Uint8Array>;
   isCommitting: boolean;
+  /** How often it was put back or emptied. */
+  setbacks: number;
   readonly states: Map<KeyId, RowState[]>;
 }
 
@@ -88,6 +90,7 @@ export function newDisk(): DiskState {
     journalSeqs: new Set(),
     acks: new Map(),
     isCommitting: false,
+    setbacks: 0,
     states: new Map(),
   };
 }

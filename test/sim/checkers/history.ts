@@ -35,6 +35,9 @@ export function recordId(row: RowKey): KeyId {
   return keyId(isBeside(row) ? recordBeside(row).record : row);
 }
 
+/** Stands for a node where an answer that was merged from shards doesn't say which holder gave each part. */
+export const ANY_HOLDER = "a holder";
+
 /** What one answer said of a key: its live dots and what a session has seen with it. */
 export interface Seen {
   readonly node: string;
@@ -45,6 +48,8 @@ export interface Seen {
   readonly dots: ReadonlySet<DotKey> | null;
   /** There was no record: the context names what was seen of its removal. */
   readonly isAbsent?: boolean;
+  /** The answer was merged from shards: its session leaves out what all holders have. */
+  readonly isMerged?: boolean;
   /** From `Starling-Session`; null likewise. */
   readonly session: readonly PartitionSeen[] | null;
 }

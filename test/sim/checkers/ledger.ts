@@ -1,25 +1,28 @@
-import type { Cell, DotKey, Layout } from "../../../crdt/index.ts";
-import { addedCells, decodeEntry, dotKey, EMPTY_ROW, lastSeq, leafOf, VersionVector } from "../../../crdt/index.ts";
+import type { Cell, DotKey, Layout, VersionVector } from "../../../crdt/index.ts";
+import { addedCells, decodeEntry, dotKey, EMPTY_ROW, lastSeq, leafOf } from "../../../crdt/index.ts";
 import { equalBytes } from "../../../src/kernel/bytes.ts";
 import { nodeOfActor } from "../../../src/kernel/ids.ts";
 import { LAYOUT } from "../../../src/replication/replica.ts";
 import { isBeside } from "../../../src/replication/rows/beside.ts";
 import { readCopyMark } from "../../../src/replication/rows/copy-mark.ts";
+import { EMPTY_IMAGE } from "../../../src/storage/memory/image.ts";
 import type { StoreImage } from "../../../src/storage/memory/store.ts";
 import type { Commit, LogRecord, VectorEntry } from "../../../src/storage/store.ts";
-import type { DiskObserver } from "../cluster.ts";
+import type { DiskObserver } from "../observed.ts";
+import { checkAcks } from "./acks.ts";
 import { AppliedSets, bitOf } from "./applied.ts";
 import { checkCut } from "./cuts.ts";
 import type { DiskState, RowState, Written } from "./disk-state.ts";
-import { isCovered, lacksBase, newDisk, seqAt, seqOf, setSeq, vectorsOf } from "./disk-state.ts";
+import { isCovered, lacksBase, seqAt, seqOf, setSeq, vectorsOf } from "./disk-state.ts";
+import { Disks } from "./disks.ts";
 import type { KeyId, Violations } from "./history.ts";
-import { keyId, recordId } from "./history.ts";
+import { ANY_HOLDER, keyId, recordId } from "./history.ts";
 import { journalGap } from "./journal.ts";
 import { without } from "./naive.ts";
 import { countOrphans } from "./orphans.ts";
 import { checkRow, DecodedRows } from "./rows.ts";
 
-/** All that ever became durable on any disk: every entry once, with what its node knew when it was made; and per disk
+/** All that ever became durable on any disk of one replica: every entry once, with what its node knew when it was made; and per disk
  *  which entries it has applied. Follows the invariants I1, I2, I5–I8 commit by commit: after each, rows must be exactly
  *  what the entries applied there make of them. */
 export class Ledger implements DiskObserver {
@@ -31,8 +34,7 @@ export class Ledger implements DiskObserver {
   readonly #layout: Layout;
   readonly #rows = new DecodedRows();
   readonly #sets = new AppliedSets((id) => this.byKey.get(id) ?? []);
-  readonly #disks = new Map<string, DiskState>();
-  readonly #gone = new Map<string, DiskState>();
+  readonly disks: Disks = new Disks(this.written);
   /** What a disk was put back to, until it is opened. */
   readonly #restored = new Set<string>();
   onCommitting: (node: string) => void = () => {};
@@ -44,17 +46,15 @@ export class Ledger implements DiskObserver {
   }
 
   disk(node: string): DiskState {
-    const known = this.#disks.get(node) ?? this.#gone.get(node);
-    if (known) return known;
-    const disk = newDisk();
-    for (const write of this.written.values()) disk.missing.add(write);
-    this.#disks.set(node, disk);
-    return disk;
+    return this.disks.of(node);
   }
 
-  /** Had every node this by then? A session token need not carry it. */
-  isEverywhere({ everAt }: Written, atMs: number): boolean {
-    return [...this.#disks.keys()].every((node) => (everAt.get(node) ?? Number.POSITIVE_INFINITY) <= atMs);
+  hasDisk(node: string): boolean {
+    return this.disks.has(node);
+  }
+
+  isEverywhere(write: Written, atMs: number): boolean {
+    return this.disks.isEverywhere(write, atMs);
   }
 
   // ---- what disks tell
@@ -98,14 +98,15 @@ export class Ledger implements DiskObserver {
     if (copied.size > 0)
       for (const [id, [write]] of this.byKey) if (write && copied.has(write.partition)) changed.add(id);
     for (const id of changed) this.#checkRow(node, disk, id);
-    checkCut(node, disk, commit, { hasOthers: this.#disks.size > 1, violations: this.#violations });
-    this.#checkAcks(node, disk, commit);
+    checkCut(node, disk, commit, { hasOthers: this.disks.hasOthers(node), violations: this.#violations });
+    checkAcks(node, commit, this, this.#violations);
     for (const { seq } of commit.journal) disk.journalSeqs.add(seq);
   }
 
   /** A process starts with an image: the last one, perhaps with a commit that nobody was told of; or an old one that
    *  `restored` announced. */
   opened(node: string, image: StoreImage): void {
+    this.disks.arrive(node);
     this.#synchronize(node, image, this.#restored.delete(node));
   }
 
@@ -113,32 +114,25 @@ export class Ledger implements DiskObserver {
   restored(node: string, before: StoreImage, after: StoreImage): void {
     // It may have been put back before, and never been opened since.
     this.#synchronize(node, before, this.#restored.has(node));
-    const covered = this.#coveredAnywhere();
+    this.disks.arrive(node);
     const disk = this.disk(node);
-    disk.vectors = vectorsOf(after.vectors);
+    disk.setbacks += 1;
+    this.disks.losing(() => {
+      disk.vectors = vectorsOf(after.vectors);
+    });
     for (const write of disk.applied) if (!isCovered(disk.vectors, write)) this.#noteUndone(disk, write);
-    this.#noteLost(covered);
     this.#restored.add(node);
   }
 
   /** A member has gone for good. What it alone had is lost. */
   left(node: string): void {
-    const covered = this.#coveredAnywhere();
-    this.#gone.set(node, this.disk(node));
-    this.#disks.delete(node);
-    this.#noteLost(covered);
+    this.disks.losing(() => this.disks.leave(node));
   }
 
-  #noteLost(covered: ReadonlySet<Written>): void {
-    const still = this.#coveredAnywhere();
-    for (const write of covered) if (!still.has(write)) write.lost = true;
-  }
-
-  #coveredAnywhere(): Set<Written> {
-    const covered = new Set<Written>();
-    for (const write of this.written.values())
-      for (const { vectors } of this.#disks.values()) if (isCovered(vectors, write)) covered.add(write);
-    return covered;
+  /** The folder of a shard is about to be removed. */
+  emptied(node: string, before: StoreImage): void {
+    this.restored(node, before, EMPTY_IMAGE);
+    this.left(node);
   }
 
   #synchronize(node: string, from: StoreImage, isOld: boolean): void {
@@ -252,7 +246,7 @@ export class Ledger implements DiskObserver {
     this.written.set(name, write);
     siblings.push(write);
     this.byKey.set(id, siblings);
-    for (const other of this.#disks.values()) other.missing.add(write);
+    this.disks.lack(write);
     const tag = entry.stamp.reason ?? "";
     this.byTag.set(tag, [...(this.byTag.get(tag) ?? []), write]);
     return write;
@@ -295,20 +289,6 @@ export class Ledger implements DiskObserver {
       if (told.includes(write.partition) && seqAt(disk, write, write.entry.actor) >= lastSeq(write.entry))
         this.#noteHeld(disk, write);
     return told;
-  }
-
-  /** What a node counts as acknowledged by a peer, that peer must have had: logs are cut by it. */
-  #checkAcks(node: string, disk: DiskState, { acks }: Commit): void {
-    for (const { peer, partition, vector } of acks) {
-      const at = `${peer} ${partition}`;
-      const known = disk.acks.get(at);
-      if (vector === null || vector.length <= 1 || (known && equalBytes(known, vector))) continue;
-      disk.acks.set(at, vector);
-      const acknowledged = VersionVector.decode(vector);
-      for (const write of this.disk(peer).missing)
-        if (write.partition === partition && acknowledged.seq(write.entry.actor) >= lastSeq(write.entry))
-          this.#violations.add("acknowledgements are true", `${node} thinks that ${peer} has ${write.name}`);
-    }
   }
 
   // ---- rows
@@ -381,6 +361,7 @@ export class Ledger implements DiskObserver {
 
   /** What was on a disk at some moment between two times. */
   statesOf(node: string, id: KeyId, fromMs: number, toMs: number): RowState[] {
+    if (node === ANY_HOLDER) return this.disks.ever.flatMap((one) => this.statesOf(one, id, fromMs, toMs));
     const states = this.disk(node).states.get(id) ?? [];
     const before = states.findLast((state) => state.fromMs <= fromMs) ?? NOTHING;
     return [before, ...states.filter((state) => state.fromMs > fromMs && state.fromMs <= toMs)];

@@ -1,5 +1,5 @@
 import { dotKey } from "../../../crdt/index.ts";
-import type { Written } from "./disk-state.ts";
+import type { DiskState, Written } from "./disk-state.ts";
 import { isCovered } from "./disk-state.ts";
 import type { KeyId, Violations } from "./history.ts";
 import type { Ledger } from "./ledger.ts";
@@ -72,8 +72,13 @@ function lacksSome({ here }: Written): boolean {
   return [...here].some(({ removes }) => [...removes].some((dot) => !known.has(dot)));
 }
 
+/** A node that doesn't hold a shard shows what the holders have. */
+function diskBehind(node: string, ledger: Ledger): DiskState {
+  return ledger.disk(ledger.hasDisk(node) ? node : (ledger.disks.nodes[0] ?? node));
+}
+
 function keptOf(copies: Taken["copies"], node: string, ledger: Ledger): Copy[] {
-  const { vectors } = ledger.disk(node);
+  const { vectors } = diskBehind(node, ledger);
   return [...copies].filter(([write]) => isCovered(vectors, write)).map(([, copy]) => copy);
 }
 
@@ -83,7 +88,7 @@ export function keptSum(id: KeyId, sent: readonly SentRequest[], node: string, l
 }
 
 function sumOf(id: KeyId, { twin, copies }: Taken, node: string, ledger: Ledger): number {
-  const { vectors } = ledger.disk(node);
+  const { vectors } = diskBehind(node, ledger);
   const written = ledger.byKey.get(id) ?? [];
   const kept = written.filter((write) => isCovered(vectors, write));
   return twin.sum(keptOf(copies, node, ledger)) + lostWithShares(written, kept);

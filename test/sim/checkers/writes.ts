@@ -81,7 +81,8 @@ function checkAcknowledged(
       `${tag} was acknowledged at ${reply.doneMs}, and durable at ${written.atMs} (${written.name})`,
     );
   const vector = reply.session?.find(({ partition }) => partition === written.partition)?.vector;
-  if (reply.session && (vector?.seq(written.entry.actor) ?? 0) < lastSeq(written.entry))
+  const isSettled = reply.isMerged && ledger.isEverywhere(written, reply.doneMs);
+  if (reply.session && !isSettled && (vector?.seq(written.entry.actor) ?? 0) < lastSeq(written.entry))
     violations.add("session", `the token of ${tag} does not cover ${written.name}`);
   const shown = shownTo(attempt, written, new Set(ledger.liveAfter(written).keys()));
   const told = reply.dots && withoutRemovals(reply.dots, ledger.byKey.get(keyId(written.key)) ?? []);

@@ -208,6 +208,6 @@ describe("a node that must catch up by a copy, and holds a garbled row that it d
 
 it("leaves right sums where an increment that counted twice is taken back while its leaf heals", async () => {
   // Found by this seed: disks lose their sums, one is full, and two sides of a cut take the same request.
-  const result = await simulate({ seed: 1358, small: true });
+  const result = await simulate({ seed: 1358, small: true, homes: false });
   expect(result.ok ? "" : result.report()).toBe("");
 });

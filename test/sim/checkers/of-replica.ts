@@ -1,0 +1,41 @@
+import { renumbered, SHARD_PARTITIONS } from "../../../src/http/call/seen-bytes.ts";
+import type { Shard } from "../../../src/placement/map.ts";
+import type { PartitionSeen } from "../../../src/replication/api.ts";
+import type { RowKey } from "../../../src/storage/store.ts";
+import type { History, Seen } from "./history.ts";
+import type { Ledger } from "./ledger.ts";
+
+/** The part of a history that one shard has answered, as that shard sees it: sessions have only its partitions, numbered from 0, and a write was made
+ *  at the holder that has logged it, whichever node the client had asked. */
+export function historyOfShard(
+  { writes, reads }: History,
+  shard: Shard,
+  ledger: Pick<Ledger, "byTag">,
+  isHere: (key: RowKey) => boolean,
+): History {
+  const local = (session: readonly PartitionSeen[] | null): readonly PartitionSeen[] | null =>
+    session &&
+    renumbered(session, shard.number * SHARD_PARTITIONS).filter(({ partition }) => partition < SHARD_PARTITIONS);
+  // The answer to one write is the context of later ones.
+  const known = new Map<Seen, Seen>();
+  const seenAt = (seen: Seen, node = seen.node): Seen => {
+    const here = known.get(seen) ?? { ...seen, node, session: local(seen.session) };
+    known.set(seen, here);
+    return here;
+  };
+  return {
+    writes: writes
+      .filter(({ key }) => isHere(key))
+      .map((attempt) => {
+        const node = ledger.byTag.get(attempt.tag)?.[0]?.node ?? attempt.reply?.node ?? attempt.node;
+        const [context, reply] = [
+          attempt.context && seenAt(attempt.context),
+          attempt.reply && seenAt(attempt.reply, node),
+        ];
+        return { ...attempt, node, context, reply, session: local(attempt.session) };
+      }),
+    reads: reads
+      .filter(({ reply }) => isHere(reply.key))
+      .map((read) => ({ ...read, session: local(read.session), reply: seenAt(read.reply) })),
+  };
+}

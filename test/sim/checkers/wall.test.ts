@@ -1,0 +1,49 @@
+import { expect, it } from "vitest";
+import { utf8 } from "../../../src/kernel/bytes.ts";
+import { EVERYWHERE, shardAt } from "../../../src/placement/map.ts";
+import { besidePrefix } from "../../../src/replication/rows/beside.ts";
+import type { Commit } from "../../../src/storage/store.ts";
+import { Violations } from "./history.ts";
+import { Wall } from "./wall.ts";
+
+const SHARD = shardAt({ home: "eu", first: 1 }, 0);
+const commitOf = (bucket: string, key: string) => ({ rows: [{ bucket, key }] }) as unknown as Commit;
+const call = (id: string, path: string) => ({ head: { head: { id, path } } });
+const line = (node: string) => ({ node, level: "warn", event: "failed", fields: { path: "/b/secret" } }) as const;
+
+function found(happen: (wall: Wall) => void): string[] {
+  const violations = new Violations();
+  const shardOf = ({ bucket }: { bucket: string }) => (bucket === "b" ? SHARD : EVERYWHERE);
+  happen(new Wall({ isInside: (node) => node !== "us", shardOf, marker: /secret/, refuses: true }, violations));
+  return violations.list.map(({ invariant }) => invariant);
+}
+
+it("the wall lets nodes inside have, log and send on what belongs to the home", () => {
+  const inside = (wall: Wall): void => {
+    wall.opened("eu", SHARD);
+    wall.committed("eu", SHARD, commitOf("b", "secret"));
+    wall.committed("us", EVERYWHERE, commitOf("other", "k"));
+    wall.logged(line("eu"));
+    for (const holder of ["eu2", "eu3"]) wall.sent("eu", holder, call("1", "/b/secret"));
+  };
+  expect(found(inside)).toEqual([]);
+});
+
+it.each<[string, (wall: Wall) => void]>([
+  ["a folder outside", (wall) => wall.opened("us", SHARD)],
+  ["a row among the data of all nodes", (wall) => wall.committed("eu", EVERYWHERE, commitOf("b", "k"))],
+  [
+    "a receipt there",
+    (wall) => wall.committed("eu", EVERYWHERE, commitOf("$receipts", besidePrefix({ bucket: "b", key: "k" }))),
+  ],
+  ["a key in a log outside", (wall) => wall.logged(line("us"))],
+  ["a value in a file outside", (wall) => wall.stored("us", "a file", utf8("\u00ffsecret"))],
+  ["a key that passes a node which should refuse", (wall) => wall.sent("us", "eu", call("1", "/b/secret"))],
+])("the wall rejects %s", (_, happen) => expect(found(happen)).toEqual(["homes are walls"]));
+
+it("the wall rejects a call that two nodes send on", () => {
+  const twice = (wall: Wall): void => {
+    for (const node of ["eu", "eu2"]) wall.sent(node, "eu3", call("1", "/b/k"));
+  };
+  expect(found(twice)).toEqual(["one hop"]);
+});

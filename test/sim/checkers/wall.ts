@@ -1,0 +1,82 @@
+import { fromUtf8 } from "../../../src/kernel/bytes.ts";
+import type { Message } from "../../../src/peer/channels.ts";
+import type { Shard } from "../../../src/placement/map.ts";
+import { isBeside, recordBeside } from "../../../src/replication/rows/beside.ts";
+import type { Commit, RowKey } from "../../../src/storage/store.ts";
+import type { LogLine } from "../observed.ts";
+import type { Violations } from "./history.ts";
+
+export interface WallOptions {
+  readonly isInside: (node: string) => boolean;
+  readonly shardOf: (key: RowKey) => Shard;
+  /** Finds a key or a value of the home in a text. */
+  readonly marker: RegExp;
+  /** True if no call about data may pass through a node outside. */
+  readonly refuses: boolean;
+}
+
+/** The first message of a channel to a holder, as far as it is looked at. */
+interface SentOn {
+  readonly shard?: number;
+  readonly head?: { readonly id?: string; readonly path?: string };
+}
+
+/** Data of a home stays in its regions and in its shards, and a call is sent on once. */
+export class Wall {
+  readonly #o: WallOptions;
+  readonly #violations: Violations;
+  /** By the id of a call: the node that has sent it on. */
+  readonly #senders = new Map<string, string>();
+
+  constructor(options: WallOptions, violations: Violations) {
+    this.#o = options;
+    this.#violations = violations;
+  }
+
+  opened(node: string, shard: Shard): void {
+    if (!this.#o.isInside(node)) this.#violations.add("homes are walls", `${node} has a folder of ${shard.name}`);
+  }
+
+  committed(node: string, shard: Shard, { rows }: Pick<Commit, "rows">): void {
+    for (const row of rows) {
+      const record = isBeside(row) ? recordBeside(row).record : row;
+      const right = this.#o.shardOf(record);
+      if (right.number !== shard.number)
+        this.#violations.add(
+          "homes are walls",
+          `${node} has ${record.bucket}/${record.key} in ${shard.name}, and it belongs to ${right.name}`,
+        );
+    }
+  }
+
+  logged({ node, event, fields }: LogLine): void {
+    if (!this.#o.isInside(node)) this.#search(node, `its log (${event})`, Object.values(fields).map(textOf).join(" "));
+  }
+
+  /** @param content of a file, or what a node answers about one */
+  stored(node: string, file: string, content: unknown): void {
+    if (!this.#o.isInside(node)) this.#search(node, file, textOf(content));
+  }
+
+  /** To be called when a node opens a channel to another one. */
+  sent(node: string, to: string, first: Message): void {
+    const { id, path } = (first.head as SentOn | undefined)?.head ?? {};
+    if (this.#o.refuses && !this.#o.isInside(node))
+      this.#search(node, `a call to ${to}`, `${path} ${textOf(first.bytes)}`);
+    if (id === undefined) return;
+    const sender = this.#senders.get(id) ?? node;
+    this.#senders.set(id, sender);
+    if (sender !== node) this.#violations.add("one hop", `${node} sends ${path} to ${to}, and has it from ${sender}`);
+  }
+
+  #search(node: string, where: string, text: string): void {
+    const [found] = this.#o.marker.exec(text) ?? [];
+    if (found !== undefined)
+      this.#violations.add("homes are walls", `${node} is outside, and has ${found} in ${where}`);
+  }
+}
+
+function textOf(value: unknown): string {
+  if (value instanceof Uint8Array) return fromUtf8(value.map((byte) => byte & 0x7f));
+  return typeof value === "object" && !(value instanceof Error) ? JSON.stringify(value) : String(value);
+}

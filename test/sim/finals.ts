@@ -1,0 +1,82 @@
+import { present } from "../../src/kernel/assert.ts";
+import type { RowKey } from "../../src/storage/store.ts";
+import type { Explained, FinalNode } from "./checkers/final.ts";
+import { type KeyId, keyId } from "./checkers/history.ts";
+import type { SimCluster } from "./cluster.ts";
+import { PROMISED } from "./customer.ts";
+import type { Replicas, SimReplica } from "./replicas.ts";
+import { TALLY } from "./tally.ts";
+import { BUCKET, type HotKey } from "./workload.ts";
+
+const TRIES = 3;
+
+type Sync = Pick<FinalNode, "digest" | "records" | "earlyEntries" | "queuedWrites">;
+
+/** Asks nodes what they show in the end. */
+export class Finals {
+  readonly #cluster: SimCluster;
+  readonly #replicas: Replicas;
+  readonly #keys: readonly HotKey[];
+
+  constructor(cluster: SimCluster, replicas: Replicas, keys: readonly HotKey[]) {
+    this.#cluster = cluster;
+    this.#replicas = replicas;
+    this.#keys = keys;
+  }
+
+  /** Of one moment: what has ended may be removed in between. Nodes that don't hold a shard must show the same as its holders. */
+  async of(replica: SimReplica): Promise<FinalNode[]> {
+    const names = replica.isShard ? this.#replicas.serving(BUCKET) : this.#cluster.names;
+    for (let triesLeft = TRIES; ; triesLeft--) {
+      const finals = await Promise.all(names.map((name) => this.#at(replica, name)));
+      if (triesLeft === 0 || new Set(finals.map(({ digest }) => digest)).size === 1) return finals;
+      await this.#cluster.kernel.sleep(1_000);
+    }
+  }
+
+  async #at(replica: SimReplica, name: string): Promise<FinalNode> {
+    const get = (path: string): Promise<unknown> => this.#cluster.getJson(name, path);
+    const isHere = (key: RowKey): boolean => this.#replicas.of(key) === replica;
+    const holder = present(replica.at(name) ?? replica.at(replica.nodes[0] ?? ""), `${replica.shard.name} is held`);
+    const sync = replica.isShard ? syncOf(holder.status()) : ((await get("/cluster/sync/status")) as Sync);
+    const isListed = replica.isShard === this.#replicas.isInHome(BUCKET);
+    const { items } = (isListed ? await get(`/v1/kv/${BUCKET}?values&limit=1000`) : { items: [] }) as {
+      items: { key: string; value: unknown; conflict?: string }[];
+    };
+    const { conflicts } = (await get("/v1/conflicts?limit=1000")) as { conflicts: (RowKey & { id: string })[] };
+    const explained = new Map<KeyId, Explained>();
+    const promised = [...replica.ledger.byKey.values()].flatMap(([write]) =>
+      write?.key.bucket === PROMISED ? [write.key] : [],
+    );
+    await Promise.all(
+      [...this.#keys, TALLY, ...promised]
+        .filter(isHere)
+        .map(async (key) =>
+          explained.set(keyId(key), (await get(`/v1/explain/${key.bucket}/${key.key}`)) as Explained),
+        ),
+    );
+    const stored = new Map<KeyId, readonly Uint8Array[]>();
+    for (const key of this.#keys.filter((key) => key.kind === "document" && isHere(key))) {
+      const { parts } = await holder.documents.read(key);
+      stored.set(
+        keyId(key),
+        parts.map(({ update }) => update),
+      );
+    }
+    const { digest, records, earlyEntries, queuedWrites } = sync;
+    return {
+      ...{ name, stored, digest, records, earlyEntries, queuedWrites, explained },
+      conflicts: new Map(conflicts.filter(isHere).map(({ id, ...key }) => [keyId(key), id])),
+      listed: new Map(
+        items.map(({ key, value, conflict }) => [
+          keyId({ bucket: BUCKET, key }),
+          { value, conflict: conflict ?? null },
+        ]),
+      ),
+    };
+  }
+}
+
+function syncOf({ queueDepth, ...status }: Omit<Sync, "queuedWrites"> & { readonly queueDepth: number }): Sync {
+  return { ...status, queuedWrites: queueDepth };
+}

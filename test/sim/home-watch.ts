@@ -1,0 +1,109 @@
+import type { RunningNode } from "../../src/node.ts";
+import type { HeldShard } from "../../src/placement/holding/held-shard.ts";
+import type { Violations } from "./checkers/history.ts";
+import { type Holder, HoldersCheck } from "./checkers/holders.ts";
+import { Wall } from "./checkers/wall.ts";
+import type { SimCluster } from "./cluster.ts";
+import { HOME, type HomePlan } from "./home-plan.ts";
+import { newestState } from "./homes.ts";
+import type { DiskObserver } from "./observed.ts";
+import type { Replicas, SimReplica } from "./replicas.ts";
+import { KINDS } from "./workload.ts";
+
+/** The keys of clients, and their values, which are tags such as `c1.17`. */
+const MARKER = new RegExp(`\\b(?:(?:${KINDS.join("|")})-\\d|c\\d+\\.\\d+)\\b`);
+
+/** Connects the checkers of a home to the disks, logs and links of a run's nodes. */
+export class HomeWatch {
+  readonly wall: Wall;
+  readonly #replicas: Replicas;
+  readonly #nowMs: () => number;
+  readonly #observers = new Map<string, DiskObserver>();
+  /** By node and shard: the one that was opened last. */
+  readonly #held = new Map<string, HeldShard>();
+
+  constructor(replicas: Replicas, violations: Violations, nowMs: () => number) {
+    this.#replicas = replicas;
+    this.#nowMs = nowMs;
+    const isInside = (node: string): boolean => replicas.isInside(node);
+    const refuses = replicas.home?.outside === "refuse";
+    this.wall = new Wall({ isInside, shardOf: (key) => replicas.of(key).shard, marker: MARKER, refuses }, violations);
+    for (const replica of replicas.all) {
+      const { shard, ledger, folder, isShard } = replica;
+      const holderAt = (node: string): Holder | undefined => this.#holderAt(node, shard.name);
+      const inner = isShard ? new HoldersCheck(shard.name, ledger, violations, holderAt) : ledger;
+      this.#observers.set(folder, this.#walled(replica, inner));
+    }
+  }
+
+  observerOf(folder: string): DiskObserver | undefined {
+    return this.#observers.get(folder);
+  }
+
+  #walled({ shard, isShard }: SimReplica, inner: DiskObserver): DiskObserver {
+    return {
+      opened: (node, image) => {
+        if (isShard) this.wall.opened(node, shard);
+        inner.opened(node, image);
+      },
+      committing: (node) => inner.committing(node),
+      committed: (node, commit) => {
+        this.wall.committed(node, shard, commit);
+        inner.committed(node, commit);
+      },
+      erasing: (node, image) => inner.erasing?.(node, image),
+    };
+  }
+
+  #holderAt(node: string, shard: string): Holder | undefined {
+    const held = this.#held.get(`${node} ${shard}`);
+    return held && { role: held.role, holders: held.replica.owners.all.map(({ id }) => id) };
+  }
+
+  started(node: string, { placement: { shards, links } }: RunningNode): void {
+    shards.onOpen((held) => {
+      const { shard, replica } = held;
+      this.#held.set(`${node} ${shard.name}`, held);
+      const tell = (): void =>
+        this.#replicas.shards[shard.index]?.ledger.disks.heldBy(
+          replica.owners.all.map(({ id }) => id),
+          this.#nowMs(),
+        );
+      replica.owners.onChange(tell);
+      tell();
+    });
+    const open = links.open.bind(links);
+    links.open = (to, kind, first) => {
+      this.wall.sent(node, to, first);
+      return open(to, kind, first);
+    };
+  }
+
+  /** Searches the files that nodes have beside their data. */
+  async searchFiles(cluster: SimCluster): Promise<void> {
+    for (const node of cluster.names.filter((name) => !this.#replicas.isInside(name))) {
+      const { data, raft } = cluster.wholeImage(node);
+      for (const [name, value] of data.settings) this.wall.stored(node, `its note ${name}`, value);
+      for (const entry of raft.entries)
+        for (const part of Object.values(entry)) this.wall.stored(node, "its Raft log", part);
+      const audit = await cluster.request(node, { method: "GET", path: "/v1/audit" });
+      this.wall.stored(node, "its audit log", await audit.text());
+    }
+  }
+}
+
+/** Has each shard as many holders in each region as the home asks for, or as there are nodes? */
+export function hasItsCopies(cluster: SimCluster, { regions }: HomePlan): boolean {
+  const inRegion = (nodes: readonly string[], region: string): number =>
+    nodes.filter((node) => cluster.member(node).spec.region === region).length;
+  const isAsAsked = (holds: readonly string[]): boolean =>
+    Object.entries(regions).every(([region, copies]) => {
+      const nodes = inRegion(cluster.names, region);
+      return inRegion(holds, region) === Math.min(nodes, copies === "all" ? nodes : copies);
+    });
+  return (
+    newestState(cluster)
+      .homes.get(HOME)
+      ?.holders.every(({ holds }) => isAsAsked(holds)) ?? false
+  );
+}
