@@ -1,7 +1,7 @@
 import type { Cell, Content, Dot, Entry, Op } from "../../../crdt/index.ts";
 import { decodeEntry, dotKey, isDeleted, runOf, withoutCopies } from "../../../crdt/index.ts";
 import { type NodeId, nodeOfActor } from "../../kernel/ids.ts";
-import type { LogRecord, Store } from "../../storage/store.ts";
+import type { Store } from "../../storage/store.ts";
 import type { WorkingRow } from "../writing/batch.ts";
 import type { Pipeline, Published } from "../writing/pipeline.ts";
 
@@ -35,13 +35,14 @@ export class Outlived {
         share.content.version > share.content.counted,
     );
     if (moved.length === 0) return;
-    const removed = this.#removedIn(log.filter(({ slot }) => slot === place.slot));
+    const others = log.filter(({ slot, actor }) => slot === place.slot && nodeOfActor(actor) !== this.#node);
+    const entries = others.map(({ body }) => decodeEntry(body));
     const counted = shares.filter(({ content }) => !isDeleted([content])).map(({ path }) => JSON.stringify(path));
     const alive = new Set(counted);
     const gone: Share[] = [];
     for (const share of moved) {
       const isLeft = !alive.has(JSON.stringify(share.path));
-      if (isLeft || (await this.#hasSeen(removed, share, place.partition))) gone.push(share);
+      if (isLeft || (await this.#hasSeen(this.#removedBy(entries, share), share, place.partition))) gone.push(share);
     }
     if (gone.length === 0) return;
     const ops = gone.map((share): Op => {
@@ -54,10 +55,12 @@ export class Outlived {
     return nodeOfActor(actor) === this.#node;
   }
 
-  /** Dots of this node that other nodes removed. */
-  #removedIn(log: readonly LogRecord[]): Dot[] {
-    const others = log.filter(({ actor }) => nodeOfActor(actor) !== this.#node);
-    return others.flatMap(({ body }) => decodeEntry(body).removes.filter((dot) => this.#isOwn(dot)));
+  /** Dots of this node that other nodes removed. An heir that goes on with the share replaces its dot, and deletes nothing. */
+  #removedBy(entries: readonly Entry[], share: Share): Dot[] {
+    const name = dotKey(nameOf(share));
+    const goesOn = ({ adds }: Entry): boolean =>
+      adds.some(({ content }) => content.kind === "share" && content.name !== null && dotKey(content.name) === name);
+    return entries.flatMap((entry) => (goesOn(entry) ? [] : entry.removes.filter((dot) => this.#isOwn(dot))));
   }
 
   /** Had the delete seen what clients did in this share? */
