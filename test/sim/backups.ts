@@ -1,6 +1,6 @@
 import { type DotKey, decodeEntry, decodeRow, dotKey, lastSeq, VersionVector } from "../../crdt/index.ts";
 import { Archive } from "../../src/backup/archive/archive.ts";
-import { type Chain, chainFor } from "../../src/backup/archive/chain.ts";
+import { type Chain, chainFor, firstWhole } from "../../src/backup/archive/chain.ts";
 import { decodeLog, decodeRows } from "../../src/backup/archive/contents.ts";
 import type { StoredManifest } from "../../src/backup/archive/manifest.ts";
 import { InputError } from "../../src/kernel/assert.ts";
@@ -65,7 +65,8 @@ export class Archivist implements Customer {
   async #checkArchive(archive: Archive, ledger: Ledger, violations: Violations): Promise<void> {
     const { rng } = this.#asker;
     const manifests = await archive.manifests();
-    const [first, last] = [manifests[0], manifests.at(-1)];
+    // A node whose clock is behind puts its changes before the backup that they follow.
+    const [first, last] = [manifests[Math.max(0, firstWhole(manifests))], manifests.at(-1)];
     if (!first || !last) return;
     const drawn = (): number => first.atMs + rng.below(last.atMs - first.atMs + 1);
     // Where the log was cut between two backups, nobody can tell when the changes were made that came with the rows. Then the last backup
