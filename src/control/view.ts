@@ -28,8 +28,7 @@ export function viewOf(state: ControlState): Tree {
     // Holders change often, and GET /cluster/homes shows them.
     ...(state.homes.size > 0 && { homes: treeOf(state.homes, ({ holders: _, ...shown }) => shown) }),
     ...(state.pins.size > 0 && { pins: treeOf(state.pins, (pin) => ({ ...pin })) }),
-    buckets: treeOf(state.buckets, (bucket) => ({ ...bucket })),
-    ...(state.drops && { drops: treeOf(new Map(state.drops.map((one) => [one.bucket, one])), (one) => ({ ...one })) }),
+    buckets: bucketsView(state),
     policies: treeOf(state.policies, (policy) => ({ ...policy })),
     tables: treeOf(state.tables, (table) => ({ ...table }) as unknown as Tree),
     joinTokens: treeOf(state.joinTokens, ({ hash: _, ...shown }) => shown),
@@ -45,6 +44,15 @@ export function viewOf(state: ControlState): Tree {
     autopilot: { ...state.autopilot },
     ...securityIn(state),
   };
+}
+
+/** A drop shows under its bucket, so that watchers and audit logs name the bucket. */
+function bucketsView({ buckets, drops }: ControlState): Tree {
+  const settings = treeOf(buckets, (bucket) => ({ ...bucket }));
+  if (!drops) return settings;
+  const all: Record<string, Json> = Object.assign(Object.create(null), settings);
+  for (const { bucket, ...drop } of drops) all[bucket] = { ...buckets.get(bucket), bucket, drop };
+  return all;
 }
 
 /** Texts are long: what they say is read one by one. */

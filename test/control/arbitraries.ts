@@ -141,6 +141,8 @@ const choice: fc.Arbitrary<Choice> = fc.oneof(
       }),
     ),
   }),
+  of("drop-bucket", { bucket }),
+  of("end-drop", { bucket, since: fc.constant(null), outcome: fc.constantFrom("done", "cancelled") }),
   of("set-bucket-key", {
     bucket,
     fingerprint: fc.constantFrom(hashOfText("a key"), hashOfText("another")),

@@ -1,6 +1,9 @@
 import { expect, test } from "vitest";
 import { levelNeeded } from "../../src/control/commands.ts";
+import { diff } from "../../src/control/diff.ts";
 import { DROPS_MAX, ENDED_DROPS_MAX } from "../../src/control/drops.ts";
+import { viewOf } from "../../src/control/view.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { makeNode } from "./harness.ts";
 import { body } from "./life.ts";
 
@@ -49,6 +52,14 @@ test("what nodes of earlier versions can't read or keep to waits for feature lev
   expect([{ kind: "drop-bucket" } as const, { kind: "end-drop" } as const, document].map(levelNeeded)).toEqual([
     3, 3, 3,
   ]);
+});
+
+test("watchers and audit logs hear which bucket is dropped", async () => {
+  const { plane } = makeNode();
+  const before = viewOf(present(plane.state, "the node has a state"));
+  await plane.propose({ kind: "drop-bucket", bucket: "orders", ...said });
+  const changes = diff(before, viewOf(present(plane.state, "the node has a state")));
+  expect(changes).toMatchObject([{ path: ["buckets", "orders"], after: { drop: { by: "test" } } }]);
 });
 
 test("the state has a limited number of drops, and the end of an earlier drop doesn't end a later one", async () => {
