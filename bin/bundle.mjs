@@ -103,7 +103,7 @@ function bundleProgram() {
       chunkFileNames: "[name].js",
       comments: false,
       // A twentieth of the package. Names stay: stack traces are read by people.
-      minify: { compress: true, mangle: { toplevel: false, keepNames: true }, codegen: { removeWhitespace: true } },
+      minify: { compress: true, mangle: { toplevel: true, keepNames: true }, codegen: { removeWhitespace: true } },
     },
   });
 }
