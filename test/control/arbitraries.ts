@@ -13,6 +13,7 @@ import {
   nodeNamed,
   START_MS,
 } from "./cluster.ts";
+import { type Choice, HOME_FOUNDERS, homeChoice } from "./home-choices.ts";
 
 // Commands from small pools, so that they meet: most are refused, many are not.
 
@@ -41,11 +42,6 @@ const of = <K extends Kind>(
   fields: { [F in keyof Fields<K>]: fc.Arbitrary<Fields<K>[F]> },
 ): fc.Arbitrary<Choice> =>
   fc.record(fields as Record<string, fc.Arbitrary<unknown>>).map((some) => ({ kind, fields: some }));
-
-interface Choice {
-  readonly kind: Kind;
-  readonly fields: Record<string, unknown>;
-}
 
 const orNull = <T>(some: fc.Arbitrary<T>): fc.Arbitrary<T | null> => fc.option(some, { nil: null, freq: 2 });
 const tokenUse = fc.record({ token, isRight: fc.integer({ min: 0, max: 9 }).map((n) => n > 0) });
@@ -207,14 +203,14 @@ const choice: fc.Arbitrary<Choice> = fc.oneof(
 );
 
 /** `again`: the command that came so many before is in the log once more. `stale`: how far behind the proposer was. */
-const step = fc.record({
-  choice,
+const ofStep = {
   again: fc.oneof({ arbitrary: fc.constant(null), weight: 6 }, fc.integer({ min: 1, max: 6 })),
   stale: fc.integer({ min: 0, max: 3 }),
   isConditional: fc.integer({ min: 0, max: 9 }).map((n) => n === 0),
   by: fc.constantFrom("ada", "brin", "autopilot"),
   reason: orNull(fc.constantFrom("because", "weil „es“ so ist")),
-});
+};
+const step = fc.record({ choice, ...ofStep });
 type Step = typeof step extends fc.Arbitrary<infer S> ? S : never;
 
 export interface History {
@@ -222,10 +218,17 @@ export interface History {
   readonly steps: readonly Step[];
 }
 
-export const history: fc.Arbitrary<History> = fc.record({
+const anyHistory: fc.Arbitrary<History> = fc.record({
   founders: fc.array(fc.constantFrom(...REGIONS), { minLength: 1, maxLength: 5 }),
   steps: fc.array(step, { maxLength: 40, size: "max" }),
 });
+
+const historyOfHomes: fc.Arbitrary<History> = fc.record({
+  founders: fc.constant(HOME_FOUNDERS),
+  steps: fc.array(fc.record({ choice: homeChoice, ...ofStep }), { maxLength: 40, size: "max" }),
+});
+
+export const history: fc.Arbitrary<History> = fc.oneof({ arbitrary: anyHistory, weight: 4 }, historyOfHomes);
 
 /** One command of a log, with the state before and after it. */
 export interface Moment {
@@ -248,7 +251,7 @@ export function lived({ founders, steps }: History): { cluster: Cluster; moments
   const nodes = founders.map((region, i) => nodeNamed(`n${i + 1}`, region));
   apply(cluster.make("init", { ...FOUNDING, founders: foundersOf(...nodes) }));
   for (const {
-    choice: { kind, fields },
+    choice: { kind, fields, fitted },
     again,
     stale,
     isConditional,
@@ -259,7 +262,10 @@ export function lived({ founders, steps }: History): { cluster: Cluster; moments
     const earlier = again === null ? undefined : moments.at(-again)?.command;
     const basis = Math.max(0, version - stale);
     const ifVersion = isConditional ? version - (stale % 2) : null;
-    apply(earlier ?? cluster.make(kind, fields as never, { basis, by, reason, ifVersion }));
+    apply(
+      earlier ??
+        cluster.make(kind, { ...fields, ...fitted?.(cluster.state) } as never, { basis, by, reason, ifVersion }),
+    );
   }
   return { cluster, moments };
 }

@@ -35,7 +35,7 @@ const hold = (
 
 describe("laws of the control state, over random logs", () => {
   it("in which every kind of command is applied, and refused", () => {
-    const moments = fc.sample(history, { numRuns: 400, seed: 1 }).flatMap((some) => lived(some).moments);
+    const moments = fc.sample(history, { numRuns: 600, seed: 1 }).flatMap((some) => lived(some).moments);
     const kinds = (ok: boolean): string[] =>
       [...new Set(moments.filter(({ result }) => result.ok === ok).map(({ command }) => command.kind))].sort();
     const all = commandSchema.options.map(({ shape }) => shape.kind.value).filter((kind) => kind !== "finalize");
