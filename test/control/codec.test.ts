@@ -12,6 +12,7 @@ import {
   SNAPSHOT_BYTES_MAX,
   STATE_BYTES_MAX,
 } from "../../src/control/codec.ts";
+import { HOMES_MAX, SHARDS_MAX, SHARDS_OF_NODE_MAX } from "../../src/control/homes.ts";
 import { MAX } from "../../src/control/schemas.ts";
 import { type ControlState, LEVEL_KNOWN } from "../../src/control/state.ts";
 import { COLUMNS_MAX, PATH_CHARS_MAX, TABLES_MAX } from "../../src/control/tables.ts";
@@ -141,6 +142,7 @@ function fullest(): Cluster {
   const ended = { beforeMs: expiresAtMs, sum: "f".repeat(16), entries: 2 ** 52, isAnew: false };
   for (const id of [...cluster.state.members.keys(), ...cluster.state.removed.ids.keys()])
     cluster.ok("end-runs", { node: id, ...ended }, envelope);
+  fillHomes(cluster, "r".repeat(32));
   // The longest answers are remembered, too.
   for (let i = 0; i < RECENT_MAX; i++)
     cluster.try(
@@ -149,6 +151,25 @@ function fullest(): Cluster {
       { ...envelope, id: `${i}`.padStart(64, "0") },
     );
   return cluster;
+}
+
+/** All homes and shards that there may be, and nearly as many on each member of the region as it may hold. */
+function fillHomes(cluster: Cluster, region: string): void {
+  const nodes = [...cluster.state.members.values()].filter((one) => one.region === region).map(({ id }) => id);
+  const shards = SHARDS_MAX / HOMES_MAX;
+  const copies = Math.floor((nodes.length * SHARDS_OF_NODE_MAX) / SHARDS_MAX);
+  let next = 0;
+  for (let i = 0; i < HOMES_MAX; i++) {
+    const buckets = Array.from({ length: 64 }, (_, n) => `${i}-${n}-`.padEnd(64, "h"));
+    const regions = [{ region, copies: "all" as const }];
+    const settings = { buckets, regions, shards, outside: "send-on" as const, together: "€".repeat(8) };
+    const holdersOfOne = (): string[] => Array.from({ length: copies }, () => nodes[next++ % nodes.length] ?? "");
+    cluster.ok("set-home", {
+      home: `h${i}`.padEnd(32, "h"),
+      settings,
+      holders: Array.from({ length: shards }, holdersOfOne),
+    });
+  }
 }
 
 describe("the fullest state", () => {
@@ -166,12 +187,13 @@ describe("the fullest state", () => {
     state.bucketKeys.size,
     state.endedRuns.size,
     state.texts.size,
+    state.homes.size,
   ];
 
   it("has every table full, and fits what a peer and a snapshot may take", () => {
     const { members, removed, policies, buckets, joinTokens, roles, apiTokens, keys, bucketKeys } = MAX;
     const most = [members, removed, policies, buckets, joinTokens, roles, apiTokens, keys, TABLES_MAX, bucketKeys];
-    most.push(MAX.endedRuns, TEXTS_MAX);
+    most.push(MAX.endedRuns, TEXTS_MAX, HOMES_MAX);
     expect(tables(cluster.state)).toEqual(most);
     expect(cluster.control.recent.entries).toHaveLength(RECENT_MAX);
     const { length } = encodeState(cluster.state);

@@ -56,6 +56,7 @@ const LINES: Readonly<Record<string, Line>> = {
   "PUT /cluster/homes/{id}": { ...CHANGE, body: { buckets: ["eu-"], regions: { eu: 1 } } },
   "GET /cluster/homes/{id}": {},
   "DELETE /cluster/homes/{id}": CHANGE,
+  "GET /cluster/moves": {},
   "GET /cluster/routing": {},
   "PUT /cluster/routing": { ...CHANGE, body: { reads: "by-load" } },
   "POST /cluster/rebalance": { ...CHANGE, body: { dryRun: false } },
