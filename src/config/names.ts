@@ -31,8 +31,10 @@ export const VARIABLES: Readonly<Record<string, VariableName>> = {
   NODE_RPC_PORT: { sets: "peer.bind", as: portOf },
   NODE_ADMIN_PORT: { instead: "client.bind: its port also has the calls and the console for operators" },
   STORAGE_PATH: { sets: "node.data_dir" },
-  REPLICATION_FACTOR: { instead: "nothing to set: every node holds all data" },
-  REPLICATION_STRATEGY: { instead: "nothing to set: every node holds all data, and takes reads and writes" },
+  REPLICATION_FACTOR: { instead: "starling home set --regions; without a home, every node holds all data" },
+  REPLICATION_STRATEGY: {
+    instead: "nothing to set: every node takes reads and writes. For regions and copies: starling home set",
+  },
   DEFAULT_WRITE_CONSISTENCY: { sets: "consistency.write", as: consistencyOf },
   DEFAULT_READ_CONSISTENCY: { sets: "consistency.read", as: consistencyOf },
   SYNC_INTERVAL_MS: { sets: "replication.sync_interval", as: millisecondsOf },

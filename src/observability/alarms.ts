@@ -24,7 +24,7 @@ export const ALARMS: Readonly<Record<string, Alarm>> = {
     for: "2m",
     severity: "page",
     summary: "{{ $labels.instance }} gives no metrics",
-    why: "The process has ended, hangs, or can't be reached. The other nodes serve all data. A restart takes seconds, not two minutes. A node in maintenance may be away for an hour.",
+    why: "The process has ended, hangs, or can't be reached. The other nodes serve all data of which they have a copy. A restart takes seconds, not two minutes. A node in maintenance may be away for an hour.",
   },
   StarlingNotReady: {
     when: "starling_ready == 0 unless on (job, instance) starling_maintenance == 1",
