@@ -13,6 +13,7 @@ import {
 import type { Command } from "./commands.ts";
 import { Feed } from "./feed.ts";
 import { decodeTold, encodeTold } from "./past.ts";
+import { withSoundHomes } from "./sound-homes.ts";
 import { type ControlState, LEVEL_KNOWN } from "./state.ts";
 
 /** The state machine to which the Raft driver applies committed entries, and the state that this node shows. It shows the newest
@@ -127,7 +128,7 @@ export class ControlMachine {
   adopt(bytes: Uint8Array): boolean {
     const mine = this.#shown;
     const told = decodeTold(bytes);
-    const theirs = decodeState(told.state, this.#levelKnown);
+    const theirs = withSoundHomes(decodeState(told.state, this.#levelKnown));
     if (mine && mine.cluster.id !== theirs.cluster.id)
       throw new InputError("wrong-cluster", `a state of cluster ${theirs.cluster.name}, which isn't this one`);
     const isOther = mine !== null && mine.founding !== theirs.founding;

@@ -1,6 +1,7 @@
 import { apply, type Control } from "../../src/control/apply.ts";
 import { decodeCommand, decodeState, encodeCommand, encodeState } from "../../src/control/codec.ts";
 import { type HomeSettings, nodesOf } from "../../src/control/homes.ts";
+import { withSoundHomes } from "../../src/control/sound-homes.ts";
 import type { ControlState } from "../../src/control/state.ts";
 import { viewOf } from "../../src/control/view.ts";
 import { present } from "../../src/kernel/assert.ts";
@@ -100,6 +101,7 @@ function applied(command: ReturnType<typeof decodeCommand>): void {
   }
 }
 
+const adoptable = (bytes: Uint8Array): ControlState => withSoundHomes(decodeState(bytes));
 const commands = (): Uint8Array[] => lived().map(({ command }) => command);
 const states = (): Uint8Array[] => lived().map(({ after }) => encodeState(after));
 
@@ -108,5 +110,5 @@ export const HOME_TARGETS: readonly Target[] = [
     ...canonical("homes-command", commands, decodeCommand, encodeCommand, applied),
     structured: jsonMutations(commands),
   },
-  { ...canonical("homes-state", states, decodeState, encodeState, mustBeUsable), structured: jsonMutations(states) },
+  { ...canonical("homes-state", states, adoptable, encodeState, mustBeUsable), structured: jsonMutations(states) },
 ];

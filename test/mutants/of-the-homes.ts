@@ -21,7 +21,7 @@ export const ofTheHomes: readonly Mutant[] = [
   ]),
   inFile("src/placement/holding/other-holders.ts")("drops-when-most-have-it", BY_HOLDERS, [
     'amount: "all"',
-    'amount: "quorum"',
+    'amount: "majority"',
   ]),
   opensOutside,
   // A node that can't answer passes the question on, instead of refusing it.
