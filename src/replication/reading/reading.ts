@@ -89,7 +89,10 @@ export class Reading {
       const { markChanges } = repair;
       const row = await pipeline.rows.read(key);
       // Else its leaf may have been found, and even healed, while this read was under way: only what is bad now is damage.
-      if (markChanges === repair.markChanges) return row;
+      if (markChanges !== repair.markChanges) continue;
+      // Here, and not in the caller: by then a leaf that was damaged may have healed, and would be marked again.
+      if (row === null) repair.quarantine(partition, leaf);
+      return row;
     }
     return null;
   }
@@ -101,7 +104,6 @@ export class Reading {
 
   /** A bad checksum damages the whole leaf. The leaf is healed from a peer at once (docs/internals.md, Damaged leaves). */
   async #healForRead(partition: number, leaf: number): Promise<void> {
-    if (!this.#isDamaged(partition, leaf)) this.#o.repair.quarantine(partition, leaf);
     await this.#forAWhile(
       () => this.#once(`${partition} ${leaf}`, () => this.heal(partition, [leaf])),
       async () => !this.#isDamaged(partition, leaf),
