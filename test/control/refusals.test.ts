@@ -1,10 +1,19 @@
 import { describe, expect, it } from "vitest";
 import { REFUSALS, type Slug } from "../../src/control/refusals.ts";
 import type { Case } from "./refusal-case.ts";
+import { ofHomes } from "./refusals-of-homes.ts";
 import { ofJoining, ofLife, ofTheFounding } from "./refusals-of-members.ts";
 import { ofAccess, ofRoles, ofSettings } from "./refusals-of-settings.ts";
 
-const CASES: readonly Case[] = [...ofTheFounding, ...ofJoining, ...ofLife, ...ofRoles, ...ofSettings, ...ofAccess];
+const CASES: readonly Case[] = [
+  ...ofTheFounding,
+  ...ofJoining,
+  ...ofLife,
+  ...ofRoles,
+  ...ofSettings,
+  ...ofAccess,
+  ...ofHomes,
+];
 
 describe("a command is refused, and changes nothing", () => {
   it.each(CASES)("$slug: when $when", ({ slug, says, cluster: made, run }) => {
