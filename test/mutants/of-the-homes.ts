@@ -15,14 +15,15 @@ const opensOutside: Mutant = {
 };
 
 export const ofTheHomes: readonly Mutant[] = [
-  inFile("src/placement/holding/tenure.ts")("activates-after-one", BY_HOLDERS, [
+  inFile("src/placement/holding/tenure.ts")("activates-after-one", { sim: ["holders"], homes: true, seeds: [12] }, [
     "readiness.isCaughtUpWithMost()",
     "readiness.isCaughtUp()",
   ]),
-  inFile("src/placement/holding/other-holders.ts")("drops-when-most-have-it", BY_HOLDERS, [
-    'amount: "all"',
-    'amount: "majority"',
-  ]),
+  inFile("src/placement/holding/other-holders.ts")(
+    "drops-when-most-have-it",
+    { sim: ["absent-holder"], homes: true, seeds: [12] },
+    ['amount: "all"', 'amount: "majority"'],
+  ),
   opensOutside,
   // A node that can't answer passes the question on, instead of refusing it.
   inFile("src/placement/sending/sending-on.ts")("second-hop", BY_HOLDERS, [

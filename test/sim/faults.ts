@@ -170,7 +170,8 @@ export class Trouble {
       case "emptied-shard":
         return this.#disks[ON_FILES[fault]](name) ? this.revive(name) : undefined;
       case "holders":
-        this.#step = this.#holders.strike(name);
+      case "absent-holder":
+        this.#step = fault === "holders" ? this.#holders.strike(name) : this.#holders.replaceWhileAbsent(name);
         return this.#step;
       case "clock":
         this.#cluster.member(name).node?.clock.jump(this.#rng.below(20_000) - 10_000);

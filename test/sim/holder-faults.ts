@@ -10,9 +10,10 @@ import type { Replicas, SimReplica } from "./replicas.ts";
 import { pick } from "./workload.ts";
 
 const AGREE_MS = 3_000;
-/** So long one holder misses writes before a node comes, and so long that node then reaches only this holder. */
+/** So long one holder misses writes before a node comes, and so long that node then reaches only this holder: it waits 15 s for
+ *  holders that gossip reports as alive. */
 const BEHIND_MS = 2_000;
-const APART_MS = 9_000;
+const APART_MS = 18_000;
 
 /** Lets holders come and go at random, whatever the home's settings ask for: the rules must hold for any steward. */
 export class HolderTrouble {
@@ -38,6 +39,24 @@ export class HolderTrouble {
     const isApart = step.step === "come" && holders.holds.length > 2 && this.#rng.below(3) === 0;
     if (isApart) await this.#comeApart(name, replica, step, holders.holds);
     else await this.#propose(name, step);
+  }
+
+  /** Lets a node take the place of one holder while another holder is cut off. */
+  async replaceWhileAbsent(name: string): Promise<void> {
+    const { kernel, names } = this.#cluster;
+    const [shard, state] = [this.#replicas.shards[0]?.shard, this.#cluster.member(name).running?.plane.state];
+    const holds = (shard && state && holdersOf(state, shard)?.holds) ?? [];
+    const [absent, instead] = shuffle(
+      holds.filter((node) => node !== name),
+      this.#rng,
+    );
+    const node = names.find((other) => !holds.includes(other) && this.#replicas.isInside(other));
+    if (!shard || !absent || !instead || !node) return;
+    for (const other of [...holds, node]) if (other !== absent) kernel.cut(absent, other);
+    await kernel.sleep(BEHIND_MS);
+    void this.#propose(name, { step: "come", shard: shard.number, node, instead });
+    await kernel.sleep(2 * APART_MS);
+    for (const other of [...holds, node]) if (other !== absent) kernel.heal(absent, other);
   }
 
   #draw(replica: SimReplica, { holds, change }: Holders): Step | null {

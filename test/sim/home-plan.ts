@@ -11,8 +11,8 @@ import { BUCKET, pick } from "./workload.ts";
 
 export const HOME = "home";
 
-/** Trouble that only a cluster with a home can have. */
-export const HOME_FAULTS = ["holders", "emptied-shard"] as const;
+/** Trouble that only a cluster with a home can have. No seed draws `absent-holder`, because it makes a run twice as long. */
+export const HOME_FAULTS = ["holders", "emptied-shard", "absent-holder"] as const;
 
 /** As `PUT /cluster/homes/{name}` takes them. */
 export interface HomePlan {
@@ -40,7 +40,7 @@ export function drawOutline(seed: number, hasHome: boolean | undefined): HomeOut
   return {
     nodes: pick([3, 3, 3, 4, 4, 4, 4, 5], rng),
     regions: pick([1, 2, 2, 3], rng),
-    faults: HOME_FAULTS.filter((fault) => rng.below(6) < (fault === "holders" ? 4 : 1)),
+    faults: HOME_FAULTS.filter((fault) => fault !== "absent-holder" && rng.below(6) < (fault === "holders" ? 4 : 1)),
     buckets: rng.below(5) === 0 ? [BUCKET] : [BUCKET, PROMISED],
   };
 }
