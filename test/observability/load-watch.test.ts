@@ -14,7 +14,7 @@ test("a node's load is that of the last seconds, whoever asks how often", async 
   };
   const nothing = { requestsPerSecond: null, writesPerSecond: null, answeredMs: null };
   expect(at(0, 100)).toEqual({ ...nothing, conflicts: null, diskFreeBytes: 9 });
-  await Promise.resolve(); // the store has counted
+  for (let turn = 0; turn < 5; turn++) await Promise.resolve(); // the store has counted
   for (let i = 0; i < 100; i++) requests.note("/v1/kv/{bucket}/{key}", "PUT", 204, 0.002);
   requests.note("/v1/changes", "GET", 200, 4);
   expect(at(2_000, 600)).toEqual({ ...nothing, conflicts: 4, diskFreeBytes: 9 });

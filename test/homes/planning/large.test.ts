@@ -70,6 +70,8 @@ async function story(c: SimCluster): Promise<void> {
   say(`died with ${held}`);
   expect(copies - before).toBe(held);
 
+  // With a dead voter, the cut would cost the quorum too.
+  await seldomUntil(c, () => newestState(c).members.get(DEAD)?.role !== "voter", 900_000, "the dead node has no vote");
   const whole = table(c);
   c.cutRegion("us");
   const isSpared = (): boolean => leadersPlan(c)?.notes.join().includes("no node of region us is heard") === true;
