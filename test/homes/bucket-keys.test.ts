@@ -146,3 +146,25 @@ describe("an encrypted bucket in a home", () => {
       expect(await get(c, spare, "k")).toBe(404);
     }));
 });
+
+it("an encrypted bucket doesn't move to a region where a node lacks the key, even if that node holds no shard yet", () =>
+  withKeys(9, async (c, files) => {
+    await setHome(c, "eu", EU);
+    await setHome(c, "other", { ...EU, buckets: [] });
+    expect((await onKey(c, "PUT"))[0]).toBe(200);
+    const { holds } = holdersNow(
+      c,
+      present(
+        allShards(newestState(c)).find(({ home }) => home === "other"),
+        "a shard",
+      ),
+    );
+    files.lines.delete(
+      present(
+        ["eu1", "eu2", "eu3"].find((node) => !holds.includes(node)),
+        "two of three nodes hold it",
+      ),
+    );
+    const response = await sendJson(c, "us1", "POST", "/v1/buckets/b/move", { to: "other" });
+    expect(await response.json()).toMatchObject({ type: "no-bucket-key" });
+  }));

@@ -1,9 +1,8 @@
 import { z } from "@hono/zod-openapi";
-import { EVERYWHERE_NAME, homeOf } from "../../control/homes.ts";
+import { EVERYWHERE_NAME, homeOf, isInside } from "../../control/homes.ts";
 import type { EndedMove, Move } from "../../control/moves.ts";
 import { bucketName, name } from "../../control/schemas.ts";
 import { type ControlState, needsLevel, sorted } from "../../control/state.ts";
-import { serving, shardsNamed } from "../../placement/moving/homes.ts";
 import { type Api, jsonResponse, rfc3339 } from "../api/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf, wishOf } from "../api/control.ts";
 import { change, get, type Route } from "../api/route.ts";
@@ -50,8 +49,13 @@ async function startMove(api: Api, call: Call, named: string): Promise<Response>
     if (!tried.ok) throw new ProblemError(tried.slug, tried.message, { status: tried.status });
   }
   // A node without the wrapping key stops when it is given the bucket's key, so this is found out first.
-  const holders = new Set(shardsNamed(state, to).flatMap((shard) => serving(state, shard)));
-  if (key) await api.bucketKeys.mustOpen(key, [...holders]);
+  const home = state.homes.get(to);
+  const mayHold = sorted(state.members).filter(({ region }) => !home || isInside(home, region));
+  if (key)
+    await api.bucketKeys.mustOpen(
+      key,
+      mayHold.map(({ id }) => id),
+    );
   if (dryRun) {
     const from = homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
     const { records = null, unreachable = [] } = (await api.placement?.moves.survey(state, bucket, from)) ?? {};
