@@ -59,6 +59,7 @@ export class Customers {
   readonly #rng: Rng;
   /** That wasn't sold out when somebody asked last. */
   #day = 0;
+  #begun = 0;
   readonly sold: Sold[] = [];
   readonly mails: string[] = [];
   /** Refused, where an earlier try may have counted, or given back, maybe where the hold had not arrived yet. */
@@ -72,7 +73,8 @@ export class Customers {
   }
 
   async book(): Promise<void> {
-    const at = this.#rng.below(this.#regions.length);
+    // In turn: a worker in a region that is cut off mails only what is booked there, and the test waits for such a mail.
+    const at = this.#begun++ % this.#regions.length;
     // Each customer has a session.
     const all = this.#regions.map((region) => region.withSession().bucket<Bookings>("bookings"));
     const regions = [...all.slice(at), ...all.slice(0, at)];
