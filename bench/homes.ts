@@ -64,7 +64,7 @@ export async function run(): Promise<Report> {
       `writes: ${CONNECTIONS} connections spread over all nodes, PUTs of 100 bytes; the median of ${flag("turns", 3)} turns`,
       "all nodes share this machine's cores, so writes a second fall with each node: read the processor time",
       "processor time is counted until all copies are equal; the busiest node's time limits a cluster of separate machines",
-      `bytes: what ${flag("records", 20_000)} records of ${VALUE_BYTES} bytes add to the fullest node, log included`,
+      `bytes: what ${flag("records", 20_000)} records of ${VALUE_BYTES} bytes add to the fullest node, with its log and WAL, which is smaller in a shard`,
     ],
     figures: seen.flatMap(figuresOf),
   };
@@ -155,17 +155,11 @@ function figuresOf({ size, writes, bytes }: Seen): Figure[] {
     },
     { name: `${nodes}, ${place}: fullest node`, value: (bytes.get(bucket) ?? 0) / MIB, unit: "MiB" },
   ];
-  const capacity: Figure = {
-    name: `${nodes}: capacity of the home to everywhere`,
-    value: (bytes.get(EVERYWHERE) ?? 0) / (bytes.get(HOME) ?? 0),
-    unit: "×",
-    note: `nodes / copies = ${size / Math.min(COPIES, size)}`,
-  };
   const timeOf = (bucket: string): number => writes.get(bucket)?.allNodesUs ?? 0;
   const files = Object.entries(size === 1 ? { ...SMALLER_HOMES, [HOME]: SHARDS } : {}).map(([bucket, shards]) => ({
     name: `${nodes}, shards = ${shards}: time a write, to everywhere`,
     value: timeOf(bucket) / timeOf(EVERYWHERE),
     unit: "×",
   }));
-  return [...ofBucket(HOME, "home"), ...ofBucket(EVERYWHERE, "everywhere"), capacity, ...files];
+  return [...ofBucket(HOME, "home"), ...ofBucket(EVERYWHERE, "everywhere"), ...files];
 }
