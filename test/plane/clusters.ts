@@ -56,7 +56,11 @@ export async function voters(cluster: SimCluster, count: number, withinMs = 60_0
 /** All that run have the same state. */
 export async function alike(cluster: SimCluster, withinMs = 20_000): Promise<void> {
   const hashes = (): (string | null)[] => planes(cluster).map(({ hash }) => hash);
-  await cluster.until(() => new Set(hashes()).size === 1 && hashes()[0] !== null, withinMs, "all have the same state");
+  const areAlike = (): boolean => new Set(hashes()).size === 1 && hashes()[0] !== null;
+  await cluster.until(areAlike, withinMs, "all have the same state").catch((cause: unknown) => {
+    const each = planes(cluster).map((plane) => [plane.status().role, plane.state?.version, plane.hash].join(" "));
+    throw new Error(`${String(cause)}; role, version and hash of each: ${each.join(", ")}`, { cause });
+  });
 }
 
 export async function agreed(cluster: SimCluster, name: string, wish: Wish, timeoutMs = 20_000): Promise<void> {
