@@ -121,8 +121,10 @@ export class Carrying {
     const { owners, pipeline } = this.#o;
     owners.mustServe();
     owners.keys.mustBeHere();
-    for (let at = 0; at < writes.length; at += STEP.limit) {
-      const results = await pipeline.write(writes.slice(at, at + STEP.limit));
+    // The pipeline never takes more writes than may wait, and clients need some of that room.
+    const step = Math.min(STEP.limit, Math.ceil(pipeline.queuedWritesMax / 2));
+    for (let at = 0; at < writes.length; at += step) {
+      const results = await pipeline.write(writes.slice(at, at + step));
       const refusal = results.find((result) => result instanceof Error);
       if (refusal) throw refusal;
     }
