@@ -172,7 +172,7 @@ export class Documents implements Engines {
     if (this.#rooms.size === 0) return; // each write is told
     if (event.kind === "edited")
       for (const part of event.parts)
-        this.#tell(event.key, part.engine, (room) => room.receive(part, this.#isOwn(part)));
+        this.#tell(event.key, part.engine, (room) => room.receive(part, !event.isCarried && this.#isOwn(part)));
     if (event.kind !== "committed") return;
     const { key, row, isThinned } = event;
     for (const engine of ENGINES)
@@ -187,7 +187,7 @@ export class Documents implements Engines {
     this.#tell(key, edit.engine, (room) => room.receive(edit, false));
   }
 
-  /** True for edits of this run: except for those given to `show`, they all came through the room. */
+  /** True for edits of this run: except for carried ones and those given to `show`, they all came through the room. */
   #isOwn({ dot }: Part): boolean {
     return dot.actor === this.#o.replica.actor();
   }

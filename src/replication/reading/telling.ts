@@ -27,8 +27,9 @@ export type ReplicaEvent =
       /** True if the commit only removes what was over. Listeners were told when that ended, and nothing else shows now. */
       readonly isKnown?: boolean;
     }
-  /** Edits of a document. Listeners get them before the commit of the document's row. */
-  | { readonly kind: "edited"; readonly key: RowKey; readonly parts: readonly Part[] }
+  /** Edits of a document. Listeners get them before the commit of the document's row. `isCarried`: this node has taken them over from
+   *  another replica. */
+  | { readonly kind: "edited"; readonly key: RowKey; readonly parts: readonly Part[]; readonly isCarried?: true }
   | { readonly kind: "conflict"; readonly change: ConflictChange }
   | { readonly kind: "link"; readonly peer: NodeId; readonly state: PeerSync["link"]; readonly reason?: string }
   | { readonly kind: "damage"; readonly partition: number; readonly leaf: number; readonly healed: boolean }
@@ -68,7 +69,8 @@ export class Telling {
 
   committed({ log, rows, conflicts, edits }: Published): void {
     if (this.#listeners.size === 0) return;
-    for (const { place, part } of edits) this.emit({ kind: "edited", key: place, parts: [part] });
+    for (const { place, part, isCarried } of edits)
+      this.emit({ kind: "edited", key: place, parts: [part], ...(isCarried && { isCarried }) });
     const thinned = thinnedOut({ rows, edits });
     const isOwn = ownPartitions(log, this.#node);
     for (const working of rows) {

@@ -18,11 +18,13 @@ export function writeCarried(
     return stamp;
   };
   const next = (): number => batch.stateNow(working.place.partition).vector.seq(actor) + 1;
+  const editsBefore = batch.edits.length;
   let last: Entry | null = null;
   for (const { adds, removes, stamp = now() } of plan(working.row, { actor, seq: next() })) {
     last = { actor, first: next(), bucket, key, adds, removes, stamp };
     batch.apply(working, last);
   }
+  for (const edit of batch.edits.slice(editsBefore)) edit.isCarried = true;
   if (mark) {
     last = { actor, first: next(), bucket, key, adds: [], removes: [], stamp: now(), request: mark };
     batch.apply(working, last);
