@@ -14,6 +14,8 @@ export const ROUND_MS_MAX = 1_500;
 /** During the first pass, changes are carried this often, before the old home's log forgets them. */
 const FOLLOW_MS = 5_000;
 const AGAIN_MS = 500;
+/** A move that waits asks this often whether writes were lost. The question takes long while a member is away. */
+const LOSSES_MS = 5_000;
 /** After a closing that failed, clients may write for this long before the next one. */
 const OPEN_MS = 10_000;
 
@@ -23,6 +25,7 @@ export class Coordinator {
   #copy: Copy | null = null;
   #followedMs: number;
   #closeAfterMs = 0;
+  #lookAfterMs = 0;
   #hasClearedEarly = false;
 
   constructor(attempt: Attempt) {
@@ -54,7 +57,18 @@ export class Coordinator {
       if (!(error instanceof Unavailable)) throw error;
       attempt.progress.waitsFor = error.message;
       await attempt.rest(AGAIN_MS);
+      await this.#lookForLosses();
     }
+  }
+
+  /** What a step waits for may never come. Only all members together can tell. */
+  async #lookForLosses(): Promise<void> {
+    const attempt = this.#attempt;
+    const { state, move } = attempt.now;
+    if (!this.#copy || move.phase !== "copying" || attempt.nowMs < this.#lookAfterMs) return;
+    const stands = await attempt.stands(move, state.members.keys()).catch(ignorePassing);
+    this.#lookAfterMs = attempt.nowMs + LOSSES_MS;
+    if (stands) this.#copy.mustNotBeAhead(stands);
   }
 
   /** The mover takes whatever it finds in the new home for an earlier mover's, so strays must have left first. */

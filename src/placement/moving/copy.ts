@@ -5,11 +5,11 @@ import { Unavailable } from "../../replication/api.ts";
 import { STEP } from "../../replication/carrying/source.ts";
 import { receiptBuckets } from "../../replication/requests/receipts.ts";
 import { type Shard, shardOfKey } from "../map.ts";
-import { type Attempt, AttemptOver, inOrder } from "./attempt.ts";
+import { type Attempt, AttemptOver, inOrder, type Stands } from "./attempt.ts";
 import { allOf } from "./calls.ts";
 import { CarriedEdits } from "./edits.ts";
 import { afterMove, shardsNamed, staying } from "./homes.ts";
-import type { Answer, Ask, Packed, Vectors } from "./questions.ts";
+import { type Answer, type Ask, decodeVectors, type Packed, type Vectors } from "./questions.ts";
 
 /** Shards of the old home that are read together. Each answer may take a MiB, and all may go to one mover in one message. */
 const READS_AT_ONCE = 16;
@@ -141,6 +141,15 @@ export class Copy {
       return { shard, vectors: now.vectors };
     };
     return allOf(this.movers.map(ofMover));
+  }
+
+  /** Throws AttemptOver if no member has any more what this copy has seen, because disks went back: each question would wait for it. */
+  mustNotBeAhead(stands: Stands): void {
+    for (const { shard, told } of [...this.#olds, ...this.movers]) {
+      const left = decodeVectors(stands.of(shard));
+      const isLost = decodeVectors(told).some((vector, i) => vector.size > 0 && !left[i]?.reaches(vector));
+      if (isLost) throw new AttemptOver(`${shard.name} has lost writes that this attempt has seen`);
+    }
   }
 
   /** Throws AttemptOver if another holder must take a mover's place. */
