@@ -1,5 +1,6 @@
-import { levelName, type PartitionSeen } from "../../replication/api.ts";
-import { type Api, vectorView } from "../api/api.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { levelName, type PartitionSeen, Unavailable } from "../../replication/api.ts";
+import { type Api, livesHere, vectorView } from "../api/api.ts";
 import type { Call, Query } from "../call/call.ts";
 import { toJson } from "../call/json.ts";
 import { ProblemError } from "../call/problem.ts";
@@ -43,6 +44,8 @@ export async function meetSession(
   const timeoutMs = timeoutOf(query, level === "session" ? SESSION_MS : LEVEL_MS);
   const seen = sessionOf(api, call);
   if (level === "node") return seen;
+  const isAsked = level !== "session" || seen.length > 0;
+  if (isAsked && api.plane.state?.moves.has(bucket)) await mustBeBeforeSwitch(api, bucket, timeoutMs);
   if (level !== "session") {
     const partitions = partition
       ? [partition()]
@@ -76,6 +79,16 @@ export async function meetSession(
       },
     },
   );
+}
+
+/** A node for which the bucket is closed may have missed the switch, and with it writes in the new home. Throws Unavailable. */
+async function mustBeBeforeSwitch(api: Api, bucket: string, timeoutMs: number): Promise<void> {
+  if (api.plane.state?.moves.get(bucket)?.phase === "closing")
+    await api.plane.read(timeoutMs).catch((error: unknown) => {
+      if (!(error instanceof InputError || error instanceof Unavailable)) throw error;
+      throw new Unavailable("bucket-closed", `bucket ${bucket} is moving, and this node can't ask how far: try again`);
+    });
+  if (!livesHere(api, bucket)) throw new Unavailable("moved", `bucket ${bucket} has just moved: try again`);
 }
 
 /** Session tokens leave out what every owner had. If a node's disk went back to an older state, the node may lack it all the
