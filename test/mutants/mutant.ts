@@ -13,6 +13,8 @@ export interface SimFinder {
   readonly seeds?: readonly number[];
   /** True: each seed has a home. Otherwise none has. */
   readonly homes?: boolean;
+  /** True: in each seed the clients' bucket moves. Otherwise it does in none. */
+  readonly moves?: boolean;
 }
 
 export type RulesFinder =

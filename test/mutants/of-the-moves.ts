@@ -15,7 +15,10 @@ export const ofTheMoves: readonly Mutant[] = [
     "nodes: serving(state, shard) })));",
     "nodes: serving(state, shard).slice(0, 1) })));",
   ]),
-  coordinator("mover-without-level", byRule(/rule 4/), ["attempt.level(news),", "attempt.level(news.slice(0, 0)),"]),
+  coordinator("mover-without-level", { sim: "drawn", homes: true, moves: true }, [
+    "attempt.level(news),",
+    "attempt.level(news.slice(0, 0)),",
+  ]),
   fence("writes-of-attempts-have-no-name", byRule(/earlier attempt/), ["move?.attempt === attempt &&", "move &&"]),
   inFile("src/control/move-commands.ts")("attempts-have-no-name", byRule(/earlier attempt/), [
     "command.attempt !== move.attempt || ",

@@ -14,8 +14,8 @@ export interface SimOrder {
 /** Until one fails or the budget of CPU time is spent. */
 async function find({ finder, others, budgetMs }: SimOrder): Promise<string | null> {
   const before = process.cpuUsage();
-  const { sim, seeds = [], homes = false } = finder;
-  const options = { small: true, homes, ...(sim !== "drawn" && { faults: sim }) };
+  const { sim, seeds = [], homes = false, moves = false } = finder;
+  const options = { small: true, homes, moves, ...(sim !== "drawn" && { faults: sim }) };
   const tries = others || seeds.length === 0 ? Number.POSITIVE_INFINITY : seeds.length;
   for (let i = 0; i < tries && process.cpuUsage(before).user < 1000 * budgetMs; i++) {
     const seed = seeds[i] ?? i - seeds.length + 1;

@@ -3,7 +3,7 @@ import { cpuUsage, hrtime } from "node:process";
 import { parseArgs } from "node:util";
 import { PROMISES, type PromiseName } from "./customers.ts";
 import { HOME_FAULTS } from "./home-plan.ts";
-import type { Fault, PlanOptions } from "./plan.ts";
+import type { Fault, Plan, PlanOptions } from "./plan.ts";
 import { FAULTS } from "./plan.ts";
 import { shrink } from "./shrink.ts";
 import type { SimResult } from "./simulate.ts";
@@ -19,6 +19,7 @@ const HELP = `Simulates whole clusters under faults, and checks them.
       --secured yes|no                          with tokens and encrypted gossip, as every fifth seed is
       --promises a,b                            customers who rely on these, on all, or on none
       --homes yes|no                            with the clients' buckets in a home, as half of the seeds have them
+      --moves yes|no                            with a home and moves of the clients' bucket, as a quarter of the seeds
       --small                                   some seconds instead of ten minutes
   npm run -s sim -- --seed 42 --trace FILE      writes every event as a line of JSON: {ms, node, kind, detail}`;
 
@@ -95,6 +96,7 @@ function parse(args: readonly string[]): Asked | string {
     secured: text,
     promises: text,
     homes: text,
+    moves: text,
     small: flag,
     shrink: flag,
     trace: text,
@@ -118,6 +120,7 @@ function parse(args: readonly string[]): Asked | string {
       ...(values.faults !== undefined && { faults: faultsOf(values.faults) }),
       ...(values.secured !== undefined && { secured: isYes("secured", values.secured) }),
       ...(values.homes !== undefined && { homes: isYes("homes", values.homes) }),
+      ...(values.moves !== undefined && { moves: isYes("moves", values.moves) }),
       ...(values.promises !== undefined && { promises: promisesOf(values.promises) }),
       ...(values.small && { small: true }),
     };
@@ -172,15 +175,20 @@ function within(name: string, text: string, min: number, max: number): number {
   return value;
 }
 
-function jsonLine({ seed, ok, traceHash, events, virtualMs, operations, violations }: SimResult): string {
+function jsonLine({ seed, ok, traceHash, events, virtualMs, operations, violations, plan, moves }: SimResult): string {
   const [first] = violations;
   const violation = first && `${first.invariant}: ${first.text}`;
-  return JSON.stringify({ seed, ok, traceHash, events, virtualMs, operations, violation });
+  return JSON.stringify({ seed, ok, traceHash, events, virtualMs, operations, homes: homesOf(plan), moves, violation });
 }
 
-function textLine({ seed, ok, traceHash, events, virtualMs, operations, plan }: SimResult): string {
+function textLine({ seed, ok, traceHash, events, virtualMs, operations, plan, moves }: SimResult): string {
   const faults = [...plan.faults.keys()].join(", ") || "none";
   const figures = `${events} events, ${virtualMs} ms, ${operations} operations, ${plan.nodes.length} nodes`;
-  const home = plan.home ? `, a home of ${plan.home.shards} shards` : "";
-  return `seed ${seed} ${ok ? "ok" : "FAILED"} ${traceHash}: ${figures}${home}, faults: ${faults}`;
+  const shards = [plan.home?.shards, plan.moves?.wide?.shards].filter(Boolean).join(" and ");
+  const homes = ["no home", `a home of ${shards} shards`, `homes of ${shards} shards`][homesOf(plan)];
+  return `seed ${seed} ${ok ? "ok" : "FAILED"} ${traceHash}: ${figures}, ${homes}, ${moves} moves finished, faults: ${faults}`;
+}
+
+function homesOf({ home, moves }: Plan): number {
+  return (home ? 1 : 0) + (moves?.wide ? 1 : 0);
 }

@@ -19,8 +19,8 @@ export interface ClientOptions {
   readonly name: string;
   readonly cluster: SimCluster;
   readonly history: History;
-  /** Opens the contexts of this key; without a key, sessions. */
-  readonly tokensOf: (key?: RowKey) => Tokens;
+  /** Opens the contexts of the home with this first shard. Those of 0 open sessions, too. */
+  readonly tokensOf: (firstShard: number) => Tokens;
   /** True if holders answer for its keys, whichever node it asks. */
   readonly isInHome: boolean;
   readonly keys: readonly HotKey[];
@@ -115,7 +115,7 @@ export class Client {
 
   /** Most tokens are opened again and again. */
   #openSession(token: string): readonly PartitionSeen[] {
-    if (this.#opened?.token !== token) this.#opened = { token, seen: this.#o.tokensOf().openSessions(token) };
+    if (this.#opened?.token !== token) this.#opened = { token, seen: this.#o.tokensOf(0).openSessions(token) };
     return this.#opened.seen;
   }
 
@@ -207,6 +207,7 @@ export class Client {
 
   #judge(attempt: WriteAttempt, status: number, type: string): void {
     attempt.answer = `${status} ${type}`;
+    if (type === "bad-context") this.#contexts.delete(keyId(attempt.key)); // the bucket has moved
     attempt.outcome = type === "storage-failed" || type === "outcome-unknown" || status === 500 ? "unknown" : "refused";
   }
 
@@ -217,7 +218,8 @@ export class Client {
     isMerged = false,
   ): Seen {
     const token = response.headers.get("starling-session");
-    const opened = context === null ? null : this.#o.tokensOf(key).openContext(key, context);
+    const firstShard = Number(/^(\d+)~/.exec(context ?? "")?.[1] ?? 0);
+    const opened = context === null ? null : this.#o.tokensOf(firstShard).openContext(key, context);
     const dots = opened && "dots" in opened ? new Set<DotKey>(opened.dots.map(dotKey)) : null;
     const session = token === null ? null : this.#openSession(token);
     // A node that catches up has others answer.
@@ -229,6 +231,7 @@ export class Client {
       sentMs,
       doneMs: this.#o.cluster.kernel.nowMs,
       dots,
+      ...(context !== null && { firstShard }),
       isAbsent,
       isMerged,
       session,

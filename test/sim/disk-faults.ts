@@ -70,13 +70,18 @@ export class DiskTrouble {
     const { all, everywhere } = this.#replicas;
     const old = this.#images.get(name);
     if (!everywhere.image(name)) return false;
-    this.#images.set(name, new Map(all.map((replica) => [replica, replica.image(name)])));
+    this.takeImages(name);
     // The older image may lie below the log that is cut there, too.
     if (!old || !this.#cluster.isAlive(name) || this.isLastSound(name)) return false;
     this.#cluster.crash(name);
     const isOne = all.length > 1 && this.#rng.below(2) === 0;
     for (const replica of isOne ? [pick(all, this.#rng)] : all) this.#putBack(name, replica, old.get(replica));
     return true;
+  }
+
+  /** The next rollback of this node goes back to now. */
+  takeImages(name: string): void {
+    this.#images.set(name, new Map(this.#replicas.all.map((replica) => [replica, replica.image(name)])));
   }
 
   /** Somebody removes the folder of one shard. */

@@ -1,3 +1,4 @@
+import type { Move } from "../../src/control/moves.ts";
 import { assertNever } from "../../src/kernel/assert.ts";
 import type { Rng } from "../../src/kernel/rng.ts";
 import type { SimCluster } from "./cluster.ts";
@@ -8,6 +9,7 @@ import { emptyBetweenCuts, emptyDirectory } from "./emptied.ts";
 import { HolderTrouble } from "./holder-faults.ts";
 import { EVERYONE } from "./links.ts";
 import type { Fault, Plan } from "./plan.ts";
+import { QuotaTrouble } from "./quota-faults.ts";
 import type { Replicas } from "./replicas.ts";
 import { pick } from "./workload.ts";
 
@@ -39,6 +41,20 @@ const TOLD_OTHERWISE: ReadonlySet<Fault> = new Set([
   "holders",
 ]);
 
+/** These can be aimed at a moment of a move, also while the same fault goes on elsewhere. */
+const AIMED: readonly Fault[] = [
+  "cut",
+  "one-way",
+  "reset",
+  "crash",
+  "crash-in-commit",
+  "restart",
+  "stall",
+  "rollback",
+  "fsync",
+  "emptied-shard",
+];
+
 const ON_FILES = {
   rollback: "rollBack",
   damage: "damage",
@@ -65,6 +81,9 @@ export class Trouble {
   #wrongClockOf: string | null = null;
   #wrongClock: Promise<void> | null = null;
   readonly #departures: Departures;
+  readonly #quota: QuotaTrouble;
+  #faults: Plan["faults"] = new Map();
+  #lostMover: Promise<void> | null = null;
   #isOver = false;
 
   constructor(cluster: SimCluster, replicas: Replicas, rng: Rng) {
@@ -74,12 +93,29 @@ export class Trouble {
     this.#departures = new Departures(cluster, replicas, rng);
     this.#disks = new DiskTrouble(cluster, replicas, rng);
     this.#holders = new HolderTrouble(cluster, replicas, rng);
+    this.#quota = new QuotaTrouble(cluster, rng);
     for (const { ledger } of replicas.all) ledger.onCommitting = (node) => this.#onCommitting(node);
   }
 
-  start({ faults, historyMs, pace }: Plan): void {
+  start({ faults, historyMs, pace, moves }: Plan): void {
+    this.#faults = faults;
+    if (moves && faults.has("rollback")) for (const name of this.#cluster.names) this.#disks.takeImages(name);
     this.#awayMs = AWAY_HISTORIES * historyMs + AWAY_HEARTBEATS * pace.heartbeatMs;
     for (const [fault, everyMs] of faults) void this.#repeat(fault, everyMs);
+  }
+
+  /** Lets one of the seed's faults happen now, at this node or at any. */
+  async aim(name: string | null): Promise<void> {
+    const faults = AIMED.filter((fault) => this.#faults.has(fault));
+    const at = name !== null && this.#cluster.names.includes(name) ? name : undefined;
+    if (faults.length > 0 && !this.#isOver) await this.#strike(pick(faults, this.#rng), at);
+  }
+
+  /** True if this move will lose a mover. */
+  loseMover(move: Move): boolean {
+    const lost = this.#faults.has("holders") && !this.#isOver && this.#holders.loseMover(move);
+    if (lost) this.#lostMover = lost;
+    return Boolean(lost);
   }
 
   /** No more trouble from now on, once who is away is back: the network is sound, and nobody is killed any more. Resolves when
@@ -89,6 +125,7 @@ export class Trouble {
     await this.#away;
     await this.#wrongClock;
     await this.#step;
+    await this.#lostMover;
     this.#armed.clear();
     for (const { node } of this.#cluster.members.values()) {
       node?.disk.spareNextCommit(); // what was armed would fail in the final reads
@@ -111,6 +148,11 @@ export class Trouble {
     await this.#cluster.until(() => ![...members.values()].some(({ node }) => node?.stalled), 60_000, "all stalls end");
   }
 
+  /** To be called when all nodes are up again: takes back the settings that faults have changed. */
+  undo(withinMs: number): Promise<void> {
+    return this.#quota.end(withinMs);
+  }
+
   /** May this node stop by itself: has its disk failed a commit of this process, because it was told to? Asked of the disk:
    *  one can be told to fail again when it has done so already, but its node has not heard of that yet. */
   mayStop(name: string): boolean {
@@ -131,8 +173,7 @@ export class Trouble {
     }
   }
 
-  async #strike(fault: Fault): Promise<void> {
-    const name = pick(this.#cluster.names, this.#rng);
+  async #strike(fault: Fault, name = pick(this.#cluster.names, this.#rng)): Promise<void> {
     if (!TOLD_OTHERWISE.has(fault)) this.#cluster.kernel.note("fault", fault, fault === "noise" ? undefined : name);
     switch (fault) {
       case "noise":
@@ -173,6 +214,11 @@ export class Trouble {
       case "absent-holder":
         this.#step = fault === "holders" ? this.#holders.strike(name) : this.#holders.replaceWhileAbsent(name);
         return this.#step;
+      case "copies":
+        // The cluster refuses a drain that would leave a region with fewer nodes than copies.
+        return this.#faults.has("leave") ? undefined : this.#holders.changeCopies(name);
+      case "quota":
+        return this.#quota.strike(name);
       case "clock":
         this.#cluster.member(name).node?.clock.jump(this.#rng.below(20_000) - 10_000);
         return;

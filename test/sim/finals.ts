@@ -26,7 +26,7 @@ export class Finals {
 
   /** Of one moment: what has ended may be removed in between. Nodes that don't hold a shard must show the same as its holders. */
   async of(replica: SimReplica): Promise<FinalNode[]> {
-    const names = replica.isShard ? this.#replicas.serving(BUCKET) : this.#cluster.names;
+    const names = this.#replicas.servingIn(replica.shard.home);
     for (let triesLeft = TRIES; ; triesLeft--) {
       const finals = await Promise.all(names.map((name) => this.#at(replica, name)));
       if (triesLeft === 0 || new Set(finals.map(({ digest }) => digest)).size === 1) return finals;
@@ -39,7 +39,7 @@ export class Finals {
     const isHere = (key: RowKey): boolean => this.#replicas.of(key) === replica;
     const holder = present(replica.at(name) ?? replica.at(replica.nodes[0] ?? ""), `${replica.shard.name} is held`);
     const sync = replica.isShard ? syncOf(holder.status()) : ((await get("/cluster/sync/status")) as Sync);
-    const isListed = replica.isShard === this.#replicas.isInHome(BUCKET);
+    const isListed = replica.shard.home === this.#replicas.homeOf(BUCKET);
     const { items } = (isListed ? await get(`/v1/kv/${BUCKET}?values&limit=1000`) : { items: [] }) as {
       items: { key: string; value: unknown; conflict?: string }[];
     };

@@ -1,11 +1,11 @@
 import type { Step } from "../../src/control/holder-commands.ts";
 import type { Holders } from "../../src/control/homes.ts";
-import { InputError } from "../../src/kernel/assert.ts";
+import type { Move } from "../../src/control/moves.ts";
 import { type Rng, shuffle } from "../../src/kernel/rng.ts";
 import { holdersOf } from "../../src/placement/map.ts";
-import { OutcomeUnknown } from "../../src/plane/api.ts";
 import type { SimCluster } from "./cluster.ts";
 import { hasDamage } from "./disk-faults.ts";
+import { newestState, proposeAt, sendJson } from "./homes.ts";
 import type { Replicas, SimReplica } from "./replicas.ts";
 import { pick } from "./workload.ts";
 
@@ -14,6 +14,9 @@ const AGREE_MS = 3_000;
  *  holders that gossip reports as alive. */
 const BEHIND_MS = 2_000;
 const APART_MS = 18_000;
+/** So long a mover writes what no other holder gets, and so long these writes are still away after the mover was given up. */
+const MOVER_ALONE_MS = 1_500;
+const MOVER_GONE_MS = 4_000;
 
 /** Lets holders come and go at random, whatever the home's settings ask for: the rules must hold for any steward. */
 export class HolderTrouble {
@@ -59,6 +62,40 @@ export class HolderTrouble {
     for (const other of [...holds, node]) if (other !== absent) kernel.heal(absent, other);
   }
 
+  /** Cuts the first mover of a shard off from the other holders, and gives it up a little later. The coordinator reaches all of them,
+   *  so the next mover goes on while the entries of the first are still to come. Null if the new home has no such shard. */
+  loseMover({ to, coordinator }: Move): Promise<void> | null {
+    const { kernel } = this.#cluster;
+    for (const replica of coordinator === null ? [] : this.#replicas.shardsOf(to)) {
+      const holds = holdersOf(newestState(this.#cluster), replica.shard)?.holds ?? [];
+      const [mover, ...others] = holds;
+      if (!coordinator || !mover || others.length === 0 || holds.includes(coordinator) || hasDamage(replica)) continue;
+      for (const other of others) kernel.cut(mover, other);
+      return kernel.sleep(MOVER_ALONE_MS).then(async () => {
+        replica.ledger.disks.givenUp.add(mover);
+        const step = { step: "give-up", shard: replica.shard.number, node: mover } as const;
+        if (!hasDamage(replica)) void this.#propose(coordinator, step);
+        await kernel.sleep(MOVER_GONE_MS);
+        for (const other of others) kernel.heal(mover, other);
+      });
+    }
+    return null;
+  }
+
+  /** Asks for other numbers of copies in the regions of a home. */
+  async changeCopies(name: string): Promise<void> {
+    const { homes, shards } = this.#replicas;
+    if (homes.size === 0 || shards.some((replica) => hasDamage(replica))) return;
+    const [home, plan] = pick([...homes], this.#rng);
+    const copiesIn = (region: string): number | "all" => {
+      const nodes = this.#cluster.names.filter((node) => this.#cluster.member(node).spec.region === region);
+      return this.#rng.below(nodes.length + 1) || "all";
+    };
+    const regions = Object.fromEntries(Object.keys(plan.regions).map((region) => [region, copiesIn(region)]));
+    const asked = sendJson(this.#cluster, name, "PUT", `/cluster/homes/${home}`, { regions }).catch(() => null);
+    await Promise.race([asked, this.#cluster.kernel.sleep(AGREE_MS)]);
+  }
+
   #draw(replica: SimReplica, { holds, change }: Holders): Step | null {
     const [shard, percent] = [replica.shard.number, this.#rng.below(100)];
     const others = this.#cluster.names.filter((node) => !holds.includes(node));
@@ -97,11 +134,6 @@ export class HolderTrouble {
     const { kernel } = this.#cluster;
     kernel.note("fault", JSON.stringify(step), name);
     const wish = { kind: "change-holders", by: "tester", reason: null, ifVersion: null } as const;
-    const proposed = this.#cluster.member(name).running?.plane.propose({ ...wish, steps: [step] }, AGREE_MS);
-    const ended = proposed?.catch((error: unknown) => {
-      if (!(error instanceof InputError || error instanceof OutcomeUnknown)) throw error;
-    });
-    // The promises of a process that is killed never resolve.
-    await Promise.race([ended, kernel.sleep(AGREE_MS)]);
+    await proposeAt(this.#cluster, name, { ...wish, steps: [step] }, AGREE_MS);
   }
 }

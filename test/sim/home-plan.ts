@@ -5,14 +5,15 @@ import type { PromiseName } from "./customers.ts";
 import { BUCKET, pick } from "./workload.ts";
 
 // What a seed decides about its home. Homes have a chance of their own, so a seed without a home draws nothing for them.
-// All customers and all faults stay on with a home. Runs leave out what changes the homes themselves: the one home is made before
-// the first write, its settings stay, and no bucket moves. SQL is not judged for whole batches there, nor readers of changes for a
+// All customers and all faults stay on with a home. Homes are made before the first write, and keep their regions. Half of these
+// runs have moves (move-plan.ts). SQL is not judged for whole batches there, nor readers of changes for a
 // holder that is behind.
 
 export const HOME = "home";
 
-/** Trouble that only a cluster with a home can have. No seed draws `absent-holder`, because it makes a run twice as long. */
-export const HOME_FAULTS = ["holders", "emptied-shard", "absent-holder"] as const;
+/** Trouble that only a cluster with a home can have. No seed draws `absent-holder`, because it makes a run twice as long, and only seeds with moves draw
+ *  `copies` and `quota`. */
+export const HOME_FAULTS = ["holders", "emptied-shard", "absent-holder", "copies", "quota"] as const;
 
 /** As `PUT /cluster/homes/{name}` takes them. */
 export interface HomePlan {
@@ -27,6 +28,8 @@ export interface HomePlan {
 export interface HomeOutline {
   readonly nodes: number;
   readonly regions: number;
+  /** Drawn later if absent. */
+  readonly shards?: number;
   readonly faults: readonly (typeof HOME_FAULTS)[number][];
   readonly buckets: readonly string[];
 }
@@ -40,14 +43,14 @@ export function drawOutline(seed: number, hasHome: boolean | undefined): HomeOut
   return {
     nodes: pick([3, 3, 3, 4, 4, 4, 4, 5], rng),
     regions: pick([1, 2, 2, 3], rng),
-    faults: HOME_FAULTS.filter((fault) => fault !== "absent-holder" && rng.below(6) < (fault === "holders" ? 4 : 1)),
+    faults: (["holders", "emptied-shard"] as const).filter((fault) => rng.below(6) < (fault === "holders" ? 4 : 1)),
     buckets: rng.below(5) === 0 ? [BUCKET] : [BUCKET, PROMISED],
   };
 }
 
 export function drawHome(
   seed: number,
-  { buckets }: HomeOutline,
+  { buckets, shards: wanted }: HomeOutline,
   nodes: readonly NodeSpec[],
   promises: readonly PromiseName[],
 ): HomePlan {
@@ -63,5 +66,5 @@ export function drawHome(
   const [shards, isRefused, isTogether] = [pick([1, 1, 2, 2, 4], rng), rng.below(4) === 0, rng.below(4) === 0];
   // The accounts of atomic transfers are alike up to this character.
   const together = isTogether || promises.includes("transfers") ? "-" : null;
-  return { buckets, regions, shards, outside: isRefused ? "refuse" : "send-on", together };
+  return { buckets, regions, shards: wanted ?? shards, outside: isRefused ? "refuse" : "send-on", together };
 }

@@ -1,10 +1,11 @@
 import type { RunningNode } from "../../src/node.ts";
 import type { HeldShard } from "../../src/placement/holding/held-shard.ts";
+import { EVERYWHERE, type Shard } from "../../src/placement/map.ts";
+import type { RowKey } from "../../src/storage/store.ts";
 import type { Violations } from "./checkers/history.ts";
 import { type Holder, HoldersCheck } from "./checkers/holders.ts";
 import { Wall } from "./checkers/wall.ts";
 import type { SimCluster } from "./cluster.ts";
-import { HOME, type HomePlan } from "./home-plan.ts";
 import { newestState } from "./homes.ts";
 import type { DiskObserver } from "./observed.ts";
 import type { Replicas, SimReplica } from "./replicas.ts";
@@ -12,6 +13,9 @@ import { KINDS } from "./workload.ts";
 
 /** The keys of clients, and their values, which are tags such as `c1.17`. */
 const MARKER = new RegExp(`\\b(?:(?:${KINDS.join("|")})-\\d|c\\d+\\.\\d+)\\b`);
+
+/** Each node may have the keys and values of a bucket that lives everywhere for a while. */
+const NO_MARKER = /(?!)/;
 
 /** Connects the checkers of a home to the disks, logs and links of a run's nodes. */
 export class HomeWatch {
@@ -27,7 +31,11 @@ export class HomeWatch {
     this.#nowMs = nowMs;
     const isInside = (node: string): boolean => replicas.isInside(node);
     const refuses = replicas.home?.outside === "refuse";
-    this.wall = new Wall({ isInside, shardOf: (key) => replicas.of(key).shard, marker: MARKER, refuses }, violations);
+    const { moves } = replicas;
+    const shardOf = (key: RowKey, home: string): Shard =>
+      (replicas.mayMove(key.bucket) && moves?.among.includes(home) ? replicas.in(home, key) : replicas.of(key)).shard;
+    const marker = moves?.among.includes(EVERYWHERE.home) ? NO_MARKER : MARKER;
+    this.wall = new Wall({ isInside, shardOf, marker, refuses }, violations);
     for (const replica of replicas.all) {
       const { shard, ledger, folder, isShard } = replica;
       const holderAt = (node: string): Holder | undefined => this.#holderAt(node, shard.name);
@@ -65,7 +73,7 @@ export class HomeWatch {
       const { shard, replica } = held;
       this.#held.set(`${node} ${shard.name}`, held);
       const tell = (): void =>
-        this.#replicas.shards[shard.index]?.ledger.disks.heldBy(
+        this.#replicas.all[shard.number]?.ledger.disks.heldBy(
           replica.owners.all.map(({ id }) => id),
           this.#nowMs(),
         );
@@ -92,18 +100,16 @@ export class HomeWatch {
   }
 }
 
-/** Has each shard as many holders in each region as the home asks for, or as there are nodes? */
-export function hasItsCopies(cluster: SimCluster, { regions }: HomePlan): boolean {
+/** Has each shard as many holders in each region as its home asks for, or as there are nodes? */
+export function haveTheirCopies(cluster: SimCluster): boolean {
   const inRegion = (nodes: readonly string[], region: string): number =>
     nodes.filter((node) => cluster.member(node).spec.region === region).length;
-  const isAsAsked = (holds: readonly string[]): boolean =>
-    Object.entries(regions).every(([region, copies]) => {
+  return [...newestState(cluster).homes.values()].every(({ regions, holders }) =>
+    regions.every(({ region, copies }) => {
       const nodes = inRegion(cluster.names, region);
-      return inRegion(holds, region) === Math.min(nodes, copies === "all" ? nodes : copies);
-    });
-  return (
-    newestState(cluster)
-      .homes.get(HOME)
-      ?.holders.every(({ holds }) => isAsAsked(holds)) ?? false
+      return holders.every(
+        ({ holds }) => inRegion(holds, region) === Math.min(nodes, copies === "all" ? nodes : copies),
+      );
+    }),
   );
 }

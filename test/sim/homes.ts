@@ -1,10 +1,11 @@
 import type { Step } from "../../src/control/holder-commands.ts";
 import { type Holders, nodesOf } from "../../src/control/homes.ts";
 import type { ControlState } from "../../src/control/state.ts";
-import { present } from "../../src/kernel/assert.ts";
+import { InputError, present } from "../../src/kernel/assert.ts";
 import type { RunningNode } from "../../src/node.ts";
 import type { HeldShard } from "../../src/placement/holding/held-shard.ts";
 import { allShards, holdersOf, type Shard } from "../../src/placement/map.ts";
+import { OutcomeUnknown, type Wish } from "../../src/plane/api.ts";
 import type { NodeSpec, SimCluster } from "./cluster.ts";
 import type { ClientResponse } from "./http.ts";
 
@@ -66,6 +67,16 @@ export async function setHome(c: SimCluster, home: string, settings: unknown): P
   const text = await response.text();
   if (response.status !== 200) throw new Error(`PUT /cluster/homes/${home}: ${response.status} ${text}`);
   await settled(c);
+}
+
+/** The wish may be refused, or agreed long after its time. */
+export async function proposeAt(cluster: SimCluster, name: string, wish: Wish, withinMs: number): Promise<void> {
+  const proposed = cluster.member(name).running?.plane.propose(wish, withinMs);
+  const ended = proposed?.catch((error: unknown) => {
+    if (!(error instanceof InputError || error instanceof OutcomeUnknown)) throw error;
+  });
+  // The promises of a process that is killed never resolve.
+  await Promise.race([ended, cluster.kernel.sleep(withinMs)]);
 }
 
 /** Begins changes of holders, as the steward does. The steward is paused first, or it would undo them. */

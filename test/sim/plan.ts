@@ -7,9 +7,10 @@ import type { NodeSpec } from "./cluster.ts";
 import { THREE_REGIONS } from "./cluster.ts";
 import { PROMISES, type PromiseName } from "./customers.ts";
 import { drawHome, drawOutline, type HOME_FAULTS, type HomePlan } from "./home-plan.ts";
+import { drawMoveOutline, drawMoves, type MoveOutline, type MovePlan } from "./move-plan.ts";
 import { drawNear } from "./near-limits.ts";
 import type { HotKey, Near } from "./workload.ts";
-import { drawKeys } from "./workload.ts";
+import { drawKeys, pick } from "./workload.ts";
 
 /** Kinds of trouble. Each seed switches on a random subset with random strengths: some bugs show only where others
  *  don't get in the way (swarm testing, Groce et al. 2012). */
@@ -67,6 +68,8 @@ export interface Plan {
   readonly promises: readonly PromiseName[];
   /** Null: all data lives on every node. */
   readonly home: HomePlan | null;
+  /** Null: each bucket stays where it is. */
+  readonly moves: MovePlan | null;
 }
 
 /** Clients come in waves: a few hundred requests spread evenly over ten minutes would hardly ever meet. */
@@ -103,6 +106,8 @@ export interface PlanOptions {
   readonly promises?: readonly PromiseName[];
   /** Half of the seeds have a home, unless told. */
   readonly homes?: boolean;
+  /** In half of the seeds with a home the clients' bucket moves, unless told. True gives each seed a home. */
+  readonly moves?: boolean;
   /** Ends the busy time early, all before being as without it: where a failure is cut short. */
   readonly untilMs?: number;
 }
@@ -128,27 +133,35 @@ const AWAY_TIMES = 8;
 const HOLDERS_MORE = 2;
 /** Each shard has links of its own, so a second with a home costs more. */
 const BUSY_WITH_HOME = 0.6;
+const BUSY_WITH_MOVES = 0.33;
+const BRIEF_PACE: Pace = { heartbeatMs: 2_000, syncIntervalMs: 4_000, gossip: "geo" };
 const isAway = (fault: Fault): boolean => fault === "away";
 
 export function drawPlan(options: PlanOptions): Plan {
   const rng = seededRng(options.seed);
-  const outline = drawOutline(options.seed, options.homes);
+  const ofHome = drawOutline(options.seed, options.moves || options.homes);
+  const ofMoves = ofHome && drawMoveOutline(options.seed, ofHome, options.moves);
+  const outline = ofMoves ?? ofHome;
   const nodes = drawNodes(rng, { ...outline, ...options });
   // Drawn in any case: to ask for what a seed draws anyway changes nothing.
   const small = options.small ?? false;
   const drawnBusyMs = small ? 12_000 + rng.below(20_000) : 600_000 + rng.below(60_000);
-  const busyMs = options.busyMs ?? Math.round(drawnBusyMs * (outline ? BUSY_WITH_HOME : 1));
-  const [strained, ...strain] = (small && strainOf(options)) || [];
-  const promises = options.promises ?? (strained ? [strained] : small ? drawPromises(options.seed) : []);
+  const isBrief = small && ofMoves !== null;
+  const busyMs = options.busyMs ?? Math.round(drawnBusyMs * (isBrief ? BUSY_WITH_MOVES : outline ? BUSY_WITH_HOME : 1));
+  const [strained, ...strain] = (small && !ofMoves && strainOf(options)) || [];
+  const drawnPromises = strained ? [strained] : small ? drawPromises(options.seed, ofMoves) : [];
+  const promises = options.promises ?? drawnPromises;
   const drawnFaults = shuffle([...FAULTS], rng).slice(0, rng.below(6));
-  const chosen = options.faults ?? [...(strained ? strain : drawnFaults), ...(outline?.faults ?? [])];
+  const usual = ofMoves ? [...ofMoves.strains, ...drawnFaults.slice(0, 1)] : strained ? strain : drawnFaults;
+  const chosen = options.faults ?? [...new Set([...usual, ...(outline?.faults ?? [])])];
   const drawnClients = 2 + rng.below(3);
   const clients = Array.from({ length: options.clients ?? drawnClients }, (_, i) => ({
     home: (nodes[i % nodes.length] as NodeSpec).name,
     habits: drawHabits(rng),
   }));
-  const pace = drawPace(rng, small, nodes.length);
+  const pace = isBrief ? BRIEF_PACE : drawPace(rng, small, nodes.length);
   const { near, keys } = chosen.includes("limits") ? drawNear(rng) : { near: null, keys: [] };
+  const home = outline && drawHome(options.seed, outline, nodes, promises);
   return {
     seed: options.seed,
     small,
@@ -161,19 +174,22 @@ export function drawPlan(options: PlanOptions): Plan {
     faults: new Map(
       chosen.map((fault) => [
         fault,
-        busyMs / (isAway(fault) ? AWAY_TIMES : 1 + rng.below(8)) / (fault === "holders" ? HOLDERS_MORE : 1),
+        busyMs /
+          (isAway(fault) ? AWAY_TIMES : 1 + rng.below(isBrief ? 3 : 8)) /
+          (fault === "holders" ? HOLDERS_MORE : 1),
       ]),
     ),
     // Few and small: what else costs is to hash and save what is empty. Now and then the real one.
-    layout: rng.below(40) === 0 ? LAYOUT : { partitionBits: rng.below(4), leafBits: 1 + rng.below(4) },
+    layout: rng.below(isBrief ? 200 : 40) === 0 ? LAYOUT : { partitionBits: rng.below(4), leafBits: 1 + rng.below(4) },
     pace,
-    observeEveryMs: small ? 4_000 : 15_000,
-    historyMs: drawHistoryMs(rng, small, chosen.some(isAway)),
+    observeEveryMs: isBrief ? 1_000 : small ? 4_000 : 15_000,
+    historyMs: drawHistoryMs(rng, small, chosen.some(isAway), isBrief ? 13 : 5),
     queuedWrites: rng.below(4) === 0 ? 3 : 1_000,
     cacheBytes: rng.below(3) === 0 ? 1 : 2 ** 20,
     isSecured: options.secured ?? options.seed % 5 === 0,
     promises,
-    home: outline && drawHome(options.seed, outline, nodes, promises),
+    home,
+    moves: ofMoves && home && drawMoves(ofMoves, home),
   };
 }
 
@@ -184,14 +200,16 @@ function strainOf({ seed, promises, faults }: PlanOptions): (typeof STRAINS)[num
 
 /** Half of them, each time others: all at once cost three times as much, and hide each other's violations. Long runs have only those that are
  *  named: with these they take minutes, and gigabytes. */
-function drawPromises(seed: number): readonly PromiseName[] {
+function drawPromises(seed: number, moves: MoveOutline | null): readonly PromiseName[] {
   const rng = seededRng(seed + 0x9a17);
+  if (moves) return moves.hasCustomers ? [pick(PROMISES, rng)] : [];
   return PROMISES.filter(() => rng.below(2) === 0);
 }
 
-/** Short enough for a region to be away for longer, where one is to be. */
-function drawHistoryMs(rng: Rng, small: boolean, isShort: boolean): number {
-  const isLong = rng.below(5) < 3 && !isShort;
+/** Short enough for a region to be away for longer, where one is to be.
+ *  @param twoIn of so many other seeds two have a short history */
+function drawHistoryMs(rng: Rng, small: boolean, isShort: boolean, twoIn: number): number {
+  const isLong = rng.below(twoIn) < twoIn - 2 && !isShort;
   const shortMs = 2_000 + rng.below(isShort ? 3_000 : 8_000);
   return isLong ? LONG_HISTORY_MS : shortMs * (small ? 1 : 4);
 }

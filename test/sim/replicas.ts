@@ -3,13 +3,17 @@ import { EVERYWHERE, type Hashing, type Shard, shardAt, shardIn } from "../../sr
 import type { Replica } from "../../src/replication/replica.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
 import type { RowKey } from "../../src/storage/store.ts";
-import type { Violations } from "./checkers/history.ts";
+import { CARRIED, Origins } from "./checkers/carried.ts";
+import type { Written } from "./checkers/disk-state.ts";
+import { keyId, type Seen, type Violations } from "./checkers/history.ts";
 import { Ledger } from "./checkers/ledger.ts";
 import type { SimCluster } from "./cluster.ts";
 import { HOME, type HomePlan } from "./home-plan.ts";
 import { heldAt } from "./homes.ts";
+import { type MovePlan, WIDE } from "./move-plan.ts";
 import { DATA_DIR, SHARDS_DIR } from "./observed.ts";
 import type { Plan } from "./plan.ts";
+import { BUCKET } from "./workload.ts";
 
 /** A shard has at most this many bits for its leaves. */
 const SHARD_LEAF_BITS = 8;
@@ -52,35 +56,105 @@ export class SimReplica {
 /** All replicas of a run. The checkers judge each by itself. */
 export class Replicas {
   readonly everywhere: SimReplica;
+  /** Of all homes, in the order of their numbers. */
   readonly shards: readonly SimReplica[];
   readonly all: readonly SimReplica[];
+  /** The first home. A second one has the same regions, and treats nodes outside alike. */
   readonly home: HomePlan | null;
+  readonly homes: ReadonlyMap<string, HomePlan>;
+  readonly moves: MovePlan | null;
+  readonly origins: Origins = new Origins();
+  readonly #movedTo = new Map<string, string>();
   readonly #cluster: () => SimCluster;
   #hashing: Hashing | undefined;
 
   /** @param cluster is asked only later, because a cluster is made with its observers */
-  constructor(cluster: () => SimCluster, violations: Violations, { layout, home }: Pick<Plan, "layout" | "home">) {
+  constructor(
+    cluster: () => SimCluster,
+    violations: Violations,
+    { layout, home, moves = null }: Pick<Plan, "layout" | "home"> & Partial<Pick<Plan, "moves">>,
+  ) {
     const nowMs = (): number => cluster().kernel.nowMs;
     const ofShard = { ...layout, leafBits: Math.min(layout.leafBits, SHARD_LEAF_BITS) };
     this.#cluster = cluster;
     this.home = home;
+    this.moves = moves;
+    this.homes = new Map([
+      ...(home ? [[HOME, home] as const] : []),
+      ...(moves?.wide ? [[WIDE, moves.wide] as const] : []),
+    ]);
     this.everywhere = new SimReplica(cluster, EVERYWHERE, new Ledger(violations, nowMs, layout));
-    this.shards = Array.from({ length: home?.shards ?? 0 }, (_, index) => {
-      return new SimReplica(cluster, shardAt({ home: HOME, first: 1 }, index), new Ledger(violations, nowMs, ofShard));
-    });
+    this.shards = [...this.homes].flatMap(([name, { shards }]) =>
+      Array.from({ length: shards }, (_, index) => {
+        const shard = shardAt({ home: name, first: name === HOME ? 1 : 1 + (home?.shards ?? 0) }, index);
+        return new SimReplica(cluster, shard, new Ledger(violations, nowMs, ofShard));
+      }),
+    );
     this.all = [this.everywhere, ...this.shards];
+    for (const { ledger } of moves ? this.all : [])
+      ledger.tagOf = (entry) => (this.mayMove(entry.bucket) ? this.origins.tagOf(entry) : (entry.stamp.reason ?? ""));
+  }
+
+  mayMove(bucket: string): boolean {
+    return this.moves !== null && bucket === BUCKET;
+  }
+
+  moved(bucket: string, to: string): void {
+    this.#movedTo.set(bucket, to);
+  }
+
+  /** Where the bucket lives now. */
+  homeOf(bucket: string): string {
+    return this.#movedTo.get(bucket) ?? (this.home?.buckets.includes(bucket) ? HOME : EVERYWHERE.home);
   }
 
   isInHome(bucket: string): boolean {
-    return this.home?.buckets.includes(bucket) ?? false;
+    return this.homeOf(bucket) !== EVERYWHERE.home;
   }
 
   of(key: RowKey): SimReplica {
-    if (!this.home || !this.isInHome(key.bucket)) return this.everywhere;
+    return this.in(this.homeOf(key.bucket), key);
+  }
+
+  /** The replica that has this key while its bucket lives in this home. */
+  in(name: string, key: RowKey): SimReplica {
+    const plan = this.homes.get(name);
+    if (!plan) return this.everywhere;
     const cluster = this.#cluster();
     this.#hashing ??= { sha256: cluster.sha256, salt: cluster.config(cluster.names[0] ?? "").cluster.salt };
-    const home = { ...this.home, buckets: [], regions: [], holders: [], home: HOME, first: 1, version: 0 };
-    return present(this.shards[shardIn(home, this.#hashing, key).index], "the home has this shard");
+    const home = { ...plan, buckets: [], regions: [], holders: [], home: name, first: 1, version: 0 };
+    return present(this.shardsOf(name)[shardIn(home, this.#hashing, key).index], "the home has this shard");
+  }
+
+  shardsOf(home: string): SimReplica[] {
+    return this.all.filter(({ shard }) => shard.home === home);
+  }
+
+  /** The replica that gave this answer. Undefined if the bucket may move and the answer had no context. */
+  answering({ key, firstShard }: Seen): SimReplica | undefined {
+    if (!this.mayMove(key.bucket)) return this.of(key);
+    const first = firstShard === undefined ? undefined : this.all[firstShard];
+    return first && this.in(first.shard.home, key);
+  }
+
+  /** All keys of a bucket that were ever written. */
+  keysOf(bucket: string): RowKey[] {
+    const written = this.all.flatMap(({ ledger }) => [...ledger.byKey.values()].flatMap(([write]) => write?.key ?? []));
+    return [...new Map(written.filter((key) => key.bucket === bucket).map((key) => [keyId(key), key])).values()];
+  }
+
+  /** Null if no disk has a value of the bucket outside the bucket's home. */
+  whyStrays(bucket: string): string | null {
+    for (const { shard, ledger, nodes } of this.all.filter(({ shard }) => shard.home !== this.homeOf(bucket)))
+      for (const node of nodes)
+        for (const [id, { cells }] of ledger.disk(node).rows)
+          if (cells.size > 0 && id.startsWith(`${bucket}/`)) return `${node} still has ${id} in ${shard.name}`;
+    return null;
+  }
+
+  /** Has any replica lost a write of this key? */
+  hasLost(key: RowKey): boolean {
+    return this.all.some(({ ledger }) => ledger.byKey.get(keyId(key))?.some(({ lost }) => lost));
   }
 
   isInside(node: string): boolean {
@@ -89,15 +163,21 @@ export class Replicas {
 
   /** The members that answer for a bucket. */
   serving(bucket: string): string[] {
-    const { names } = this.#cluster();
-    return this.home?.outside === "refuse" && this.isInHome(bucket)
-      ? names.filter((name) => this.isInside(name))
-      : names;
+    return this.servingIn(this.homeOf(bucket));
   }
 
-  /** Was each write with this reason on disks only that have lost it since? */
+  servingIn(home: string): string[] {
+    const { names } = this.#cluster();
+    return this.homes.get(home)?.outside === "refuse" ? names.filter((name) => this.isInside(name)) : names;
+  }
+
+  /** Was each write with this reason on disks only that have lost it since? A write is also lost with an entry that has
+   *  carried its record later. */
   isLost(tag: string): boolean {
     const writes = this.all.flatMap(({ ledger }) => ledger.byTag.get(tag) ?? []);
-    return writes.length > 0 && writes.every(({ lost }) => lost);
+    const carried = this.all.flatMap(({ ledger }) => ledger.byTag.get(CARRIED) ?? []).filter(({ lost }) => lost);
+    const isLost = ({ lost, key, atMs }: Written): boolean =>
+      lost || carried.some((later) => later.atMs > atMs && keyId(later.key) === keyId(key));
+    return writes.length > 0 && writes.every(isLost);
   }
 }

@@ -128,7 +128,9 @@ export class RunTables {
   async #checkAt(node: FinalNode, table: KeptTable, violations: Violations): Promise<void> {
     const range = { bucket: table.declaration.bucket, prefix: "", limit: 1_000, maxBytes: 2 ** 30 };
     const replicas = this.#replicas.isInHome(range.bucket)
-      ? this.#replicas.shards.flatMap((shard) => shard.at(shard.nodes[0] ?? "") ?? [])
+      ? this.#replicas
+          .shardsOf(this.#replicas.homeOf(range.bucket))
+          .flatMap((shard) => shard.at(shard.nodes[0] ?? "") ?? [])
       : [this.#cluster.replica(node.name)];
     const pages = await Promise.all(replicas.map((replica) => replica.scan(range)));
     const scanned = new Map(pages.flatMap(({ rows }) => rows).map((row) => [row.key, row]));

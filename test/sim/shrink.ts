@@ -50,7 +50,7 @@ type Pinned = PlanOptions & {
 /** Asks for what the seed draws anyway: the same run, of which single parts can now be taken away. */
 export function pin(
   options: PlanOptions,
-  { nodes, clients, faults, busyMs, isSecured, promises, home }: Outcome["plan"],
+  { nodes, clients, faults, busyMs, isSecured, promises, home, moves }: Outcome["plan"],
 ): Pinned {
   const untilMs = Math.ceil(busyMs);
   const drawn = {
@@ -60,6 +60,7 @@ export function pin(
     secured: isSecured,
     promises,
     homes: home !== null,
+    moves: moves !== null,
   };
   return { ...options, ...drawn, untilMs };
 }
@@ -172,7 +173,7 @@ class Search<T extends Outcome> {
 
 /** Gives a run with these options. */
 export function commandOf({ seed, small, ...options }: PlanOptions): string {
-  const { nodes, regions, clients, faults, busyMs, secured, promises, homes, untilMs } = options;
+  const { nodes, regions, clients, faults, busyMs, secured, promises, homes, moves, untilMs } = options;
   const flags = {
     seed,
     nodes,
@@ -183,6 +184,7 @@ export function commandOf({ seed, small, ...options }: PlanOptions): string {
     secured: secured === undefined ? undefined : secured ? "yes" : "no",
     promises: promises && (promises.join(",") || "none"),
     homes: homes === undefined ? undefined : homes ? "yes" : "no",
+    moves: moves === undefined ? undefined : moves ? "yes" : "no",
     "until-ms": untilMs,
   };
   const given = Object.entries(flags).flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]));

@@ -4,37 +4,30 @@ import "../../src/documents/yjs.ts";
 import { Tokens } from "../../src/http/call/tokens.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import type { ControlPlane } from "../../src/plane/plane.ts";
-import type { RowKey } from "../../src/storage/store.ts";
 import { BACKUPS } from "./backups.ts";
-import { checkBases, type ShownConflict } from "./checkers/bases.ts";
-import { checkDocuments } from "./checkers/documents.ts";
-import { checkFinal } from "./checkers/final.ts";
 import type { History, Violation } from "./checkers/history.ts";
-import { keyId, Violations } from "./checkers/history.ts";
+import { Violations } from "./checkers/history.ts";
 import { Observer } from "./checkers/observer.ts";
-import { historyOfShard } from "./checkers/of-replica.ts";
-import { checkPolicies } from "./checkers/policies.ts";
-import { checkReads } from "./checkers/reads.ts";
-import { checkSessions } from "./checkers/sessions.ts";
-import { checkSums, checkValues } from "./checkers/values.ts";
-import { checkWrites } from "./checkers/writes.ts";
 import { Client } from "./client.ts";
 import { SimCluster } from "./cluster.ts";
 import { PROMISED } from "./customer.ts";
 import { Customers } from "./customers.ts";
 import { Trouble } from "./faults.ts";
-import { Finals } from "./finals.ts";
-import { HOME } from "./home-plan.ts";
-import { HomeWatch, hasItsCopies } from "./home-watch.ts";
+import { HomeWatch, haveTheirCopies } from "./home-watch.ts";
 import { founded, newestState, setHome, whyNotSettled } from "./homes.ts";
 import { SEGMENT_MS_MAX } from "./links.ts";
+import { CALM_RAFT } from "./move-plan.ts";
+import { MoveWatch } from "./move-watch.ts";
+import { Operator } from "./operator.ts";
 import type { Plan, PlanOptions } from "./plan.ts";
 import { drawPlan } from "./plan.ts";
 import { Replicas, type SimReplica } from "./replicas.ts";
 import { RunTables } from "./run-tables.ts";
 import { commandOf } from "./shrink.ts";
-import { TALLY, Tally } from "./tally.ts";
+import { Tally } from "./tally.ts";
 import type { TraceEvent } from "./trace.ts";
+import { Verdict } from "./verdict.ts";
+import { BUCKET } from "./workload.ts";
 
 export interface SimResult {
   readonly seed: number;
@@ -44,6 +37,8 @@ export interface SimResult {
   readonly virtualMs: number;
   /** Requests of clients. */
   readonly operations: number;
+  /** Moves of the clients' bucket that have finished. */
+  readonly moves: number;
   readonly violations: readonly Violation[];
   /** For people: what was broken, how to replay it, the last events per node. */
   readonly report: () => string;
@@ -53,6 +48,8 @@ export interface SimResult {
 /** All nodes must be up, equal and quiet within this time after faults ended, and what it takes to notice a dead link
  *  and to pull what was missing in two rounds. */
 const SETTLE_MS = 60_000;
+/** Unless segments are lost, those that a cut has held up arrive within this time after it. */
+const HEALED_MS = 1_200;
 const BACKUP_MS = 5_000;
 const SMALL_COPIES = { partBytes: 2_000, answerBytes: 300, stepBytes: 400 };
 /** Each answer takes a round trip: a record of megabytes must not take thousands. */
@@ -84,6 +81,9 @@ class Run {
   readonly #tally: Tally;
   readonly #tables: RunTables;
   readonly #customers: Customers;
+  readonly #moves: MoveWatch;
+  readonly #operator: Operator | null;
+  readonly #verdict: Verdict;
   #hasHome = false;
 
   constructor(plan: Plan, onEvent: ((event: TraceEvent) => void) | undefined) {
@@ -98,6 +98,7 @@ class Run {
       nodes: plan.nodes,
       secured: plan.isSecured,
       observer: ledger,
+      ...(plan.moves && { raft: CALM_RAFT }),
       ...(watch && { observerOf: (folder) => watch.observerOf(folder), onLog: (line) => watch.wall.logged(line) }),
       tables: (name) => this.#tables.of(name),
       tuning: () => ({
@@ -117,9 +118,14 @@ class Run {
       }),
     });
     this.#violations.onAdd = ({ invariant, text }) => this.#cluster.kernel.note("violation", `${invariant}: ${text}`);
-    this.#cluster.onNodeStarted = (name, running) => watch?.started(name, running);
+    this.#moves = new MoveWatch(this.#replicas, this.#violations, () => this.#cluster.kernel.nowMs);
+    this.#operator = plan.moves && new Operator(this.#cluster, this.#moves, plan.moves, seededRng(plan.seed + 0x09e7));
+    this.#cluster.onNodeStarted = (name, running) => {
+      watch?.started(name, running);
+      if (plan.moves) this.#moves.started(running.plane);
+    };
     if (onEvent) this.#cluster.kernel.onEvent = onEvent;
-    this.#tally = new Tally(this.#cluster, seededRng(plan.seed + 0x7a11), 5 * plan.pace.heartbeatMs);
+    this.#tally = new Tally(this.#cluster, seededRng(plan.seed + 0x7a11), (plan.moves ? 1 : 5) * plan.pace.heartbeatMs);
     this.#tables = new RunTables(
       this.#cluster,
       this.#replicas,
@@ -133,6 +139,9 @@ class Run {
       if (isReadable && !this.#replicas.isInHome(PROMISED) && ledger.disk(node).damaged.size === 0)
         this.#customers.sawTable(node, rows);
     };
+    const [cluster, replicas, history, violations] = [this.#cluster, this.#replicas, this.#history, this.#violations];
+    const judged = { keys: plan.keys, stays: this.#moves.stays, tally: this.#tally, tables: this.#tables };
+    this.#verdict = new Verdict({ cluster, replicas, history, violations, ...judged });
     // Beside queued writes: per peer 32 frames under way and a few requests, and the node's own work.
     const queueDepth = plan.queuedWrites + 40 * plan.nodes.length;
     const bounds = { queueDepth, earlyEntries: 64 * 1_024 };
@@ -147,19 +156,7 @@ class Run {
     } catch (error) {
       this.#violations.add("runs to its end", error instanceof Error ? error.message : String(error));
     }
-    for (const replica of this.#replicas.all) {
-      const history = this.#historyOf(replica);
-      checkWrites(history, replica.ledger, this.#violations);
-      checkReads(history, replica.ledger, this.#violations);
-      // A read of any key must keep what the session has seen of this replica.
-      checkSessions(this.#historyOf(replica, true), replica.ledger, this.#violations);
-    }
-  }
-
-  #historyOf(replica: SimReplica, ofAllKeys = false): History {
-    if (!this.#plan.home) return this.#history;
-    const isHere = (key: RowKey): boolean => ofAllKeys || this.#replicas.of(key) === replica;
-    return historyOfShard(this.#history, replica.shard, replica.ledger, isHere);
+    this.#verdict.checkHistory();
   }
 
   async #body(): Promise<void> {
@@ -171,14 +168,16 @@ class Run {
       void trouble.revive(name);
     };
     const { home } = this.#plan;
-    await (home ? founded(this.#cluster).then(() => setHome(this.#cluster, HOME, home)) : this.#cluster.startAll());
+    await (home ? founded(this.#cluster) : this.#cluster.startAll());
+    for (const [name, settings] of this.#replicas.homes) await setHome(this.#cluster, name, settings);
     this.#hasHome = home !== null;
     const token = this.#plan.isSecured ? await this.#makeToken() : null;
     await this.#customers.prepare(kernel.nowMs);
     trouble.start(this.#plan);
     const untilMs = kernel.nowMs + this.#plan.busyMs;
     this.#customers.start(untilMs);
-    void this.#tables.declare(this.#plan.busyMs / 2);
+    this.#operator?.start(trouble, untilMs);
+    if (this.#plan.moves?.hasTables ?? true) void this.#tables.declare(this.#plan.busyMs / 2);
     let busy = this.#plan.clients.length + 1;
     // Of two nodes that took a request on both sides of a cut, one takes it back: not where its disk forgot that.
     const forgets = (["rollback", "emptied", "emptied-shard", "damage"] as const).some((fault) =>
@@ -191,7 +190,7 @@ class Run {
       this.#observe();
     }
     await trouble.end();
-    await this.#settle();
+    await this.#settle(trouble);
   }
 
   /** For all clients: with the rights that they need, and no more. */
@@ -211,9 +210,8 @@ class Run {
     const { keys, hours } = this.#plan;
     const config = cluster.config(cluster.names[0] ?? "");
     const parts = { sha256: cluster.sha256, salt: config.cluster.salt, clusterId: config.cluster.id };
-    const tokens = new Map(this.#replicas.all.map((one) => [one, new Tokens({ ...parts, shard: one.shard })]));
-    const tokensOf = (key?: RowKey): Tokens =>
-      tokens.get(key ? this.#replicas.of(key) : this.#replicas.everywhere) as Tokens;
+    const tokens = this.#replicas.all.map(({ shard }) => new Tokens({ ...parts, shard }));
+    const tokensOf = (firstShard: number): Tokens => tokens[firstShard] as Tokens;
     return this.#plan.clients.map(
       ({ home, habits }, i) =>
         new Client({
@@ -247,17 +245,20 @@ class Run {
     const { kernel } = this.#cluster;
     const sentMs = this.#history.writes.filter(({ outcome }) => outcome === "unknown").map((write) => write.sentMs);
     const restMs = Math.max(0, ...sentMs.map((ms) => ms + SEGMENT_MS_MAX - kernel.nowMs));
-    if (restMs > 0) await kernel.sleep(restMs);
+    const { moves, faults } = this.#plan;
+    if (restMs > 0) await kernel.sleep(moves && !faults.has("noise") ? Math.min(restMs, HEALED_MS) : restMs);
   }
 
   /** Faults are over: everything must come to rest. */
-  async #settle(): Promise<void> {
+  async #settle(trouble: Trouble): Promise<void> {
     const { names, kernel } = this.#cluster;
     for (const name of names) if (!this.#cluster.isAlive(name)) this.#cluster.start(name);
     await this.#lateRequests();
+    await trouble.undo(this.#settleMs());
     await this.#tally.end(kernel.nowMs + this.#settleMs());
     await this.#customers.end(kernel.nowMs + this.#settleMs());
     try {
+      await this.#operator?.end(3 * this.#settleMs());
       await this.#customers.quiet();
       await this.#cluster.converged(this.#settleMs(), this.#replicas.everywhere.ledger.orphans());
       // One that was emptied has its copy by now, and finds that out once it has heard from all others.
@@ -272,47 +273,33 @@ class Run {
       return;
     }
     for (const replica of this.#replicas.all) await this.#checkLogs(replica);
-    await kernel.sleep(1_000);
+    await kernel.sleep(this.#plan.moves ? 200 : 1_000);
     this.#observe();
     // Last: what was asked of the control plane may be agreed long after its client gave up.
     await this.#oneConfiguration();
     await this.#homeSettled();
-    for (const replica of this.#replicas.all) await this.#checkFinals(replica);
+    for (const replica of this.#replicas.all) await this.#verdict.checkFinals(replica, this.#settleMs());
     await this.#customers.check(this.#violations);
-    for (const replica of this.#replicas.all) for (const name of replica.nodes) this.#checkJournal(replica, name);
+    this.#verdict.checkJournals();
     await this.#watch?.searchFiles(this.#cluster);
   }
 
   async #homeSettled(): Promise<void> {
-    const { home } = this.#plan;
-    if (!home) return;
-    const isOver = (): boolean => hasItsCopies(this.#cluster, home) && whyNotSettled(this.#cluster) === null;
-    await this.#cluster.until(isOver, 3 * this.#settleMs(), "the home is settled").catch((error: Error) => {
-      const holders = JSON.stringify(newestState(this.#cluster).homes.get(HOME)?.holders);
-      throw new Error(`${error.message}: ${whyNotSettled(this.#cluster) ?? "copies are not as asked"}; ${holders}`);
-    });
-  }
-
-  async #checkFinals(replica: SimReplica): Promise<void> {
-    const [{ ledger }, violations, history] = [replica, this.#violations, this.#historyOf(replica)];
-    const isHere = (key: RowKey): boolean => this.#replicas.of(key) === replica;
-    const finals = await new Finals(this.#cluster, this.#replicas, this.#plan.keys).of(replica);
-    checkFinal(finals, ledger, violations);
-    checkValues(finals, history, ledger, violations);
-    checkDocuments(finals, history, ledger, violations);
-    checkSums(finals, history, (tag) => this.#replicas.isLost(tag), violations);
-    if (!replica.isShard) await this.#tables.check(finals, this.#settleMs(), violations);
-    if (isHere(TALLY)) this.#tally.check(finals, ledger, violations);
-    for (const key of this.#plan.keys.filter(isHere)) {
-      const reads = await Promise.all(replica.nodes.flatMap((name) => replica.at(name)?.read(key) ?? []));
-      const rows = reads.map(({ row }) => row);
-      checkPolicies(keyId(key), rows, violations);
-    }
-    const [first] = finals;
-    const shown = [...(first?.conflicts.values() ?? [])].map((id) =>
-      this.#cluster.getJson(first?.name ?? "", `/v1/conflicts/${id}`),
-    );
-    checkBases((await Promise.all(shown)) as ShownConflict[], ledger, violations);
+    if (!this.#plan.home) return;
+    await this.#operator?.end(3 * this.#settleMs());
+    const whyNot = (): string | null => {
+      if (!haveTheirCopies(this.#cluster)) return "copies are not as asked";
+      if (!this.#plan.moves) return whyNotSettled(this.#cluster);
+      const orphans = this.#replicas.everywhere.ledger.orphans();
+      const why = this.#replicas.whyStrays(BUCKET) ?? whyNotSettled(this.#cluster);
+      return why ?? this.#cluster.whyNotConverged(this.#cluster.names, orphans);
+    };
+    await this.#cluster
+      .until(() => whyNot() === null, 3 * this.#settleMs(), "the home is settled")
+      .catch((error: Error) => {
+        const holders = JSON.stringify([...newestState(this.#cluster).homes.values()].map(({ holders }) => holders));
+        throw new Error(`${error.message}: ${whyNot()}; ${holders}`);
+      });
   }
 
   /** What a conflict shows is for its policy to say. Without a majority for good nobody can tell the others. */
@@ -350,12 +337,6 @@ class Run {
     }
   }
 
-  #checkJournal(replica: SimReplica, name: string): void {
-    const kept = new Set(replica.image(name)?.journal.map(({ seq }) => seq));
-    for (const seq of replica.ledger.disk(name).journalSeqs)
-      if (!kept.has(seq)) this.#violations.add("journal is complete", `${name} lost record ${seq}`);
-  }
-
   result(options: PlanOptions): SimResult {
     const { kernel } = this.#cluster;
     const { list, count } = this.#violations;
@@ -366,6 +347,7 @@ class Run {
       events: kernel.events,
       virtualMs: Math.round(kernel.nowMs),
       operations: this.#history.writes.length + this.#history.reads.length,
+      moves: this.#moves.finished,
       violations: list,
       report: () => this.#report(options, list, count),
       plan: this.#plan,
@@ -373,11 +355,12 @@ class Run {
   }
 
   #report(options: PlanOptions, list: readonly Violation[], count: number): string {
-    const { seed, nodes, faults, historyMs, pace, home } = this.#plan;
+    const { seed, nodes, faults, historyMs, pace, home, moves } = this.#plan;
     return [
       `seed ${seed}: ${count} violations; replay with: ${commandOf(options)} --trace`,
       `${nodes.length} nodes, history ${historyMs} ms, sync every ${pace.syncIntervalMs} ms, faults ${[...faults.keys()].join(", ") || "none"}`,
       ...(home ? [`home: ${JSON.stringify(home)}`] : []),
+      ...(moves ? [`moves among ${moves.among.join(", ")}: ${JSON.stringify(this.#moves.stays)}`] : []),
       ...list.map(({ invariant, text }) => `- ${invariant}: ${text}`),
       this.#cluster.kernel.report(undefined, "the end"),
     ].join("\n");

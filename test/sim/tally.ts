@@ -1,7 +1,6 @@
 import type { Rng } from "../../src/kernel/rng.ts";
 import type { KeyId, Violations } from "./checkers/history.ts";
 import { keyId } from "./checkers/history.ts";
-import type { Ledger } from "./checkers/ledger.ts";
 import type { SimCluster } from "./cluster.ts";
 import { BUCKET, pick } from "./workload.ts";
 
@@ -62,11 +61,10 @@ export class Tally {
   /** Each name counts once; what was lost with a disk may be missing. */
   check(
     nodes: readonly { name: string; explained: ReadonlyMap<KeyId, { shown: unknown }> }[],
-    ledger: Ledger,
+    isAnyLost: boolean,
     to: Violations,
   ): void {
     const id = keyId(TALLY);
-    const isAnyLost = (ledger.byKey.get(id) ?? []).some(({ lost }) => lost);
     for (const { name, explained } of nodes) {
       const counted = Number(explained.get(id)?.shown ?? 0);
       if (counted > this.#names || (counted < this.#names && !isAnyLost))

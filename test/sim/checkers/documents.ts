@@ -93,6 +93,12 @@ function leadingToLive(kept: readonly Written[]): Written[] {
   return kept.filter((write) => reached.has(write));
 }
 
+/** The text that these writes of a key make; null if they make no document. */
+export function textAfter(writes: readonly Written[]): string | null {
+  const updates = leadingToLive(writes).flatMap(bytesOf);
+  return updates.length === 0 ? null : textOf(updates);
+}
+
 function docOf(updates: readonly Uint8Array[]): Y.Doc {
   const doc = new Y.Doc();
   doc.transact(() => {

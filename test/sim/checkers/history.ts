@@ -46,6 +46,8 @@ export interface Seen {
   readonly doneMs: number;
   /** From `Starling-Context`; null when it was left out as too large. */
   readonly dots: ReadonlySet<DotKey> | null;
+  /** From `Starling-Context`: the number of the first shard of the home that answered, 0 for everywhere. */
+  readonly firstShard?: number;
   /** There was no record: the context names what was seen of its removal. */
   readonly isAbsent?: boolean;
   /** The answer was merged from shards: its session leaves out what all holders have. */

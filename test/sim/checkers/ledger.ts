@@ -1,4 +1,4 @@
-import type { Cell, DotKey, Layout, VersionVector } from "../../../crdt/index.ts";
+import type { Cell, DotKey, Entry, Layout, VersionVector } from "../../../crdt/index.ts";
 import { addedCells, decodeEntry, dotKey, EMPTY_ROW, lastSeq, leafOf } from "../../../crdt/index.ts";
 import { equalBytes } from "../../../src/kernel/bytes.ts";
 import { nodeOfActor } from "../../../src/kernel/ids.ts";
@@ -38,6 +38,8 @@ export class Ledger implements DiskObserver {
   /** What a disk was put back to, until it is opened. */
   readonly #restored = new Set<string>();
   onCommitting: (node: string) => void = () => {};
+  /** Says under which name `byTag` files a new entry. */
+  tagOf: (entry: Entry) => string = ({ stamp }) => stamp.reason ?? "";
 
   constructor(violations: Violations, nowMs: () => number, layout: Layout = LAYOUT) {
     this.#violations = violations;
@@ -247,7 +249,7 @@ export class Ledger implements DiskObserver {
     siblings.push(write);
     this.byKey.set(id, siblings);
     this.disks.lack(write);
-    const tag = entry.stamp.reason ?? "";
+    const tag = this.tagOf(entry);
     this.byTag.set(tag, [...(this.byTag.get(tag) ?? []), write]);
     return write;
   }

@@ -11,7 +11,7 @@ export function historyOfShard(
   { writes, reads }: History,
   shard: Shard,
   ledger: Pick<Ledger, "byTag">,
-  isHere: (key: RowKey) => boolean,
+  isHere: (key: RowKey, reply: Seen | null, tag?: string) => boolean,
 ): History {
   const local = (session: readonly PartitionSeen[] | null): readonly PartitionSeen[] | null =>
     session &&
@@ -25,7 +25,7 @@ export function historyOfShard(
   };
   return {
     writes: writes
-      .filter(({ key }) => isHere(key))
+      .filter(({ key, reply, tag }) => isHere(key, reply, tag))
       .map((attempt) => {
         const node = ledger.byTag.get(attempt.tag)?.[0]?.node ?? attempt.reply?.node ?? attempt.node;
         const [context, reply] = [
@@ -35,7 +35,7 @@ export function historyOfShard(
         return { ...attempt, node, context, reply, session: local(attempt.session) };
       }),
     reads: reads
-      .filter(({ reply }) => isHere(reply.key))
+      .filter(({ reply }) => isHere(reply.key, reply))
       .map((read) => ({ ...read, session: local(read.session), reply: seenAt(read.reply) })),
   };
 }

@@ -8,7 +8,8 @@ import type { Violations } from "./history.ts";
 
 export interface WallOptions {
   readonly isInside: (node: string) => boolean;
-  readonly shardOf: (key: RowKey) => Shard;
+  /** The shard to which a key belongs that was found in this home. */
+  readonly shardOf: (key: RowKey, home: string) => Shard;
   /** Finds a key or a value of the home in a text. */
   readonly marker: RegExp;
   /** True if no call about data may pass through a node outside. */
@@ -40,7 +41,7 @@ export class Wall {
   committed(node: string, shard: Shard, { rows }: Pick<Commit, "rows">): void {
     for (const row of rows) {
       const record = isBeside(row) ? recordBeside(row).record : row;
-      const right = this.#o.shardOf(record);
+      const right = this.#o.shardOf(record, shard.home);
       if (right.number !== shard.number)
         this.#violations.add(
           "homes are walls",

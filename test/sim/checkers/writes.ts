@@ -3,6 +3,7 @@ import { dotKey, lastSeq } from "../../../crdt/index.ts";
 import { toHex } from "../../../src/kernel/bytes.ts";
 import { PROMISED } from "../customer.ts";
 import { TALLY_REASONS } from "../tally.ts";
+import { CARRIED } from "./carried.ts";
 import type { Written } from "./disk-state.ts";
 import { keepsDocument, updateOf } from "./documents.ts";
 import type { History, Violations, WriteAttempt } from "./history.ts";
@@ -14,7 +15,7 @@ import { withoutRemovals } from "./reads.ts";
 /** Each attempt against the entry that came of it: acknowledged means durable before, and names exactly what it may;
  *  refused means that nothing happened; nothing is carried out twice, and nobody else wrote. */
 export function checkWrites(history: History, ledger: Ledger, violations: Violations): void {
-  const known = new Set(history.writes.map(({ tag }) => tag));
+  const known = new Set([CARRIED, ...history.writes.map(({ tag }) => tag)]);
   for (const [tag, entries] of ledger.byTag)
     if (
       !known.has(tag) &&

@@ -1,0 +1,135 @@
+import { dotKey } from "../../../crdt/index.ts";
+import { SHARD_PARTITIONS } from "../../../src/http/call/seen-bytes.ts";
+import type { ActorId } from "../../../src/kernel/ids.ts";
+import type { RowKey } from "../../../src/storage/store.ts";
+import { NaiveTwin } from "../../property/twin.ts";
+import type { Replicas, SimReplica } from "../replicas.ts";
+import { BUCKET } from "../workload.ts";
+import type { Written } from "./disk-state.ts";
+import { updateOf } from "./documents.ts";
+import type { FinalNode } from "./final.ts";
+import { type History, keyId, type Violations, type WriteAttempt } from "./history.ts";
+import { levelOf } from "./naive.ts";
+import { checkShown, sawBy } from "./values.ts";
+
+/** The time for which a bucket lives in one home. */
+export interface Stay {
+  readonly home: string;
+  readonly sinceMs: number;
+}
+
+/** A write of a client, with its place among the bucket's stays. */
+interface Placed {
+  readonly write: Written;
+  readonly replica: SimReplica;
+  readonly stay: number;
+  /** The bucket lived in another home by then. */
+  readonly isStray: boolean;
+}
+
+/** Judges what clients did with a bucket in all the homes that it has had. */
+export class Moved {
+  readonly #replicas: Replicas;
+  readonly #stays: readonly Stay[];
+  readonly #violations: Violations;
+
+  constructor(replicas: Replicas, stays: readonly Stay[], violations: Violations) {
+    this.#replicas = replicas;
+    this.#stays = stays;
+    this.#violations = violations;
+  }
+
+  /** Each write comes after those that its node had. */
+  #writesOf(key: RowKey): Placed[] {
+    const { all, origins } = this.#replicas;
+    const placed = all.flatMap((replica) =>
+      (replica.ledger.byKey.get(keyId(key)) ?? []).flatMap((write) => {
+        const stay = this.#stays.findLastIndex(({ sinceMs }) => sinceMs <= write.atMs);
+        const isStray = this.#stays[stay]?.home !== replica.shard.home;
+        return origins.isCarried(write) ? [] : [{ write, replica, stay, isStray }];
+      }),
+    );
+    return placed.sort((a, b) => a.stay - b.stay);
+  }
+
+  /** Such a node may have forgotten a move. */
+  #wentBack(node: string): boolean {
+    return this.#replicas.everywhere.ledger.disk(node).setbacks > 0;
+  }
+
+  /** Nobody writes in a home that the bucket has left, and no session that has seen a write in the new home reads in the old one. */
+  checkOrder({ reads }: History): void {
+    for (const key of this.#replicas.keysOf(BUCKET)) {
+      const writes = this.#writesOf(key);
+      for (const { write, replica, isStray } of writes)
+        if (isStray && !this.#wentBack(write.node))
+          this.#violations.add(
+            "old homes take no writes",
+            `${write.name} of ${keyId(key)} is in ${replica.shard.name}`,
+          );
+      for (const { client, level, session, reply } of reads) {
+        if (level !== "session" || keyId(reply.key) !== keyId(key) || this.#wentBack(reply.node)) continue;
+        const home = this.#replicas.answering(reply)?.shard.home;
+        const stay = this.#stays.findLastIndex((one) => one.home === home && one.sinceMs <= reply.doneMs);
+        const isSeen = ({ write: { partition, entry }, replica: { shard } }: Placed): boolean =>
+          session
+            ?.find((seen) => seen.partition === shard.number * SHARD_PARTITIONS + partition)
+            ?.vector.covers({ actor: entry.actor, seq: entry.first }) ?? false;
+        const later = writes.find((one) => stay >= 0 && one.stay > stay && !one.isStray && isSeen(one));
+        if (later) {
+          const what = `${client} at ${reply.node}, ${reply.doneMs} ms, ${keyId(key)}`;
+          this.#violations.add("session", `${what}: ${later.write.name} was seen in the new home, and ${home} answers`);
+        }
+      }
+    }
+  }
+
+  /** One twin gets the requests of all stays: whoever writes after a switch has seen all that was written before it. */
+  checkValues(nodes: readonly FinalNode[], keys: readonly RowKey[], { writes }: History): void {
+    const attempts = new Map(writes.map((attempt) => [attempt.tag, attempt]));
+    for (const key of keys) {
+      const lines = this.#replicas.hasLost(key) ? null : this.#twinOf(this.#writesOf(key), attempts);
+      if (lines !== null) checkShown(keyId(key), lines, nodes, this.#violations);
+    }
+  }
+
+  /** What the twin shows; null if it can't tell. */
+  #twinOf(writes: readonly Placed[], attempts: ReadonlyMap<string, WriteAttempt>): string | null {
+    const twin = new NaiveTwin();
+    const ids = new Map(writes.map(({ write }, id) => [write, id]));
+    const attemptOf = ({ write }: Placed): WriteAttempt | undefined => attempts.get(write.entry.stamp.reason ?? "");
+    for (const [id, placed] of writes.entries()) {
+      const [{ write, replica, stay, isStray }, attempt] = [placed, attemptOf(placed)];
+      if (!attempt || updateOf(attempt) || isStray) return null;
+      const sinceMs = this.#stays[stay]?.sinceMs ?? 0;
+      const base = (replica.ledger.byKey.get(keyId(write.key)) ?? []).filter(({ atMs }) => atMs < sinceMs);
+      const earlier = writes.flatMap((other, i) => (other.stay < stay ? [i] : []));
+      // A disk that went back may lack what was carried, and a context may be from an earlier stay in the same home.
+      const idsOf = (seen: ReadonlySet<Written>): Set<number> | undefined =>
+        base.every((one) => seen.has(one))
+          ? new Set([...earlier, ...[...seen].flatMap((one) => ids.get(one) ?? [])])
+          : undefined;
+      const [here, seen] = [idsOf(write.here), sawBy(attempt, replica.ledger)];
+      const saw = seen && (attempt.context?.dots?.size === 0 ? new Set<number>() : idsOf(new Set(seen)));
+      if (!here || saw === undefined) return null;
+      const removes = (other: Placed): boolean => other.stay === stay && isRemoval(attemptOf(other));
+      if (takesOver(attempt, write, base) && writes.some((other) => removes(other) && !write.here.has(other.write)))
+        return null;
+      // A run's sums begin anew in each stay.
+      const actor = `${stay}-${write.entry.actor}` as ActorId;
+      twin.record({ id, actor, key: "", ops: attempt.ops, here, saw, featureLevel: levelOf(write) });
+    }
+    return twin.show("", new Set(ids.values()));
+  }
+}
+
+/** An increment of a mover's next run takes over the sums of all runs, which that mover has written. The twin knows no such increment,
+ *  and shows the same only unless a removal meets it. */
+function takesOver({ ops }: WriteAttempt, { entry }: Written, base: readonly Written[]): boolean {
+  const isIncrement = ops.some((op) => "slot" in op && op.slot.op === "increment");
+  return isIncrement && entry.removes.some((dot) => base.some(({ cells }) => cells.has(dotKey(dot))));
+}
+
+function isRemoval(attempt: WriteAttempt | undefined): boolean {
+  return attempt?.ops.some((op) => "removeAll" in op || (op.path.length === 0 && op.slot.op === "assign")) ?? false;
+}

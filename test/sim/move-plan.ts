@@ -1,0 +1,74 @@
+import { EVERYWHERE_NAME } from "../../src/control/homes.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
+import { HOME, type HomeOutline, type HomePlan } from "./home-plan.ts";
+import type { Fault } from "./plan.ts";
+import { BUCKET, pick } from "./workload.ts";
+
+// What a seed decides about moves of the clients' bucket. The customers' bucket stays where it is. A small seed with moves is
+// cut down to what a move can meet, so that ten thousand of them fit into an evening: it is short, its nodes are mostly three, and
+// they say little while nothing happens.
+
+/** A second home, in the regions of the first, with more shards. */
+export const WIDE = "wide";
+
+/** With the usual tick, heartbeats of Raft are half of a quiet cluster's events. */
+export const CALM_RAFT = { tickMs: 400, electionTicks: 4 } as const;
+
+export interface MovePlan {
+  /** The bucket begins in the first of these homes, and moves among all of them. */
+  readonly among: readonly string[];
+  readonly wide: HomePlan | null;
+  readonly hasTables: boolean;
+}
+
+export interface MoveOutline extends HomeOutline {
+  readonly among: readonly string[];
+  /** The trouble that each of these seeds has, whatever else it draws. */
+  readonly strains: readonly Fault[];
+  readonly hasTables: boolean;
+  /** True: one kind of customers, whose bucket stays. Otherwise none. */
+  readonly hasCustomers: boolean;
+}
+
+const ROUTES: readonly (readonly string[])[] = [
+  [EVERYWHERE_NAME, HOME],
+  [EVERYWHERE_NAME, HOME],
+  [EVERYWHERE_NAME, HOME],
+  [HOME, EVERYWHERE_NAME],
+  [HOME, EVERYWHERE_NAME],
+  [HOME, WIDE],
+  [HOME, WIDE],
+  [EVERYWHERE_NAME, HOME, WIDE],
+];
+const STRAINS: readonly (readonly Fault[])[] = [
+  ["restart", "rollback"],
+  ["crash", "rollback"],
+  ["cut", "rollback"],
+  ["crash", "cut"],
+  ["restart", "cut"],
+  ["cut"],
+];
+
+/** Null for half of the seeds with a home, unless told. */
+export function drawMoveOutline(seed: number, home: HomeOutline, hasMoves: boolean | undefined): MoveOutline | null {
+  const rng = seededRng(seed + 0x30fe);
+  const drawn = rng.below(2) === 0;
+  if (!(hasMoves ?? drawn)) return null;
+  const among = pick(ROUTES, rng);
+  const settings = (["copies", "quota"] as const).filter(() => rng.below(4) === 0);
+  return {
+    among,
+    nodes: pick([3, 3, 3, 3, 3, 3, 3, 4], rng),
+    regions: pick([1, 1, 2, 2, 3], rng),
+    shards: among.includes(WIDE) ? 1 : pick([1, 1, 2], rng),
+    faults: [...home.faults, ...settings],
+    buckets: home.buckets.filter((bucket) => bucket !== BUCKET || among[0] === HOME),
+    strains: pick(STRAINS, rng),
+    hasTables: rng.below(4) === 0,
+    hasCustomers: rng.below(8) === 0,
+  };
+}
+
+export function drawMoves({ among, hasTables }: MoveOutline, home: HomePlan): MovePlan {
+  return { among, hasTables, wide: among.includes(WIDE) ? { ...home, buckets: [], shards: 2, together: null } : null };
+}
