@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type Browser, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { RealCluster } from "./cluster.ts";
+import { RealCluster, until } from "./cluster.ts";
 import { ALL_SECURED, browsing } from "./secured.ts";
 import { tries } from "./tried-clients.ts";
 
@@ -32,6 +32,10 @@ const HOSTILE = [
   "a".repeat(1_000),
 ];
 
+/** Requests get no answer from a node that is killed on purpose. Chromium also ends them when another test changes this machine's network. */
+const NO_ANSWER =
+  /net::ERR_(?:CONNECTION|EMPTY_RESPONSE|INCOMPLETE_CHUNKED|CONTENT_LENGTH|SOCKET|NETWORK_CHANGED)|^WebSocket connection .* failed/;
+
 type Json = Record<string, unknown>;
 
 describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chromium)", () => {
@@ -40,6 +44,8 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
   let page: Page;
   /** What the browser complained of: scripts that fail, and what the page's policy refused. */
   const complaints: string[] = [];
+  /** A node that has just started answers 503 until it has caught up. */
+  let isRestarting = false;
 
   beforeAll(async () => {
     const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -54,8 +60,9 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
     page.setDefaultTimeout(SLOW.timeout);
     page.on("pageerror", (error) => complaints.push(String(error)));
     page.on("console", (message) => {
-      // A node that is stopped on purpose refuses connections, and Chromium says so.
-      if (message.type() === "error" && !message.text().includes("ERR_CONNECTION")) complaints.push(message.text());
+      if (message.type() !== "error" || NO_ANSWER.test(message.text())) return;
+      if (isRestarting && message.text().includes("status of 503")) return;
+      complaints.push(`${expect.getState().currentTestName}: ${message.text()} (${message.location().url})`);
     });
   });
   afterAll(async () => {
@@ -199,8 +206,12 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
     await cluster.kill("eu");
     await expect.poll(() => page.innerText("body"), SLOW).toContain("No news from this node since");
     expect(await main()).toContain("Regions");
+    isRestarting = true;
     await cluster.start("eu");
     await expect.poll(() => page.innerText("body"), SLOW).not.toContain("No news");
+    await until("eu is ready", async () => (await fetch(`${cluster.node("eu").url}/health/ready`)).ok, SLOW.timeout);
+    await page.goto("about:blank");
+    isRestarting = false;
     works("the console shows which regions are cut off and which nodes stopped");
   });
 
@@ -275,6 +286,6 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
   });
 
   test("the browser had nothing to complain of", () => {
-    expect(complaints).toEqual([]);
+    expect(complaints, complaints.join("\n")).toEqual([]);
   });
 });
