@@ -155,7 +155,7 @@ export function makeParts(
   const copies = new CopyServer(repairOptions, repair);
   const isNear = (node: NodeId): boolean => owners.regions.get(node) === config.node.region;
   const catchUp = new CatchUp({ ...repairOptions, nearestFirst: () => peers.nearestFirst(), isNear }, repair);
-  const retention = new Retention({ ...repairOptions, replication, owners }, repair);
+  const retention = new Retention({ ...repairOptions, replication, owners, room }, repair);
   const peers: Peers = new Peers({
     ...{ config, owners, world, store, partitions, layout, otherRegions },
     shard: options.shard?.number,
@@ -187,7 +187,7 @@ export function makeParts(
   const clocks = { ...context, world, sureMs: () => stamping.sureMs(ofNode.owners.others.length === 0) };
   const sure = new Sure({ ...clocks, replication });
   const sweeper = new Sweeper({ ...context, world, store, pipeline, sure, clocks, onOver: events.onOver });
-  const upkeep = new Upkeep({ ...repairOptions, ...clocks, peers, reading, retention, replication, sweeper });
+  const upkeep = new Upkeep({ ...repairOptions, ...clocks, peers, reading, retention, replication, sweeper, room });
   const seen = { sharing, reading, waiting, durability, lives };
   return { ...seen, upkeep, pipeline, room, repair, catchUp, copies, retention, peers, stamping, ofNode };
 }

@@ -2,11 +2,11 @@ import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { mkdirSync, statfsSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { RealCluster, until } from "./cluster.ts";
+import { RealCluster } from "./cluster.ts";
 import { missing } from "./faults.ts";
 import { importAt, makeHome, must, regionOf, shardsConverged } from "./homes-kit.ts";
 
-/** E2E_HOMES_DISK_MB=300 E2E_HOMES_DATA_MB=500 E2E_HOMES_SHARDS=32 E2E_HOMES_COPIES=2 is the acceptance run. */
+/** E2E_HOMES_DISK_MB=300 E2E_HOMES_DATA_MB=500 E2E_HOMES_SHARDS=16 E2E_HOMES_COPIES=2 is the acceptance run. */
 const DISK_MB = Number(process.env.E2E_HOMES_DISK_MB ?? 40);
 const DATA_MB = Number(process.env.E2E_HOMES_DATA_MB ?? 45);
 const SHARDS = Number(process.env.E2E_HOMES_SHARDS ?? 8);
@@ -14,10 +14,6 @@ const COPIES = Number(process.env.E2E_HOMES_COPIES ?? 1);
 const VALUE_BYTES = 100_000;
 const RECORDS = (DATA_MB * 1e6) / VALUE_BYTES;
 const RECORDS_OF_IMPORT = 10;
-/** Nodes refuse imports at 85 %. On a busy machine, they cut their logs more slowly than an import fills them. */
-const ROOM_FOR_IMPORT = 0.83;
-/** The log holds each value a second time, and its usual limit is larger than these disks. A short history lets nodes cut it each second. */
-const SMALL_LOG = '[replication]\nlog_max_bytes = "8MiB"\nhistory = "4s"\n';
 
 const lacking = missing("root", "mount");
 if (lacking) console.warn(`a home larger than a disk is skipped: ${lacking} missing`);
@@ -31,7 +27,7 @@ describe.skipIf(lacking)("a home that is larger than each disk (skipped without 
   let cluster: RealCluster;
   const mounted: string[] = [];
   beforeAll(async () => {
-    cluster = await RealCluster.make(["eu1", "eu2", "eu3", "eu4", "eu5"], { regionOf, extra: SMALL_LOG });
+    cluster = await RealCluster.make(["eu1", "eu2", "eu3", "eu4", "eu5"], { regionOf });
     for (const { dataDir } of cluster.nodes) {
       mkdirSync(dataDir);
       execFileSync("mount", ["-t", "tmpfs", "-o", `size=${DISK_MB * 1e6}`, "starling-test", dataDir]);
@@ -49,12 +45,13 @@ describe.skipIf(lacking)("a home that is larger than each disk (skipped without 
   const used = (): number[] => mounted.map((dir) => statfsSync(dir)).map(({ bavail, blocks }) => 1 - bavail / blocks);
 
   it("gives each record back at each node, and fills no disk above 85 %", { timeout: 900_000 }, async () => {
+    let fullest = 0;
     for (let from = 0; from < RECORDS; from += RECORDS_OF_IMPORT) {
       const numbers = Array.from({ length: Math.min(RECORDS_OF_IMPORT, RECORDS - from) }, (_, i) => from + i);
       const records = numbers.map((n) => ({ bucket: "big", key: `r${n}`, value: textOf(n) }));
       const { url } = cluster.nodes[(from / RECORDS_OF_IMPORT) % cluster.nodes.length] ?? cluster.node("eu1");
-      await until("the disks have room", async () => Math.max(...used()) < ROOM_FOR_IMPORT, 15_000);
       await importAt(url, records);
+      fullest = Math.max(fullest, ...used());
     }
     await shardsConverged(cluster);
     for (let n = 0; n < RECORDS; n++) {
@@ -66,8 +63,8 @@ describe.skipIf(lacking)("a home that is larger than each disk (skipped without 
       ).toBe(true);
     }
     console.log(
-      `${DATA_MB} MB, ${COPIES} times, on five disks of ${DISK_MB} MB; used: ${used().map((share) => share.toFixed(2))}`,
+      `${DATA_MB} MB, ${COPIES} times, on five disks of ${DISK_MB} MB; used: ${used().map((share) => share.toFixed(2))}, at most ${fullest.toFixed(2)}`,
     );
-    expect(Math.max(...used())).toBeLessThanOrEqual(0.85);
+    expect(Math.max(fullest, ...used())).toBeLessThanOrEqual(0.85);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { Op } from "../../crdt/index.ts";
 import type { WriteRequest } from "../../src/replication/api.ts";
-import { DiskRoom, levelOf } from "../../src/replication/limits/disk-room.ts";
+import { DiskRoom, levelOf, logRoomOf } from "../../src/replication/limits/disk-room.ts";
 import type { Store } from "../../src/storage/store.ts";
 import type { World } from "../../src/world/world.ts";
 import { makeTestWorld } from "../http/test-world.ts";
@@ -104,4 +104,11 @@ describe("room on the disk", () => {
       ["disk.room", "ample"],
     ]);
   });
+});
+
+it("gives the log a 32nd of the store's size once less than 40 % and less than 2 GiB of the disk are free", () => {
+  const room = (freeGib: number, totalGib: number, dataBytes = GIB): number =>
+    logRoomOf({ dataBytes, freeBytes: freeGib * GIB, totalBytes: totalGib * GIB });
+  expect([room(1.7, 4), room(2.1, 1_000)]).toEqual([Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY]);
+  expect([room(1.5, 4), room(1.9, 1_000), room(1.9, 1_000, 0)]).toEqual([GIB / 32, GIB / 32, 2 ** 19]);
 });

@@ -35,7 +35,8 @@ function makeNode(
   const logged: string[] = [];
   const world = { clock, log: { warn: (event: string) => void logged.push(event) } };
   const replication = { journalMaxBytes: 1e9, ...bounds };
-  const options = { store, partitions, pipeline, owners: new Owners(nodeOfActor(EU), []), world, replication };
+  const room = { logRoomBytes: Number.POSITIVE_INFINITY };
+  const options = { store, partitions, pipeline, owners: new Owners(nodeOfActor(EU), []), world, replication, room };
   /** How often the rows of each partition were read. */
   const checks = partitions.map(() => 0);
   const repair = {
@@ -48,7 +49,7 @@ function makeNode(
     options as unknown as RetentionOptions,
     repair as unknown as ConstructorParameters<typeof Retention>[1],
   );
-  return { store, partitions, clock, checks, repair, retention, logged };
+  return { store, partitions, clock, checks, repair, retention, logged, room };
 }
 
 function recordAt(atMs: number, partition: number, pos: number, seq: number, removes: readonly Dot[]): LogRecord {
@@ -93,6 +94,22 @@ it("cuts what is due and nothing above it, though the floor of an adopted copy i
   expect(await retention.run()).toBe(1);
   expect(await positionsIn(store)).toEqual([2, 3]);
   expect((await store.load()).floors).toEqual([{ partition: 0, actor: EU, seq: 3 }]);
+});
+
+it("keeps the log within the room of a short disk, and checks rows once between two regular runs", async () => {
+  const { store, partitions, clock, checks, retention, room } = makeNode(1, { historyMs: 1e9, logMaxBytes: 1e9 });
+  room.logRoomBytes = 100;
+  for (let seq = 1; seq <= 50; seq++) {
+    await store.commit(commitOf({ log: [recordAt(seq, 0, seq, seq, [])] }));
+    partitions[0]?.state.vector.rise(EU, seq);
+    clock.nowMs = seq + 1;
+    await retention.keepLimit();
+    expect((await store.logSize()).bytes).toBeLessThanOrEqual(100);
+  }
+  expect(checks).toEqual([1]);
+  room.logRoomBytes = 1;
+  await retention.run();
+  expect(checks).toEqual([2]);
 });
 
 it("cuts nothing beside rows that the check finds damaged", async () => {

@@ -66,6 +66,7 @@ export interface BackupsOptions extends RunOptions {
   /** True while this node's clock is certainly wrong. */
   readonly isClockSuspect: () => boolean;
   readonly logBytes: () => Promise<number>;
+  readonly logMaxBytes: () => number;
   /** All nodes that make backups, this one included. */
   readonly nodes: () => readonly string[];
   readonly asShard?: AsShard;
@@ -178,11 +179,11 @@ export class Backups {
 
   /** Begins a turn early if the log grows so fast that it would be cut by its size before the next backup. */
   async #measure(): Promise<void> {
-    const { config, logBytes } = this.#o;
+    const { logBytes, logMaxBytes } = this.#o;
     if (this.#settings.to !== "")
       try {
         const sizeBytes = await logBytes();
-        this.#growth.note(this.#world.clock.wallMs(), sizeBytes, config.replication.logMaxBytes);
+        this.#growth.note(this.#world.clock.wallMs(), sizeBytes, logMaxBytes());
       } catch (error) {
         // The store reports its failures itself, and a stopping node closes it under this.
         if (this.#isStopped) return;
@@ -196,7 +197,7 @@ export class Backups {
 
   get #hasLogGrown(): boolean {
     if (this.#newest === null || this.#settings.to === "") return false;
-    const mostBytes = growthOfTurn(this.#queue, this.#o.config.replication.logMaxBytes);
+    const mostBytes = growthOfTurn(this.#queue, this.#o.logMaxBytes());
     return this.#growth.bytesSince(this.#newest.atMs) >= mostBytes;
   }
 

@@ -30,6 +30,7 @@ export function optionsOf(parts: ReplicaParts): BackupsOptions {
     layout: replica.layout,
     data: replica.stored({ store, readable: readableOf }),
     logBytes: async () => (await store.logSize()).bytes,
+    logMaxBytes: () => replica.logMaxBytes,
     nodes: () => replica.owners.all.map(({ id }) => id),
     isFit: () => parts.plane.state !== null && replica.owners.notServing === null && replica.readiness.check().ready,
     isClockSuspect: () => replica.status().clock.suspect,

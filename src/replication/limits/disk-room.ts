@@ -14,6 +14,21 @@ const MARKS: readonly { readonly level: RoomLevel; readonly share: number; reado
   { level: "low", share: 0.15, bytes: 1024 * MIB },
 ];
 
+/** Below the smaller of these marks, the log gives its room to records. The marks lie well above `low`, because pages of a log that was
+ *  cut stay in the file until new records fill them. */
+const SHORT_LOG_MARK = { share: 0.4, bytes: 2048 * MIB };
+/** A short log has this part of its store's size. So the logs of many shards together take this part of their data. */
+const SHORT_LOG_PART = 1 / 32;
+const SHORT_LOG_BYTES_MIN = MIB / 2;
+
+type Usage = Awaited<ReturnType<Store["usage"]>>;
+
+/** The most bytes that the disk has for the log; Infinity while the disk has room. */
+export function logRoomOf({ dataBytes, freeBytes, totalBytes }: Usage): number {
+  const isShort = freeBytes < Math.min(SHORT_LOG_MARK.share * totalBytes, SHORT_LOG_MARK.bytes);
+  return isShort ? Math.max(SHORT_LOG_BYTES_MIN, Math.ceil(SHORT_LOG_PART * dataBytes)) : Number.POSITIVE_INFINITY;
+}
+
 /** How old an answer of the file system may be. While room is short the node asks this often, so that it recovers by itself even if
  *  nobody writes any more. */
 const ASK_MS = 1_000;
@@ -29,6 +44,7 @@ export class DiskRoom {
   level: RoomLevel = "ample";
   /** Null if not known. */
   freeBytes: number | null = null;
+  logRoomBytes: number = Number.POSITIVE_INFINITY;
   #askedMs = Number.NEGATIVE_INFINITY;
   #timer: Timer | null = null;
   #stopped = false;
@@ -49,6 +65,7 @@ export class DiskRoom {
 
   /** Like `admit`, but for entries of peers. The peers send them again later. */
   admitEntries(): void {
+    this.refresh();
     if (this.level === "full") throw diskFull("full");
   }
 
@@ -73,6 +90,7 @@ export class DiskRoom {
     void this.#store.usage().then(
       (usage) => {
         this.freeBytes = Number.isFinite(usage.freeBytes) ? usage.freeBytes : null;
+        this.#noteLogRoom(logRoomOf(usage));
         this.#become(levelOf(usage));
       },
       (error: unknown) => {
@@ -81,6 +99,12 @@ export class DiskRoom {
         this.#become(this.level);
       },
     );
+  }
+
+  #noteLogRoom(bytes: number): void {
+    if (Number.isFinite(bytes) && !Number.isFinite(this.logRoomBytes))
+      this.#world.log.warn("disk.log-shortened", { logBytes: bytes, freeBytes: this.freeBytes });
+    this.logRoomBytes = bytes;
   }
 
   #become(level: RoomLevel): void {

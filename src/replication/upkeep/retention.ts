@@ -2,6 +2,7 @@ import { bucketOfEntry, decodeEntry, mayCut, VersionVector } from "../../../crdt
 import type { Config } from "../../config/types.ts";
 import type { ActorId } from "../../kernel/ids.ts";
 import type { LogRecord } from "../../storage/store.ts";
+import type { DiskRoom } from "../limits/disk-room.ts";
 import type { Repair, RepairOptions } from "../repair/repair.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { Owners } from "../terms/owners.ts";
@@ -18,6 +19,7 @@ export interface RetentionOptions extends RepairOptions {
   readonly replication: Pick<Config["replication"], "historyMs" | "logMaxBytes" | "journalMaxBytes">;
   /** The acknowledgements of all other owners count. */
   readonly owners: Owners;
+  readonly room: Pick<DiskRoom, "logRoomBytes">;
 }
 
 /** How many times its own history the entry of a bucket stays: to find out whether a cut is due, for a cut, and when the log is too large. */
@@ -28,6 +30,8 @@ export class Retention {
   readonly #o: RetentionOptions;
   readonly #repair: Repair;
   readonly journal: JournalRoom;
+  /** The partitions whose rows were checked since the last regular run began. */
+  readonly #checked = new Set<Partition>();
 
   constructor(options: RetentionOptions, repair: Repair) {
     this.#o = options;
@@ -35,12 +39,23 @@ export class Retention {
     this.#repair = repair;
   }
 
+  /** The limit of the log: the setting, or less while the disk has little room. */
+  get logMaxBytes(): number {
+    return Math.min(this.#o.replication.logMaxBytes, this.#o.room.logRoomBytes);
+  }
+
   /** Returns how many records of the log were cut. */
   async run(): Promise<number> {
     await this.journal.run();
-    const old = await this.#cutOld();
+    this.#checked.clear();
+    return (await this.#cutOld()) + (await this.keepLimit());
+  }
+
+  /** Cuts the log to its limit in bytes. Between two regular runs this may be needed many times a second, so the rows of a partition are
+   *  checked only for the first of these cuts. */
+  async keepLimit(): Promise<number> {
     const { bytes } = await this.#o.store.logSize();
-    return bytes > this.#o.replication.logMaxBytes ? old + (await this.#shrink()) : old;
+    return bytes > this.logMaxBytes ? this.#shrink() : 0;
   }
 
   /** Cuts what is older than the history. It leaves a partition alone until its oldest record is older than that by PART of the history. */
@@ -66,10 +81,10 @@ export class Retention {
 
   /** Makes room for PART of the log's limit. Goes forward in time, so that all partitions keep equally much. */
   async #shrink(): Promise<number> {
-    const { partitions, store, replication } = this.#o;
-    const checked = new Set<Partition>();
+    const { partitions, store } = this.#o;
+    const checked = this.#checked;
     for (let total = 0; ; ) {
-      if ((await store.logSize()).bytes <= replication.logMaxBytes * (1 - PART)) return total;
+      if ((await store.logSize()).bytes <= this.logMaxBytes * (1 - PART)) return total;
       const oldest = new Map<Partition, number>();
       for (const p of partitions) oldest.set(p, await this.#oldestOf(p, STRETCH.noRoom));
       const beforeMs = this.#partAfter(Math.min(...oldest.values()));

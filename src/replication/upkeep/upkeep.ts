@@ -1,11 +1,14 @@
 import { StoreFailedError } from "../../storage/store.ts";
+import { Turns } from "../../storage/turns.ts";
 import type { Timer, World } from "../../world/world.ts";
 import type { SureOptions } from "../ends/sure.ts";
 import type { Peers } from "../holders/peers.ts";
+import type { DiskRoom } from "../limits/disk-room.ts";
 import type { Reading } from "../reading/reading.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { Owners } from "../terms/owners.ts";
 import { Unavailable } from "../terms/unavailable.ts";
+import type { Published } from "../writing/pipeline.ts";
 import { eraseWhatIsLeft } from "./erasing.ts";
 import { Forgetting, type ForgettingOptions } from "./forgetting.ts";
 import type { Retention } from "./retention.ts";
@@ -20,6 +23,7 @@ export interface UpkeepOptions extends ForgettingOptions {
   readonly partitions: readonly Partition[];
   readonly reading: Reading;
   readonly retention: Retention;
+  readonly room: Pick<DiskRoom, "logRoomBytes">;
   readonly replication: SureOptions["replication"];
   readonly sweeper: Sweeper;
   readonly owners: Owners;
@@ -33,6 +37,11 @@ export class Upkeep {
   readonly #forgetting: Forgetting;
   #timer: Timer | null = null;
   #stopped = false;
+  /** Bytes that the log got since it was last cut for a disk with little room. */
+  #grownBytes = 0;
+  /** A regular run and a cut for the disk's sake take turns: both would cut the same records. */
+  readonly #turns = new Turns();
+  #isMakingRoom = false;
 
   constructor(options: UpkeepOptions) {
     this.#o = options;
@@ -51,13 +60,26 @@ export class Upkeep {
     this.#timer?.cancel();
   }
 
+  /** On a disk with little room, the log can't wait for the next regular run: an import fills such a disk within seconds. */
+  committed({ log }: Published): void {
+    const { room, retention } = this.#o;
+    if (room.logRoomBytes === Number.POSITIVE_INFINITY) return;
+    for (const { body } of log) this.#grownBytes += body.length;
+    if (this.#isMakingRoom || this.#grownBytes < room.logRoomBytes / 2) return;
+    this.#isMakingRoom = true;
+    this.#grownBytes = 0;
+    void this.#inTurn(() => retention.keepLimit()).then(() => {
+      this.#isMakingRoom = false;
+    });
+  }
+
   #everyMs(): number {
     return Math.min(SAVE_INTERVAL_MS, Math.max(250, this.#o.replication.historyMs / 4));
   }
 
   #schedule(afterMs: number): void {
     this.#timer = this.#o.world.timers.after(afterMs, () => {
-      void this.#tend().then(() => {
+      void this.#inTurn(() => this.#tend()).then(() => {
         if (!this.#stopped) this.#schedule(this.#everyMs());
       });
     });
@@ -65,12 +87,16 @@ export class Upkeep {
 
   async #tend(): Promise<void> {
     const { partitions, pipeline, reading, retention } = this.#o;
+    await retention.run();
+    await this.#forgetting.run();
+    await eraseWhatIsLeft(this.#o);
+    for (const { id, damaged } of partitions) if (damaged.size > 0) await reading.heal(id, [...damaged.keys()]);
+    if (partitions.some(({ sums }) => sums.changedSinceSave > 0)) await pipeline.alone(() => this.save());
+  }
+
+  async #inTurn(work: () => Promise<unknown>): Promise<void> {
     try {
-      await retention.run();
-      await this.#forgetting.run();
-      await eraseWhatIsLeft(this.#o);
-      for (const { id, damaged } of partitions) if (damaged.size > 0) await reading.heal(id, [...damaged.keys()]);
-      if (partitions.some(({ sums }) => sums.changedSinceSave > 0)) await pipeline.alone(() => this.save());
+      await this.#turns.run(work);
     } catch (error) {
       // A stopping node closes its store under this; a failure of storage is reported where it happened.
       if (!this.#stopped && !(error instanceof Unavailable || error instanceof StoreFailedError)) throw error;

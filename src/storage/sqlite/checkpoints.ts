@@ -8,6 +8,8 @@ const BACKSTOP_PAGES = 16_384;
 const BACKSTOP_PAGES_MIN = 256;
 /** What the WAL may take of a small disk. */
 const DISK_SHARE_MAX = 1 / 8;
+/** What the WALs of 16 shards may take besides. */
+const SHARDS_DISK_SHARE_MAX = 1 / 16;
 // Pages written since the last checkpoint at which the next one runs beside the writer. Larger: long stalls when its
 // fsync comes (p99 of commits 50 ms at 16,000); smaller: pages are copied again and again (p99 32 ms, 5 % slower at 2,000).
 const CHECKPOINT_PAGES = 8192;
@@ -21,7 +23,7 @@ const VACUUM_PAGES = 256;
 /** The limit of the WAL in pages, on a disk of this size.
  *  @param part the store gets only this part of the limit: 16 stands for a sixteenth */
 export function backstopPages(diskBytes: number, part = 1): number {
-  const share = Math.floor((DISK_SHARE_MAX * diskBytes) / PAGE_BYTES);
+  const share = Math.floor(((part > 1 ? SHARDS_DISK_SHARE_MAX : DISK_SHARE_MAX) * diskBytes) / PAGE_BYTES);
   return Math.max(BACKSTOP_PAGES_MIN, Math.floor(Math.min(BACKSTOP_PAGES, share) / part));
 }
 
