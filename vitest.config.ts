@@ -65,6 +65,7 @@ export default defineConfig({
     testTimeout: 240_000,
     hookTimeout: 240_000,
     allowOnly: false,
+    setupFiles: process.env.HTTP_SHARDS ? ["test/http/in-home/each-file.setup.ts"] : [],
     coverage: { provider: "v8", include: ["{crdt,gossip,src}/**/*.{ts,tsx}"], reportsDirectory: "dist/coverage" },
     reporters: ["default", "./test/skipped.reporter.ts"],
   },

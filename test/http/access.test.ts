@@ -201,8 +201,8 @@ describe("where clients must show a token", async () => {
     const node = guarded();
     const { token, secret } = await tokenFor(node, "read:shop");
     const reader = (await node.call("GET", "/v1/changes?bucket=shop", as(secret))).body?.getReader();
-    await reader?.read();
-    await reader?.read();
+    for (let text = ""; !text.includes("event: token"); )
+      text += new TextDecoder().decode((await reader?.read())?.value);
     const next = reader?.read();
     await node.call("DELETE", `/v1/tokens/${token}`, as(DISK));
     node.advance(5_000);

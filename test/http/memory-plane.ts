@@ -31,6 +31,8 @@ export class MemoryPlane implements PlaneApi {
   group: GroupView | null = null;
   /** When gossip heard of whom (wall ms). */
   readonly heard = new Map<string, number>();
+  /** Adds to the machine's state what no command has made. */
+  seenAs = (state: ControlState): ControlState => state;
   #index = 1;
   #snapshotIndex = 0;
   readonly #node: string;
@@ -50,7 +52,7 @@ export class MemoryPlane implements PlaneApi {
   }
 
   get state(): ControlState | null {
-    return this.machine.state;
+    return this.machine.state && this.seenAs(this.machine.state);
   }
 
   get hash(): string | null {

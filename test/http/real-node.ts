@@ -3,10 +3,13 @@ import { Policies } from "../../src/conflicts/policy.ts";
 import { Documents } from "../../src/documents/documents.ts";
 import { makeApp } from "../../src/http/app.ts";
 import { Replica } from "../../src/replication/replica.ts";
+import { Owners } from "../../src/replication/terms/owners.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import type { Store } from "../../src/storage/store.ts";
 import type { World } from "../../src/world/world.ts";
-import { makeNode, type Node } from "./harness.ts";
+import { clientOf, type Node, nodeWithoutHome } from "./harness.ts";
+import { asOne } from "./in-home/as-one.ts";
+import { inHome, outsideOf } from "./in-home/outside.ts";
 
 /** Its other owner is nowhere: after so long a replica knows, and answers by itself. */
 export const ALONE_MS = 5_000;
@@ -18,7 +21,7 @@ export interface RealNode extends Pick<Node, "app" | "call" | "json" | "advance"
 
 /** The API before the real replica: no peers, a store in memory. */
 export async function realNode(limits: Partial<Config["limits"]> = {}): Promise<RealNode> {
-  const node = makeNode(0, { limits });
+  const node = nodeWithoutHome(0, { limits });
   const nowhere = (): Promise<never> => Promise.reject(new Error("this test has no network"));
   const nothing = (): never => {
     throw new Error("this test encrypts nothing");
@@ -39,28 +42,34 @@ export async function realNode(limits: Partial<Config["limits"]> = {}): Promise<
     aead: { seal: nothing, open: nothing },
     secretBytes: nothing,
   };
+  const open = (store: Store): Promise<Replica> =>
+    Replica.open({
+      config: node.config,
+      owners: new Owners(node.config.node.id, node.config.cluster.owners),
+      policies: new Policies(() => null),
+      world,
+      store,
+      gossipedAddress: () => null,
+      gossipedLoss: () => null,
+      attribute: () => {},
+      onFailure: (reason) => {
+        throw new Error(reason);
+      },
+    });
   const store = openMemoryStore();
-  const replica = await Replica.open({
-    config: node.config,
-    owners: node.replica.owners,
-    policies: new Policies(() => null),
-    world,
-    store,
-    gossipedAddress: () => null,
-    gossipedLoss: () => null,
-    attribute: () => {},
-    onFailure: (reason) => {
-      throw new Error(reason);
-    },
-  });
+  const replica = await open(store);
+  const shards = await Promise.all(Array.from({ length: inHome.shards }, () => open(openMemoryStore())));
   node.advance(ALONE_MS);
   const documents = new Documents({ replica, timers: world.timers, limits: node.config.limits, mayEdit: () => {} });
-  const app = makeApp({ ...node.deps, replica, documents, world });
-  const call: Node["call"] = (method, path, init = {}) =>
-    app.fetch(new Request(`http://localhost${path}`, { method, ...init }));
-  const json: Node["json"] = async (method, path, data) => {
-    const headers = { "content-type": "application/json" };
-    return (await call(method, path, data === undefined ? {} : { headers, body: JSON.stringify(data) })).json();
+  const deps = { ...node.deps, replica, documents, world };
+  const app = inHome.shards > 0 ? outsideOf(deps, node.plane, shards).app : makeApp(deps);
+  const { advance, plane } = node;
+  return {
+    app,
+    ...clientOf(app),
+    advance,
+    plane,
+    store,
+    replica: inHome.shards > 0 ? asOne(shards, replica) : replica,
   };
-  return { app, call, json, advance: node.advance, plane: node.plane, replica, store };
 }

@@ -154,7 +154,7 @@ test("what is no stream, and one too many, is refused as by itself", async () =>
   ]);
   expect((await node.call("GET", "/v1/kv/b/k")).status).toBe(404);
   for (let id = 100; id < 201; id++) page.say(changesOf(id, "bucket=b"));
-  await comes(node, () => page.heard(200).isEnded);
+  await comes(node, () => page.heard(200).isEnded && page.heard(199).text !== "");
   expect(JSON.parse(page.heard(200).text)).toMatchObject({ type: "too-many-streams", status: 503 });
   expect(page.heard(199)).toMatchObject({ status: 200, isEnded: false });
 });
