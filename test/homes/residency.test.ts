@@ -40,6 +40,11 @@ describe("a bucket in a home", () => {
         valueBytes,
       );
       expect(await send("us1", valueBytes + 2 ** 20)).toBe(await send("eu1", valueBytes + 2 ** 20));
+      // Without a length, the holder gives up in the middle of the body.
+      const body = new ReadableStream({ pull: (controller) => controller.enqueue(new Uint8Array(2 ** 16)) });
+      const endless = new Request("http://localhost/v1/kv/b/large", { method: "PUT", body, duplex: "half" });
+      const refused = await c.kernel.httpFetch({ host: c.member("us1").host, port: 7001 }, endless);
+      expect([refused.status, JSON.parse(await refused.text()).type]).toEqual([413, "value-too-large"]);
     }));
 
   it("is refused outside with the addresses of the nodes inside, if the home says so", () =>

@@ -64,8 +64,12 @@ export function checkEncoding({ headers }: Call): void {
 /** If a body breaks off, its sender is at fault, not this node. */
 export function arrived<T>(part: Promise<T>): Promise<T> {
   return part.catch(() => {
-    throw new InputError("body-incomplete", "the request's body broke off before its end");
+    throw bodyIncomplete();
   });
+}
+
+export function bodyIncomplete(): InputError {
+  return new InputError("body-incomplete", "the request's body broke off before its end");
 }
 
 function tooLarge(bytes: string, limit: BodyLimit): InputError {

@@ -59,7 +59,8 @@ export function headOf({ call, route, named }: Addressed): z.infer<typeof callHe
 /** The call that a channel's first message begins. The other node has admitted the client, so only the client's rights limit the call. */
 export function callOn(channel: Channel, first: Message): Addressed {
   const { route, named, headers, caller, grants, ...rest } = parseBody(callHead, first.head);
-  const stream = { method: "POST", body: first.isLast ? null : streamOf(channel), duplex: "half" } as const;
+  // A handler that gives up a body still answers, and that answer ends the channel.
+  const stream = { method: "POST", body: first.isLast ? null : streamOf(channel, () => {}), duplex: "half" } as const;
   const call: Call = {
     ...rest,
     headers: viewOf(headers),
@@ -127,8 +128,13 @@ export async function sendAnswer(channel: Channel, answer: Answer): Promise<void
   });
 }
 
-/** Sends a body as fast as the other side reads it. If the body breaks off, the channel is closed. Never rejects. */
-export async function sendStream(channel: Channel, body: ReadableStream<Uint8Array>): Promise<void> {
+/** Sends a body as fast as the other side reads it. If the body breaks off, the channel is closed. Never rejects.
+ *  @param onBreak is called if the body breaks off while the channel is open */
+export async function sendStream(
+  channel: Channel,
+  body: ReadableStream<Uint8Array>,
+  onBreak: () => void = () => {},
+): Promise<void> {
   const reader = body.getReader();
   const cancel = (): void => void reader.cancel().catch(() => {}); // the stream had ended by itself
   channel.onEnd = cancel;
@@ -140,6 +146,7 @@ export async function sendStream(channel: Channel, body: ReadableStream<Uint8Arr
       if (done) return;
     }
   } catch (error) {
+    if (!channel.isEnded) onBreak();
     cancel();
     channel.close(error instanceof Error ? error.message : "the body broke off");
   }
@@ -153,11 +160,12 @@ export function answerOn(channel: Channel, { head, bytes = EMPTY_BYTES, isLast }
     throw new LinkError("the holder's answer is malformed");
   }
   const { status, headers } = data;
-  if (!isLast) return new Response(streamOf(channel), { status, headers });
+  const leave = (): void => channel.close("the reader has left");
+  if (!isLast) return new Response(streamOf(channel, leave), { status, headers });
   return { status, headers, body: WITHOUT_BODY.has(status) ? null : bytes };
 }
 
-function streamOf(channel: Channel): ReadableStream<Uint8Array> {
+function streamOf(channel: Channel, cancel: () => void): ReadableStream<Uint8Array> {
   return new ReadableStream<Uint8Array>(
     {
       async pull(controller) {
@@ -168,7 +176,7 @@ function streamOf(channel: Channel): ReadableStream<Uint8Array> {
           if (isLast || bytes.length > 0) return;
         }
       },
-      cancel: () => channel.close("the reader has left"),
+      cancel,
     },
     { highWaterMark: 0 },
   );

@@ -9,7 +9,7 @@ import type { Placement } from "../../placement/placement.ts";
 import { NoAnswer } from "../../placement/sending/sending-on.ts";
 import { type Api, apiOfShard, problemAnswer } from "../api/api.ts";
 import { clientAddressOf, urlOf } from "../api/control.ts";
-import { readBody } from "../call/body.ts";
+import { bodyIncomplete, readBody } from "../call/body.ts";
 import type { Call } from "../call/call.ts";
 import { ProblemError } from "../call/problem.ts";
 import {
@@ -129,8 +129,13 @@ export class ShardCalls {
     if (reached.here) return this.#answerHere(reached.here, asked);
     const { channel, first } = reached;
     if (!stream) return answerOn(channel, first);
-    void sendStream(channel, stream);
-    return answerOn(channel, await channel.next());
+    let isBroken = false;
+    void sendStream(channel, stream, () => {
+      isBroken = true;
+    });
+    // If the client's body breaks off, the client is at fault, and not the holder.
+    const answer = channel.next().catch((error: unknown) => Promise.reject(isBroken ? bodyIncomplete() : error));
+    return answerOn(channel, await answer);
   }
 
   async #take(held: HeldShard, channel: Channel, first: Message): Promise<void> {
