@@ -71,11 +71,23 @@ describe("conflicts in a home of two regions that were cut off from each other f
       expect(await post(c, `/v1/conflicts/${id}/resolve`, { value: "both" })).toMatchObject({ settled: true });
       await settled(c);
       expect(await everywhere(c, "k00")).toEqual(["both", "both", "both"]);
+      expect((await read(c, "/v1/explain/b/k00")).journal).toMatchObject([{ before: id, id: null }, { id }]);
       expect(await post(c, `/v1/conflicts/${id}/undo`, {})).toMatchObject({ undone: id, values: 2 });
       const all = await post(c, "/v1/conflicts/resolve", { take: "shown" });
       expect([all.settled.length, all.left]).toEqual([11, []]);
       await settled(c);
       expect(await listed(c, "")).toEqual([]);
+    }));
+
+  it("are summed up in the order of their buckets, whichever shard has them", () =>
+    withHome(6, {}, async (c) => {
+      c.cutRegion("eu");
+      const buckets = ["b1", "b2", "b3", "b4", "b5", "b6"];
+      for (const node of ["eu1", "us1"])
+        for (const bucket of buckets) await sendJson(c, node, "PUT", `/v1/kv/${bucket}/k`, node);
+      c.heal();
+      await settled(c);
+      expect((await read(c, "/v1/conflicts/summary")).groups.map(({ bucket }: Json) => bucket)).toEqual(buckets);
     }));
 
   it("are told as they open, to a reader outside", () =>

@@ -6,6 +6,7 @@ import { readJournalRecord } from "../../replication/api.ts";
 import type { JournalRecord, RowKey } from "../../storage/store.ts";
 import { type Api, jsonResponse, rfc3339, vectorView } from "../api/api.ts";
 import { type Call, checkParameters } from "../call/call.ts";
+import { idIn } from "../call/conflict-ids.ts";
 import type { View } from "../call/json.ts";
 import { keyOf } from "../call/target.ts";
 import { shownView } from "../call/values.ts";
@@ -80,8 +81,8 @@ function journalView(api: Api, record: JournalRecord): View {
     seq,
     time: rfc3339(atMs),
     event,
-    before,
-    id,
+    before: before && idIn(api.shard, before),
+    id: id && idIn(api.shard, id),
     by: by && { author: by.author, reason: by.reason, time: rfc3339(by.hlcMs) },
     lost: lost.slice(0, LOST_SHOWN).map((cell) => lostView(api, cell)),
   };

@@ -1,6 +1,6 @@
 import type { ControlState } from "../../../control/state.ts";
 import { InputError } from "../../../kernel/assert.ts";
-import { EMPTY_BYTES, fromUtf8 } from "../../../kernel/bytes.ts";
+import { compareText, EMPTY_BYTES, fromUtf8 } from "../../../kernel/bytes.ts";
 import { allShards, EVERYWHERE, holdersOf, type Shard } from "../../../placement/map.ts";
 import { Unavailable } from "../../../replication/api.ts";
 import type { OpeningCount } from "../../../storage/store.ts";
@@ -63,7 +63,7 @@ const summary = overScope(async (calls, { call }, scope) => {
     joined.set(name, { ...group, open: open + group.open, oldestMs: Math.min(oldestMs, group.oldestMs) });
   }
   const view = summaryOf(
-    [...joined.values()],
+    [...joined].sort(([a], [b]) => compareText(a, b)).map(([, group]) => group),
     counts.reduce((sum, { said }) => sum + said.open, 0),
   );
   const complete = view.complete && missing.size + scope.elsewhere.length === 0;
