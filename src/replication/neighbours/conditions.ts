@@ -17,6 +17,9 @@ const TIMEOUT_MS = 5_000;
 const DEAF_MS = 600_000;
 /** Members come and go. Above this number the oldest report is forgotten. */
 const NODES_MAX = 256;
+/** To make a report, a node looks at each peer. With more peers than this, one report serves all questions of a heartbeat: otherwise a
+ *  node's work would grow with the square of their number. */
+export const FRESH_PEERS_MAX = 8;
 
 /** What the nodes report to each other about themselves, so that each can say what is wrong on any. Reports are small, limited, and say
  *  how old they are. Each question holds a report of the node that asks, so one question serves both. */
@@ -31,6 +34,7 @@ export class Conditions {
   readonly #saidReady = new Map<string, boolean>();
   /** Called with each report that comes, and the node that sent it. */
   onTold: (node: string, condition: Condition) => void = () => {};
+  #made: { readonly condition: Condition; readonly isReady: boolean; readonly untilMs: number } | null = null;
   #timer: Timer | null = null;
   #readyTimer: Timer | null = null;
 
@@ -97,6 +101,16 @@ export class Conditions {
   }
 
   #own(): Condition {
+    const { door, readiness, owners } = this.#replica;
+    if (owners.others.length <= FRESH_PEERS_MAX) return this.#make();
+    // Others decide by `ready` whether their copies are whole, so a change of it is told at once.
+    const [nowMs, isReady] = [this.#world.clock.monotonicMs(), readiness.check().ready];
+    if (!this.#made || nowMs >= this.#made.untilMs || this.#made.isReady !== isReady)
+      this.#made = { condition: this.#make(), isReady, untilMs: nowMs + door.heartbeatMs };
+    return this.#made.condition;
+  }
+
+  #make(): Condition {
     const { checks, ...rest } = this.#ownNow();
     const cut = (text: string): string => text.slice(0, CHECK_CHARS);
     return { ...rest, checks: checks.slice(0, CHECKS_MAX).map(({ name, detail }) => ({ name, detail: cut(detail) })) };

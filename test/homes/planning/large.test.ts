@@ -22,7 +22,6 @@ function slow(config: Config): Config {
   const profile = { ...LAN, probeIntervalMs: 3_000, gossipIntervalMs: 1_000, pushPullIntervalMs: 60_000 };
   return {
     ...config,
-
     cluster: { ...config.cluster, seeds: config.cluster.seeds.slice(0, 3) },
     gossip: { ...config.gossip, profile },
     replication: { ...config.replication, syncIntervalMs: 60_000 },
@@ -37,7 +36,8 @@ function countCopies({ event, fields }: LogLine): void {
 
 async function story(c: SimCluster): Promise<void> {
   const say = (what: string): void => {
-    if (process.env.HOMES_NODES) console.log(what, { atMs: c.kernel.nowMs, copies, cpu: process.cpuUsage().user });
+    const [atS, cpuS] = [c.kernel.nowMs / 1_000, process.cpuUsage().user / 1e6].map(Math.round);
+    if (process.env.HOMES_NODES) console.log(`${what}: ${copies} copies, at ${atS} s, after ${cpuS} s of a core`);
   };
   await found(c, [NEWCOMER]);
   say("founded");
