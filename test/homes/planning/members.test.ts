@@ -93,7 +93,8 @@ it("a draining node and a node that copies from it are killed: the others make t
     3,
     async (c) => {
       await withHome(c, 8);
-      const writers = new Writers(c, 100, "?w=quorum");
+      // Only a named write goes to the next holder if its first one dies before the answer.
+      const writers = new Writers(c, 100, "?w=quorum", true);
       await writers.fill(c.names, 40);
       await post(c, "eu2", "/cluster/nodes/eu1/drain", {}, 202);
       await c.kernel.until(() => comingNodes(c).length > 0, 20_000);

@@ -105,12 +105,15 @@ export class Writers {
   readonly failures: string[] = [];
   readonly #c: SimCluster;
   readonly #query: string;
+  readonly #areNamed: boolean;
   readonly #filler: string;
   #count = 0;
   #isOn = false;
   #running: Promise<unknown> = Promise.resolve();
 
-  constructor(c: SimCluster, valueBytes: number, query = "") {
+  /** @param areNamed true if each write has an Idempotency-Key, as those of the client library have */
+  constructor(c: SimCluster, valueBytes: number, query = "", areNamed = false) {
+    this.#areNamed = areNamed;
     this.#c = c;
     this.#query = query;
     this.#filler = "x".repeat(valueBytes);
@@ -122,7 +125,8 @@ export class Writers {
 
   async write(node: string): Promise<void> {
     const key = `k${this.#count++}`;
-    const response = await put(this.#c, node, key, `${key}${this.#filler}`, this.#query);
+    const headers = this.#areNamed ? { "idempotency-key": key } : {};
+    const response = await put(this.#c, node, key, `${key}${this.#filler}`, this.#query, headers);
     if (response.status === 204) this.acknowledged.push(key);
     else this.failures.push(`${node}: ${response.status} ${await response.text()}`);
   }
