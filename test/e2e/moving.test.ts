@@ -11,8 +11,12 @@ import { pause } from "./faults.ts";
 
 /** E2E_MOVED=1000000 is the acceptance run. */
 const RECORDS = Number(process.env.E2E_MOVED ?? 2_000);
+/** With E2E_MOVED_COPIES=1, the cluster has two nodes, and the killed mover itself goes on. That takes a third less processor time. */
+const INSIDE = ["eu1", "eu2"].slice(0, Number(process.env.E2E_MOVED_COPIES ?? 2));
 const WITHIN_MS = 60_000 + 2 * RECORDS;
 const WRITERS = 4;
+/** The clients' pauses. With the short ones, clients would take half of the processor time of a large run. */
+const REST_MS = RECORDS > 100_000 ? { write: 250, type: 500 } : { write: 10, type: 100 };
 const COUNTERS = 10;
 const IMPORT_LINES = 10_000;
 
@@ -27,7 +31,7 @@ const post = async (path: string, body: unknown): Promise<boolean> =>
   (await fetch(urlOf("us") + path, json("POST", body))).ok;
 
 beforeAll(async () => {
-  cluster = await RealCluster.make(["eu1", "eu2", "us"], { secured: false });
+  cluster = await RealCluster.make([...INSIDE, "us"], { secured: false });
   await cluster.startAll();
   await cluster.founded();
 });
@@ -62,7 +66,7 @@ class Load {
       this.counted += 1;
       await this.#timed(() => orders.at(`last/${id}`).set(n));
       this.last.set(`last/${id}`, n);
-      await pause(10);
+      await pause(REST_MS.write);
     }
   }
 
@@ -76,7 +80,7 @@ class Load {
     const doc = new Y.Doc();
     const options = { WebSocketPolyfill: WebSocket as unknown as typeof globalThis.WebSocket, disableBc: true };
     providers.push(new WebsocketProvider(`${urlOf(node).replace("http", "ws")}/v1/yjs/orders`, "plan", doc, options));
-    for (; !this.isOver; await pause(100)) {
+    for (; !this.isOver; await pause(REST_MS.type)) {
       doc.getText("text").insert(0, "x");
       this.typed += 1;
     }
@@ -92,8 +96,18 @@ interface Move {
   readonly progress: { readonly done: number } | null;
 }
 
+let phaseSeen: Move["phase"] = null;
+
+async function move(): Promise<Move> {
+  const found = await shown<Move>("us", "/v1/buckets/orders/move");
+  if (process.env.E2E_MOVED && found.phase !== phaseSeen)
+    console.log(`${found.phase ?? found.state} at ${Math.round(process.uptime())} s`);
+  phaseSeen = found.phase;
+  return found;
+}
+
 test(`${RECORDS} records move under load, and the mover is killed`, { timeout: 5 * WITHIN_MS }, async () => {
-  const home = { buckets: [], regions: { eu1: 1, eu2: 1 }, shards: 2 };
+  const home = { buckets: [], regions: Object.fromEntries(INSIDE.map((region) => [region, 1])), shards: 2 };
   expect((await fetch(`${urlOf("us")}/cluster/homes/eu`, json("PUT", home))).status).toBe(200);
   await fill();
   const load = new Load();
@@ -101,7 +115,6 @@ test(`${RECORDS} records move under load, and the mover is killed`, { timeout: 5
     ...Array.from({ length: WRITERS }, (_, id) => load.write(id)),
     ...["us", "eu1"].map((node) => load.type(node)),
   ]);
-  const move = (): Promise<Move> => shown("us", "/v1/buckets/orders/move");
   const startedMs = performance.now();
   const moveIt = async (): Promise<void> => {
     // A hold in another bucket keeps even a small move from ending before its mover is killed.
@@ -131,7 +144,9 @@ test(`${RECORDS} records move under load, and the mover is killed`, { timeout: 5
   };
   await until("sums and the document are exact", () => cluster.every(({ name }) => isAllThere(name)), 30_000);
   for (const [key, n] of load.last) expect(await shown("eu1", `/v1/kv/orders/${key}`)).toBe(n);
-  const exported = (await (await fetch(`${urlOf("eu2")}/v1/export?bucket=orders`)).text()).trim().split("\n");
+  const exported = (await (await fetch(`${urlOf(INSIDE.at(-1) ?? "")}/v1/export?bucket=orders`)).text())
+    .trim()
+    .split("\n");
   const orders = exported.map((line) => JSON.parse(line)).filter(({ key }) => key?.startsWith("order/"));
   expect(orders.filter(({ key, value, conflict }) => key === `order/${value.n}` && !conflict)).toHaveLength(RECORDS);
   expect(await shown("us", "/v1/kv/orders/stock")).toBe(5);
