@@ -7,14 +7,23 @@ const ROOT = join(import.meta.dirname, "../..");
 
 describe("a seed", () => {
   it("gives the same trace in another process, and by the program", async () => {
-    const { traceHash, events, virtualMs, operations } = await simulate({ seed: 3, small: true });
+    const { traceHash, events, virtualMs, operations, moves } = await simulate({ seed: 3, small: true });
     const node = (...args: string[]): ReturnType<typeof spawnSync> =>
       spawnSync(process.execPath, args, { cwd: ROOT, encoding: "utf8" });
     // Nothing to do where npm test has just built everything; an older dist/ would give another trace.
     node("node_modules/typescript/bin/tsc", "-b", "test");
     const { status, stdout, stderr } = node("dist/test/sim/main.js", "--seeds", "3..3", "--small", "--json");
     const [line = "{}"] = String(stdout).split("\n");
-    expect(JSON.parse(line), String(stderr)).toEqual({ seed: 3, ok: true, traceHash, events, virtualMs, operations });
+    expect(JSON.parse(line), String(stderr)).toEqual({
+      seed: 3,
+      ok: true,
+      traceHash,
+      events,
+      virtualMs,
+      operations,
+      homes: 0,
+      moves,
+    });
     expect(status).toBe(0);
   });
 });
