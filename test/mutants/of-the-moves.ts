@@ -15,7 +15,7 @@ export const ofTheMoves: readonly Mutant[] = [
     "nodes: serving(state, shard) })));",
     "nodes: serving(state, shard).slice(0, 1) })));",
   ]),
-  coordinator("mover-without-level", { sim: "drawn", homes: true, moves: true }, [
+  coordinator("mover-without-level", { sim: "drawn", homes: true, moves: true, seeds: [43, 49] }, [
     "attempt.level(news),",
     "attempt.level(news.slice(0, 0)),",
   ]),

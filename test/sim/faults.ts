@@ -22,6 +22,8 @@ const WRONG_CLOCK_MS = [500, 20_000] as const;
  *  not known again where the clock is right. */
 const WRONG_HOURS = 12;
 const DISK_TROUBLE_MS = [500, 20_000] as const;
+/** A small run with moves is over in some seconds, and its moves must get on while clients write. */
+const BRIEF_MS = 4_000;
 const SLOW_DISK = 50;
 /** So many histories later, logs are cut above what a region has that was cut off; so many heartbeats later, nothing waits for
  *  it in a connection. */
@@ -39,6 +41,7 @@ const TOLD_OTHERWISE: ReadonlySet<Fault> = new Set([
   "limits",
   "away",
   "holders",
+  "lost-mover",
 ]);
 
 /** These can be aimed at a moment of a move, also while the same fault goes on elsewhere. */
@@ -84,6 +87,8 @@ export class Trouble {
   readonly #quota: QuotaTrouble;
   #faults: Plan["faults"] = new Map();
   #lostMover: Promise<void> | null = null;
+  /** No fault of a random length lasts longer. */
+  #longestMs = Number.POSITIVE_INFINITY;
   #isOver = false;
 
   constructor(cluster: SimCluster, replicas: Replicas, rng: Rng) {
@@ -97,7 +102,8 @@ export class Trouble {
     for (const { ledger } of replicas.all) ledger.onCommitting = (node) => this.#onCommitting(node);
   }
 
-  start({ faults, historyMs, pace, moves }: Plan): void {
+  start({ faults, historyMs, pace, moves, small }: Plan): void {
+    if (moves && small) this.#longestMs = BRIEF_MS;
     this.#faults = faults;
     if (moves && faults.has("rollback")) for (const name of this.#cluster.names) this.#disks.takeImages(name);
     this.#awayMs = AWAY_HISTORIES * historyMs + AWAY_HEARTBEATS * pace.heartbeatMs;
@@ -113,7 +119,7 @@ export class Trouble {
 
   /** True if this move will lose a mover. */
   loseMover(move: Move): boolean {
-    const lost = this.#faults.has("holders") && !this.#isOver && this.#holders.loseMover(move);
+    const lost = this.#faults.has("lost-mover") && !this.#isOver && this.#holders.loseMover(move);
     if (lost) this.#lostMover = lost;
     return Boolean(lost);
   }
@@ -149,8 +155,9 @@ export class Trouble {
   }
 
   /** To be called when all nodes are up again: takes back the settings that faults have changed. */
-  undo(withinMs: number): Promise<void> {
-    return this.#quota.end(withinMs);
+  async undo(withinMs: number): Promise<void> {
+    await this.#quota.end(withinMs);
+    if (this.#lostMover) await this.#holders.resumeSteward(withinMs);
   }
 
   /** May this node stop by itself: has its disk failed a commit of this process, because it was told to? Asked of the disk:
@@ -189,6 +196,8 @@ export class Trouble {
         return this.#reset();
       case "limits":
         return; // in what clients write
+      case "lost-mover":
+        return; // when a move begins
       case "crash":
         return this.#crash(name);
       case "crash-in-commit":
@@ -260,7 +269,7 @@ export class Trouble {
 
   /** Short ones are more frequent than long ones. */
   #between([least, most]: readonly [number, number]): number {
-    return least * (most / least) ** this.#rng.unit();
+    return least * (Math.min(most, this.#longestMs) / least) ** this.#rng.unit();
   }
 
   #pause(range: readonly [number, number]): Promise<void> {

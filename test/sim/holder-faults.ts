@@ -16,7 +16,8 @@ const BEHIND_MS = 2_000;
 const APART_MS = 18_000;
 /** So long a mover writes what no other holder gets, and so long these writes are still away after the mover was given up. */
 const MOVER_ALONE_MS = 1_500;
-const MOVER_GONE_MS = 4_000;
+const MOVER_GONE_MS = 3_000;
+const AGAIN_MS = 200;
 
 /** Lets holders come and go at random, whatever the home's settings ask for: the rules must hold for any steward. */
 export class HolderTrouble {
@@ -71,6 +72,8 @@ export class HolderTrouble {
       const [mover, ...others] = holds;
       if (!coordinator || !mover || others.length === 0 || holds.includes(coordinator) || hasDamage(replica)) continue;
       for (const other of others) kernel.cut(mover, other);
+      // The steward would let a holder come at once, and the move would wait for that.
+      void this.#order(coordinator, "pause");
       return kernel.sleep(MOVER_ALONE_MS).then(async () => {
         replica.ledger.disks.givenUp.add(mover);
         const step = { step: "give-up", shard: replica.shard.number, node: mover } as const;
@@ -80,6 +83,20 @@ export class HolderTrouble {
       });
     }
     return null;
+  }
+
+  async resumeSteward(withinMs: number): Promise<void> {
+    const { kernel, names } = this.#cluster;
+    const untilMs = kernel.nowMs + withinMs;
+    do {
+      await this.#order(pick(names, this.#rng), "resume");
+      await kernel.sleep(AGAIN_MS);
+    } while (newestState(this.#cluster).sharding?.halt && kernel.nowMs < untilMs);
+  }
+
+  #order(name: string, what: "pause" | "resume"): Promise<void> {
+    const wish = { kind: "rebalance", order: { what }, by: "tester", reason: null, ifVersion: null } as const;
+    return proposeAt(this.#cluster, name, wish, AGREE_MS);
   }
 
   /** Asks for other numbers of copies in the regions of a home. */

@@ -12,8 +12,8 @@ import { BUCKET, pick } from "./workload.ts";
 export const HOME = "home";
 
 /** Trouble that only a cluster with a home can have. No seed draws `absent-holder`, because it makes a run twice as long, and only seeds with moves draw
- *  `copies` and `quota`. */
-export const HOME_FAULTS = ["holders", "emptied-shard", "absent-holder", "copies", "quota"] as const;
+ *  `copies`, `quota` and `lost-mover`. */
+export const HOME_FAULTS = ["holders", "emptied-shard", "absent-holder", "copies", "quota", "lost-mover"] as const;
 
 /** As `PUT /cluster/homes/{name}` takes them. */
 export interface HomePlan {
@@ -30,6 +30,8 @@ export interface HomeOutline {
   readonly regions: number;
   /** Drawn later if absent. */
   readonly shards?: number;
+  /** In each region of the home; drawn later if absent. */
+  readonly copies?: number;
   readonly faults: readonly (typeof HOME_FAULTS)[number][];
   readonly buckets: readonly string[];
 }
@@ -50,7 +52,7 @@ export function drawOutline(seed: number, hasHome: boolean | undefined): HomeOut
 
 export function drawHome(
   seed: number,
-  { buckets, shards: wanted }: HomeOutline,
+  { buckets, shards: wanted, copies }: HomeOutline,
   nodes: readonly NodeSpec[],
   promises: readonly PromiseName[],
 ): HomePlan {
@@ -62,7 +64,7 @@ export function drawHome(
     const count = nodes.filter((node) => node.region === region).length;
     return rng.below(4) === 0 ? "all" : Math.max(1, count - pick([0, 1, 1, 1, 2], rng));
   };
-  const regions = Object.fromEntries(inside.map((region) => [region, copiesIn(region)]));
+  const regions = Object.fromEntries(inside.map((region) => [region, copies ?? copiesIn(region)]));
   const [shards, isRefused, isTogether] = [pick([1, 1, 2, 2, 4], rng), rng.below(4) === 0, rng.below(4) === 0];
   // The accounts of atomic transfers are alike up to this character.
   const together = isTogether || promises.includes("transfers") ? "-" : null;

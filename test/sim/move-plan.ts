@@ -49,6 +49,9 @@ const STRAINS: readonly (readonly Fault[])[] = [
   ["cut"],
 ];
 
+/** A mover's entries come late only if its shard has another holder, and if the coordinator is a third node. */
+const FOR_LOST_MOVER = { nodes: 3, regions: 1, shards: 2, copies: 2, faults: ["lost-mover"], strains: [] } as const;
+
 /** Null for half of the seeds with a home, unless told. */
 export function drawMoveOutline(seed: number, home: HomeOutline, hasMoves: boolean | undefined): MoveOutline | null {
   const rng = seededRng(seed + 0x30fe);
@@ -56,7 +59,7 @@ export function drawMoveOutline(seed: number, home: HomeOutline, hasMoves: boole
   if (!(hasMoves ?? drawn)) return null;
   const among = pick(ROUTES, rng);
   const settings = (["copies", "quota"] as const).filter(() => rng.below(4) === 0);
-  return {
+  const outline: MoveOutline = {
     among,
     nodes: pick([3, 3, 3, 3, 3, 3, 3, 4], rng),
     regions: pick([1, 1, 2, 2, 3], rng),
@@ -67,6 +70,8 @@ export function drawMoveOutline(seed: number, home: HomeOutline, hasMoves: boole
     hasTables: rng.below(4) === 0,
     hasCustomers: rng.below(8) === 0,
   };
+  const mayLoseMover = among.length === 2 && among[0] === EVERYWHERE_NAME && rng.below(3) === 0;
+  return mayLoseMover ? { ...outline, ...FOR_LOST_MOVER } : outline;
 }
 
 export function drawMoves({ among, hasTables }: MoveOutline, home: HomePlan): MovePlan {

@@ -55,7 +55,6 @@ export class Operator {
   /** Returns the listener that lets the next move meet one mishap. */
   #drawMishap(trouble: Trouble): (move: Move) => void {
     const [phase, percent] = [pick(PHASES, this.#rng), this.#rng.below(100)];
-    const mayLoseMover = this.#rng.below(2) === 0;
     let isDone = false;
     const happen = async ({ coordinator }: Move): Promise<void> => {
       await this.#cluster.kernel.sleep(this.#rng.unit() ** 3 * 200);
@@ -64,7 +63,7 @@ export class Operator {
     };
     return (move) => {
       if (isDone) return;
-      if (mayLoseMover && move.phase === "preparing" && trouble.loseMover(move)) isDone = true;
+      if (move.phase === "preparing" && trouble.loseMover(move)) isDone = true;
       else if (move.phase === phase && move.coordinator !== null) {
         isDone = true;
         void happen(move);

@@ -175,8 +175,8 @@ export function drawPlan(options: PlanOptions): Plan {
       chosen.map((fault) => [
         fault,
         busyMs /
-          (isAway(fault) ? AWAY_TIMES : 1 + rng.below(isBrief ? 3 : 8)) /
-          (fault === "holders" ? HOLDERS_MORE : 1),
+          (isAway(fault) ? AWAY_TIMES : 1 + rng.below(isBrief ? 2 : 8)) /
+          (fault === "holders" && !isBrief ? HOLDERS_MORE : 1),
       ]),
     ),
     // Few and small: what else costs is to hash and save what is empty. Now and then the real one.
