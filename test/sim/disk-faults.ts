@@ -4,6 +4,7 @@ import { damageRow, damageSums, type StoreImage } from "../../src/storage/memory
 import { seqOf } from "./checkers/disk-state.ts";
 import { type KeyId, keyId, recordId } from "./checkers/history.ts";
 import type { SimCluster } from "./cluster.ts";
+import { DATA_DIR } from "./observed.ts";
 import type { Replicas, SimReplica } from "./replicas.ts";
 import { pick } from "./workload.ts";
 
@@ -77,6 +78,19 @@ export class DiskTrouble {
     const isOne = all.length > 1 && this.#rng.below(2) === 0;
     for (const replica of isOne ? [pick(all, this.#rng)] : all) this.#putBack(name, replica, old.get(replica));
     return true;
+  }
+
+  /** Keeps a copy of a node's whole directory, with its Raft log. The result puts that copy back, and is true if it could. */
+  copyDirectory(name: string): () => boolean {
+    const { raft } = this.#cluster.wholeImage(name);
+    const images = this.#replicas.all.map((replica) => [replica, replica.image(name)] as const);
+    return () => {
+      if (!this.#cluster.names.includes(name) || !this.#cluster.isAlive(name) || this.isLastSound(name)) return false;
+      this.#cluster.crash(name);
+      for (const [replica, image] of images) this.#putBack(name, replica, image);
+      this.#cluster.member(name).node?.disk.restoreRaft(DATA_DIR, raft);
+      return true;
+    };
   }
 
   /** The next rollback of this node goes back to now. */

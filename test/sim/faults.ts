@@ -24,6 +24,7 @@ const WRONG_HOURS = 12;
 const DISK_TROUBLE_MS = [500, 20_000] as const;
 /** A small run with moves is over in some seconds, and its moves must get on while clients write. */
 const BRIEF_MS = 4_000;
+const OLD_DIRECTORY_MS = [1_000, 15_000] as const;
 const SLOW_DISK = 50;
 /** So many histories later, logs are cut above what a region has that was cut off; so many heartbeats later, nothing waits for
  *  it in a connection. */
@@ -42,6 +43,7 @@ const TOLD_OTHERWISE: ReadonlySet<Fault> = new Set([
   "away",
   "holders",
   "lost-mover",
+  "old-directory",
 ]);
 
 /** These can be aimed at a moment of a move, also while the same fault goes on elsewhere. */
@@ -89,6 +91,7 @@ export class Trouble {
   #lostMover: Promise<void> | null = null;
   /** No fault of a random length lasts longer. */
   #longestMs = Number.POSITIVE_INFINITY;
+  #wasDirectoryOld = false;
   #isOver = false;
 
   constructor(cluster: SimCluster, replicas: Replicas, rng: Rng) {
@@ -115,6 +118,24 @@ export class Trouble {
     const faults = AIMED.filter((fault) => this.#faults.has(fault));
     const at = name !== null && this.#cluster.names.includes(name) ? name : undefined;
     if (faults.length > 0 && !this.#isOver) await this.#strike(pick(faults, this.#rng), at);
+  }
+
+  /** To be called before a move. Once in a run, the result takes one node back to now: that node knows nothing of the move then, and
+   *  serves clients for a while before it reaches the others. */
+  beforeMove(): () => Promise<void> {
+    if (!this.#faults.has("old-directory") || this.#wasDirectoryOld) return async () => {};
+    const { kernel, names } = this.#cluster;
+    const name = pick(names, this.#rng);
+    const putBack = this.#disks.copyDirectory(name);
+    return async () => {
+      if (this.#isOver || !putBack()) return;
+      this.#wasDirectoryOld = true;
+      kernel.note("fault", "old-directory", name);
+      for (const other of names) if (other !== name) kernel.cut(name, other);
+      this.#cluster.start(name);
+      await this.#pause(OLD_DIRECTORY_MS);
+      for (const other of names) kernel.heal(name, other);
+    };
   }
 
   /** True if this move will lose a mover. */
@@ -197,7 +218,8 @@ export class Trouble {
       case "limits":
         return; // in what clients write
       case "lost-mover":
-        return; // when a move begins
+      case "old-directory":
+        return; // when a move begins or ends
       case "crash":
         return this.#crash(name);
       case "crash-in-commit":

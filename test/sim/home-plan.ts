@@ -12,8 +12,16 @@ import { BUCKET, pick } from "./workload.ts";
 export const HOME = "home";
 
 /** Trouble that only a cluster with a home can have. No seed draws `absent-holder`, because it makes a run twice as long, and only seeds with moves draw
- *  `copies`, `quota` and `lost-mover`. */
-export const HOME_FAULTS = ["holders", "emptied-shard", "absent-holder", "copies", "quota", "lost-mover"] as const;
+ *  the last four. */
+export const HOME_FAULTS = [
+  "holders",
+  "emptied-shard",
+  "absent-holder",
+  "copies",
+  "quota",
+  "lost-mover",
+  "old-directory",
+] as const;
 
 /** As `PUT /cluster/homes/{name}` takes them. */
 export interface HomePlan {

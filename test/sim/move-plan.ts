@@ -71,7 +71,8 @@ export function drawMoveOutline(seed: number, home: HomeOutline, hasMoves: boole
     hasCustomers: rng.below(8) === 0,
   };
   const mayLoseMover = among.length === 2 && among[0] === EVERYWHERE_NAME && rng.below(3) === 0;
-  return mayLoseMover ? { ...outline, ...FOR_LOST_MOVER } : outline;
+  if (mayLoseMover) return { ...outline, ...FOR_LOST_MOVER };
+  return rng.below(5) === 0 ? { ...outline, strains: ["old-directory"] } : outline;
 }
 
 export function drawMoves({ among, hasTables }: MoveOutline, home: HomePlan): MovePlan {

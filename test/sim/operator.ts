@@ -43,11 +43,13 @@ export class Operator {
       await kernel.sleep(1 + this.#rng.unit() * restMs);
       if (kernel.nowMs >= untilMs) break;
       this.#watch.onMove = this.#drawMishap(trouble);
+      const afterMove = trouble.beforeMove();
       await this.#begin();
       while (this.#watch.move && kernel.nowMs < untilMs) {
         await kernel.sleep(LOOK_MS);
         if (this.#watch.move?.isPaused && this.#rng.below(PAUSE_MS) < LOOK_MS) await this.#change("resume");
       }
+      if (kernel.nowMs < untilMs) await afterMove();
     }
     this.#watch.onMove = () => {};
   }
