@@ -3,7 +3,7 @@ import * as Y from "yjs";
 import { present } from "../../src/kernel/assert.ts";
 import { inCluster } from "../plane/clusters.ts";
 import type { SimCluster, SimClusterOptions } from "../sim/cluster.ts";
-import { founded, nodesIn, runningAt, setHome } from "../sim/homes.ts";
+import { founded, nodesIn, runningAt, setHome, settled } from "../sim/homes.ts";
 import { beginMove, moved, movesEnded, phaseOf, setApart } from "../sim/moves.ts";
 import { SHARDS_DIR } from "../sim/observed.ts";
 import { get, put, said } from "../sim/scenarios/kit.ts";
@@ -79,4 +79,18 @@ it("a holder that has missed the switch answers no session from the old copy", (
     c.heal();
     await movesEnded(c);
     expect(await said(await c.request("us1", read))).toBe('200 "new"');
+  }));
+
+it("a bucket moves back to a home that still waits for a lost value, to remove it", () =>
+  withHomes(["b"], async (c) => {
+    const folder = `${SHARDS_DIR}/us.0`;
+    const image = present(c.image("us1", folder), "it holds the shard");
+    const context = (await put(c, "us1", "k", "lost")).headers.get("starling-context") ?? "";
+    c.crash("us1");
+    c.restoreImage("us1", image, folder);
+    await c.startAll();
+    await settled(c);
+    expect((await put(c, "us1", "k", "kept", "", { "starling-context": context })).status).toBe(204);
+    for (const home of ["eu", "us"]) await moved(c, "us1", home);
+    expect(await get(c, "us1", "k")).toBe("kept");
   }));

@@ -82,8 +82,19 @@ export class Source {
     return this.#o.pipeline.alone(async () => this.#o.partitions.map(({ state }) => state.vector.copy()));
   }
 
+  /** A row without values doesn't count: it may wait for good for a value that was removed before it came, and was lost. */
   async has(bucket: string): Promise<boolean> {
-    return (await this.#o.store.scanKeys({ bucket, prefix: "", limit: 1, maxBytes: 1 })).length > 0;
+    for (let after: string | undefined; ; ) {
+      const reads = await this.#o.store.scanKeys({
+        bucket,
+        prefix: "",
+        ...STEP,
+        ...(after !== undefined && { after }),
+      });
+      if (reads.some(({ body }) => body === null || decodeRow(body).cells.size > 0)) return true;
+      after = reads.at(-1)?.key;
+      if (after === undefined) return false;
+    }
   }
 
   async page(bucket: string, after: string | null): Promise<Some> {
