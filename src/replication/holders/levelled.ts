@@ -6,13 +6,13 @@ import type { Partition } from "../rows/partitions.ts";
  *  has what more than half of the other owners showed it first: one of them has that write, too. It does not matter whether the copies
  *  of those owners count already. Otherwise no copy would ever count after all nodes have started at once. */
 export class Levelled {
-  readonly #partitions: readonly Pick<Partition, "state">[];
-  readonly #peers: () => readonly Pick<OutgoingPeer, "shownAtStart">[];
+  readonly #partitions: readonly Pick<Partition, "state" | "shown">[];
+  readonly #peers: () => readonly Pick<OutgoingPeer, "node" | "shownAtStart">[];
   #isSo = false;
 
   constructor(
-    partitions: readonly Pick<Partition, "state">[],
-    peers: () => readonly Pick<OutgoingPeer, "shownAtStart">[],
+    partitions: readonly Pick<Partition, "state" | "shown">[],
+    peers: () => readonly Pick<OutgoingPeer, "node" | "shownAtStart">[],
   ) {
     this.#partitions = partitions;
     this.#peers = peers;
@@ -21,8 +21,13 @@ export class Levelled {
   get isSo(): boolean {
     if (this.#isSo) return true;
     const peers = this.#peers();
-    const reached = peers.filter(({ shownAtStart }) =>
-      shownAtStart?.every((vector, partition) => this.#partitions[partition]?.state.vector.reaches(vector)),
+    const reached = peers.filter(({ node, shownAtStart }) =>
+      shownAtStart?.every((first, index) => {
+        const partition = this.#partitions[index];
+        // If the peer's disk has gone back since, perhaps nobody has any more what it showed first.
+        const last = partition?.shown.get(node)?.vector ?? first;
+        return partition?.state.vector.reaches(last.reaches(first) ? first : last);
+      }),
     );
     this.#isSo = peers.length === 0 || 2 * reached.length > peers.length;
     return this.#isSo;

@@ -51,3 +51,26 @@ describe.each(["emptied", "put back as it was"])(
     });
   },
 );
+
+it("levels are met again after a node has lost a write that it had shown to nodes that were starting", async () => {
+  const cluster = new SimCluster({ seed: 3 });
+  await cluster.kernel.run(async () => {
+    await cluster.startAll();
+    await put(cluster, "eu", "order", "placed", "?w=all");
+    const old = cluster.wholeImage("eu");
+    for (const name of ["us", "ap"]) cluster.crash(name);
+    await put(cluster, "eu", "order", "lost");
+    for (const name of ["us", "ap"]) cluster.start(name);
+    const wasShown = (name: string): boolean =>
+      cluster
+        .member(name)
+        .running?.replica.readiness.peers()
+        .some(({ node, shownAtStart }) => node === "eu" && shownAtStart !== null) ?? false;
+    while (!wasShown("us") && !wasShown("ap")) await cluster.kernel.sleep(1);
+    cluster.crash("eu");
+    cluster.restoreWhole("eu", old);
+    await cluster.startAll();
+    await cluster.kernel.sleep(10_000);
+    for (const name of cluster.names) expect(await get(cluster, name, "order", "?r=all")).toBe("placed");
+  });
+});
