@@ -4,6 +4,7 @@ import { damageRow, damageSums, type StoreImage } from "../../src/storage/memory
 import { seqOf } from "./checkers/disk-state.ts";
 import { type KeyId, keyId, recordId } from "./checkers/history.ts";
 import type { SimCluster } from "./cluster.ts";
+import { isOneOfTwoVoters } from "./emptied.ts";
 import { DATA_DIR } from "./observed.ts";
 import type { Replicas, SimReplica } from "./replicas.ts";
 import { pick } from "./workload.ts";
@@ -86,6 +87,7 @@ export class DiskTrouble {
     const images = this.#replicas.all.map((replica) => [replica, replica.image(name)] as const);
     return () => {
       if (!this.#cluster.names.includes(name) || !this.#cluster.isAlive(name) || this.isLastSound(name)) return false;
+      if (isOneOfTwoVoters(this.#cluster, name)) return false;
       this.#cluster.crash(name);
       for (const [replica, image] of images) this.#putBack(name, replica, image);
       this.#cluster.member(name).node?.disk.restoreRaft(DATA_DIR, raft);

@@ -19,7 +19,7 @@ export function emptyDirectory(cluster: SimCluster, { everywhere, shards }: Repl
 }
 
 /** The other one can't agree on anything without it: somebody has to recover the Raft group by hand. */
-function isOneOfTwoVoters(cluster: SimCluster, name: string): boolean {
+export function isOneOfTwoVoters(cluster: SimCluster, name: string): boolean {
   const statuses = cluster.names.flatMap((other) => cluster.member(other).running?.plane.status() ?? []);
   return statuses.some(({ voters }) => voters.length <= 2 && voters.includes(name));
 }
@@ -51,4 +51,15 @@ export async function emptyBetweenCuts(
   }
   kernel.heal(late, name);
   for (const holder of holders) for (const other of [late, name]) kernel.heal(holder, other);
+}
+
+/** Starts a node that only clients reach for so long. */
+export async function startApart(cluster: SimCluster, name: string, ms: number): Promise<void> {
+  const { kernel, names } = cluster;
+  const others = names.filter((other) => other !== name);
+  kernel.note("fault", "old-directory", name);
+  for (const other of others) kernel.cut(name, other);
+  cluster.start(name);
+  await kernel.sleep(ms);
+  for (const other of others) kernel.heal(name, other);
 }

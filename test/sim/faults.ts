@@ -5,9 +5,10 @@ import type { SimCluster } from "./cluster.ts";
 import { Departures } from "./departures.ts";
 import type { SimDisk } from "./disk.ts";
 import { DiskTrouble } from "./disk-faults.ts";
-import { emptyBetweenCuts, emptyDirectory } from "./emptied.ts";
+import { emptyBetweenCuts, emptyDirectory, startApart } from "./emptied.ts";
 import { HolderTrouble } from "./holder-faults.ts";
 import { EVERYONE } from "./links.ts";
+import { AIMED } from "./move-plan.ts";
 import type { Fault, Plan } from "./plan.ts";
 import { QuotaTrouble } from "./quota-faults.ts";
 import type { Replicas } from "./replicas.ts";
@@ -24,7 +25,8 @@ const WRONG_HOURS = 12;
 const DISK_TROUBLE_MS = [500, 20_000] as const;
 /** A small run with moves is over in some seconds, and its moves must get on while clients write. */
 const BRIEF_MS = 4_000;
-const OLD_DIRECTORY_MS = [1_000, 15_000] as const;
+/** A node whose whole directory went back knows nothing of a move, and serves clients for so long before it reaches the others. */
+const APART_MS = [1_000, 15_000] as const;
 const SLOW_DISK = 50;
 /** So many histories later, logs are cut above what a region has that was cut off; so many heartbeats later, nothing waits for
  *  it in a connection. */
@@ -45,20 +47,6 @@ const TOLD_OTHERWISE: ReadonlySet<Fault> = new Set([
   "lost-mover",
   "old-directory",
 ]);
-
-/** These can be aimed at a moment of a move, also while the same fault goes on elsewhere. */
-const AIMED: readonly Fault[] = [
-  "cut",
-  "one-way",
-  "reset",
-  "crash",
-  "crash-in-commit",
-  "restart",
-  "stall",
-  "rollback",
-  "fsync",
-  "emptied-shard",
-];
 
 const ON_FILES = {
   rollback: "rollBack",
@@ -91,7 +79,7 @@ export class Trouble {
   #lostMover: Promise<void> | null = null;
   /** No fault of a random length lasts longer. */
   #longestMs = Number.POSITIVE_INFINITY;
-  #wasDirectoryOld = false;
+  #lostLogs = 0;
   #isOver = false;
 
   constructor(cluster: SimCluster, replicas: Replicas, rng: Rng) {
@@ -120,22 +108,20 @@ export class Trouble {
     if (faults.length > 0 && !this.#isOver) await this.#strike(pick(faults, this.#rng), at);
   }
 
-  /** To be called before a move. Once in a run, the result takes one node back to now: that node knows nothing of the move then, and
-   *  serves clients for a while before it reaches the others. */
+  /** To be called before a move; the result is to be called after it. */
   beforeMove(): () => Promise<void> {
-    if (!this.#faults.has("old-directory") || this.#wasDirectoryOld) return async () => {};
-    const { kernel, names } = this.#cluster;
-    const name = pick(names, this.#rng);
+    if (!this.#faults.has("old-directory")) return async () => {};
+    const name = pick(this.#cluster.names, this.#rng);
     const putBack = this.#disks.copyDirectory(name);
     return async () => {
-      if (this.#isOver || !putBack()) return;
-      this.#wasDirectoryOld = true;
-      kernel.note("fault", "old-directory", name);
-      for (const other of names) if (other !== name) kernel.cut(name, other);
-      this.#cluster.start(name);
-      await this.#pause(OLD_DIRECTORY_MS);
-      for (const other of names) kernel.heal(name, other);
+      if (!this.#isOver && this.#mayLoseLog() && putBack())
+        await startApart(this.#cluster, name, this.#between(APART_MS));
     };
+  }
+
+  /** A move needs the Raft group, so only one node of a run with moves loses its log, or is removed. */
+  #mayLoseLog(): boolean {
+    return this.#replicas.moves === null || this.#lostLogs++ === 0;
   }
 
   /** True if this move will lose a mover. */
@@ -261,7 +247,7 @@ export class Trouble {
         return this.#wrongClock;
       case "leave":
       case "remove":
-        return this.#departures.begin(fault, name);
+        return fault === "leave" || this.#mayLoseLog() ? this.#departures.begin(fault, name) : undefined;
       case "slow-disk":
         return this.#troubleDisk(name, (disk, isOn) => {
           disk.slowness = isOn ? SLOW_DISK : 1;
@@ -274,7 +260,7 @@ export class Trouble {
         this.#away = this.#cutLong(pick(this.#cluster.regions, this.#rng));
         return this.#away;
       case "emptied":
-        return this.#empty(name);
+        return this.#mayLoseLog() ? this.#empty(name) : undefined;
       default:
         return assertNever(fault);
     }

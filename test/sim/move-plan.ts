@@ -52,6 +52,20 @@ const STRAINS: readonly (readonly Fault[])[] = [
 /** A mover's entries come late only if its shard has another holder, and if the coordinator is a third node. */
 const FOR_LOST_MOVER = { nodes: 3, regions: 1, shards: 2, copies: 2, faults: ["lost-mover"], strains: [] } as const;
 
+/** These can be aimed at a moment of a move, also while the same fault goes on elsewhere. */
+export const AIMED: readonly Fault[] = [
+  "cut",
+  "one-way",
+  "reset",
+  "crash",
+  "crash-in-commit",
+  "restart",
+  "stall",
+  "rollback",
+  "fsync",
+  "emptied-shard",
+];
+
 /** Null for half of the seeds with a home, unless told. */
 export function drawMoveOutline(seed: number, home: HomeOutline, hasMoves: boolean | undefined): MoveOutline | null {
   const rng = seededRng(seed + 0x30fe);

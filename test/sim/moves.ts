@@ -53,7 +53,7 @@ export async function moved(c: SimCluster, node: string, to: string, bucket = "b
   await movesEnded(c);
 }
 
-/** The replicas that store rows of the bucket, as `node:home`, whether they list the bucket or not. */
+/** The replicas that store values of the bucket, as `node:home`, whether they list the bucket or not. */
 export async function storedIn(c: SimCluster, bucket = "b"): Promise<string[]> {
   const found = new Set<string>();
   for (const name of c.names) {

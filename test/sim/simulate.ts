@@ -180,7 +180,7 @@ class Run {
     if (this.#plan.moves?.hasTables ?? true) void this.#tables.declare(this.#plan.busyMs / 2);
     let busy = this.#plan.clients.length + 1;
     // Of two nodes that took a request on both sides of a cut, one takes it back: not where its disk forgot that.
-    const forgets = (["rollback", "emptied", "emptied-shard", "damage"] as const).some((fault) =>
+    const forgets = (["rollback", "emptied", "emptied-shard", "old-directory", "damage"] as const).some((fault) =>
       this.#plan.faults.has(fault),
     );
     void this.#tally.run(forgets ? 0 : untilMs).then(() => busy--);
