@@ -26,12 +26,16 @@ export const ofTheHomes: readonly Mutant[] = [
   ),
   opensOutside,
   // A node that can't answer passes the question on, instead of refusing it.
-  inFile("src/placement/sending/sending-on.ts")("second-hop", BY_HOLDERS, [
-    "    if (!isFit) return channel.refuse(",
-    `    if (!isFit && held) {
+  inFile("src/placement/sending/sending-on.ts")(
+    "second-hop",
+    { sim: ["holders", "restart"], homes: true, moves: true, seeds: [50] },
+    [
+      "    if (!isFit) return channel.refuse(",
+      `    if (!isFit && held) {
       const next = await this.ask(held.shard, { ...first, ...asked, mayRepeat: false }).catch(() => null);
       if (next && !next.here) return channel.send(next.first);
     }
     if (!isFit) return channel.refuse(`,
-  ]),
+    ],
+  ),
 ];
