@@ -51,14 +51,17 @@ export const EXCEPTIONS: readonly Exception[] = [
     needsSeveral: true,
     tests: {
       batch: ["an answer holds some MiB of values"],
-      deleting: ["a prefix is deleted as it was when that began", "it can be cancelled"],
-      documents: ["a listing with many documents comes in several pages"],
+      deleting: ["a prefix is deleted as it was when that began"],
       session: ["requests at once lose nothing"],
     },
   },
   {
-    reason: "a page that would end early goes on for some rounds, because shards run out at different keys",
-    tests: { ttl: ["where very many are over at once"] },
+    reason: "where a shard ends its page early, the merged listing asks again, until the page is full",
+    tests: { ttl: ["where very many are over at once"], documents: ["a listing with many documents"] },
+  },
+  {
+    reason: "a holder deletes its first page while its answer travels, so the test begins to count too late",
+    tests: { deleting: ["it can be cancelled"] },
   },
   {
     reason: "an export first reads one row of each shard, so that it can name a missing shard",
