@@ -7,7 +7,7 @@ import type { LogLine, SimCluster } from "../../sim/cluster.ts";
 import { newestState, nodesIn, sendJson } from "../../sim/homes.ts";
 import { atRest, found, join, leadersPlan, optionsWith, seldomUntil, shardsAt, table, Writers } from "./scene.ts";
 
-// HOMES_NODES=100 HOMES_SHARDS=256 gives the full size. It takes many minutes, because each node is linked to all others.
+// HOMES_NODES=100 HOMES_SHARDS=256 gives the full size. It takes nine minutes of a core, because each node is linked to all others.
 
 const NODES = Number(process.env.HOMES_NODES ?? 7);
 const SHARDS = Number(process.env.HOMES_SHARDS ?? 8);
