@@ -3,7 +3,7 @@ import type { Backups } from "../backup/making/backups.ts";
 import type { Config, Reloaded } from "../config/types.ts";
 import type { Security } from "../control/schemas.ts";
 import type { Documents } from "../documents/documents.ts";
-import type { Hub } from "../gateways/hub.ts";
+import type { Hub } from "../gateways/editors/hub.ts";
 import type { Invitations } from "../joining/invitations.ts";
 import type { NodeId, Region } from "../kernel/ids.ts";
 import type { MetricSources } from "../observability/metrics.ts";

@@ -1,7 +1,7 @@
 import { createEncoder, toUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
 import { expect, test } from "vitest";
-import { serveHocuspocus } from "../../src/gateways/hocuspocus.ts";
-import { Hub } from "../../src/gateways/hub.ts";
+import { serveHocuspocus } from "../../src/gateways/editors/hocuspocus.ts";
+import { Hub } from "../../src/gateways/editors/hub.ts";
 import type { MessageSocket } from "../../src/world/world.ts";
 import { makeNode } from "../http/harness.ts";
 

@@ -1,7 +1,7 @@
 import * as A from "@automerge/automerge";
 import { decode, encode } from "cbor-x";
 import { expect, test } from "vitest";
-import { serveAutomergeRepo } from "../../src/gateways/automerge-repo.ts";
+import { serveAutomergeRepo } from "../../src/gateways/editors/automerge-repo.ts";
 import type { MessageSocket } from "../../src/world/world.ts";
 import { makeNode, type Node } from "../http/harness.ts";
 

@@ -9,7 +9,7 @@ import { Documents } from "../../src/documents/documents.ts";
 import { engineOf } from "../../src/documents/engines.ts";
 import { Housekeeping } from "../../src/documents/housekeeping.ts";
 import type { Viewer } from "../../src/documents/room.ts";
-import { Hub } from "../../src/gateways/hub.ts";
+import { Hub } from "../../src/gateways/editors/hub.ts";
 import { type App, makeApp } from "../../src/http/app.ts";
 import { makeNode } from "../http/harness.ts";
 import { type Member, ReplicaCluster } from "../replication/cluster.ts";

@@ -125,7 +125,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/world/real/world.ts",
   ],
   // Speaks to the editors of others, each in its own protocol.
-  "src/gateways": [
+  "src/gateways/editors": [
     "src/kernel",
     "type src/documents",
     "type src/replication/api.ts",
@@ -220,7 +220,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     ...[
       "src/replication",
       "src/documents",
-      "src/gateways",
+      "src/gateways/editors",
       "src/storage/store.ts",
       "src/storage/closing.ts",
       "src/world",
@@ -245,7 +245,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/replication/holds/hold.ts",
     "type src/replication/sealing/bucket-keys.ts",
     "src/documents",
-    "src/gateways",
+    "src/gateways/editors",
     "src/queries/api.ts",
     // What may be asked of the control plane, and the state that it answers with.
     "src/plane/api.ts",
@@ -334,7 +334,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/observability",
     "src/audit",
     "src/documents",
-    "src/gateways",
+    "src/gateways/editors",
     "src/queries",
     "src/queries/homes",
     "src/postgres",

@@ -1,9 +1,9 @@
 import type { Config } from "../../config/types.ts";
-import { type AutomergeRepoOptions, serveAutomergeRepo } from "../../gateways/automerge-repo.ts";
-import { type HocuspocusOptions, serveHocuspocus } from "../../gateways/hocuspocus.ts";
-import type { Caller } from "../../gateways/hub.ts";
-import { CLOSE } from "../../gateways/queue.ts";
-import { serveYWebsocket } from "../../gateways/y-websocket.ts";
+import { type AutomergeRepoOptions, serveAutomergeRepo } from "../../gateways/editors/automerge-repo.ts";
+import { type HocuspocusOptions, serveHocuspocus } from "../../gateways/editors/hocuspocus.ts";
+import type { Caller } from "../../gateways/editors/hub.ts";
+import { CLOSE } from "../../gateways/editors/queue.ts";
+import { serveYWebsocket } from "../../gateways/editors/y-websocket.ts";
 import { EVERYWHERE, type Shard } from "../../placement/map.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { MessageSocket } from "../../world/world.ts";

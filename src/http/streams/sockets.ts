@@ -1,6 +1,6 @@
 import { type Home, homeOf } from "../../control/homes.ts";
-import type { Caller } from "../../gateways/hub.ts";
-import { CLOSE } from "../../gateways/queue.ts";
+import type { Caller } from "../../gateways/editors/hub.ts";
+import { CLOSE } from "../../gateways/editors/queue.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { MessageSocket, SocketHandler } from "../../world/world.ts";
 import { type Api, problemAnswer } from "../api/api.ts";

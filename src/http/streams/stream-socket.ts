@@ -1,5 +1,5 @@
 import { z } from "@hono/zod-openapi";
-import { CLOSE } from "../../gateways/queue.ts";
+import { CLOSE } from "../../gateways/editors/queue.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { EMPTY_BYTES, utf8 } from "../../kernel/bytes.ts";
 import type { HeaderView, MessageSocket, Timer } from "../../world/world.ts";

@@ -3,7 +3,7 @@ import { type ControlState, needsLevel } from "../../control/state.ts";
 import { Documents } from "../../documents/documents.ts";
 import type { Engines } from "../../documents/engines.ts";
 import { Housekeeping } from "../../documents/housekeeping.ts";
-import { Hub } from "../../gateways/hub.ts";
+import { Hub } from "../../gateways/editors/hub.ts";
 import type { ReplicaApi } from "../../replication/api.ts";
 import type { Closer } from "../../storage/closing.ts";
 import type { World } from "../../world/world.ts";

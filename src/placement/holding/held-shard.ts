@@ -4,7 +4,7 @@ import type { Holders } from "../../control/homes.ts";
 import { type ControlState, ttlsOf } from "../../control/state.ts";
 import type { Documents } from "../../documents/documents.ts";
 import type { Engines } from "../../documents/engines.ts";
-import type { Hub } from "../../gateways/hub.ts";
+import type { Hub } from "../../gateways/editors/hub.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { NodeId } from "../../kernel/ids.ts";
 import type { PlaneApi } from "../../plane/api.ts";

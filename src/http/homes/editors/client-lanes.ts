@@ -1,6 +1,6 @@
-import type { Lanes } from "../../../gateways/lanes.ts";
-import { CLOSE, sendBounded, WAITING_BYTES_MAX } from "../../../gateways/queue.ts";
-import { reasonOf } from "../../../gateways/refusals.ts";
+import type { Lanes } from "../../../gateways/editors/lanes.ts";
+import { CLOSE, sendBounded, WAITING_BYTES_MAX } from "../../../gateways/editors/queue.ts";
+import { reasonOf } from "../../../gateways/editors/refusals.ts";
 import { EVERYWHERE, holdersOf, type Shard } from "../../../placement/map.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { MessageSocket } from "../../../world/world.ts";

@@ -1,6 +1,6 @@
 import type { Home } from "../../../control/homes.ts";
-import { splitAutomergeRepo } from "../../../gateways/automerge-repo.ts";
-import { splitHocuspocus } from "../../../gateways/hocuspocus.ts";
+import { splitAutomergeRepo } from "../../../gateways/editors/automerge-repo.ts";
+import { splitHocuspocus } from "../../../gateways/editors/hocuspocus.ts";
 import { shardAt } from "../../../placement/map.ts";
 import type { MessageSocket } from "../../../world/world.ts";
 import type { Call } from "../../call/call.ts";

@@ -1,5 +1,5 @@
 import { z } from "@hono/zod-openapi";
-import { CLOSE } from "../../../gateways/queue.ts";
+import { CLOSE } from "../../../gateways/editors/queue.ts";
 import { EMPTY_BYTES } from "../../../kernel/bytes.ts";
 import type { Channel } from "../../../peer/channels.ts";
 import { parseBody } from "../../../peer/frames.ts";

@@ -1,9 +1,9 @@
 import { z } from "@hono/zod-openapi";
-import { serveAutomergeRepo } from "../../../gateways/automerge-repo.ts";
-import { serveHocuspocusLane } from "../../../gateways/hocuspocus.ts";
-import { callerSchema } from "../../../gateways/lanes.ts";
-import { CLOSE } from "../../../gateways/queue.ts";
-import { serveYWebsocket } from "../../../gateways/y-websocket.ts";
+import { serveAutomergeRepo } from "../../../gateways/editors/automerge-repo.ts";
+import { serveHocuspocusLane } from "../../../gateways/editors/hocuspocus.ts";
+import { callerSchema } from "../../../gateways/editors/lanes.ts";
+import { CLOSE } from "../../../gateways/editors/queue.ts";
+import { serveYWebsocket } from "../../../gateways/editors/y-websocket.ts";
 import { parseBody } from "../../../peer/frames.ts";
 import type { HeldShard } from "../../../placement/holding/held-shard.ts";
 import type { Shard } from "../../../placement/map.ts";

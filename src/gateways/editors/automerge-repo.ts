@@ -1,10 +1,10 @@
 import { Decoder, Encoder } from "cbor-x";
 import { z } from "zod";
-import type { Room, Viewer } from "../documents/room.ts";
-import { InputError } from "../kernel/assert.ts";
-import { STOP_EARLY } from "../kernel/stop-early.ts";
-import type { RowKey } from "../storage/store.ts";
-import type { MessageSocket } from "../world/world.ts";
+import type { Room, Viewer } from "../../documents/room.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { STOP_EARLY } from "../../kernel/stop-early.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { MessageSocket } from "../../world/world.ts";
 import type { Caller, Hub, Relay } from "./hub.ts";
 import type { Lanes } from "./lanes.ts";
 import { CLOSE, inOrder, sendBounded } from "./queue.ts";

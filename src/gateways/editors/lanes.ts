@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { RowKey } from "../storage/store.ts";
+import type { RowKey } from "../../storage/store.ts";
 
 /** The ways from one client's socket to the shards of its bucket. Each shard that the client uses gets a *lane*: a socket of its own to a
  *  holder, where the protocol is served as for any client. What comes back goes to the client as it is. */

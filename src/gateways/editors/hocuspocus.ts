@@ -1,9 +1,9 @@
 import { hasContent, readVarString, readVarUint } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
 import { z } from "zod";
-import { InputError } from "../kernel/assert.ts";
-import type { RowKey } from "../storage/store.ts";
-import type { MessageSocket } from "../world/world.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { MessageSocket } from "../../world/world.ts";
 import type { Caller, Hub } from "./hub.ts";
 import { callerSchema, type Lanes } from "./lanes.ts";
 import { type Begun, CLOSE, inOrder, sendBounded } from "./queue.ts";

@@ -1,11 +1,11 @@
-import type { Documents } from "../documents/documents.ts";
-import type { Editor } from "../documents/edits.ts";
-import type { EngineName } from "../documents/engine.ts";
-import type { Room } from "../documents/room.ts";
-import { InputError } from "../kernel/assert.ts";
-import type { PeerHint, ReplicaApi } from "../replication/api.ts";
-import type { RowKey } from "../storage/store.ts";
-import type { Clock } from "../world/world.ts";
+import type { Documents } from "../../documents/documents.ts";
+import type { Editor } from "../../documents/edits.ts";
+import type { EngineName } from "../../documents/engine.ts";
+import type { Room } from "../../documents/room.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { PeerHint, ReplicaApi } from "../../replication/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { Clock } from "../../world/world.ts";
 import { Presence } from "./presence.ts";
 
 /** The default for how many documents one connection may have open. Most of them are only on disk, not in memory. */

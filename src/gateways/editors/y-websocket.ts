@@ -1,7 +1,7 @@
 import { readVarUint } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
-import type { RowKey } from "../storage/store.ts";
-import type { MessageSocket } from "../world/world.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { MessageSocket } from "../../world/world.ts";
 import type { Caller, Hub } from "./hub.ts";
 import { CLOSE, inOrder, sendBounded } from "./queue.ts";
 import { finalStatus, isBadMessage, reasonOf } from "./refusals.ts";
