@@ -8,7 +8,7 @@ const PAGE = "docs/clients.md";
 const RECORDS = "dist/clients";
 const INTRO = `# Clients of other systems
 
-What other people's clients can do with a node that has no special settings. The tests of these clients write this page: run
+What other people's clients can do with a node that has no special settings but a gateway's port. The tests of these clients write this page: run
 \`npx vitest run test/e2e test/contract\`, then \`node .ci/clients.mjs --write\`. CI fails if this page says something else than
 these tests saw.
 `;
@@ -35,7 +35,7 @@ function keyOf({ of, name }) {
 /** What all test files saw of a client. One that isn't installed here keeps its line. */
 function lineOf(key) {
   const ofClient = records.filter((record) => keyOf(record) === key);
-  const [{ name, triedIn }] = ofClient;
+  const [{ name, triedIn, differs }] = ofClient;
   const version = ofClient.find((record) => record.version !== null)?.version;
   if (version === undefined) {
     console.log(`ci: ${name}: NOT CHECKED, it isn't installed`);
@@ -49,7 +49,7 @@ function lineOf(key) {
     return undefined;
   }
   const all = (of) => [...new Set(seen.flatMap((record) => record[of]))].join(", ");
-  return `| ${name} | ${version.replace(/^(\d+\.\d+).*/, "$1")} | ${all("works")} | ${all("lacks")} |`;
+  return `| ${name} | ${version.replace(/^(\d+\.\d+).*/, "$1")} | ${all("works")} | ${all("lacks")} |${differs ? ` ${all("differs")} |` : ""}`;
 }
 
 function pageOf(lines) {
@@ -57,7 +57,8 @@ function pageOf(lines) {
   let last = "";
   for (const [key, line] of [...lines].sort(([a], [b]) => (a.toLowerCase() < b.toLowerCase() ? -1 : 1))) {
     const [of] = key.split(" | ");
-    if (of !== last) page += `\n## ${of}\n| client | version | works | is refused |\n|---|---|---|---|\n`;
+    const columns = ["client", "version", "works", "is refused", "differs"].slice(0, line.split("|").length - 2);
+    if (of !== last) page += `\n## ${of}\n| ${columns.join(" | ")} |\n${"|---".repeat(columns.length)}|\n`;
     last = of;
     page += `${line}\n`;
   }

@@ -13,6 +13,7 @@ import { Policies } from "./conflicts/policy.ts";
 import type { RaftSettings } from "./consensus/driver/settings.ts";
 import type { Member } from "./control/schemas.ts";
 import type { Engines } from "./documents/engines.ts";
+import { Gateways } from "./gateways/gateways.ts";
 import { GossipMemory } from "./gossip-memory.ts";
 import { hear, hearsayOf } from "./hearing.ts";
 import { type App, makeApp } from "./http/app.ts";
@@ -134,13 +135,14 @@ export async function startNode(config: Config, outerWorld: World, extras: NodeE
     const reload = reloadOf({ config, reread: extras.reread, audit, log: world.log });
     const parts = { ...below, ...served, audit, backups, members, shaped, reload };
     const keeper = keepSecurity(parts, onGone, closers);
-    const { app, conditions } = openApi({ ...parts, keeper }, closers);
+    const { app, conditions, gateways } = openApi({ ...parts, keeper }, closers);
     const client = await serveClients(config, world, app);
     closers.push(listen(audit, { ...parts, conditions }), () => client.close());
-    closers.push(await servePostgres(config.postgres, world, served.queries, app.access));
+    closers.push(await servePostgres(config.postgres, world, served.queries, app.api.access));
     const memory = new GossipMemory(replica, world, config.gossip);
     closers.push(async () => memory.stop());
     const meta = metaOf(config, replica.actor(), { client, peer }, world.sha256).set("version", versionOf(extras));
+    for (const tag of await gateways.open(closers)) meta.set(...tag);
     gossip = await startGossip({
       world,
       config: gossipConfig(config, memory),
@@ -246,20 +248,21 @@ function reachedAt(meta: ReadonlyMap<string, string>): Pick<Member["addresses"],
   return { client: meta.get("client") ?? null, peer: meta.get("peer") ?? null };
 }
 
-/** Opens the HTTP API, and the exchange between nodes that it needs. */
+/** Opens the HTTP API and the gateways, and the exchange between nodes that they need. */
 function openApi(
   parts: Omit<HttpParts, "others">,
   closers: Closer[],
-): { readonly app: App; readonly conditions: Conditions } {
+): { readonly app: App; readonly conditions: Conditions; readonly gateways: Gateways } {
   const { world, replica } = parts;
   const conditions = new Conditions(world, replica, () => conditionOf(deps, app.load));
-  const forwarding = new Forwarding(replica, (request) => app.read(request));
+  const forwarding = new Forwarding(replica, (request) => gateways.answer(request) ?? app.read(request));
   const { told, lastHour } = conditions;
   const others = { told, lastHour, ...forwarding.asOthers() };
   const deps: HttpDeps = depsOf({ ...parts, others });
   const app: App = makeApp(deps);
+  const gateways: Gateways = new Gateways(app.api, world);
   closers.push(async () => conditions.stop());
-  return { app, conditions };
+  return { app, conditions, gateways };
 }
 
 interface HttpParts extends Pick<HttpDeps, "documents" | "hub" | "queries" | "backups"> {

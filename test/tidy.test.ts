@@ -260,7 +260,7 @@ describe("lists that are written several times name the same", () => {
   });
 
   it("each setting is read somewhere", () => {
-    const readers = product.filter(({ path }) => path !== "src/config/settings.ts");
+    const readers = product.filter(({ path }) => !/^src\/config\/(?:gateway-)?settings\.ts$/.test(path));
     const isRead = (name: string): boolean => readers.some(({ text }) => text.includes(`"${name}"`));
     expect(SETTING_NAMES.filter((name) => !isRead(name))).toEqual([]);
   });

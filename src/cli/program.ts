@@ -24,6 +24,7 @@ import { moveCommand } from "./move-command.ts";
 import { addHints, addNamesElsewhere } from "./names-elsewhere.ts";
 import type { RunNode, WaitFor } from "./node-command.ts";
 import { nodeCommand } from "./node-command.ts";
+import { pgpCommand } from "./pgp-command.ts";
 import { queryCommand } from "./query-command.ts";
 import { rebalanceCommand } from "./rebalance-command.ts";
 import type { Recover } from "./recover-command.ts";
@@ -104,6 +105,7 @@ export function makeProgram(parts: ProgramParts): Command {
     conflictsCommand,
     explainCommand,
     historyCommand,
+    pgpCommand,
     debugCommand,
     tourCommand,
   ];

@@ -1,7 +1,8 @@
 import { InputError } from "../kernel/assert.ts";
 import { configOfNode } from "./config.ts";
 import { badConfig } from "./resolve.ts";
-import { SETTING_NAMES, SETTINGS, type Setting, type SettingName, toldValue, type Values } from "./settings.ts";
+import type { Setting } from "./setting.ts";
+import { SETTING_NAMES, SETTINGS, type SettingName, toldValue, type Values } from "./settings.ts";
 import type { Changed, Config, Reloaded } from "./types.ts";
 
 /** The members of a configuration that contain live settings. */

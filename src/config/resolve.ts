@@ -2,7 +2,8 @@ import { parse as parseToml, TomlError } from "smol-toml";
 import { InputError } from "../kernel/assert.ts";
 import { settingsElsewhere, whatKeyIs } from "./names-in-use.ts";
 import { nearestName } from "./nearest.ts";
-import type { Setting, SettingName, Values } from "./settings.ts";
+import type { Setting } from "./setting.ts";
+import type { SettingName, Values } from "./settings.ts";
 import { environmentName, SETTING_NAMES, SETTINGS, shownValue } from "./settings.ts";
 
 /** The sources of settings. Later ones win: the platform, the machine, variables as other systems have them, the data directory, the

@@ -9,9 +9,13 @@ const MESSAGE_DOCUMENTS = 4;
 const MESSAGE_ADDRESS_BYTES = 64 * 2 ** 10;
 
 /** Opens the client port. */
-export function serveClients({ client, limits }: Config, { network }: World, app: App): Promise<Listener> {
-  // The listener must see limits that a reload has changed.
-  const present: HttpLimits = {
+export function serveClients(config: Config, { network }: World, app: App): Promise<Listener> {
+  return network.serveHttp(config.client.bind, app.fetch, clientLimits(config), app.answer, app.sockets);
+}
+
+/** A listener must see limits that a reload has changed. */
+export function clientLimits({ limits }: Config): HttpLimits {
+  return {
     headerBytes: limits.headerBytes,
     get requestTimeoutMs() {
       return limits.requestTimeoutMs;
@@ -26,5 +30,4 @@ export function serveClients({ client, limits }: Config, { network }: World, app
       return MESSAGE_DOCUMENTS * limits.documentBytes + MESSAGE_ADDRESS_BYTES;
     },
   };
-  return network.serveHttp(client.bind, app.fetch, present, app.answer, app.sockets);
 }

@@ -8,6 +8,7 @@ import type { Spans } from "../kernel/span.ts";
 import type { RaftStore } from "../storage/raft-store.ts";
 import type { Store } from "../storage/store.ts";
 import type { Archives } from "./archives.ts";
+import type { Cryptography } from "./cryptography.ts";
 
 /** Everything that a node gets from outside: time, randomness, network and disk. `node.ts` runs unchanged on the real World and on a
  *  simulated one. Any call that bypasses the World would make simulated runs unrepeatable. */
@@ -19,6 +20,7 @@ export interface World {
   readonly disk: Disk;
   readonly sha256: Sha256;
   readonly aead: Aead;
+  readonly cryptography: Cryptography;
   /** Random bytes that nobody can guess, for secrets. `rng` is not safe for those. */
   secretBytes(length: number): Uint8Array;
   /** Absent in a World without backups. */

@@ -1,4 +1,5 @@
-import { environmentName, SETTING_NAMES, SETTINGS, type Setting, type SettingName } from "../../src/config/settings.ts";
+import type { Setting } from "../../src/config/setting.ts";
+import { environmentName, SETTING_NAMES, SETTINGS, type SettingName } from "../../src/config/settings.ts";
 
 const INTRODUCTION = `# All settings
 

@@ -12,6 +12,8 @@ export interface Client {
   readonly name: string;
   /** The test files that try it, where these are several: the page changes its line only when each of them has run. */
   readonly triedIn?: readonly string[];
+  /** True for a client of a gateway, which stands in for another server: the page then also says what differs from that server. */
+  readonly isOfGateway?: true;
 }
 
 /** What somebody else's client can do here, as one test file saw it. .ci/clients.mjs makes docs/clients.md of all records. */
@@ -19,6 +21,7 @@ export class ClientRecord {
   readonly #client: Client;
   readonly #works = new Set<string>();
   readonly #lacks = new Set<string>();
+  readonly #differs = new Set<string>();
   /** Null where the client isn't installed: its line in the page stays as it is. */
   version: string | null;
 
@@ -41,13 +44,21 @@ export class ClientRecord {
     this.#write();
   }
 
+  /** To be called behind a check of something that the original server does in another way. */
+  differs(what: string): void {
+    this.#differs.add(what);
+    this.#write();
+  }
+
   #write(): void {
     const { of, name } = this.#client;
     // Test files run side by side: each writes a file of its own.
     const file = basename(expect.getState().testPath ?? "", ".test.ts");
     const { triedIn = [file] } = this.#client;
     if (!triedIn.includes(file)) throw new Error(`${file} tries ${name}, and isn't in the list of files that do`);
-    const record = { of, name, triedIn, file, version: this.version, works: [...this.#works], lacks: [...this.#lacks] };
+    const seen = { works: [...this.#works], lacks: [...this.#lacks] };
+    const differs = this.#client.isOfGateway && [...this.#differs];
+    const record = { of, name, triedIn, file, version: this.version, ...seen, differs };
     mkdirSync(FOLDER, { recursive: true });
     writeFileSync(join(FOLDER, `${of}-${name}-${file}.json`.replaceAll(/[^\w.-]/g, "_")), JSON.stringify(record));
   }

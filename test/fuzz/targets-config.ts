@@ -1,6 +1,7 @@
 import { makeConfig } from "../../src/config/config.ts";
 import { resolveSettings, type Sources } from "../../src/config/resolve.ts";
-import { environmentName, SETTING_NAMES, SETTINGS, type Setting } from "../../src/config/settings.ts";
+import type { Setting } from "../../src/config/setting.ts";
+import { environmentName, SETTING_NAMES, SETTINGS } from "../../src/config/settings.ts";
 import { utf8 } from "../../src/kernel/bytes.ts";
 import type { Rng } from "../../src/kernel/rng.ts";
 import { pick } from "./mutate.ts";

@@ -7,6 +7,7 @@ import { CONFIG_TARGETS } from "./targets-config.ts";
 import { CONTROL_TARGETS } from "./targets-control.ts";
 import { CRDT_TARGETS } from "./targets-crdt.ts";
 import { DISCOVERY_TARGETS } from "./targets-discovery.ts";
+import { GATEWAY_TARGETS } from "./targets-gateways.ts";
 import { GOSSIP_TARGETS } from "./targets-gossip.ts";
 import { HOME_TARGETS } from "./targets-homes.ts";
 import { HTTP_TARGETS } from "./targets-http.ts";
@@ -38,6 +39,7 @@ export const TARGETS: readonly Target[] = [
   ...JOINING_TARGETS,
   ...POSTGRES_TARGETS,
   ...BACKUP_TARGETS,
+  ...GATEWAY_TARGETS,
 ];
 
 const CAPTURES = ["plain", "events", "failure", "refute", "encrypted"];

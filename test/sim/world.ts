@@ -7,6 +7,7 @@ import { PACKING_OPTIONS } from "../../src/world/real/packing.ts";
 import { sha256 } from "../../src/world/real/world.ts";
 import type { Address, Log, Packing, World } from "../../src/world/world.ts";
 import { memoryArchives, type Places } from "./archives.ts";
+import { cryptography } from "./cryptography.ts";
 import { SimDisk } from "./disk.ts";
 import { guardThisTurn, installGuards, realSetImmediate } from "./guards.ts";
 import { type ClientResponse, HttpExchange, type PlainRequest, type RequestOptions } from "./http.ts";
@@ -132,6 +133,7 @@ export class SimKernel {
       ),
       sha256,
       aead: this.#aead,
+      cryptography,
       secretBytes: (length) => this.#secret(length),
       log: traceLog(life, {}),
       packing,

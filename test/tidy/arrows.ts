@@ -1,3 +1,9 @@
+const OF_GATEWAYS = [
+  ...["src/kernel", "crdt/index.ts", "src/replication/api.ts", "src/world"],
+  ...["type src/storage/store.ts", "type src/storage/closing.ts", "src/storage/turns.ts"],
+];
+const CALLS = ["src/gateways/port", "src/http/api", "src/http/call"];
+
 /** Who may import whom. A file belongs to the longest name here that it is or lies under. It may
  *  import its own part and what is listed: a folder with all in it that is no part of its own, or one file; after `type`
  *  only types (a contract kit runs, so it may use more of them). */
@@ -132,6 +138,17 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "type src/storage/store.ts",
     "src/world/world.ts",
   ],
+
+  // What all gateways with a port of their own share: they read, write and check callers as the HTTP API does.
+  "src/gateways/port": [
+    ...OF_GATEWAYS,
+    "type src/config/types.ts",
+    "src/control/homes.ts",
+    "src/peer/link.ts",
+    "src/http",
+  ],
+  "src/gateways/hkp": [...OF_GATEWAYS, ...CALLS],
+  "src/gateways/gateways.ts": [...OF_GATEWAYS, ...CALLS, "src/gateways/hkp"],
 
   // Records as rows of tables, and SQL over them.
   "src/queries": [
@@ -269,6 +286,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/authority",
     "src/config",
     "src/joining",
+    ...["src/gateways/hkp/armor.ts", "src/gateways/hkp/packets.ts", "type src/gateways/hkp/uploads.ts"],
     "src/observability/alarms.ts",
     "src/observability/dashboard.ts",
     "src/observability/log-line.ts",
@@ -338,6 +356,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/queries",
     "src/queries/homes",
     "src/postgres",
+    "src/gateways/gateways.ts",
     "src/http",
     "type src/joining",
     ...["src/members.ts", "src/hearing.ts", "src/placement"],

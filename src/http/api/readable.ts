@@ -44,7 +44,8 @@ export async function mustBeReadable(api: Api, together = false): Promise<void> 
   await untilReadable(api, async () => null, together);
 }
 
-async function untilReadable(
+/** Calls `ask` until it has an answer, or this node may answer by itself. Throws 503 `catching-up`. */
+export async function untilReadable(
   api: Api,
   ask: () => Promise<WholeAnswer | null>,
   together = false,

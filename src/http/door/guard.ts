@@ -19,8 +19,8 @@ export type Guard = (call: Call, changes?: boolean) => void;
 /** Keeps foreign web pages away from this node. On a loopback listener every request must name this machine in `Host`; otherwise
  *  a page may have pointed its own name to 127.0.0.1 (DNS rebinding). On loopback, and wherever origins are listed, a page may
  *  send requests only if it is this node's own or one of `origins`. Everywhere, no other page may change anything, and a POST is
- *  refused if its content type is one that forms can send. Throws 403 `foreign-host`, `foreign-origin`, 415. */
-export function makeGuard(config: Pick<Config, "client">, origins: Origins): Guard {
+ *  refused if its content type is one that forms can send, unless another system's protocol needs that. Throws 403 `foreign-host`, `foreign-origin`, 415. */
+export function makeGuard(config: Pick<Config, "client">, origins: Origins, { takesForms = false } = {}): Guard {
   const { client } = config;
   const { bind, advertise } = client;
   const isLoopback = isLoopbackHost(bind.host);
@@ -47,7 +47,7 @@ export function makeGuard(config: Pick<Config, "client">, origins: Origins): Gua
         );
       }
     }
-    if (call.method === "POST") {
+    if (call.method === "POST" && !takesForms) {
       const type = mediaType(call);
       if (FORM_TYPES.has(type))
         throw new ProblemError("unsupported-type", `send application/json or application/x-ndjson, not ${type}`);

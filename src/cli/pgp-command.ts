@@ -1,0 +1,147 @@
+import { Command } from "commander";
+import { packetBytesOf, secretSent } from "../gateways/hkp/armor.ts";
+import { encodePacket, packetsOf, TAG } from "../gateways/hkp/packets.ts";
+import type { Report } from "../gateways/hkp/uploads.ts";
+import { InputError } from "../kernel/assert.ts";
+import { concatBytes } from "../kernel/bytes.ts";
+import { contextOf, withExamples } from "./context.ts";
+import { CliError, EXIT } from "./exit.ts";
+import { keyPath, type NodeClient } from "./http-client.ts";
+import { preview } from "./output.ts";
+import { bytesIfThere } from "./text-file.ts";
+
+const UPLOAD_CERTIFICATES = 50;
+const UPLOAD_BYTES = 4 * 2 ** 20;
+
+/** `starling pgp`: what the operator of an OpenPGP key server does. */
+export function pgpCommand(): Command {
+  return new Command("pgp")
+    .description("the OpenPGP key server: import certificates, forget them, confirm their addresses")
+    .addCommand(importCommand())
+    .addCommand(forgetCommand())
+    .addCommand(confirmCommand());
+}
+
+function importCommand(): Command {
+  const command = new Command("import")
+    .description("send keyrings or dumps to the key server; a certificate that is there already is merged")
+    .argument("<files...>", "binary or armored; - is standard input")
+    .option("--keyserver <url>", "the address of hkp.bind", "http://127.0.0.1:11371")
+    .action(async (files: string[], { keyserver }: { keyserver: string }, self: Command) => {
+      const { out, client } = contextOf(self);
+      const server = client.at(keyserver.replace(/^hkp/, "http"));
+      const total = { inserted: 0, updated: 0, unchanged: 0, refused: 0 };
+      for (const file of files) {
+        let before = 0;
+        for (const certificates of uploadsOf(file)) {
+          const report = await upload(server, concatBytes(certificates));
+          for (const name of ["inserted", "updated", "unchanged", "refused"] as const)
+            total[name] += report[name].length;
+          for (const { certificate, detail } of report.refused)
+            out.note(`${file}: certificate ${before + certificate}: ${preview(detail, 300)}`);
+          before += certificates.length;
+        }
+      }
+      out.result(total, () =>
+        out.line(
+          Object.entries(total)
+            .map(([name, count]) => `${count} ${name}`)
+            .join(", "),
+        ),
+      );
+      if (total.refused > 0) throw new CliError(EXIT.refused, "some certificates were refused; all others are stored");
+    });
+  return withExamples(command, [
+    "the keys of Debian's developers",
+    "pgp import /usr/share/keyrings/debian-keyring.gpg",
+  ]);
+}
+
+/** Reads the whole file first, so that nothing of a damaged file is sent. */
+function uploadsOf(file: string): Uint8Array[][] {
+  const bytes = bytesIfThere(file === "-" ? 0 : file);
+  if (bytes === null) throw new CliError(EXIT.usage, `there is no file ${file}`);
+  const certificates: Uint8Array[][] = [];
+  try {
+    for (const packet of packetsOf(packetBytesOf(bytes))) {
+      if (packet.tag === TAG.secretKey || packet.tag === TAG.secretSubkey) throw secretSent();
+      if (packet.tag === TAG.key || certificates.length === 0) certificates.push([]);
+      certificates.at(-1)?.push(encodePacket(packet));
+    }
+  } catch (error) {
+    throw error instanceof InputError ? new CliError(EXIT.usage, `${file}: ${error.message}`) : error;
+  }
+  const uploads: Uint8Array[][] = [];
+  let size = 0;
+  for (const certificate of certificates.map((packets) => concatBytes(packets))) {
+    const last = uploads.at(-1);
+    const fits = last && last.length < UPLOAD_CERTIFICATES && size + certificate.length <= UPLOAD_BYTES;
+    size = (fits ? size : 0) + certificate.length;
+    if (fits) last.push(certificate);
+    else uploads.push([certificate]);
+  }
+  return uploads;
+}
+
+async function upload(server: NodeClient, body: Uint8Array): Promise<Report> {
+  const headers = { "content-type": "application/pgp-keys" };
+  for (;;) {
+    const response = await server.request("POST", "/pks/v2/certs", { body, headers, allow: [400, 404, 410, 413, 429] });
+    const text = await response.text();
+    if (response.headers.get("content-type") === "application/json") return JSON.parse(text) as Report;
+    if (response.status !== 429)
+      throw new CliError(EXIT.refused, `${server.url} refused an upload: ${preview(text.trim(), 300)}`);
+    await new Promise((resolve) => setTimeout(resolve, 1_000 * Number(response.headers.get("retry-after") ?? 1)));
+  }
+}
+
+function fingerprintOf(text: string): string {
+  const digits = text.replaceAll(/\s/g, "").replace(/^0x/i, "").toLowerCase();
+  if (!/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/.test(digits))
+    throw new CliError(EXIT.usage, `${JSON.stringify(preview(text))} is no fingerprint, which has 40 or 64 hex digits`);
+  return digits;
+}
+
+async function setFlag(
+  self: Command,
+  bucket: string,
+  key: string,
+  said: readonly [on: string, off: string],
+): Promise<void> {
+  const { out, client } = contextOf(self);
+  const isOn = self.opts<{ undo?: true }>().undo !== true;
+  const body = JSON.stringify({ ops: [{ op: isOn ? "enable" : "disable" }] });
+  const headers = { "content-type": "application/json" };
+  await (await client.request("POST", keyPath("/v1/ops", bucket, key), { body, headers })).arrayBuffer();
+  out.result({ bucket, key, isOn }, () => out.line(said[isOn ? 0 : 1]));
+}
+
+function forgetCommand(): Command {
+  const command = new Command("forget")
+    .description("delete a certificate on all nodes, and refuse it from now on")
+    .argument("<fingerprint>")
+    .option("--undo", "take uploads of the certificate again")
+    .action((text: string, _: unknown, self: Command) => {
+      const key = fingerprintOf(text);
+      return setFlag(self, "pgp-forgotten", key, [`${key} is forgotten`, `${key} can be uploaded again`]);
+    });
+  return withExamples(command, ["when its owner asks for it", "pgp forget 0123456789ABCDEF0123456789ABCDEF01234567"]);
+}
+
+function confirmCommand(): Command {
+  const command = new Command("confirm")
+    .description("say that an address belongs to a certificate, so that nodes with hkp.show_names = confirmed show it")
+    .argument("<fingerprint>")
+    .argument("<address>")
+    .option("--undo", "hide the address again")
+    .action((text: string, address: string, _: unknown, self: Command) => {
+      if (!/^[^\s<>@]+@[^\s<>@]+$/.test(address))
+        throw new CliError(EXIT.usage, "write the address as ann@example.org");
+      const key = `${fingerprintOf(text)}/${address.toLowerCase()}`;
+      return setFlag(self, "pgp-confirmed", key, [`${address} is confirmed`, `${address} is no longer confirmed`]);
+    });
+  return withExamples(command, [
+    "after its owner has answered your mail",
+    "pgp confirm 0123456789ABCDEF0123456789ABCDEF01234567 ann@example.org",
+  ]);
+}

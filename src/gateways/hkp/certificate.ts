@@ -1,0 +1,150 @@
+import { compareBytes, concatBytes, toHex } from "../../kernel/bytes.ts";
+import { hashOf } from "../../world/cryptography.ts";
+import type { Hashing } from "./keys.ts";
+import { encodePacket, type Packet, TAG } from "./packets.ts";
+import { hashForApproval, REVOCATIONS, readSignature, type Signature, TYPE } from "./signatures.ts";
+
+// A certificate is a set of named packets, and two certificates merge by union.
+
+/** The parts by their names. */
+export type Certificate = Map<string, Part>;
+
+/** The primary key, a user ID, a photo or a subkey. */
+export interface Part {
+  readonly packet: Packet;
+  /** The bodies of its signatures, by their names. */
+  readonly signatures: Map<string, Uint8Array>;
+}
+
+export const PRIMARY = "key";
+export const CERTIFICATE_BYTES_MAX: number = 2 ** 20;
+
+const NAME_BYTES = 16;
+const nameFrom = (hash: Uint8Array): string => toHex(hash.subarray(0, NAME_BYTES));
+
+export function nameOfPart(hashing: Hashing, { tag, body }: Packet): string {
+  return tag === TAG.key ? PRIMARY : nameFrom(hashOf(hashing, "sha256", Uint8Array.of(tag), body));
+}
+
+/** The name leaves out the signature's numbers, because anybody can compute a second signature of ECDSA from a first one. */
+export function nameOfOwn(hashing: Hashing, { signed }: Signature): string {
+  return `own-${nameFrom(hashOf(hashing, "sha256", signed))}`;
+}
+
+export function nameOfApproved(hashing: Hashing, signature: Signature): string {
+  return `approved-${nameFrom(hashForApproval(hashing, signature, "sha256"))}`;
+}
+
+const isOwn = (name: string): boolean => name.startsWith("own-");
+
+/** Of two forms of one signature, all nodes prefer the same. A subkey can't sign without its embedded signature, so that form wins. */
+export function isBetterForm(form: Uint8Array, than: Uint8Array | undefined): boolean {
+  if (than === undefined) return true;
+  const [has, had] = [readSignature(form).embedded !== null, readSignature(than).embedded !== null];
+  return has === had ? compareBytes(form, than) < 0 : has;
+}
+
+/** Adds a part, or a signature of it. Returns false if the certificate had the same or a better one. */
+export function addTo(
+  certificate: Certificate,
+  name: string,
+  packet: Packet,
+  signature?: [string, Uint8Array],
+): boolean {
+  const isNew = !certificate.has(name);
+  const part = certificate.get(name) ?? { packet, signatures: new Map() };
+  certificate.set(name, part);
+  if (!signature || !isBetterForm(signature[1], part.signatures.get(signature[0]))) return isNew;
+  part.signatures.set(...signature);
+  return true;
+}
+
+export function union(...all: readonly Certificate[]): Certificate {
+  const joined: Certificate = new Map();
+  for (const [name, { packet, signatures }] of all.flatMap((certificate) => [...certificate])) {
+    addTo(joined, name, packet);
+    for (const signature of signatures) addTo(joined, name, packet, signature);
+  }
+  return joined;
+}
+
+export function sizeOf(certificate: Certificate): number {
+  let bytes = 0;
+  for (const { packet, signatures } of certificate.values())
+    bytes += [packet.body, ...signatures.values()].reduce((sum, body) => sum + body.length, 0);
+  return bytes;
+}
+
+/** The signatures that the certificate's own key made, the newest last. */
+export function ownSignatures({ signatures }: Part): Signature[] {
+  const own = [...signatures].filter(([name]) => isOwn(name));
+  return inOrder(own).map(({ signature }) => signature);
+}
+
+interface Listed {
+  readonly name: string;
+  readonly body: Uint8Array;
+  readonly signature: Signature;
+}
+
+function inOrder(signatures: Iterable<readonly [string, Uint8Array]>): Listed[] {
+  return [...signatures]
+    .map(([name, body]) => ({ name, body, signature: readSignature(body) }))
+    .sort((a, b) => a.signature.madeSeconds - b.signature.madeSeconds || compareBytes(a.body, b.body));
+}
+
+/** Returns a test for the signatures of others. Only the newest approvals count, so the owner can take an approval back. */
+export function approvalsOf(hashing: Hashing, part: Part): (signature: Signature) => boolean {
+  const approvals = ownSignatures(part).filter(({ type }) => type === TYPE.approval);
+  const lists = approvals.flatMap(({ madeSeconds, hash, approved }) => {
+    if (!hash || madeSeconds !== approvals.at(-1)?.madeSeconds) return [];
+    const digits = 2 * hashOf(hashing, hash).length;
+    return [{ hash, listed: new Set(toHex(approved).match(new RegExp(`.{${digits}}`, "g"))) }];
+  });
+  return (signature) => lists.some(({ hash, listed }) => listed.has(toHex(hashForApproval(hashing, signature, hash))));
+}
+
+const ORDER: readonly number[] = [TAG.key, TAG.userId, TAG.photo, TAG.subkey];
+
+export function partsInOrder(certificate: Certificate): Part[] {
+  const place = ({ packet }: Part): number => ORDER.indexOf(packet.tag);
+  return [...certificate.values()].sort((a, b) => place(a) - place(b) || compareBytes(a.packet.body, b.packet.body));
+}
+
+/** The certificate in the one order that all nodes write. */
+export function encodeCertificate(hashing: Hashing, certificate: Certificate): Uint8Array {
+  const parts = partsInOrder(certificate).map((part) => {
+    const isApproved = approvalsOf(hashing, part);
+    return {
+      ...part,
+      shown: inOrder(part.signatures).filter(({ name, signature }) => isOwn(name) || isApproved(signature)),
+    };
+  });
+  const leftOut = oldestBeyond(
+    parts.map(({ shown }) => shown),
+    sizeOf(certificate) - CERTIFICATE_BYTES_MAX,
+  );
+  const packets = parts.flatMap(({ packet, shown }) => [
+    packet,
+    ...shown.filter((one) => !leftOut.has(one)).map(({ body }) => ({ tag: TAG.signature, body })),
+  ]);
+  return concatBytes(packets.map(encodePacket));
+}
+
+/** Both sides of a cut may each have filled a certificate, and a merge never refuses. Then the oldest signatures are left out, but no
+ *  revocation, and not the newest own signature of a part. */
+function oldestBeyond(ofParts: readonly (readonly Listed[])[], excessBytes: number): ReadonlySet<Listed> {
+  const leftOut = new Set<Listed>();
+  if (excessBytes <= 0) return leftOut;
+  const spare = ofParts.flatMap((all) => {
+    const newest = all.findLast(({ name, signature }) => isOwn(name) && signature.type !== TYPE.approval);
+    return all.filter((one) => one !== newest && !REVOCATIONS.includes(one.signature.type));
+  });
+  let leftBytes = excessBytes;
+  for (const one of spare.sort((a, b) => a.signature.madeSeconds - b.signature.madeSeconds)) {
+    if (leftBytes <= 0) break;
+    leftOut.add(one);
+    leftBytes -= one.body.length;
+  }
+  return leftOut;
+}

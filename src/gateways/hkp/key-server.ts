@@ -1,0 +1,168 @@
+import { noteAct } from "../../http/api/api.ts";
+import { clientAddressOf, urlOf } from "../../http/api/control.ts";
+import { type Call, parseQuery } from "../../http/call/call.ts";
+import { ANONYMOUS, Principal } from "../../http/call/principal.ts";
+import { ProblemError } from "../../http/call/problem.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromBase64 } from "../../kernel/bytes.ts";
+import type { Closer } from "../../storage/closing.ts";
+import { Turns } from "../../storage/turns.ts";
+import type { Cryptography } from "../../world/cryptography.ts";
+import type { WholeAnswer } from "../../world/world.ts";
+import { type Answerer, Elsewhere } from "../port/elsewhere.ts";
+import { type Gateway, type GatewayParts, inBackground } from "../port/gateway.ts";
+import { openPort, textAnswer } from "../port/port.ts";
+import { Keyring } from "./keyring.ts";
+import { BUCKET } from "./layout.ts";
+import { answerLookup, type Lookup, lookupOf } from "./lookups.ts";
+import { malformed, packetsOf, TAG } from "./packets.ts";
+import { searchOf } from "./search.ts";
+import { packetBytesIn, Uploads } from "./uploads.ts";
+import { unlessMalformed } from "./vetting.ts";
+
+const NAME = "hkp";
+/** Marks a request that another node has sent here, so that no client is sent in a circle. */
+const REDIRECTED = "redirected";
+
+/** An OpenPGP key server, for gpg and other clients of HKP (docs/key-server.md). */
+export class KeyServer implements Gateway {
+  readonly #parts: GatewayParts;
+  readonly #keyring: Keyring;
+  readonly #uploads: Uploads;
+  readonly #elsewhere: Elsewhere;
+  #isOpen = false;
+
+  constructor(parts: GatewayParts) {
+    const { api, world, records } = parts;
+    this.#parts = parts;
+    // One signature at a time: the store needs the other threads.
+    const turns = new Turns();
+    const cryptography: Cryptography = {
+      hasher: (name) => world.cryptography.hasher(name),
+      verify: (signed) => turns.run(() => world.cryptography.verify(signed)),
+    };
+    const pause = (): Promise<void> => new Promise((resolve) => world.timers.soon(resolve));
+    this.#keyring = new Keyring(records, { cryptography, pause });
+    this.#uploads = new Uploads(parts, this.#keyring, pause);
+    this.#elsewhere = new Elsewhere(api, NAME);
+  }
+
+  async open(closers: Closer[]): Promise<Record<string, string>> {
+    const { api, world, records } = this.#parts;
+    const bind = api.config.settings["hkp.bind"];
+    if (!bind) return {};
+    const port = await openPort(api, world, bind, {
+      name: NAME,
+      answer: (call) => this.#answer(call),
+      refusal: ({ status, detail }) => textAnswer(status, `${detail}\n`),
+    });
+    this.#isOpen = true;
+    const unfollow = records.follow(({ bucket, key }, row) => {
+      const mayBeLeft = row.cells.size > 0 && (bucket === BUCKET.certificates || bucket === BUCKET.forgotten);
+      if (mayBeLeft) inBackground(world, "hkp.not-erased", this.#keyring.erase(key));
+    });
+    inBackground(world, "hkp.not-erased", this.#eraseAll());
+    closers.push(() => {
+      this.#isOpen = false;
+      unfollow();
+      return port.close();
+    });
+    return { [NAME]: String(port.local.port) };
+  }
+
+  /** A node may have stopped between a flag and its delete. */
+  async #eraseAll(): Promise<void> {
+    for await (const { key } of this.#parts.records.scan(BUCKET.forgotten, "")) {
+      if (!this.#isOpen) return;
+      await this.#keyring.erase(key);
+    }
+  }
+
+  readonly answerOthers: Answerer = (question) =>
+    answerLookup(this.#parts.world, this.#keyring, JSON.parse(question) as Lookup);
+
+  async #answer(call: Call): Promise<WholeAnswer> {
+    const { method, path } = call;
+    const hasToken = this.#admit(call);
+    if (method === "POST" && (path === "/pks/add" || path === "/pks/v2/certs")) {
+      this.#must(call, "write");
+      return this.#uploads.take(call, !hasToken);
+    }
+    if (method === "POST" && path === "/pks/forget") return this.#forget(call, hasToken);
+    const isRead = method === "GET" || method === "HEAD";
+    const lookup = isRead && lookupOf(call, this.#parts.api.config.settings["hkp.show_names"]);
+    if (!lookup) throw new InputError("not-found", "this is an OpenPGP key server: GET /pks/lookup, or POST /pks/add");
+    this.#must(call, "read");
+    return this.#lookUp(call, lookup);
+  }
+
+  /** gpg can send a token only as the password in its server's address. Returns false if the client shows none. */
+  #admit(call: Call): boolean {
+    const { access, config } = this.#parts.api;
+    const basic = /^Basic +(\S+)$/i.exec(call.headers.get("authorization") ?? "")?.[1];
+    const pair = basic === undefined ? null : unlessMalformed(() => new TextDecoder().decode(fromBase64(basic)));
+    const shown = pair?.slice(pair.indexOf(":") + 1) ?? access.shownBy(call);
+    if (shown !== null || !access.asks) return access.admit(call, shown).name !== ANONYMOUS;
+    const verbs = { nothing: [], read: ["read"], add: ["read", "write"] } as const;
+    const allowed = verbs[config.settings["hkp.without_token"]];
+    call.caller = new Principal(
+      ANONYMOUS,
+      allowed.map((verb) => ({ verb, bucketPrefix: BUCKET.certificates })),
+    );
+    return false;
+  }
+
+  #must({ caller }: Call, verb: "read" | "write"): void {
+    if (caller.name === ANONYMOUS && !caller.may(verb, BUCKET.certificates))
+      throw new ProblemError(
+        "unauthorized",
+        "this needs a token: write it into the server's address, as hkp://x:TOKEN@host",
+        {
+          headers: { "www-authenticate": 'Basic realm="starling"' },
+        },
+      );
+    caller.must(verb, BUCKET.certificates);
+  }
+
+  /** gpg takes every error for "no such key". So a node that is behind tries all other ways first, its own old data included. */
+  async #lookUp(call: Call, lookup: Lookup): Promise<WholeAnswer> {
+    const here = (): Promise<WholeAnswer> => answerLookup(this.#parts.world, this.#keyring, lookup);
+    try {
+      return (await this.#elsewhere.whileBehind(JSON.stringify(lookup))) ?? (await here());
+    } catch (error) {
+      if (!(error instanceof InputError && error.slug === "catching-up")) throw error;
+      const own = await here();
+      if (own.status === 200) return own;
+      const location = this.#anotherServer(call);
+      if (location === null) throw error;
+      return textAnswer(307, `this node is catching up: ask ${location}\n`, { location });
+    }
+  }
+
+  #anotherServer(call: Call): string | null {
+    const { api } = this.#parts;
+    if (parseQuery(call.search).has(REDIRECTED)) return null;
+    const others = api
+      .members()
+      .filter(({ id, meta, state }) => id !== api.replica.node && meta.has(NAME) && state !== "left");
+    const other = others.find(({ state }) => state === "alive") ?? others[0];
+    const host = other && clientAddressOf(api, other.id)?.host;
+    if (!other || !host) return null;
+    const url = urlOf(api, { host, port: Number(other.meta.get(NAME)) }, call);
+    return `${url}${call.path}?${call.search}&${REDIRECTED}`;
+  }
+
+  /** The signature is the right: a key's owner needs no token that may write. */
+  async #forget(call: Call, hasToken: boolean): Promise<WholeAnswer> {
+    this.#must(call, "read");
+    if (!hasToken) this.#uploads.count(call);
+    const search = searchOf(parseQuery(call.search).get("search") ?? "");
+    if (search.by !== "fingerprint")
+      throw new InputError("bad-parameter", "name the key by its fingerprint: ?search=0x…");
+    const [signature] = packetsOf(await packetBytesIn(call, "keysig"));
+    if (signature?.tag !== TAG.signature) throw malformed("send a detached signature: gpg --detach-sign");
+    await this.#keyring.forget(call, search.text, signature);
+    noteAct(this.#parts.api, call, "hkp.forget", { fingerprint: search.text });
+    return textAnswer(200, `${search.text} is forgotten\n`);
+  }
+}

@@ -1,0 +1,69 @@
+import type { Op, Row } from "../../../crdt/index.ts";
+import { equalBytes, utf8 } from "../../kernel/bytes.ts";
+import { groupBy } from "../../kernel/group-by.ts";
+import { type Stored, storedIn } from "../port/records.ts";
+import { addTo, type Certificate, PRIMARY } from "./certificate.ts";
+import { type Hashing, readKey } from "./keys.ts";
+import { encodePacket, type Packet, packetsOf, TAG } from "./packets.ts";
+import { readSignature } from "./signatures.ts";
+import { unlessMalformed } from "./vetting.ts";
+
+// How certificates stand in records (docs/key-server.md, Records).
+
+export const BUCKET = {
+  certificates: "pgp",
+  index: "pgp-index",
+  forgotten: "pgp-forgotten",
+  confirmed: "pgp-confirmed",
+} as const;
+
+const PACKET_FIELD = "packet";
+const LAYOUT: Op = { path: ["layout"], slot: { op: "assign", contentType: "application/json", bytes: utf8("1") } };
+const PART_TAGS: readonly number[] = [TAG.key, TAG.userId, TAG.photo, TAG.subkey];
+
+/** The bucket is an ordinary one, so a client of the HTTP API may have written anything. Such values are ignored. */
+function packetIn(hashing: Hashing, { path, bytes }: Stored): Packet | null {
+  return unlessMalformed(() => {
+    const [packet] = path.length === 2 ? packetsOf(bytes) : [];
+    if (!packet) return null;
+    const { tag, body } = packet;
+    if (tag === TAG.signature) readSignature(body);
+    if (tag === TAG.key || tag === TAG.subkey) readKey(hashing, body);
+    const isPart = PART_TAGS.includes(tag) && (tag === TAG.key) === (path[0] === PRIMARY);
+    return (path[1] === PACKET_FIELD ? isPart : tag === TAG.signature) ? packet : null;
+  });
+}
+
+/** The certificate may lack its primary key, if a delete and an upload were concurrent. */
+export function certificateIn(hashing: Hashing, row: Row): Certificate {
+  const certificate: Certificate = new Map();
+  for (const [name = "", values] of groupBy(storedIn(row), ({ path }) => path[0])) {
+    const packets = values.flatMap((value) => {
+      const packet = packetIn(hashing, value);
+      return packet ? [{ field: value.path[1] as string, packet }] : [];
+    });
+    const own = packets.find(({ field }) => field === PACKET_FIELD)?.packet;
+    if (!own) continue;
+    for (const { field, packet } of packets)
+      addTo(certificate, name, own, field === PACKET_FIELD ? undefined : [field, packet.body]);
+  }
+  return certificate;
+}
+
+/** The operations after which a row holds exactly one form of each packet of a certificate. So they also settle concurrent forms. */
+export function opsToStore(row: Row, whole: Certificate): Op[] {
+  const stored = groupBy(storedIn(row), ({ path }) => path.join("/"));
+  const assign = (path: readonly string[], packet: Packet): Op[] => {
+    const bytes = encodePacket(packet);
+    const [only, other] = stored.get(path.join("/")) ?? [];
+    if (only && !other && equalBytes(only.bytes, bytes)) return [];
+    return [{ path, slot: { op: "assign", contentType: "application/pgp-keys", bytes } }];
+  };
+  const ops = [...whole].flatMap(([name, { packet, signatures }]) => [
+    ...assign([name, PACKET_FIELD], packet),
+    ...[...signatures].flatMap(([field, body]) => assign([name, field], { tag: TAG.signature, body })),
+  ]);
+  return ops.length > 0 && !stored.has("layout") ? [LAYOUT, ...ops] : ops;
+}
+
+export const ENABLE: readonly Op[] = [{ path: [], slot: { op: "enable" } }];

@@ -1,0 +1,62 @@
+import { type Call, parseQuery, percentDecode } from "../../http/call/call.ts";
+import { ProblemError } from "../../http/call/problem.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes } from "../../kernel/bytes.ts";
+import type { WholeAnswer, World } from "../../world/world.ts";
+import { PLAIN_HEADERS, textAnswer } from "../port/port.ts";
+import { withArmor } from "./armor.ts";
+import { encodeCertificate, PRIMARY } from "./certificate.ts";
+import type { Keyring, ShownNames } from "./keyring.ts";
+import { listingOf } from "./listing.ts";
+import { identityOf, type Search, searchOf } from "./search.ts";
+
+/** A request for certificates. It travels as JSON to a node that is ready. */
+export interface Lookup {
+  readonly search: Search;
+  /** `binary` belongs to version 2 of the protocol. */
+  readonly form: "armored" | "listing" | "binary";
+  readonly names: ShownNames;
+}
+
+const VERSION_2 = /^\/pks\/v2\/certs\/by-(vfingerprint|keyid|identity)\/(.+)$/;
+
+/** Null if the call is no lookup. Throws InputError. */
+export function lookupOf({ path, search }: Pick<Call, "path" | "search">, names: ShownNames): Lookup | null {
+  const [, by, escaped = ""] = VERSION_2.exec(path) ?? [];
+  if (by !== undefined) return { search: searchBy(by, percentDecode(escaped, "bad-path")), form: "binary", names };
+  if (path !== "/pks/lookup") return null;
+  const query = parseQuery(search);
+  const op = query.get("op");
+  if (op !== "get" && op !== "index" && op !== "vindex")
+    throw new ProblemError("not-offered", "op is get or index", { status: op === undefined ? 400 : 501 });
+  return { search: searchOf(query.get("search") ?? ""), form: op === "get" ? "armored" : "listing", names };
+}
+
+function searchBy(by: string, asked: string): Search {
+  const text = asked.toLowerCase();
+  if (by === "identity") return identityOf(text);
+  if (by === "keyid" && /^[0-9a-f]{16}$/.test(text)) return { by: "id", text };
+  if (by === "vfingerprint" && /^(?:04[0-9a-f]{40}|06[0-9a-f]{64})$/.test(text))
+    return { by: "fingerprint", text: text.slice(2) };
+  throw new InputError("bad-path", by === "keyid" ? "an id has 16 digits" : "write 04 or 06, then the fingerprint");
+}
+
+export async function answerLookup(
+  { cryptography, clock }: Pick<World, "cryptography" | "clock">,
+  keyring: Keyring,
+  { search, form, names }: Lookup,
+): Promise<WholeAnswer> {
+  // Clients of version 1 fail on a whole answer if one key in it has version 6.
+  const found = (await keyring.find(search, names)).filter(
+    (certificate) => form === "binary" || certificate.get(PRIMARY)?.packet.body[0] === 4,
+  );
+  if (found.length === 0) return textAnswer(404, "no certificate was found\n");
+  if (form === "listing") return textAnswer(200, listingOf(cryptography, found, clock.wallMs() / 1000));
+  const bytes = concatBytes(found.map((certificate) => encodeCertificate(cryptography, certificate)));
+  const type = form === "binary" ? "application/pgp-keys; armor=no" : "application/pgp-keys";
+  return {
+    status: 200,
+    headers: { ...PLAIN_HEADERS, "content-type": type },
+    body: form === "binary" ? bytes : withArmor(bytes),
+  };
+}

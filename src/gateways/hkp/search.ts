@@ -1,0 +1,100 @@
+import { InputError } from "../../kernel/assert.ts";
+import { fromUtf8, utf8Length } from "../../kernel/bytes.ts";
+import { type Certificate, partsInOrder } from "./certificate.ts";
+import { type Hashing, keyIdOf, readKey } from "./keys.ts";
+import { type Packet, TAG } from "./packets.ts";
+
+// What people search for, and by which terms a certificate is found.
+
+export type Search =
+  | { readonly by: "fingerprint" | "id" | "address"; readonly text: string }
+  | { readonly by: "words"; readonly words: readonly string[] };
+
+/** One atomic batch writes a certificate and its terms. */
+export const TERMS_MAX = 200;
+const ADDRESS_BYTES_MAX = 254;
+const WORD_BYTES_MAX = 64;
+
+/** Throws InputError. */
+export function searchOf(asked: string): Search {
+  const text = asked.trim().toLowerCase();
+  const digits = /^(?:0x)?([0-9a-f]+)$/.exec(text)?.[1] ?? "";
+  if (digits.length === 40 || digits.length === 64) return { by: "fingerprint", text: digits };
+  if (digits.length === 16) return { by: "id", text: digits };
+  if (digits !== "" && text.startsWith("0x"))
+    throw new InputError(
+      "bad-parameter",
+      "search for a fingerprint, or an id of 16 digits: anybody can forge a shorter id",
+    );
+  return identityOf(text);
+}
+
+export function identityOf(text: string): Search {
+  const address = addressIn(text);
+  if (address !== null) return { by: "address", text: address };
+  const words = wordsIn(text);
+  if (words.length === 0)
+    throw new InputError("bad-parameter", "search for a fingerprint, an address, or words of a name");
+  return { by: "words", words };
+}
+
+/** Old user IDs are in Latin-1. */
+export function nameIn({ body }: Packet): string {
+  try {
+    return fromUtf8(body);
+  } catch {
+    return Array.from(body, (byte) => String.fromCharCode(byte)).join("");
+  }
+}
+
+/** The address at the end of `Ann <ann@example.org>`, or a text that is an address. Null if there is none. */
+export function addressIn(name: string): string | null {
+  const text = name.trim();
+  const inner = text.endsWith(">") ? text.slice(text.lastIndexOf("<") + 1, -1) : text;
+  const isAddress = utf8Length(inner) <= ADDRESS_BYTES_MAX && /^[^\s<>@]+@[^\s<>@]+$/.test(inner);
+  return isAddress ? inner.toLowerCase() : null;
+}
+
+function wordsIn(text: string): string[] {
+  const words =
+    text
+      .normalize("NFC")
+      .toLowerCase()
+      .match(/[\p{L}\p{M}\p{N}]{2,}/gu) ?? [];
+  return words.filter((word) => utf8Length(word) <= WORD_BYTES_MAX);
+}
+
+function packetsWith(certificate: Certificate, ...tags: number[]): Packet[] {
+  return partsInOrder(certificate).flatMap(({ packet }) => (tags.includes(packet.tag) ? [packet] : []));
+}
+
+const namesOf = (certificate: Certificate): string[] => packetsWith(certificate, TAG.userId).map(nameIn);
+
+function fingerprintsOf(hashing: Hashing, certificate: Certificate): string[] {
+  return packetsWith(certificate, TAG.key, TAG.subkey).map(({ body }) => readKey(hashing, body).fingerprint);
+}
+
+/** The most important terms come first. */
+export function termsOf(hashing: Hashing, certificate: Certificate): string[] {
+  const names = namesOf(certificate);
+  const terms = [
+    ...fingerprintsOf(hashing, certificate).map((fingerprint) => `id/${keyIdOf(fingerprint)}`),
+    ...names.flatMap((name) => addressIn(name) ?? []).map((address) => `mail/${address}`),
+    ...names.flatMap(wordsIn).map((word) => `word/${word}`),
+  ];
+  return [...new Set(terms)];
+}
+
+/** The term under which all hits stand. Of several words, the longest is probably the rarest. */
+export function termOf(search: Search): string {
+  if (search.by === "words") return `word/${search.words.reduce((a, b) => (b.length > a.length ? b : a))}`;
+  return search.by === "address" ? `mail/${search.text}` : `id/${keyIdOf(search.text)}`;
+}
+
+export function matches(hashing: Hashing, certificate: Certificate, search: Search): boolean {
+  if (search.by === "words")
+    return namesOf(certificate).some((name) => search.words.every((word) => wordsIn(name).includes(word)));
+  if (search.by === "address") return namesOf(certificate).some((name) => addressIn(name) === search.text);
+  const fingerprints = fingerprintsOf(hashing, certificate);
+  return (search.by === "id" ? fingerprints.map(keyIdOf) : fingerprints).includes(search.text);
+}

@@ -1,0 +1,120 @@
+import { mediaType, readBody } from "../../http/call/body.ts";
+import type { Call } from "../../http/call/call.ts";
+import { ProblemError, problemOf } from "../../http/call/problem.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { LruMap } from "../../kernel/bounded-map.ts";
+import { utf8 } from "../../kernel/bytes.ts";
+import { isLoopbackHost } from "../../kernel/host-port.ts";
+import { Unavailable } from "../../replication/api.ts";
+import type { WholeAnswer } from "../../world/world.ts";
+import type { GatewayParts } from "../port/gateway.ts";
+import { textAnswer } from "../port/port.ts";
+import { packetBytesOf } from "./armor.ts";
+import type { Keyring } from "./keyring.ts";
+import { certificatesIn, type VettingParts } from "./vetting.ts";
+
+const UPLOAD = { bytes: 16 * 2 ** 20, slug: "body-too-large", setting: "of an upload" } as const;
+export const CERTIFICATES_MAX = 100;
+/** Each upload holds its body in memory. */
+export const UNDER_WAY_MAX = 16;
+const ADDRESSES_MAX = 4_096;
+const MINUTE_MS = 60_000;
+
+/** The packets in a request: in the field of a form, as gpg sends them, or as the body, binary or as text. */
+export async function packetBytesIn(call: Call, field: string): Promise<Uint8Array> {
+  const body = await readBody(call, UPLOAD);
+  // curl calls every body a form.
+  const start = new TextDecoder().decode(body.subarray(0, 100));
+  if (mediaType(call) !== "application/x-www-form-urlencoded" || !/^\w+=/.test(start)) return packetBytesOf(body);
+  const text = new URLSearchParams(new TextDecoder().decode(body)).get(field);
+  if (text === null) throw new InputError("bad-parameter", `the form has no field ${field}`);
+  return packetBytesOf(utf8(text));
+}
+
+/** What became of the certificates of one upload. */
+export interface Report {
+  readonly inserted: string[];
+  readonly updated: string[];
+  readonly unchanged: string[];
+  /** `certificate` counts from 1. */
+  readonly refused: { readonly certificate: number; readonly status: number; readonly detail: string }[];
+  /** How many packets were left out, by the reason. */
+  readonly leftOut: Record<string, number>;
+}
+
+/** Takes uploads, within the limits of this node and of each client's address. */
+export class Uploads {
+  readonly #parts: GatewayParts;
+  readonly #keyring: Keyring;
+  readonly #pause: VettingParts["pause"];
+  readonly #counts = new LruMap<string, { count: number; readonly untilMs: number }>(ADDRESSES_MAX);
+  #underWay = 0;
+
+  constructor(parts: GatewayParts, keyring: Keyring, pause: VettingParts["pause"]) {
+    this.#parts = parts;
+    this.#keyring = keyring;
+    this.#pause = pause;
+  }
+
+  /** Counts an upload of a client that shows no token. Throws 429. */
+  count({ from }: Call): void {
+    if (isLoopbackHost(from)) return;
+    const nowMs = this.#parts.world.clock.monotonicMs();
+    const known = this.#counts.get(from);
+    const counted = known && known.untilMs > nowMs ? known : { count: 0, untilMs: nowMs + MINUTE_MS };
+    this.#counts.set(from, counted, 1);
+    const most = this.#parts.api.config.settings["hkp.uploads_per_minute"];
+    if (counted.count >= most)
+      throw new ProblemError(
+        "too-many-requests",
+        `an address uploads ${most} certificates a minute (hkp.uploads_per_minute)`,
+        {
+          headers: { "retry-after": String(Math.ceil((counted.untilMs - nowMs) / 1000)) },
+        },
+      );
+    counted.count += 1;
+  }
+
+  async take(call: Call, isCounted: boolean): Promise<WholeAnswer> {
+    if (isCounted) this.count(call);
+    if (this.#underWay >= UNDER_WAY_MAX)
+      throw new Unavailable("overloaded", "too many uploads are under way: try again");
+    this.#underWay += 1;
+    try {
+      return answerOf(await this.#add(call, isCounted));
+    } finally {
+      this.#underWay -= 1;
+    }
+  }
+
+  async #add(call: Call, isCounted: boolean): Promise<Report> {
+    const all = await certificatesIn(await packetBytesIn(call, "keytext"), this.#pause);
+    if (all.length > CERTIFICATES_MAX)
+      throw new InputError(
+        "too-large",
+        `an upload has at most ${CERTIFICATES_MAX} certificates: \`starling pgp import\` sends more`,
+      );
+    const counted = isCounted ? this.#counts.get(call.from) : undefined;
+    if (counted) counted.count += all.length - 1;
+    const report: Report = { inserted: [], updated: [], unchanged: [], refused: [], leftOut: {} };
+    for (const [i, packets] of all.entries())
+      try {
+        const { fingerprint, outcome, leftOut } = await this.#keyring.add(call, packets);
+        report[outcome].push(fingerprint);
+        for (const [why, count] of leftOut) report.leftOut[why] = (report.leftOut[why] ?? 0) + count;
+      } catch (error) {
+        const problem = problemOf(error)?.problem;
+        // An upload can be repeated as a whole, so trouble of the node ends it.
+        if (!problem || problem.status >= 500) throw error;
+        report.refused.push({ certificate: i + 1, status: problem.status, detail: problem.detail });
+      }
+    return report;
+  }
+}
+
+/** gpg reads only the status, so an upload of which nothing was taken has the status of its first refusal. */
+function answerOf(report: Report): WholeAnswer {
+  const isTaken = report.inserted.length + report.updated.length + report.unchanged.length > 0;
+  const status = isTaken ? 200 : (report.refused[0]?.status ?? 400);
+  return textAnswer(status, `${JSON.stringify(report)}\n`, { "content-type": "application/json" });
+}

@@ -1,0 +1,63 @@
+import type { Api } from "../../http/api/api.ts";
+import { untilReadable } from "../../http/api/readable.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { LinkError } from "../../peer/link.ts";
+import type { ReadRequest } from "../../replication/api.ts";
+import type { WholeAnswer } from "../../world/world.ts";
+
+// A gateway asks the same gateway of another node over the links between nodes. The asking node has checked its client's rights.
+
+/** No path of the HTTP API begins so, and clients can't send requests over these links. */
+const PREFIX = "/$gateway/";
+/** Marks an answer of a gateway. A node that doesn't run the gateway answers 404 like for any unknown path. */
+const MARK = "starling-gateway";
+
+/** Answers a question of another node. */
+export type Answerer = (question: string, headers: ReadRequest["headers"]) => Promise<WholeAnswer>;
+
+export class Elsewhere {
+  readonly #api: Api;
+  readonly #gateway: string;
+
+  constructor(api: Api, gateway: string) {
+    this.#api = api;
+    this.#gateway = gateway;
+  }
+
+  /** Returns the answer of a node that is ready, or null as soon as this node may answer by itself. Throws 503 `catching-up`. */
+  whileBehind(question: string, headers: ReadRequest["headers"] = {}): Promise<WholeAnswer | null> {
+    const request = this.#requestOf(question, headers);
+    return untilReadable(this.#api, async () => ofGateway(await this.#api.others.read(request)));
+  }
+
+  /** Null if the node can't be reached, or doesn't run this gateway. */
+  async ask(node: string, question: string, headers: ReadRequest["headers"] = {}): Promise<WholeAnswer | null> {
+    try {
+      return ofGateway(await this.#api.others.askNode(node, this.#requestOf(question, headers)));
+    } catch (error) {
+      if (error instanceof LinkError || error instanceof InputError) return null;
+      throw error;
+    }
+  }
+
+  #requestOf(question: string, headers: ReadRequest["headers"]): ReadRequest {
+    return { target: `${PREFIX}${this.#gateway}/${question}`, headers };
+  }
+}
+
+function ofGateway(answer: WholeAnswer | null): WholeAnswer | null {
+  if (answer?.headers[MARK] === undefined) return null;
+  const { [MARK]: _, ...headers } = answer.headers;
+  return { ...answer, headers };
+}
+
+/** Null if the request is not for one of these gateways. */
+export function answerOthers(
+  answerers: ReadonlyMap<string, Answerer>,
+  { target, headers }: ReadRequest,
+): Promise<WholeAnswer> | null {
+  if (!target.startsWith(PREFIX)) return null;
+  const [gateway = ""] = target.slice(PREFIX.length).split("/", 1);
+  const answer = answerers.get(gateway)?.(target.slice(PREFIX.length + gateway.length + 1), headers);
+  return answer?.then((whole) => ({ ...whole, headers: { ...whole.headers, [MARK]: gateway } })) ?? null;
+}

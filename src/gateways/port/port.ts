@@ -1,0 +1,78 @@
+import type { Config } from "../../config/types.ts";
+import { type Api, problemAnswer, toResponse } from "../../http/api/api.ts";
+import { type Call, openCall } from "../../http/call/call.ts";
+import type { Problem } from "../../http/call/problem.ts";
+import { wayOf } from "../../http/call/proxies.ts";
+import { makeGuard } from "../../http/door/guard.ts";
+import { Origins } from "../../http/door/origins.ts";
+import { clientLimits } from "../../http/listener.ts";
+import { fromUtf8 } from "../../kernel/bytes.ts";
+import {
+  type Address,
+  type Connection,
+  formatAddress,
+  type HttpLimits,
+  type Listener,
+  type WholeAnswer,
+  type World,
+} from "../../world/world.ts";
+
+/** A protocol of another system that runs over HTTP. */
+export interface Protocol {
+  /** Names the gateway in logs and figures. */
+  readonly name: string;
+  /** Finds the caller and checks its rights. Rejects with the errors of the HTTP API. */
+  answer(call: Call): Promise<WholeAnswer | Response>;
+  /** Writes an error as the protocol's clients expect it. */
+  refusal(problem: Problem, call: Call): WholeAnswer;
+  /** Changes the limits of the client port for this port. */
+  readonly limits?: PropertyDescriptorMap & ThisType<HttpLimits>;
+}
+
+/** Opens a gateway's port, with the TLS, the guard against foreign web pages, the figures and the audit log of the client port. */
+export async function openPort(api: Api, world: World, bind: Address, protocol: Protocol): Promise<Listener> {
+  const { config } = api;
+  // Derived and not copied, because a reload changes settings in place.
+  const client: Config["client"] = Object.create(config.client, { bind: { value: bind } });
+  const origins = new Origins({ client, dev: config.dev });
+  const guard = makeGuard({ client }, origins, { takesForms: true });
+  const idPrefix = `${protocol.name}-${world.rng.u32().toString(16)}`;
+  let calls = 0;
+  const answer = async (call: Call): Promise<WholeAnswer | Response> => {
+    try {
+      guard(call);
+      return origins.preflight(call) ?? (await protocol.answer(call));
+    } catch (error) {
+      const { body, headers } = problemAnswer(api, call, error);
+      const own = protocol.refusal(JSON.parse(typeof body === "string" ? body : fromUtf8(body as Uint8Array)), call);
+      return { ...own, headers: { ...headers, ...own.headers } };
+    }
+  };
+  const handle = async (request: Request, body?: Uint8Array, by?: Connection): Promise<Response> => {
+    const startedMs = world.clock.monotonicMs();
+    const way = wayOf(client.proxies, request.headers, by);
+    const call = openCall(request, `${idPrefix}-${(++calls).toString(36)}`, body, way);
+    const answered = await answer(call);
+    const response = isWhole(answered) ? toResponse(answered) : answered;
+    api.requests.note(protocol.name, call.method, response.status, (world.clock.monotonicMs() - startedMs) / 1000);
+    return origins.response(call, call.method === "HEAD" ? new Response(null, response) : response);
+  };
+  const limits: HttpLimits = Object.create(clientLimits(config), protocol.limits ?? {});
+  const listener = await world.network.serveHttp(bind, handle, limits);
+  world.log.info("gateway.listening", { gateway: protocol.name, at: formatAddress(listener.local) });
+  return listener;
+}
+
+function isWhole(answer: WholeAnswer | Response): answer is WholeAnswer {
+  return !("ok" in answer);
+}
+
+/** Browsers must not take a client's text for a page. */
+export const PLAIN_HEADERS: Readonly<Record<string, string>> = {
+  "cache-control": "no-cache",
+  "x-content-type-options": "nosniff",
+};
+
+export function textAnswer(status: number, text: string, more: Readonly<Record<string, string>> = {}): WholeAnswer {
+  return { status, headers: { ...PLAIN_HEADERS, "content-type": "text/plain; charset=utf-8", ...more }, body: text };
+}

@@ -1,0 +1,108 @@
+import type { Cell, Row } from "../../../crdt/index.ts";
+import { homeOf } from "../../control/homes.ts";
+import type { Api } from "../../http/api/api.ts";
+import type { Call } from "../../http/call/call.ts";
+import { ProblemError } from "../../http/call/problem.ts";
+import { joinSeen } from "../../http/call/tokens.ts";
+import { wroteOf } from "../../http/call/wrote.ts";
+import { notMet, waitsFor } from "../../http/records/durable.ts";
+import { writeLevel } from "../../http/records/levels.ts";
+import { type Page, RefusedItem, type WriteRequest, type WriteResult } from "../../replication/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+
+/** One write of a gateway. Without `seen` it replaces what this node shows. */
+export type Change = Pick<WriteRequest, "bucket" | "key" | "ops" | "guard" | "life" | "reason"> &
+  Partial<Pick<WriteRequest, "seen">>;
+
+/** The client for which a gateway writes; null if the node writes by itself. */
+export type Writer = Pick<Call, "caller" | "id"> | null;
+
+const PAGE = { limit: 500, maxBytes: 4 * 2 ** 20 };
+const NO_PARAMETERS: ReadonlyMap<string, string> = new Map();
+
+/** The ordinary records of this node, as gateways read and write them. Callers check rights. */
+export class Records {
+  readonly #api: Api;
+
+  constructor(api: Api) {
+    this.#api = api;
+  }
+
+  get opsMax(): number {
+    return this.#api.config.limits.opsPerRequest;
+  }
+
+  /** A gateway that answered from the wrong replica would call existing records missing. */
+  mustLiveHere(bucket: string): void {
+    const { state } = this.#api.plane;
+    const home = state && homeOf(state, bucket);
+    if (!home) return;
+    const why = `bucket ${bucket} lives in home ${home.home}, and gateways serve only buckets that live everywhere`;
+    throw new ProblemError("has-a-home", why, { status: 409 });
+  }
+
+  async read(key: RowKey): Promise<Row> {
+    this.mustLiveHere(key.bucket);
+    return (await this.#api.replica.read(key)).row;
+  }
+
+  /** The records after a key, in the order of their keys. */
+  page(bucket: string, prefix: string, after: string | undefined, limit = PAGE.limit): Promise<Page> {
+    this.mustLiveHere(bucket);
+    return this.#api.replica.scan({ bucket, prefix, ...PAGE, limit, ...(after !== undefined && { after }) });
+  }
+
+  async *scan(bucket: string, prefix: string): AsyncGenerator<RowKey & { readonly row: Row }> {
+    for (let after: string | undefined; ; ) {
+      const { rows, next } = await this.page(bucket, prefix, after);
+      yield* rows;
+      if (!next) return;
+      after = next.key;
+    }
+  }
+
+  /** Writes all changes or none. Waits for the default level of the first change's bucket, and rejects like a write over HTTP. */
+  async write(writer: Writer, changes: readonly Change[]): Promise<WriteResult[]> {
+    const api = this.#api;
+    const [first] = changes;
+    if (!first) return [];
+    for (const { bucket } of changes) this.mustLiveHere(bucket);
+    const awaited = writeLevel(api, NO_PARAMETERS, first.bucket);
+    const by = writer ? { author: writer.caller.name, requestId: writer.id } : { author: "starling" };
+    const requests = changes.map((change): WriteRequest => ({ seen: "blind", ...change, ...by }));
+    const results = (await api.replica.writeAll(requests, requests.length > 1)).map((result) => {
+      if (result instanceof Error) throw result instanceof RefusedItem ? result.refusal : result;
+      return result;
+    });
+    const wrote = joinSeen(results.map(wroteOf));
+    const isNew = results.some(({ dots }) => dots.length > 0);
+    if (writer && (await waitsFor(api, awaited, wrote, isNew)) === false) throw notMet(api, awaited, wrote);
+    return results;
+  }
+
+  /** Calls the listener after each commit with each record that changed, until the returned function is called. */
+  follow(listener: (key: RowKey, row: Row) => void): () => void {
+    return this.#api.replica.subscribe((event) => {
+      if (event.kind === "committed") listener(event.key, event.row);
+    });
+  }
+}
+
+/** A value of a register, at any place in a record. */
+export interface Stored extends Pick<Cell, "dot" | "path" | "stamp"> {
+  readonly bytes: Uint8Array;
+}
+
+/** All values of a record's registers, concurrent ones included. */
+export function storedIn(row: Row): Stored[] {
+  return [...row.cells.values()].flatMap(({ dot, path, stamp, content }) =>
+    content.kind === "register" ? [{ dot, path, stamp, bytes: content.bytes }] : [],
+  );
+}
+
+/** Makes a write replace exactly what was read, so that a value which came meanwhile stays. */
+export function seenIn(row: Row): WriteRequest["seen"] {
+  return { dots: [...row.cells.values()].map(({ dot }) => dot) };
+}
+
+export const REMOVE_ALL: WriteRequest["ops"] = [{ path: [], removeAll: true }];

@@ -1,0 +1,30 @@
+export type HashName =
+  "md5" | "sha1" | "ripemd160" | "sha224" | "sha256" | "sha384" | "sha512" | "sha3-256" | "sha3-512";
+
+export interface Hasher {
+  update(bytes: Uint8Array): unknown;
+  digest(): Uint8Array;
+}
+
+export interface SignedData {
+  /** A SubjectPublicKeyInfo in DER. */
+  readonly key: Uint8Array;
+  /** Null for EdDSA, which hashes by itself. */
+  readonly hash: HashName | null;
+  readonly data: Uint8Array;
+  /** For DSA and ECDSA in DER. */
+  readonly signature: Uint8Array;
+}
+
+/** The algorithms that the protocols of other systems prescribe. */
+export interface Cryptography {
+  hasher(name: HashName): Hasher;
+  /** Resolves to false also if the key is malformed. The event loop goes on meanwhile. */
+  verify(signed: SignedData): Promise<boolean>;
+}
+
+export function hashOf(cryptography: Pick<Cryptography, "hasher">, name: HashName, ...parts: Uint8Array[]): Uint8Array {
+  const hasher = cryptography.hasher(name);
+  for (const part of parts) hasher.update(part);
+  return hasher.digest();
+}

@@ -1,0 +1,15 @@
+import { verify } from "node:crypto";
+import type { Cryptography } from "../../src/world/cryptography.ts";
+import { keyObjectOf, cryptography as real } from "../../src/world/real/cryptography.ts";
+
+/** As the real one, but in no thread: nothing may depend on how long a check takes. */
+export const cryptography: Cryptography = {
+  hasher: real.hasher,
+  async verify({ key, hash, data, signature }) {
+    try {
+      return verify(hash, data, keyObjectOf(key), signature);
+    } catch {
+      return false; // the key is malformed
+    }
+  },
+};
