@@ -258,7 +258,7 @@ function openApi(
   const forwarding = new Forwarding(replica, (request) => gateways.answer(request) ?? app.read(request));
   const { told, lastHour } = conditions;
   const others = { told, lastHour, ...forwarding.asOthers() };
-  const deps: HttpDeps = depsOf({ ...parts, others });
+  const deps: HttpDeps = { ...depsOf({ ...parts, others }), services: (name) => gateways.services.list(name) };
   const app: App = makeApp(deps);
   const gateways: Gateways = new Gateways(app.api, world);
   closers.push(async () => conditions.stop());

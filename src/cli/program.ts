@@ -19,6 +19,7 @@ import { homeCommand } from "./home-command.ts";
 import { importCommand } from "./import-command.ts";
 import { keysCommand } from "./keys-command.ts";
 import { kvCommand } from "./kv-command.ts";
+import { lockCommand } from "./lock-command.ts";
 import { memberCommands } from "./member-commands.ts";
 import { moveCommand } from "./move-command.ts";
 import { addHints, addNamesElsewhere } from "./names-elsewhere.ts";
@@ -31,6 +32,7 @@ import type { Recover } from "./recover-command.ts";
 import { reloadCommand } from "./reload-command.ts";
 import { restoreCommand } from "./restore-command.ts";
 import type { OpenRestoring } from "./restore-options.ts";
+import { servicesCommand } from "./services-command.ts";
 import { standardOutput } from "./standard-output.ts";
 import { tableCommand } from "./table-command.ts";
 import { tourCommand } from "./tour-command.ts";
@@ -106,6 +108,8 @@ export function makeProgram(parts: ProgramParts): Command {
     explainCommand,
     historyCommand,
     pgpCommand,
+    servicesCommand,
+    lockCommand,
     debugCommand,
     tourCommand,
   ];

@@ -1,5 +1,7 @@
-import { address, integer, oneOf } from "./kinds.ts";
+import { address, integer, networks, oneOf } from "./kinds.ts";
 import { live, optional, setting } from "./setting.ts";
+
+const PRIVATE_NETWORKS = "127.0.0.0/8,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,::1";
 
 /** The settings of the ports for other systems' clients. */
 export const GATEWAY_SETTINGS = {
@@ -22,4 +24,22 @@ export const GATEWAY_SETTINGS = {
     "60",
     "most certificates that one address may upload in a minute without a token; loopback has no limit",
   ),
+
+  "consul.bind": optional(
+    address,
+    "address for Consul's clients, which register and find services (TCP); its usual port is 8500",
+    "off",
+  ),
+  // Clouds serve the secrets of a machine at link-local addresses, and at some of fd00::/8.
+  "consul.check_networks": live(
+    networks,
+    PRIVATE_NETWORKS,
+    "networks that the HTTP and TCP checks of services may connect to",
+  ),
+  "dns.bind": optional(
+    address,
+    "address for questions of DNS about services (UDP and TCP); its usual port is 8600",
+    "off",
+  ),
+  "dns.networks": live(networks, PRIVATE_NETWORKS, "networks that may ask DNS, which has no tokens"),
 };

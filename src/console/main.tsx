@@ -13,6 +13,7 @@ import { Nodes } from "./screens/nodes.tsx";
 import { Overview } from "./screens/overview.tsx";
 import { Policies } from "./screens/policies.tsx";
 import { Query } from "./screens/query.tsx";
+import { Services } from "./screens/services.tsx";
 
 const SCREENS = [
   ["", "Overview"],
@@ -22,6 +23,7 @@ const SCREENS = [
   ["policies", "Policies"],
   ["data", "Data"],
   ["query", "Query"],
+  ["services", "Services"],
   ["activity", "Activity"],
 ] as const;
 
@@ -129,6 +131,8 @@ function Screen({ screen, rest, status, summary }: ScreenProps) {
       return <Folder bucket={first ?? ""} within={others.join("/")} key={rest.join("/")} />;
     case "query":
       return <Query />;
+    case "services":
+      return <Services service={first} key={first} />;
     case "activity":
       return <Activity status={status} />;
     default:

@@ -6,15 +6,21 @@ import { KeyServer } from "./hkp/key-server.ts";
 import { type Answerer, answerOthers } from "./port/elsewhere.ts";
 import type { Gateway } from "./port/gateway.ts";
 import { Records } from "./port/records.ts";
+import { Services } from "./services/services.ts";
 
 /** The gateways that have a port of their own. A gateway whose port is off does nothing until another node asks it. */
 export class Gateways {
+  readonly services: Services;
   readonly #all: ReadonlyMap<string, Gateway>;
   readonly #answerers: ReadonlyMap<string, Answerer>;
 
   constructor(api: Api, world: World) {
     const parts = { api, world, records: new Records(api) };
-    this.#all = new Map<string, Gateway>([["hkp", new KeyServer(parts)]]);
+    this.services = new Services(parts);
+    this.#all = new Map<string, Gateway>([
+      ["hkp", new KeyServer(parts)],
+      ["services", this.services],
+    ]);
     this.#answerers = new Map([...this.#all].map(([name, gateway]) => [name, gateway.answerOthers]));
   }
 

@@ -68,10 +68,26 @@ export interface HttpDeps {
   /** SHA-256 of the token in the data directory. Whoever can read that directory is an administrator. */
   readonly diskTokenHash?: () => Uint8Array;
   readonly version: string;
+  /** Lists the instances of one service, or of all. Absent in an API without gateways. */
+  readonly services?: (name: string | null) => Promise<readonly ServiceInstance[]>;
   /** Lets nodes in that have the cluster's secret. Absent if there is none. */
   readonly invitations?: Invitations;
   /** Present if the cluster has its own certificate authority. */
   readonly security?: ClusterSecurity;
+}
+
+/** An instance of a service, as operators see it (docs/services.md). */
+export interface ServiceInstance {
+  readonly service: string;
+  readonly id: string;
+  readonly datacenter: string;
+  readonly address: string;
+  readonly port: number;
+  readonly tags: readonly string[];
+  readonly status: string;
+  readonly node: string;
+  readonly nodeIs: string;
+  readonly checks: readonly Readonly<Record<"check" | "kind" | "status" | "output", string>>[];
 }
 
 /** The tasks of a node for its cluster's security. */

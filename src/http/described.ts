@@ -15,6 +15,7 @@ import { rebalance } from "./placement/rebalance-described.ts";
 import * as queries from "./queries/described.ts";
 import * as data from "./records/described.ts";
 import { security } from "./security/described.ts";
+import * as services from "./services/described.ts";
 
 /** What generated clients need to know about a route, besides its parameters. */
 export interface Described {
@@ -214,6 +215,12 @@ const OWN_OPERATIONS: Readonly<Record<string, Described>> = {
   "get /v1/login": { id: "whoAmI", json: config.caller },
   "post /v1/login": { id: "logIn", json: config.loggedIn },
   "delete /v1/login": { id: "logOut" },
+
+  "get /v1/services": { id: "listServices", json: services.services },
+  "get /v1/locks/{id}": { id: "getLock", json: services.lock },
+  "post /v1/locks/{id}": { id: "acquireLock", json: services.lease },
+  "put /v1/locks/{id}": { id: "renewLock", json: services.lease },
+  "delete /v1/locks/{id}": { id: "releaseLock" },
 
   "get /health/live": { id: "isLive" },
   "get /livez": { id: "isLiveToo" },

@@ -45,6 +45,7 @@ import { getReceipt } from "./records/receipts.ts";
 import { VALUE_PARAMETERS, WRITE_PARAMETERS } from "./records/writes.ts";
 import { changeGossipKeys, listGossipKeys } from "./security/gossip-keys.ts";
 import { accessRoutes } from "./security/routes.ts";
+import { serviceRoutes } from "./services/routes.ts";
 
 const JSON_BODY = "application/json";
 const anything = z.unknown();
@@ -69,6 +70,7 @@ export function makeRoutes(api: Api): Route[] {
     ...changeRoutes(api),
     ...documentRoutes(api),
     ...queryRoutes(api),
+    ...serviceRoutes(api),
     // These come before the conflicts, or `policies` in /cluster/conflicts/policies would be taken for a conflict's id.
     ...controlRoutes(api),
     ...conflictRoutes(api),

@@ -103,6 +103,8 @@ export interface ReplicaApi {
   hint(hint: PeerHint): void;
 
   status(): ReplicaStatus;
+  /** The part of `status` that says which other owners answer. It costs much less. */
+  heard(): Pick<PeerSync, "node" | "region" | "heardMs" | "isSilent">[];
   /** Asks the store. */
   sizes(): Promise<ReplicaSizes>;
   /** Compares vectors with every reachable peer now, fetches what is missing, and compares sums. Resolves when that round is done. */

@@ -241,6 +241,8 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
       "#/data/shop",
       "#/data/shop/big",
       "#/query",
+      "#/services",
+      "#/services/web",
       "#/activity",
     ];
     const ofEach = conflicts.flatMap(({ id, key }) => [`#/conflicts/${id}`, `#/data/shop/${encodeURIComponent(key)}`]);

@@ -148,7 +148,15 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/http",
   ],
   "src/gateways/hkp": [...OF_GATEWAYS, ...CALLS],
-  "src/gateways/gateways.ts": [...OF_GATEWAYS, ...CALLS, "src/gateways/hkp"],
+  "src/gateways/services": [
+    ...OF_GATEWAYS,
+    ...CALLS,
+    "gossip/index.ts",
+    "src/config/networks.ts",
+    "src/config/units.ts",
+    "type src/http/deps.ts",
+  ],
+  "src/gateways/gateways.ts": [...OF_GATEWAYS, ...CALLS, "src/gateways/hkp", "src/gateways/services"],
 
   // Records as rows of tables, and SQL over them.
   "src/queries": [

@@ -21,7 +21,7 @@ export const FLOORS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["."],
     ["streams", "placement"],
     ["homes"],
-    ["buckets", "documents", "conflicts", "queries", "security"],
+    ["buckets", "documents", "conflicts", "queries", "security", "services"],
     ["cluster"],
     ["records"],
     ["api"],

@@ -112,6 +112,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "src/control",
       "src/plane/requests.ts",
       "src/gateways/editors",
+      "src/gateways/services",
       "src/authority/asking.ts",
       "src/audit/hearing.ts",
       "src/backup/archive",
@@ -144,6 +145,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     where: ["src/cli/cities.ts"],
   },
   "fast-check": { why: "Laws on random cases", where: ["test", "test kits"] },
+  consul: { why: "The real client registers and watches services", where: ["test/e2e/consul.test.ts"] },
   pg: {
     why: "The real client reads tables",
     where: [

@@ -62,6 +62,10 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
   key64: z.string().openapi({
     description: "The key in base64url, for keys that a path can't contain. Leave the key in the path empty.",
   }),
+  lease: z.string().openapi({ description: "The lease that the request for the lock has returned." }),
+  level: z.enum(["quorum", "local-quorum", "node"]).openapi({
+    description: "Which nodes must agree on a lock. Only with `quorum`, the default, one side of a cut has it at most.",
+  }),
   live: flag.openapi({ description: "Sends the rows first, and then each change of them." }),
   limit: z.int().min(1).max(1_000).openapi({ description: "The most items in one page; the default is 100." }),
   partial: flag.openapi({
@@ -77,6 +81,7 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
       "`node` (the default) reads what this node has. `session` waits until this node has everything that the tokens in Starling-Session have seen. Other levels are named as for `w`, and read what so many owners have together.",
   }),
   region: z.string().openapi({ description: "Only values that were written in this region." }),
+  service: z.string().openapi({ description: "Only instances of this service." }),
   siblings: flag.openapi({ description: "Returns all concurrent values, and not just the one that shows." }),
   since: z.union([z.int().min(0), z.string()]).openapi({
     description:

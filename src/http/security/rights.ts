@@ -59,6 +59,13 @@ const OWN_RIGHTS: Readonly<Record<string, Right>> = {
   "post /v1/documents/{bucket}/{key}/undo": "write",
   "get /v1/documents/{bucket}/{key}/events": "read",
 
+  // The handlers ask for these rights on the buckets `services` and `locks`.
+  "get /v1/services": "read some",
+  "get /v1/locks/{id}": "read some",
+  "post /v1/locks/{id}": "write some",
+  "put /v1/locks/{id}": "write some",
+  "delete /v1/locks/{id}": "write some",
+
   ...conflictsAt("/v1/conflicts"),
   ...conflictsAt("/cluster/conflicts"),
 

@@ -1,0 +1,132 @@
+import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { hostname } from "node:os";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Command, Option } from "commander";
+import { parseDurationMs } from "../config/units.ts";
+import { contextOf, withExamples } from "./context.ts";
+import { CliError, EXIT } from "./exit.ts";
+import type { NodeClient } from "./http-client.ts";
+
+interface LockOptions {
+  readonly ttl: string;
+  readonly level: string;
+  readonly wait?: true;
+}
+
+/** The part of a lease that is left for the program to end, after SIGTERM. */
+const ENDING_PART = 1 / 5;
+const RETRY_MS = 250;
+
+/** `starling lock`: runs a program while it holds an advisory lock. */
+export function lockCommand(): Command {
+  const command = new Command("lock")
+    .description("run a program while you hold an advisory lock; the program is ended if the lease can't be renewed")
+    .argument("<name>", "of the lock")
+    .argument("<program...>", "the program and its arguments, after --")
+    .option("--ttl <time>", "how long the lock outlasts this command if that dies", "30s")
+    .addOption(
+      new Option("--level <level>", "which nodes must agree")
+        .choices(["quorum", "local-quorum", "node"])
+        .default("quorum"),
+    )
+    .option("--wait", "wait until the lock is free, instead of ending with exit code 4")
+    .action(async (name: string, program: string[], options: LockOptions, self: Command) => {
+      const lease = new Lease(contextOf(self).client, name, options);
+      await lease.acquire();
+      try {
+        await runUnder(lease, program);
+      } finally {
+        await lease.release();
+      }
+    });
+  return withExamples(command, ["a nightly job, on one machine at a time", "lock reports --wait -- ./make-reports.sh"]);
+}
+
+class Lease {
+  readonly ttlMs: number;
+  /** The lease lasts at least until this monotonic time. It counts from before the request, so no clock needs to be right. */
+  untilMs = 0;
+  readonly #client: NodeClient;
+  readonly #path: string;
+  readonly #options: LockOptions;
+  #id = "";
+
+  constructor(client: NodeClient, name: string, options: LockOptions) {
+    this.ttlMs = parseDurationMs(options.ttl);
+    this.#client = client;
+    this.#path = `/v1/locks/${encodeURIComponent(name)}?level=${options.level}`;
+    this.#options = options;
+  }
+
+  async acquire(): Promise<void> {
+    const { ttl, wait } = this.#options;
+    for (;;) {
+      const askedMs = performance.now();
+      const asking = { headers: { "idempotency-key": randomUUID() }, allow: wait ? [409] : [] };
+      const body = { ttl, holder: `${hostname()}, process ${process.pid}` };
+      const answer = await this.#client.json<{ lease?: string; type?: string; detail?: string }>(
+        "POST",
+        this.#path,
+        body,
+        asking,
+      );
+      if (answer.lease !== undefined) {
+        [this.#id, this.untilMs] = [answer.lease, askedMs + this.ttlMs];
+        return;
+      }
+      if (answer.type === "has-a-home") throw new CliError(EXIT.refused, String(answer.detail));
+      // Two clients that claim at the same moment both lose, and must not meet again.
+      await sleep(RETRY_MS * (1 + 3 * Math.random()));
+    }
+  }
+
+  /** A failure leaves `untilMs` as it is: the lease holds until then, and a later try may succeed. */
+  async renew(): Promise<void> {
+    const askedMs = performance.now();
+    try {
+      await this.#client.json(
+        "PUT",
+        this.#path,
+        { ttl: this.#options.ttl, lease: this.#id },
+        { patienceMs: this.ttlMs },
+      );
+      this.untilMs = Math.max(this.untilMs, askedMs + this.ttlMs);
+    } catch (error) {
+      if (!(error instanceof CliError)) throw error;
+    }
+  }
+
+  async release(): Promise<void> {
+    await this.#client.send("DELETE", `${this.#path}&lease=${this.#id}`).catch((error: unknown) => {
+      // The lease ends by itself.
+      if (!(error instanceof CliError)) throw error;
+    });
+  }
+}
+
+async function runUnder(lease: Lease, [program = "", ...args]: readonly string[]): Promise<void> {
+  const child = spawn(program, args, { stdio: "inherit" });
+  const passOn = (signal: NodeJS.Signals): void => void child.kill(signal);
+  let isLost = false;
+  const renewing = setInterval(() => void (isLost || lease.renew()), lease.ttlMs / 5);
+  const watching = setInterval(
+    () => {
+      const leftMs = lease.untilMs - performance.now();
+      if (leftMs <= 0) child.kill("SIGKILL");
+      else if (leftMs <= ENDING_PART * lease.ttlMs && !isLost) child.kill("SIGTERM");
+      isLost ||= leftMs <= ENDING_PART * lease.ttlMs;
+    },
+    Math.min(RETRY_MS, lease.ttlMs / 20),
+  );
+  process.on("SIGINT", passOn).on("SIGTERM", passOn);
+  const ended = await new Promise<Error | number | string>((resolve) => {
+    child.once("error", resolve).once("exit", (code, signal) => resolve(code ?? String(signal)));
+  });
+  process.off("SIGINT", passOn).off("SIGTERM", passOn);
+  clearInterval(renewing);
+  clearInterval(watching);
+  if (ended instanceof Error) throw new CliError(EXIT.usage, `cannot run ${program}: ${ended.message}`);
+  if (isLost) throw new CliError(EXIT.unavailable, `the lease could not be renewed, so ${program} was ended`);
+  if (ended !== 0) throw new CliError(EXIT.failed, `${program} ended with ${ended}`);
+}

@@ -1,0 +1,108 @@
+import { useAsked } from "../node.ts";
+import { Table, Terminal, Waiting } from "../parts.tsx";
+import { placeOf } from "../place.ts";
+
+interface Instance {
+  readonly service: string;
+  readonly id: string;
+  readonly datacenter: string;
+  readonly address: string;
+  readonly port: number;
+  readonly tags: readonly string[];
+  readonly status: keyof typeof LOOK;
+  readonly node: string;
+  readonly nodeIs: keyof typeof NODE_IS;
+  readonly checks: readonly { readonly check: string; readonly status: string; readonly output: string }[];
+}
+
+const LOOK = { passing: "good", warning: "unsure", critical: "bad" } as const;
+const NODE_IS = { up: "", down: "is down", doubtful: "can't be reached", cut: "is in a region that can't be reached" };
+const ASK_MS = 2_000;
+
+export function Services({ service }: { service: string | undefined }) {
+  const path = service === undefined ? "/v1/services" : `/v1/services?service=${encodeURIComponent(service)}`;
+  const { data, problem } = useAsked<{ instances: readonly Instance[] }>(path, ASK_MS);
+  if (!data) return <Waiting problem={problem} />;
+  return (
+    <>
+      {service === undefined ? (
+        <All instances={data.instances} />
+      ) : (
+        <One service={service} instances={data.instances} />
+      )}
+      <Terminal path={path} command="services ls" />
+    </>
+  );
+}
+
+function All({ instances }: { instances: readonly Instance[] }) {
+  const names = [...new Set(instances.map(({ service }) => service))];
+  const regions = [...new Set(instances.map(({ datacenter }) => datacenter))].sort();
+  if (names.length === 0)
+    return (
+      <>
+        <h1>No service is registered</h1>
+        <p>
+          Clients of Consul register services at nodes that have the setting <code>consul.bind</code>.
+        </p>
+      </>
+    );
+  return (
+    <>
+      <h1>{names.length === 1 ? "1 service" : `${names.length} services`}</h1>
+      <Table heads={["service", ...regions]} label="Passing instances in each region">
+        {names.map((name) => (
+          <tr key={name}>
+            <th scope="row">
+              <a href={placeOf("services", name)}>{name}</a>
+            </th>
+            {regions.map((region) => (
+              <Health
+                key={region}
+                instances={instances.filter((one) => one.service === name && one.datacenter === region)}
+              />
+            ))}
+          </tr>
+        ))}
+      </Table>
+    </>
+  );
+}
+
+/** What comes from a region that is cut off is never green. */
+function Health({ instances }: { instances: readonly Instance[] }) {
+  if (instances.length === 0) return <td />;
+  const passing = instances.filter(({ status }) => status === "passing");
+  const isOld = passing.some(({ nodeIs }) => nodeIs !== "up");
+  const look = passing.length === 0 ? "bad" : isOld || passing.length < instances.length ? "unsure" : "good";
+  return (
+    <td class={look}>
+      {passing.length} of {instances.length} passing{isOld && " when last heard"}
+    </td>
+  );
+}
+
+function One({ service, instances }: { service: string; instances: readonly Instance[] }) {
+  return (
+    <>
+      <h1>{instances.length === 0 ? `No instance of ${service} is registered` : `Instances of ${service}`}</h1>
+      <Table heads={["id", "region", "address", "status", "node", "tags", "checks"]} label="Instances">
+        {instances.map(({ id, datacenter, address, port, status, node, nodeIs, tags, checks }) => (
+          <tr key={`${node}/${id}`}>
+            <th scope="row">{id}</th>
+            <td>{datacenter}</td>
+            <td>{`${address.includes(":") ? `[${address}]` : address}:${port}`}</td>
+            <td class={status === "passing" && nodeIs !== "up" ? "unsure" : LOOK[status]}>{status}</td>
+            <td>{`${node} ${NODE_IS[nodeIs]}`}</td>
+            <td>{tags.join(", ")}</td>
+            <td>
+              {checks.map((one) => (
+                <div key={one.check}>{`${one.check}: ${one.output || one.status}`}</div>
+              ))}
+            </td>
+          </tr>
+        ))}
+      </Table>
+    </>
+  );
+}

@@ -1,0 +1,108 @@
+import { compareText } from "../../kernel/bytes.ts";
+import { type Instance, identityOf, keyOf, statusOf } from "./instance.ts";
+import type { Standing } from "./standing.ts";
+
+/** All instances of the cluster in memory, so that finding one reads no disk. */
+export class Catalog {
+  readonly #byKey = new Map<string, Instance>();
+  readonly #byName = new Index((instance) => [instance.name.toLowerCase()]);
+  readonly #byNode = new Index((instance) => [instance.node]);
+  readonly #byId = new Index((instance) => [instance.id]);
+  readonly #byCheck = new Index((instance) => instance.checks.map(({ id }) => id));
+
+  /** Returns the instance that was there before. */
+  set(key: string, instance: Instance | null): Instance | undefined {
+    const before = this.#byKey.get(key);
+    if (instance) this.#byKey.set(key, instance);
+    else this.#byKey.delete(key);
+    for (const index of [this.#byName, this.#byNode, this.#byId, this.#byCheck]) index.replace(before, instance);
+    return before;
+  }
+
+  at(key: string): Instance | undefined {
+    return this.#byKey.get(key);
+  }
+
+  all(): Instance[] {
+    return [...this.#byKey.values()];
+  }
+
+  named(name: string): Instance[] {
+    return this.#byName.under(name.toLowerCase());
+  }
+
+  ownedBy(node: string): Instance[] {
+    return this.#byNode.under(node);
+  }
+
+  withId(id: string): Instance[] {
+    return this.#byId.under(id);
+  }
+
+  withCheck(id: string): Instance[] {
+    return this.#byCheck.under(id);
+  }
+
+  /** True if another node registered the same instance later. */
+  isReplaced(instance: Instance): boolean {
+    const others = this.withId(instance.id).filter((other) => other !== instance && isLater(other, instance));
+    return others.some((other) => identityOf(other) === identityOf(instance));
+  }
+}
+
+function isLater(a: Instance, b: Instance): boolean {
+  return (a.registeredMs - b.registeredMs || compareText(a.node, b.node)) > 0;
+}
+
+class Index {
+  readonly #termsOf: (instance: Instance) => readonly string[];
+  readonly #sets = new Map<string, Set<Instance>>();
+
+  constructor(termsOf: (instance: Instance) => readonly string[]) {
+    this.#termsOf = termsOf;
+  }
+
+  under(term: string): Instance[] {
+    return [...(this.#sets.get(term) ?? [])];
+  }
+
+  replace(before: Instance | undefined, now: Instance | null): void {
+    for (const term of before ? this.#termsOf(before) : []) {
+      const set = this.#sets.get(term);
+      if (set?.delete(before as Instance) && set.size === 0) this.#sets.delete(term);
+    }
+    for (const term of now ? this.#termsOf(now) : [])
+      this.#sets.set(term, (this.#sets.get(term) ?? new Set()).add(now as Instance));
+  }
+}
+
+export interface Listed {
+  readonly instance: Instance;
+  readonly standing: Standing;
+}
+
+export interface Judged {
+  readonly instance: Instance;
+  /** False if the instance counts as critical because of its owner. */
+  readonly isOwnerUp: boolean;
+}
+
+/** Clients believe an empty list. So instances of doubtful owners count as well if no other one of these is passing. */
+export function judged(listed: readonly Listed[]): Judged[] {
+  const isSure = ({ standing }: Listed): boolean => standing === "up" || standing === "cut";
+  const served = new Set(listed.filter((one) => isSure(one) && statusOf(one.instance) === "passing").map(nameOf));
+  return listed
+    .map((one) => ({
+      instance: one.instance,
+      isOwnerUp: isSure(one) || (one.standing === "doubtful" && !served.has(nameOf(one))),
+    }))
+    .sort((a, b) => compareText(keyOf(a.instance), keyOf(b.instance)));
+}
+
+const nameOf = ({ instance }: Listed): string => `${instance.datacenter}/${instance.name.toLowerCase()}`;
+
+export function withTags(listed: readonly Listed[], tags: readonly string[]): Listed[] {
+  const has = ({ instance }: Listed, tag: string): boolean =>
+    instance.tags.some((own) => own.toLowerCase() === tag.toLowerCase());
+  return listed.filter((one) => tags.every((tag) => has(one, tag)));
+}

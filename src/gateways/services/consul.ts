@@ -1,0 +1,117 @@
+import { z } from "zod";
+import { readBody } from "../../http/call/body.ts";
+import { type Call, percentDecode } from "../../http/call/call.ts";
+import { check } from "../../http/call/check.ts";
+import { parseToStore } from "../../http/call/json.ts";
+import type { Problem } from "../../http/call/problem.ts";
+import type { WholeAnswer } from "../../world/world.ts";
+import type { GatewayParts } from "../port/gateway.ts";
+import { type Protocol, textAnswer } from "../port/port.ts";
+import type { Agent } from "./agent.ts";
+import { ConsulReads } from "./consul-reads.ts";
+import type { Directory } from "./directory.ts";
+import { BUCKET, STATUSES, type Status } from "./instance.ts";
+import type { Order, Orders } from "./orders.ts";
+import { PROBES_RIGHT, type Probes } from "./probes.ts";
+import { notOffered, OUTPUT_CHARS_MAX, registrationOf } from "./registration.ts";
+import { WATCHES_MAX } from "./watches.ts";
+
+const BODY = { bytes: 64 * 2 ** 10, slug: "body-too-large", setting: "of a registration" } as const;
+/** The calls whose path ends with a name or an id, which may have slashes. */
+const NAMED =
+  /^\/v1\/((?:health|catalog)\/(?:service|checks)\/|agent\/(?:service\/deregister|check\/(?:pass|warn|fail|update))\/)(.+)$/;
+const BEATS: ReadonlyMap<string, Status> = new Map([
+  ["agent/check/pass/", "passing"],
+  ["agent/check/warn/", "warning"],
+  ["agent/check/fail/", "critical"],
+]);
+const updateSchema = z.object({ status: z.enum(STATUSES), output: z.string().nullish() });
+
+export interface ConsulParts extends GatewayParts {
+  readonly directory: Directory;
+  readonly agent: Agent;
+  readonly orders: Orders;
+  readonly probes: Probes;
+}
+
+/** Consul's HTTP API, as far as it is about services (docs/services.md). */
+export class Consul implements Protocol {
+  readonly name = "consul";
+  readonly limits: NonNullable<Protocol["limits"]>;
+  readonly #parts: ConsulParts;
+  readonly #reads: ConsulReads;
+
+  constructor(parts: ConsulParts) {
+    this.#parts = parts;
+    this.#reads = new ConsulReads(parts, parts.directory);
+    // Each watched name holds a connection.
+    this.limits = { connections: { get: () => parts.api.config.limits.connections + WATCHES_MAX } };
+  }
+
+  /** Consul's clients keep what they had after a 500, and know no 401. */
+  refusal({ status, detail }: Problem): WholeAnswer {
+    return textAnswer(status === 401 ? 403 : status === 503 || status === 504 ? 500 : status, detail);
+  }
+
+  async answer(call: Call): Promise<WholeAnswer> {
+    const { access } = this.#parts.api;
+    const query = new URLSearchParams(call.search);
+    const shown = call.headers.get("x-consul-token") || query.get("token") || access.shownBy(call);
+    const isRead = call.method === "GET" || call.method === "HEAD";
+    access.admit(call, shown).must(isRead ? "read" : "write", BUCKET);
+    const [, route = call.path.replace(/^\/v1\//, ""), escaped = ""] = NAMED.exec(call.path) ?? [];
+    const name = percentDecode(escaped, "bad-path");
+    const answer = await (isRead
+      ? this.#reads.answer(call, query, route, name)
+      : this.#write(call, query, route, name));
+    // A watch may outlast its token.
+    if (access.asks && query.has("index")) access.login(call, shown).must("read", BUCKET);
+    if (answer) return answer;
+    if (/^(?:kv|session|txn)\b/.test(route))
+      throw notOffered(
+        "Consul's keys and sessions are not offered, because clients use them as locks that no two can hold: see /v1/locks of the client port",
+      );
+    throw notOffered(
+      `${call.method} ${call.path.slice(0, 200)} is not offered: this port registers, checks and finds services`,
+    );
+  }
+
+  async #write(call: Call, query: URLSearchParams, route: string, name: string): Promise<WholeAnswer | null> {
+    if (call.method !== "PUT") return null;
+    if (route === "agent/service/register") await this.#register(call);
+    else {
+      const order = await orderOf(call, query, route, name);
+      if (!order) return null;
+      await this.#parts.orders.give(call, order);
+    }
+    return textAnswer(200, "");
+  }
+
+  async #register(call: Call): Promise<void> {
+    const { agent, probes } = this.#parts;
+    const registration = registrationOf(await jsonIn(call));
+    if (registration.checks.some(({ kind }) => kind !== "ttl")) call.caller.must("write", PROBES_RIGHT);
+    const checks = registration.checks.map((one) => (one.kind === "ttl" ? one : probes.permitted(one)));
+    await agent.ready();
+    await agent.register(call, { ...registration, checks });
+  }
+}
+
+/** Clients send JSON under any content type. */
+async function jsonIn(call: Call): Promise<unknown> {
+  return parseToStore(await readBody(call, BODY));
+}
+
+async function orderOf(call: Call, query: URLSearchParams, route: string, name: string): Promise<Order | null> {
+  const beat = (status: Status, output: string): Order => ({
+    check: name,
+    result: { status, output: output.slice(0, OUTPUT_CHARS_MAX) },
+  });
+  if (route === "agent/service/deregister/") return { deregister: name };
+  const known = BEATS.get(route);
+  if (known) return beat(known, query.get("note") ?? "");
+  if (route !== "agent/check/update/") return null;
+  const fields = Object.entries((await jsonIn(call)) ?? {}).map(([field, value]) => [field.toLowerCase(), value]);
+  const { status, output } = check(updateSchema, Object.fromEntries(fields), "bad-check");
+  return beat(status, output ?? "");
+}

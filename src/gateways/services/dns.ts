@@ -1,0 +1,125 @@
+import { isIn } from "../../config/networks.ts";
+import { clientAddressOf } from "../../http/api/control.ts";
+import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
+import { bigEndian, Cursor } from "../../kernel/cursor.ts";
+import { isPassing } from "../../replication/api.ts";
+import type { Closer } from "../../storage/closing.ts";
+import { type Address, type DatagramSocket, formatAddress, type Stream } from "../../world/world.ts";
+import type { GatewayParts } from "../port/gateway.ts";
+import type { Directory } from "./directory.ts";
+import { replyTo, type Zone } from "./dns-names.ts";
+import {
+  CODE,
+  datagramBytesOf,
+  encodeReply,
+  type Question,
+  type Reply,
+  readQuestion,
+  STREAM_BYTES_MAX,
+} from "./dns-wire.ts";
+
+export const STREAMS_MAX = 256;
+/** Questions that wait for another node, while this one is catching up. */
+const UNDER_WAY_MAX = 1_000;
+const IDLE_MS = 30_000;
+/** A client that doesn't read its answers loses its connection. */
+const QUEUED_BYTES_MAX = 2 ** 20;
+
+/** Answers questions of DNS about services, over UDP and TCP. DNS has no tokens, so only some networks may ask. */
+export class Dns {
+  readonly #parts: GatewayParts;
+  readonly #zone: Zone;
+  readonly #streams = new Set<Stream>();
+  #underWay = 0;
+
+  constructor(parts: GatewayParts, directory: Directory) {
+    const { api, world } = parts;
+    const { owners, region } = api.replica;
+    this.#parts = parts;
+    this.#zone = {
+      datacenter: region,
+      get datacenters() {
+        return [region, ...owners.regionNames];
+      },
+      instancesOf: async (datacenter, name) => (await directory.find({ datacenter, name })).listed,
+      addressOfNode: (datacenter, node) =>
+        owners.all.some((one) => one.id === node && one.region === datacenter)
+          ? (clientAddressOf(api, node)?.host ?? null)
+          : null,
+      rng: world.rng,
+    };
+  }
+
+  async open(bind: Address, closers: Closer[]): Promise<void> {
+    const { network, log } = this.#parts.world;
+    const socket: DatagramSocket = await network.bindDatagrams(bind, (bytes, from) => {
+      // The sender of a datagram may be forged, so strangers get not even a refusal.
+      if (this.#mayAsk(from))
+        void this.#answer(bytes, datagramBytesOf).then((reply) => reply && socket.send(from, reply));
+    });
+    closers.push(async () => socket.close());
+    const listener = await network.listen(socket.local, (stream) => this.#serve(stream));
+    closers.push(() => {
+      for (const stream of this.#streams) stream.close();
+      return listener.close();
+    });
+    log.info("gateway.listening", { gateway: "dns", at: formatAddress(socket.local) });
+  }
+
+  #mayAsk({ host }: Address): boolean {
+    return isIn(this.#parts.api.config.settings["dns.networks"], host);
+  }
+
+  async #answer(message: Uint8Array, bytesMaxOf: (question: Question) => number): Promise<Uint8Array | null> {
+    const question = readQuestion(message.slice());
+    if (!question) return null;
+    const reply = question.fault === null ? await this.#replyTo(question) : { code: question.fault };
+    return encodeReply(question, reply, bytesMaxOf(question));
+  }
+
+  /** A failure makes a resolver keep what it had, or ask another node. */
+  async #replyTo(question: Question): Promise<Reply> {
+    if (this.#underWay >= UNDER_WAY_MAX) return { code: CODE.failed };
+    this.#underWay += 1;
+    try {
+      return await replyTo(question, this.#zone);
+    } catch (error) {
+      if (!isPassing(error)) throw error;
+      return { code: CODE.failed };
+    } finally {
+      this.#underWay -= 1;
+    }
+  }
+
+  #serve(stream: Stream): void {
+    const { timers } = this.#parts.world;
+    let idle = timers.after(IDLE_MS, () => stream.close());
+    let unread = EMPTY_BYTES;
+    const send = (reply: Uint8Array | null): void => {
+      if (!reply || stream.queuedBytes > QUEUED_BYTES_MAX) stream.close();
+      else stream.write(concatBytes([bigEndian(reply.length, 2), reply]));
+    };
+    stream.open({
+      onData: (bytes) => {
+        unread = concatBytes([unread, bytes]);
+        for (let end = endOfFirst(unread); end <= unread.length; end = endOfFirst(unread)) {
+          void this.#answer(unread.subarray(2, end), () => STREAM_BYTES_MAX).then(send);
+          unread = unread.subarray(end);
+          idle.cancel();
+          idle = timers.after(IDLE_MS, () => stream.close());
+        }
+      },
+      onClose: () => {
+        idle.cancel();
+        this.#streams.delete(stream);
+      },
+    });
+    if (this.#streams.size >= STREAMS_MAX || !this.#mayAsk(stream.remote)) stream.close();
+    else this.#streams.add(stream);
+  }
+}
+
+/** Over TCP, each message comes after its length. */
+function endOfFirst(bytes: Uint8Array): number {
+  return bytes.length < 2 ? Number.POSITIVE_INFINITY : 2 + new Cursor(bytes, "a length").uint(2);
+}

@@ -1,0 +1,95 @@
+import { z } from "zod";
+import { compareHlc, type Op, type Row } from "../../../crdt/index.ts";
+import { utf8 } from "../../kernel/bytes.ts";
+import { storedIn } from "../port/records.ts";
+
+// An instance of a service is one register with all its checks. In a map, a changed check would outlive a concurrent deregistration.
+
+export const BUCKET = "services";
+export const CHECKS_MAX = 8;
+
+export const STATUSES = ["passing", "warning", "critical"] as const;
+export type Status = (typeof STATUSES)[number];
+
+const ms = z.int().min(1);
+
+const checkSchema = z.object({
+  id: z.string(),
+  name: z.string(),
+  notes: z.string(),
+  kind: z.enum(["ttl", "http", "tcp"]),
+  /** A URL, or `host:port`; empty for `ttl`. */
+  target: z.string(),
+  /** Proves that a caller with the right for such checks has named the target. */
+  permit: z.string(),
+  /** The time to live, or the time between two probes. */
+  everyMs: ms,
+  timeoutMs: ms,
+  /** The instance is removed when this check was critical for so long. */
+  removeAfterMs: ms.nullable(),
+  status: z.enum(STATUSES),
+  output: z.string(),
+});
+export type Check = z.infer<typeof checkSchema>;
+
+const instanceSchema = z.object({
+  layout: z.literal(1),
+  name: z.string(),
+  id: z.string(),
+  /** The owner, which alone writes the record and runs its checks. */
+  node: z.string(),
+  nodeAddress: z.string(),
+  datacenter: z.string(),
+  /** Empty: the address of the owner. */
+  address: z.string(),
+  port: z.int().min(0).max(65_535),
+  tags: z.array(z.string()),
+  meta: z.record(z.string(), z.string()),
+  weight: z.int().min(0).max(65_535),
+  registeredMs: z.number(),
+  checks: z.array(checkSchema).max(CHECKS_MAX),
+});
+export type Instance = z.infer<typeof instanceSchema>;
+
+/** Names of services are the same in upper and lower case, as in DNS. */
+export function keyOf({ name, node, id }: Pick<Instance, "name" | "node" | "id">): string {
+  return `${name.toLowerCase()}/${node}/${id}`;
+}
+
+export function addressOf({ address, nodeAddress }: Instance): string {
+  return address || nodeAddress;
+}
+
+/** The worst status of the instance's checks. */
+export function statusOf({ checks }: Instance): Status {
+  return STATUSES.findLast((status) => checks.some((check) => check.status === status)) ?? "passing";
+}
+
+/** Two nodes may own the same instance, if a client registered at both, or both sides of a cut kept it. */
+export function identityOf(instance: Instance): string {
+  return JSON.stringify([
+    instance.datacenter,
+    instance.name.toLowerCase(),
+    instance.id,
+    addressOf(instance),
+    instance.port,
+  ]);
+}
+
+/** `status` is stored for SQL, and never read back. */
+export function opsToStore(instance: Instance): Op[] {
+  const bytes = utf8(JSON.stringify({ ...instance, status: statusOf(instance) }));
+  return [{ path: [], slot: { op: "assign", contentType: "application/json", bytes } }];
+}
+
+/** Null if the record is absent, or if a client of the HTTP API wrote something else there. */
+export function instanceIn(key: string, row: Row): Instance | null {
+  const [latest] = storedIn(row).sort((a, b) => compareHlc(b.stamp.hlc, a.stamp.hlc));
+  if (!latest) return null;
+  try {
+    const { data } = instanceSchema.safeParse(JSON.parse(new TextDecoder().decode(latest.bytes)));
+    return data && keyOf(data) === key ? data : null;
+  } catch {
+    return null; // it is no JSON
+  }
+}

@@ -1,0 +1,92 @@
+import { ipToBytes } from "../../../gossip/index.ts";
+import { isIn } from "../../config/networks.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes, toBase64Url, utf8 } from "../../kernel/bytes.ts";
+import { Mac } from "../../kernel/mac.ts";
+import { type Address, parseAddress } from "../../world/world.ts";
+import type { GatewayParts } from "../port/gateway.ts";
+import type { Check } from "./instance.ts";
+
+export type Result = Pick<Check, "status" | "output">;
+
+/** Callers need the right to write this bucket, which has no records, to make a node connect to an address. */
+export const PROBES_RIGHT = "consul-checks";
+const BODY_BYTES_MAX = 2 ** 20;
+
+/** Runs checks of HTTP and TCP. Clients name their targets, so only some networks are allowed, and no answer's body is shown. */
+export class Probes {
+  readonly #parts: GatewayParts;
+  readonly #mac: Mac;
+
+  constructor(parts: GatewayParts) {
+    this.#parts = parts;
+    const { sha256 } = parts.world;
+    this.#mac = new Mac(sha256, sha256(concatBytes([utf8("checks of services"), parts.api.config.cluster.salt])));
+  }
+
+  /** The bucket is an ordinary one. Without this proof, a caller could write a check into it that it may not register. */
+  #permitOf({ target }: Check): string {
+    return toBase64Url(this.#mac.end(this.#mac.begin().text(target)).finish().slice(-16));
+  }
+
+  /** Throws InputError if the target is an address outside the allowed networks. Names are judged at each probe. */
+  permitted(check: Check): Check {
+    const { host } = serverOf(check);
+    if (ipToBytes(host) && !this.#isAllowed(host)) throw new InputError("bad-service", whyNot(host));
+    return { ...check, permit: this.#permitOf(check) };
+  }
+
+  #isAllowed(ip: string): boolean {
+    return isIn(this.#parts.api.config.settings["consul.check_networks"], ip);
+  }
+
+  /** Never rejects. */
+  async run(check: Check, signal: AbortSignal): Promise<Result> {
+    try {
+      if (check.permit !== this.#permitOf(check))
+        throw new Error("this check was not registered here: register the service again");
+      return await this.#probe(check, signal);
+    } catch (error) {
+      return { status: "critical", output: error instanceof Error ? error.message : String(error) };
+    }
+  }
+
+  async #probe(check: Check, signal: AbortSignal): Promise<Result> {
+    const { network } = this.#parts.world;
+    const { kind, target, timeoutMs } = check;
+    const { host, port } = serverOf(check);
+    const addresses = ipToBytes(host) ? [host] : await network.resolve(host, { timeoutMs, signal });
+    // The connection goes to the address that was judged, whatever the name means a moment later.
+    const allowed = addresses.filter((ip) => this.#isAllowed(ip));
+    const ip = allowed.find((one) => !one.includes(":")) ?? allowed[0];
+    if (ip === undefined) throw new Error(whyNot(host));
+    if (kind === "tcp") {
+      const stream = await network.connect({ host: ip, port }, timeoutMs);
+      stream.open({ onData: () => {}, onClose: () => {} });
+      stream.close();
+      return { status: "passing", output: `TCP connect ${target}: Success` };
+    }
+    const url = new URL(target);
+    const { status } = await network.httpGet({
+      ...{ secure: url.protocol === "https:", server: { host: ip, port }, path: url.pathname + url.search },
+      ...{
+        headers: { host: url.host, "user-agent": "Consul Health Check" },
+        bodyBytesMax: BODY_BYTES_MAX,
+        timeoutMs,
+        signal,
+      },
+    });
+    const verdict = status >= 200 && status < 300 ? "passing" : status === 429 ? "warning" : "critical";
+    return { status: verdict, output: `HTTP GET ${target}: ${status}` };
+  }
+}
+
+function whyNot(host: string): string {
+  return `${host} is in none of the networks that checks may reach (consul.check_networks)`;
+}
+
+function serverOf({ kind, target }: Check): Address {
+  if (kind === "tcp") return parseAddress(target);
+  const { hostname, port, protocol } = new URL(target);
+  return { host: hostname.replaceAll(/^\[|\]$/g, ""), port: Number(port || (protocol === "https:" ? 443 : 80)) };
+}

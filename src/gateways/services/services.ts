@@ -1,0 +1,76 @@
+import type { ServiceInstance } from "../../http/deps.ts";
+import type { Closer } from "../../storage/closing.ts";
+import { type Answerer, Elsewhere } from "../port/elsewhere.ts";
+import { type Gateway, type GatewayParts, inBackground } from "../port/gateway.ts";
+import { openPort, textAnswer } from "../port/port.ts";
+import { Agent } from "./agent.ts";
+import { judged } from "./catalog.ts";
+import { Checker } from "./checker.ts";
+import { Consul } from "./consul.ts";
+import { Directory, type Subject } from "./directory.ts";
+import { Dns } from "./dns.ts";
+import { addressOf, statusOf } from "./instance.ts";
+import { type Order, Orders } from "./orders.ts";
+import { Probes } from "./probes.ts";
+
+/** The registry of services, for clients of Consul and of DNS (docs/services.md). */
+export class Services implements Gateway {
+  readonly #parts: GatewayParts;
+  readonly #elsewhere: Elsewhere;
+  readonly #directory: Directory;
+  /** Absent while this node takes no registrations. */
+  #orders: Orders | undefined;
+
+  constructor(parts: GatewayParts) {
+    this.#parts = parts;
+    this.#elsewhere = new Elsewhere(parts.api, "services");
+    this.#directory = new Directory(parts, this.#elsewhere);
+  }
+
+  async open(closers: Closer[]): Promise<Record<string, string>> {
+    const parts = this.#parts;
+    const directory = this.#directory;
+    const { api, world } = parts;
+    const [consul, dns] = [api.config.settings["consul.bind"], api.config.settings["dns.bind"]];
+    if (dns) await new Dns(parts, directory).open(dns, closers);
+    if (consul) {
+      const [agent, probes] = [new Agent(parts, directory), new Probes(parts)];
+      const orders = new Orders(agent, directory, this.#elsewhere, api.replica.region);
+      const port = await openPort(api, world, consul, new Consul({ ...parts, directory, agent, orders, probes }));
+      const checker = new Checker(parts, directory, agent, probes);
+      checker.start();
+      this.#orders = orders;
+      closers.push(() => {
+        this.#orders = undefined;
+        checker.stop();
+        return port.close();
+      });
+    }
+    if (consul || dns) inBackground(world, "services.not-loaded", (async () => directory.loaded())());
+    // Before the port closes: it waits for open watches.
+    closers.push(async () => directory.stop());
+    return {};
+  }
+
+  readonly answerOthers: Answerer = async (question, headers) => {
+    const asked: unknown = JSON.parse(question.slice(question.indexOf("/") + 1));
+    if (question.startsWith("find/"))
+      return textAnswer(200, JSON.stringify(await this.#directory.findHere(asked as Subject)));
+    return (await this.#orders?.take(asked as Order, headers)) ?? textAnswer(503, "this node runs no checks");
+  };
+
+  /** The instances of all datacenters, for operators. */
+  async list(name: string | null): Promise<ServiceInstance[]> {
+    const { listed } = await this.#directory.find({ datacenter: null, name });
+    const standings = new Map(listed.map(({ instance, standing }) => [instance, standing]));
+    return judged(listed).map(({ instance, isOwnerUp }) => {
+      const { name: service, id, datacenter, node, port, tags } = instance;
+      return {
+        ...{ service, id, datacenter, node, address: addressOf(instance), port, tags },
+        status: isOwnerUp ? statusOf(instance) : "critical",
+        nodeIs: standings.get(instance) ?? "up",
+        checks: instance.checks.map(({ id: check, kind, status, output }) => ({ check, kind, status, output })),
+      };
+    });
+  }
+}

@@ -1,0 +1,50 @@
+import { type Api, baseHeaders } from "../api/api.ts";
+import { get, type Route } from "../api/route.ts";
+import { type Call, checkParameters, parseQuery } from "../call/call.ts";
+import { acquireRequest, Lock, renewRequest } from "./locks.ts";
+
+const LOCK = "/v1/locks/{id}";
+const LEVEL = ["level", "timeoutMs"];
+const NOT_MET = { 504: "`level-not-met`: too few nodes can be reached" };
+
+/** The routes for the registry of services, and for locks. */
+export function serviceRoutes(api: Api): Route[] {
+  const json = (call: Call, value: unknown): Response =>
+    new Response(JSON.stringify(value), { headers: { ...baseHeaders(api, call), "content-type": "application/json" } });
+  return [
+    {
+      ...get("/v1/services", "Lists the instances of services in all regions", async (call) => {
+        const query = parseQuery(call.search);
+        checkParameters(query, ["service"]);
+        call.caller.must("read", "services");
+        return json(call, { instances: (await api.services?.(query.get("service") ?? null)) ?? [] });
+      }),
+      query: ["service"],
+    },
+    {
+      ...get(LOCK, "Says who holds a lock", async (call, id) => json(call, await new Lock(api, call, id).claims())),
+      query: LEVEL,
+    },
+    {
+      ...{ method: "post", path: LOCK, summary: "Takes an advisory lock for a limited time", query: LEVEL },
+      headers: ["Idempotency-Key"],
+      body: { "application/json": acquireRequest },
+      answers: { 200: "the lease", 409: "`lock-held`", ...NOT_MET },
+      handle: async (call, id) => json(call, await new Lock(api, call, id).acquire()),
+    },
+    {
+      ...{ method: "put", path: LOCK, summary: "Renews the lease of a lock", query: LEVEL },
+      body: { "application/json": renewRequest },
+      answers: { 200: "the lease", 409: "`lease-lost`", ...NOT_MET },
+      handle: async (call, id) => json(call, await new Lock(api, call, id).renew()),
+    },
+    {
+      ...{ method: "delete", path: LOCK, summary: "Gives a lock back", query: ["lease", ...LEVEL] },
+      answers: { 204: "the lease has ended", ...NOT_MET },
+      handle: async (call, id) => {
+        await new Lock(api, call, id).release();
+        return new Response(null, { status: 204, headers: baseHeaders(api, call) });
+      },
+    },
+  ];
+}
