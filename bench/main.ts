@@ -18,6 +18,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(): Promise<Report> }>
   queries: () => import("./queries.ts"),
   documents: () => import("./documents.ts"),
   homes: () => import("./homes.ts"),
+  gateways: () => import("./gateways.ts"),
   large: () => import("./large.ts"),
 };
 

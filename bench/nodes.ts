@@ -17,7 +17,7 @@ export interface NodeOptions {
   /** Of the runtime, for a profile. */
   readonly nodeFlags?: readonly string[];
   /** Of the node, as `--name value`; asked again at each start. */
-  readonly settings?: () => readonly string[];
+  readonly settings?: (name: string) => readonly string[];
   /** Of all nodes. Left out: each node is in a region of its own. */
   readonly region?: string;
 }
@@ -56,7 +56,7 @@ export async function withNodes<T>(
           `seeds = ["127.0.0.1:${port(0, 2)}"]\nowners = [${owners.join(", ")}]\n`,
       );
       const start = () =>
-        spawn(process.execPath, [...NODE_FLAGS, ...nodeFlags, MAIN, "node", "--config", file, ...settings()], {
+        spawn(process.execPath, [...NODE_FLAGS, ...nodeFlags, MAIN, "node", "--config", file, ...settings(name)], {
           stdio: ["ignore", "ignore", "inherit"],
         });
       const node = new Member(name, `http://127.0.0.1:${port(i, 1)}`, start);

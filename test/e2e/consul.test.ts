@@ -206,8 +206,11 @@ describe.skipIf(lacking)("services (skipped without dig and haproxy)", () => {
       }
     })();
     await cluster.kill("eu3");
+    for (const node of ["eu1", "eu2", "us1"])
+      await expect
+        .poll(async () => lines(await dig(node, "+short", "web.service.eu.consul", "SRV")).length, SLOW)
+        .toBe(2);
     await areUsed("eu1", "eu2");
-    expect(lines(await dig("us1", "+short", "web.service.eu.consul", "SRV"))).toHaveLength(2);
     await start("eu3");
     await areUsed(...EU);
     for (const node of EU) {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { OWNED_MAX } from "../../src/gateways/services/agent.ts";
 import { WATCHES_MAX, Watches } from "../../src/gateways/services/watches.ts";
+import { services } from "../../src/http/services/described.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import { bearer, type SimCluster } from "../sim/cluster.ts";
 import { nodesIn, sendJson } from "../sim/homes.ts";
@@ -149,6 +150,9 @@ describe("lists", () => {
             ["web-2"],
             [],
           ]);
+        const listed = await c.getJson("us1", "/v1/services?service=only");
+        expect(services.parse(listed)).toEqual(listed);
+        expect(listed).toMatchObject({ instances: [{ id: "only", status: "critical", nodeIs: "down" }] });
         c.start("eu1");
         await c.kernel.until(() => c.member("eu1").running !== null, 20_000);
         await during(c, 3_000, async () => expect(await passing(c, "eu1")).toContain("web-2"));
@@ -219,7 +223,7 @@ describe("lists", () => {
         await c.converged();
         c.crash("eu3");
         await c.kernel.sleep(20_000);
-        const removed = await c.request("eu1", { method: "DELETE", path: "/cluster/leave/eu3" });
+        const removed = await c.request("eu1", { method: "DELETE", path: "/cluster/leave/eu3?cluster=test" });
         expect(removed.status, await removed.text()).toBeLessThan(300);
         await c.kernel.sleep(15_000);
         expect(await keysAt(c, "eu2")).toEqual([]);

@@ -260,6 +260,8 @@ export class MemoryReplica implements ReplicaApi {
   }
 
   hint(): void {}
+  noteShownElsewhere(): void {}
+  readonly heard: ReplicaApi["heard"] = () => [];
   readonly receive: ReplicaApi["receive"] = async () => ({ gaps: [] });
 
   async read(key: RowKey): Promise<ReadResult> {
@@ -306,8 +308,6 @@ export class MemoryReplica implements ReplicaApi {
   notEverywhere(seen: readonly PartitionSeen[]): PartitionSeen[] {
     return [...seen];
   }
-
-  noteShownElsewhere(): void {}
 
   async waitFor(seen: readonly PartitionSeen[], timeoutMs: number): Promise<PartitionSeen[]> {
     this.waiting += 1;

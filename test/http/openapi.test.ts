@@ -252,6 +252,10 @@ const CALLS: readonly (readonly [route: string, path: string, init?: RequestInit
   ["post /v1/tokens/{id}/renew", "/v1/tokens/APITOKEN/renew"],
   ["get /v1/tokens", "/v1/tokens"],
   ["put /v1/limits/{id}", "/v1/limits/ci", json({ writes: 100, streams: 2 })],
+  ["get /v1/services", "/v1/services"],
+  ["post /v1/locks/{id}", "/v1/locks/other?level=node", json({ ttl: "1m" })],
+  ["put /v1/locks/{id}", "/v1/locks/job?level=node", json({ ttl: "1m", lease: "LEASE" })],
+  ["get /v1/locks/{id}", "/v1/locks/job?level=node"],
   ["get /v1/limits", "/v1/limits"],
   ["get /v1/login", "/v1/login"],
   ["post /v1/login", "/v1/login", json({ token: "APISECRET" })],
@@ -294,6 +298,7 @@ test("what routes answer is as their types say, with nothing that they don't nam
   const token = await tokenOf(node);
   const api = await node.json("POST", "/v1/tokens", { roles: ["reader"] });
   const { receipt } = await node.json("PUT", "/v1/kv/b/text?w=all&timeoutMs=0", "text");
+  const { lease } = await node.json("POST", "/v1/locks/job?level=node", { ttl: "1m" });
   const proof = node.plane.state?.cluster.saltProof ?? "";
   const seen = new Set(CALLS_ABOUT_HOMES.map(([route]) => `${route} 200`));
   const wrong: unknown[] = [];
@@ -301,7 +306,7 @@ test("what routes answer is as their types say, with nothing that they don't nam
     const [method = ""] = route.split(" ");
     const given =
       typeof init.body === "string"
-        ? { ...init, body: init.body.replace("APISECRET", api.secret).replace("TOKEN", token) }
+        ? { ...init, body: init.body.replace("APISECRET", api.secret).replace("TOKEN", token).replace("LEASE", lease) }
         : init;
     const real = path
       .replace("APITOKEN", api.token)

@@ -1,7 +1,7 @@
 import type { Home } from "../../../src/control/homes.ts";
 import type { ControlState } from "../../../src/control/state.ts";
 import { Documents } from "../../../src/documents/documents.ts";
-import { Hub } from "../../../src/gateways/hub.ts";
+import { Hub } from "../../../src/gateways/editors/hub.ts";
 import { type App, makeApp } from "../../../src/http/app.ts";
 import type { HttpDeps } from "../../../src/http/deps.ts";
 import { InputError, present } from "../../../src/kernel/assert.ts";

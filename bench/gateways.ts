@@ -1,0 +1,183 @@
+import { createHash } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { Agent, get } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { type Figure, machineLine, percentile, type Report } from "./machine.ts";
+import { type Member, somePort, until } from "./member.ts";
+import { type BenchNode, importAll, withNodes } from "./nodes.ts";
+import { measure } from "./wrk.ts";
+
+// Question: how soon do clients of the service registry hear of a change and of a dead node, what do heartbeats and watches cost, and how
+// long does the key server take to find one certificate among many?
+// Peers: none. Neither Consul nor hockeypuck comes as a package.
+// Run: npm run -s bench -- gateways   (4 minutes; needs Debian's wrk)
+
+const CHANGES = 200;
+const WATCHES = 2_000;
+const CERTIFICATES = process.argv.includes("--quick") ? 10_000 : 500_000;
+const LOOKUPS = 1_000;
+
+const BASE_PORT = somePort(24_000);
+const NAMES = ["a", "b", "c"];
+const bindOf = (name: string): string => `127.0.0.1:${BASE_PORT + NAMES.indexOf(name)}`;
+const urlOf = (name: string, path: string): string => `http://${bindOf(name)}${path}`;
+
+async function register(name: string, service: object): Promise<void> {
+  const answer = await fetch(urlOf(name, "/v1/agent/service/register"), {
+    method: "PUT",
+    body: JSON.stringify(service),
+  });
+  if (!answer.ok) throw new Error(await answer.text());
+}
+
+async function indexOf(url: string): Promise<string> {
+  const answer = await fetch(url);
+  await answer.arrayBuffer();
+  return answer.headers.get("x-consul-index") ?? "";
+}
+
+function spread(name: string, ms: readonly number[], atMost: number): Figure[] {
+  return [
+    { name: `${name}, p50`, value: percentile(ms, 0.5), unit: "ms" },
+    { name: `${name}, p99`, value: percentile(ms, 0.99), unit: "ms", aim: { atMost } },
+  ];
+}
+
+async function acrossRegions(): Promise<Figure[]> {
+  const web = urlOf("c", "/v1/health/service/web?dc=a");
+  const ms: number[] = [];
+  for (let port = 1, index = await indexOf(web); port <= CHANGES; port++) {
+    const watch = indexOf(`${web}&index=${index}`);
+    await sleep(10);
+    const startedMs = performance.now();
+    [index] = await Promise.all([watch, register("a", { Name: "web", Port: port })]);
+    ms.push(performance.now() - startedMs);
+  }
+  return spread("from a registration to a watch in another region", ms, 100);
+}
+
+const megabytesOf = ({ pid }: Member): number =>
+  Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1_000;
+
+async function watches(node: Member): Promise<Figure> {
+  const [before, agent] = [megabytesOf(node), new Agent()];
+  for (let n = 0; n < WATCHES; n++) {
+    const url = urlOf(node.name, `/v1/health/service/s${n}`);
+    get(`${url}?index=${await indexOf(url)}`, { agent }).on("error", () => {});
+  }
+  await sleep(1_000);
+  const value = megabytesOf(node) - before;
+  agent.destroy();
+  return { name: `memory for ${WATCHES} open watches`, value, unit: "MB", aim: { atMost: 100 } };
+}
+
+async function heartbeats(node: Member, dir: string): Promise<Figure[]> {
+  for (let n = 0; n < 100; n++) await register(node.name, { Name: `s${n}`, Check: { TTL: "10m", Status: "passing" } });
+  const writes = async (): Promise<number> =>
+    Number(/^starling_writes_total (\d+)/m.exec(await (await fetch(`${node.url}/metrics`)).text())?.[1]);
+  const before = await writes();
+  const script = `local n = 0\nrequest = function() n = n + 1; return wrk.format("PUT", "/v1/agent/check/pass/service:s" .. (n % 100)) end`;
+  const load = { url: urlOf(node.name, ""), script, connections: 64, seconds: 4 };
+  const [, { perSecond }] = [measure(dir, load), measure(dir, load)];
+  return [
+    { name: "heartbeats", value: perSecond, unit: "req/s", aim: { atLeast: 10_000 } },
+    { name: "writes because of them", value: (await writes()) - before, unit: "", aim: { atMost: 0 } },
+  ];
+}
+
+async function deaths([node]: readonly BenchNode[]): Promise<Figure> {
+  const isEverywhere = (count: number) => async (): Promise<boolean> => {
+    const ask = async (name: string): Promise<unknown[]> =>
+      (await fetch(urlOf(name, "/v1/health/service/web?passing"))).json() as Promise<unknown[]>;
+    return (await Promise.all(["b", "c"].map(ask))).every(({ length }) => length === count);
+  };
+  for (const [i, name] of NAMES.entries()) await register(name, { Name: "web", Port: i + 1 });
+  const ms: number[] = [];
+  for (let round = 0; round < 5; round++) {
+    await until("all instances pass", isEverywhere(3), 30_000);
+    await sleep(2_000);
+    await node?.kill();
+    const killedMs = performance.now();
+    await until("the dead node's instance has left", isEverywhere(2), 30_000);
+    ms.push(performance.now() - killedMs);
+    node?.startAgain();
+  }
+  const note = `in each round ${ms.map(Math.round).join(", ")}`;
+  return {
+    name: "from kill -9 until no other node lists the instance, longest",
+    value: Math.max(...ms),
+    unit: "ms",
+    aim: { atMost: 5_000 },
+    note,
+  };
+}
+
+/** A certificate with one name. Its signature doesn't hold, which no lookup checks. */
+function certificateOf(n: number): { readonly fingerprint: string; readonly lines: string[] } {
+  const key = Buffer.concat([Buffer.from("045f5e10001b", "hex"), createHash("sha256").update(String(n)).digest()]);
+  const fingerprint = createHash("sha1")
+    .update(Buffer.of(0x99, 0, key.length))
+    .update(key)
+    .digest("hex");
+  const packet = (tag: number, body: Buffer): object => {
+    const value = { $b64: Buffer.concat([Buffer.of(0xc0 | tag, body.length), body]).toString("base64") };
+    return { type: "register", contentType: "application/pgp-keys", value };
+  };
+  const signature = packet(2, Buffer.concat([Buffer.from("04131b08000000000000", "hex"), Buffer.alloc(140, n)]));
+  const name = { packet: packet(13, Buffer.from(`<p${n}@example.org>`)), "own-0": signature };
+  const value = { key: { type: "map", value: { packet: packet(6, key) } }, name: { type: "map", value: name } };
+  const records = [
+    { bucket: "pgp", key: fingerprint, type: "map", value },
+    { bucket: "pgp-index", key: `mail/p${n}@example.org/${fingerprint}`, type: "flag", value: true },
+  ];
+  return { fingerprint, lines: records.map((record) => JSON.stringify(record)) };
+}
+
+async function lookups([node]: readonly BenchNode[]): Promise<Figure[]> {
+  for (let from = 0; from < CERTIFICATES; from += 10_000)
+    await importAll(node as BenchNode, Array.from({ length: 10_000 }, (_, i) => certificateOf(from + i).lines).flat());
+  const timeOf = async (search: string): Promise<number> => {
+    const startedMs = performance.now();
+    const answer = await fetch(urlOf("a", `/pks/lookup?op=get&search=${search}`));
+    if (!(await answer.text()).startsWith("-----BEGIN")) throw new Error(`${search}: ${answer.status}`);
+    return performance.now() - startedMs;
+  };
+  const [byFingerprint, byAddress]: [number[], number[]] = [[], []];
+  for (let i = 0; i < LOOKUPS; i++) {
+    byFingerprint.push(await timeOf(`0x${certificateOf((i * 7_919) % CERTIFICATES).fingerprint}`));
+    byAddress.push(await timeOf(`p${(i * 6_007) % CERTIFICATES}@example.org`));
+  }
+  const among = `among ${CERTIFICATES} certificates`;
+  return [
+    ...spread(`a lookup by fingerprint ${among}`, byFingerprint, 10),
+    ...spread(`a lookup by address ${among}`, byAddress, 10),
+  ];
+}
+
+export async function run(): Promise<Report> {
+  const dir = mkdtempSync(join(tmpdir(), "starling-bench-"));
+  const settings = (name: string): string[] => ["--consul.bind", bindOf(name)];
+  try {
+    const ofRegions = async ([node]: BenchNode[]): Promise<Figure[]> => [
+      ...(await acrossRegions()),
+      await watches(node as Member),
+      ...(await heartbeats(node as Member, dir)),
+    ];
+    return {
+      bench: "gateways",
+      question:
+        "how soon does the service registry tell of changes, and how fast does the key server find a certificate?",
+      machine: machineLine(),
+      peers: [],
+      figures: [
+        ...(await withNodes(NAMES, ofRegions, { settings })),
+        await withNodes(NAMES, deaths, { settings, region: "eu" }),
+        ...(await withNodes(["a"], lookups, { settings: (name) => ["--hkp.bind", bindOf(name)] })),
+      ],
+    };
+  } finally {
+    rmSync(dir, { recursive: true, force: true });
+  }
+}
