@@ -1,4 +1,5 @@
 import type { GossipHost, MemberEvent } from "../gossip/drivers/gossip-host.ts";
+import { CHUNKS_TAG, type Chunks } from "./chunks/chunks.ts";
 import type { GossipMemory } from "./gossip-memory.ts";
 import type { NodeId } from "./kernel/ids.ts";
 import type { Members } from "./members.ts";
@@ -19,17 +20,19 @@ interface Hearers {
   readonly memory: GossipMemory;
   /** The replicas, which dial a node as soon as they hear of it. */
   readonly diallers: readonly { seen(node: NodeId): void }[];
+  readonly chunks: Pick<Chunks, "begin">;
   readonly gossip: () => GossipHost | null;
   readonly fail: (reason: string) => void;
 }
 
 /** Passes gossip's events to the parts of the node. */
-export function hear(event: MemberEvent, { members, memory, diallers, gossip, fail }: Hearers): void {
+export function hear(event: MemberEvent, { members, memory, diallers, chunks, gossip, fail }: Hearers): void {
   members.onEvent(event);
+  const isNews = event.kind === "member-up" || event.kind === "member-update";
+  if (isNews && gossip()?.member(event.name)?.meta.has(CHUNKS_TAG)) chunks.begin();
   if (event.kind === "keys-changed") memory.keysChanged(gossip()?.ownKeys() ?? []);
   else memory.membersChanged(() => members.othersAlive());
-  if (event.kind === "member-up" || event.kind === "member-update" || event.kind === "refuted")
-    for (const dialler of diallers) dialler.seen(event.name as NodeId);
+  if (isNews || event.kind === "refuted") for (const dialler of diallers) dialler.seen(event.name as NodeId);
   if (event.kind === "conflict" && event.role === "second")
     fail(`another living node is called ${event.name}: give each node a node.id of its own`);
 }

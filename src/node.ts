@@ -6,6 +6,7 @@ import { MemoryFiles } from "./audit/memory-files.ts";
 import { SecurityKeeper } from "./authority/keeper.ts";
 import { hostsOf, type Keychain } from "./authority/keychain.ts";
 import { openBackups } from "./backup/making/of-node.ts";
+import { Chunks } from "./chunks/chunks.ts";
 import { electionTimes } from "./config/election.ts";
 import type { Values } from "./config/settings.ts";
 import type { Config, Reloaded } from "./config/types.ts";
@@ -56,6 +57,7 @@ export interface RunningNode {
   readonly addresses: { readonly client: Address; readonly gossip: Address; readonly peer: Address };
   /** The parts that serve requests, for the simulator's checkers and for tests. */
   readonly replica: Replica;
+  readonly chunks: Chunks;
   readonly placement: Placement;
   readonly gossip: GossipHost;
   readonly plane: ControlPlane;
@@ -120,8 +122,11 @@ export async function startNode(config: Config, outerWorld: World, extras: NodeE
     closers.push(() => peer.close());
     const members = new Members(() => gossip, world, regions);
     const onGone = (why: string): void => void handOver(world, replica, why).then(leave);
+    const askNode: Others["askNode"] = (...asked) => app.api.others.askNode(...asked);
+    const chunks = new Chunks({ config, world, replica, askNode, blobs: world.disk.openBlobs(config.node.dataDir) });
+    closers.push(async () => chunks.stop());
     const plane = await openPlane(config, world, {
-      ...{ replica, extras, fail, onGone },
+      ...{ replica, chunks, extras, fail, onGone },
       gossip: () => gossip,
       addresses: () => reached(),
       hasShards: () => !served.placement.shards.isEmpty,
@@ -133,7 +138,7 @@ export async function startNode(config: Config, outerWorld: World, extras: NodeE
     const audit = await openAudit({ config, world, extras }, closers);
     const backups = openBackups({ ...below, config: portions.everywhere, store, placement }, closers);
     const reload = reloadOf({ config, reread: extras.reread, audit, log: world.log });
-    const parts = { ...below, ...served, audit, backups, members, shaped, reload };
+    const parts = { ...below, ...served, audit, backups, members, shaped, reload, chunks };
     const keeper = keepSecurity(parts, onGone, closers);
     const { app, conditions, gateways } = openApi({ ...parts, keeper }, closers);
     const client = await serveClients(config, world, app);
@@ -142,7 +147,7 @@ export async function startNode(config: Config, outerWorld: World, extras: NodeE
     const memory = new GossipMemory(replica, world, config.gossip);
     closers.push(async () => memory.stop());
     const meta = metaOf(config, replica.actor(), { client, peer }, world.sha256).set("version", versionOf(extras));
-    for (const tag of await gateways.open(closers)) meta.set(...tag);
+    for (const tag of [...(await gateways.open(closers)), ...(await chunks.open())]) meta.set(...tag);
     gossip = await startGossip({
       world,
       config: gossipConfig(config, memory),
@@ -162,7 +167,7 @@ export async function startNode(config: Config, outerWorld: World, extras: NodeE
     // Others hear of it within a gossip round or two; whoever doesn't will find out by probing.
     closers.push(() => within(world, LEAVE_MS, started.leave()));
     const stop = (): Promise<void> => closeAll(closers.splice(0).reverse());
-    return { addresses, replica, placement, gossip: started, plane, gone, failed, reload, stop };
+    return { addresses, replica, chunks, placement, gossip: started, plane, gone, failed, reload, stop };
   } catch (error) {
     await closeAll(closers.splice(0).reverse(), [error]);
     throw error;
@@ -253,14 +258,17 @@ function openApi(
   parts: Omit<HttpParts, "others">,
   closers: Closer[],
 ): { readonly app: App; readonly conditions: Conditions; readonly gateways: Gateways } {
-  const { world, replica } = parts;
+  const { world, replica, chunks } = parts;
   const conditions = new Conditions(world, replica, () => conditionOf(deps, app.load));
-  const forwarding = new Forwarding(replica, (request) => gateways.answer(request) ?? app.read(request));
+  const forwarding = new Forwarding(
+    replica,
+    (request) => gateways.answer(request) ?? chunks.answer(request) ?? app.read(request),
+  );
   const { told, lastHour } = conditions;
   const others = { told, lastHour, ...forwarding.asOthers() };
   const deps: HttpDeps = { ...depsOf({ ...parts, others }), services: (name) => gateways.services.list(name) };
   const app: App = makeApp(deps);
-  const gateways: Gateways = new Gateways(app.api, world);
+  const gateways: Gateways = new Gateways(app.api, world, chunks);
   closers.push(async () => conditions.stop());
   return { app, conditions, gateways };
 }
@@ -270,6 +278,7 @@ interface HttpParts extends Pick<HttpDeps, "documents" | "hub" | "queries" | "ba
   readonly world: World;
   readonly replica: Replica;
   readonly plane: ControlPlane;
+  readonly chunks: Chunks;
   readonly placement: Placement;
   readonly audit: AuditLog;
   readonly reload: HttpDeps["reload"];
@@ -303,6 +312,7 @@ function depsOf({ members, extras, shaped, keeper, gossip, ...parts }: HttpParts
 
 interface PlaneParts {
   readonly replica: Replica;
+  readonly chunks: Chunks;
   readonly gossip: () => GossipHost | null;
   readonly addresses: () => Member["addresses"] | null;
   readonly hasShards: () => boolean;
@@ -321,6 +331,7 @@ function openPlane(config: Config, world: World, parts: PlaneParts): Promise<Con
     door: replica.door,
     notebook: replica,
     copy: replica,
+    chunks: parts.chunks,
     addresses,
     hasShards,
     gossipedAddress: (node) => peerAddressOf(gossip(), node as NodeId),

@@ -18,7 +18,10 @@ export function tokenCommand(): Command {
     .addCommand(revokeCommand());
 }
 
+const S3_HELP = "print the token as the two keys that clients of S3 need";
+
 interface CreateOptions {
+  readonly s3?: boolean;
   readonly role?: string;
   readonly label?: string;
   readonly certificate?: string;
@@ -45,6 +48,7 @@ function createCommand(): Command {
       "--certificate <name>",
       "with --role: give the role to the client certificate with this common name, instead of making a token",
     )
+    .option("--s3", `with --role: ${S3_HELP}`)
     .option("--join", "make a token with which new nodes can join")
     .option("--region <region>", "with --join: only nodes of this region")
     .option("--uses <count>", "with --join: how many nodes may join with it", "1")
@@ -59,7 +63,7 @@ function createCommand(): Command {
       if (options.role !== undefined) {
         const { role, label, certificate } = options;
         const asked = { roles: role.split(","), label, certificate, ...lifeOf(options) };
-        return tellMade(out, await client.json<Made>("POST", "/v1/tokens", asked));
+        return tellMade(out, await client.json<Made>("POST", "/v1/tokens", asked), options);
       }
       const answer = await client.json<Created>("POST", "/cluster/tokens", {
         uses: positive(options.uses, "--uses", USES_MAX),
@@ -78,6 +82,7 @@ function createCommand(): Command {
   return withExamples(
     command,
     ["for a program that writes", "token create --role writer --label ci --ttl 90d"],
+    ["for a client of S3", "token create --role writer --label restic --s3"],
     ["for a client with a certificate", "token create --role writer --certificate till"],
     ["for one node, within the hour", "token create --join"],
     ["for a pool in one region", "token create --join --region eu --uses 5 --ttl 7d"],
@@ -88,6 +93,7 @@ interface Made {
   readonly token: string;
   /** Absent if the client uses a certificate. */
   readonly secret?: string;
+  readonly s3Secret?: string;
   readonly label: string;
   readonly roles: readonly string[];
   readonly expiresAt: string;
@@ -97,10 +103,12 @@ function lifeOf({ ttl }: { readonly ttl?: string }): { readonly ttlMs?: number }
   return ttl === undefined ? {} : { ttlMs: parseDurationMs(ttl) };
 }
 
-function tellMade(out: Output, made: Made): void {
+function tellMade(out: Output, made: Made, { s3 }: { readonly s3?: boolean }): void {
   const { token, secret, label, roles, expiresAt } = made;
   out.result(made, () => {
-    out.line(secret ?? `certificate ${label}`);
+    if (s3 && made.s3Secret)
+      for (const line of [`AWS_ACCESS_KEY_ID=${token}`, `AWS_SECRET_ACCESS_KEY=${made.s3Secret}`]) out.line(line);
+    else out.line(secret ?? `certificate ${label}`);
     out.note(`${roles.join(", ")} until ${expiresAt}; revoke it with: starling token revoke ${token}`);
   });
 }
@@ -112,10 +120,11 @@ function renewCommand(): Command {
     )
     .argument("<token>", "the token's id: the part before the dot")
     .option("--ttl <duration>", "how long the new one is valid (default: as long as the old one)")
-    .action(async (token: string, options: { readonly ttl?: string }, self: Command) => {
+    .option("--s3", S3_HELP)
+    .action(async (token: string, options: Pick<CreateOptions, "ttl" | "s3">, self: Command) => {
       const { out, client } = contextOf(self);
       const path = `/v1/tokens/${encodeURIComponent(token)}/renew`;
-      tellMade(out, await client.json<Made>("POST", path, lifeOf(options)));
+      tellMade(out, await client.json<Made>("POST", path, lifeOf(options)), options);
     });
   return withExamples(command, ["for as long again", "token renew 1f0c6a5be2d94b07"]);
 }

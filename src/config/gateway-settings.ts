@@ -1,4 +1,4 @@
-import { address, integer, networks, oneOf } from "./kinds.ts";
+import { address, duration, integer, networks, oneOf } from "./kinds.ts";
 import { live, optional, setting } from "./setting.ts";
 
 const PRIVATE_NETWORKS = "127.0.0.0/8,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,::1";
@@ -42,4 +42,8 @@ export const GATEWAY_SETTINGS = {
     "off",
   ),
   "dns.networks": live(networks, PRIVATE_NETWORKS, "networks that may ask DNS, which has no tokens"),
+
+  "s3.bind": optional(address, "address of the object store for S3's clients (TCP); its usual port is 9000", "off"),
+  "s3.keep": live(duration(0), "24h", "how long a node keeps the files of a deleted object, for undo"),
+  "s3.sweep_every": live(duration(1000), "24h", "how often a node looks for files that no object needs"),
 };

@@ -1,5 +1,6 @@
 import type { AuditLog } from "../audit/log.ts";
 import type { Backups } from "../backup/making/backups.ts";
+import type { Chunks } from "../chunks/chunks.ts";
 import type { Config, Reloaded } from "../config/types.ts";
 import type { Security } from "../control/schemas.ts";
 import type { Documents } from "../documents/documents.ts";
@@ -44,6 +45,8 @@ export interface HttpDeps {
   /** The shards that this node holds, and the ways to all others. Absent in an API over one replica alone. */
   readonly placement?: Placement;
   readonly others: Others;
+  /** The files of objects. Absent in an API over one replica alone. */
+  readonly chunks?: Pick<Chunks, "figures">;
   readonly bucketKeys: Pick<BucketKeys, "wrap" | "mustOpen" | "states" | "openEntry">;
   readonly audit: AuditLog;
   /** Reads this node's settings again, and takes over what can change while it runs. Throws InputError `bad-config`. */
@@ -122,7 +125,7 @@ export interface Others {
   /** Lets a node that is ready answer a read; null if no such node can be reached. */
   read(request: ReadRequest): Promise<WholeAnswer | null>;
   /** Asks one node about itself. Rejects with an Error that says why it doesn't answer. */
-  askNode(node: string, request: ReadRequest): Promise<WholeAnswer>;
+  askNode(node: string, request: ReadRequest, timeoutMs?: number): Promise<WholeAnswer>;
 }
 
 /** The answers of the members to a request about gossip keys. */

@@ -77,6 +77,20 @@ export const NODE_METRICS: Metrics = {
     ["full", "scarce", "low", "ample"].indexOf(status.disk.level),
   ),
 
+  // ---- objects
+  starling_objects_incomplete: gauge(
+    "Objects whose files this node has not fetched yet.",
+    ({ chunks }) => chunks?.incomplete ?? null,
+  ),
+  starling_chunks: gauge(
+    "Files of objects on this node, at the last sweep.",
+    ({ chunks }) => chunks?.swept?.chunks ?? null,
+  ),
+  starling_chunks_unnamed: gauge(
+    "Files that no object needed at the last sweep, and that are kept for undo.",
+    ({ chunks }) => chunks?.swept?.unnamed ?? null,
+  ),
+
   // ---- backups
   starling_backup_last_seconds: gauge(
     "When the cluster's newest backup was made, in seconds since 1970; with homes, that of the shard that has waited longest. Each node looks once a minute.",

@@ -51,6 +51,11 @@ export interface Seen {
   readonly invitations: { readonly counts: { readonly invited: number; readonly refused: number } } | undefined;
   /** Null if no backups are made on schedule. */
   readonly backups: BackupFigures | null;
+  /** Null in a cluster without objects. */
+  readonly chunks: {
+    readonly incomplete: number | null;
+    readonly swept: { readonly chunks: number; readonly unnamed: number } | null;
+  } | null;
 }
 
 /** All metrics of a part of the node, by name. A name ends with its unit, then with `_total` if the value only rises while the process

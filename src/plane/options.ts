@@ -21,6 +21,8 @@ export interface PlaneOptions {
   readonly copy: CopyProgress & { readonly endingRuns: Pick<Replica["endingRuns"], "own" | "former"> };
   /** True while this node has a folder of a shard, or the table gives it one. */
   readonly hasShards: () => boolean;
+  /** Absent on a node without files of objects. */
+  readonly chunks?: { isHandedOver(mark: unknown): boolean };
   /** Addresses at which others reach this node; null while it opens its listeners. */
   readonly addresses: () => Member["addresses"] | null;
   /** The newest peer address of a node that gossip knows. */

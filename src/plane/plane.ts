@@ -97,7 +97,7 @@ export class ControlPlane implements PlaneApi {
       propose: (wish, timeoutMs) => this.propose(wish, timeoutMs),
     });
     this.#residence = new Residence({
-      ...{ self: config.node.id, world, copy, hasShards: options.hasShards },
+      ...{ self: config.node.id, world, copy, hasShards: options.hasShards, chunks: options.chunks },
       state: () => this.state,
       isSettled: () => this.#seat.why === null,
       isNeeded: () => this.#raft.status().leader !== null && this.#isInGroup(config.node.id),

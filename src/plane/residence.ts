@@ -30,6 +30,8 @@ export interface ResidenceOptions {
   readonly copy: CopyProgress;
   /** True while this node has a folder of a shard, or the table gives it one. */
   readonly hasShards: () => boolean;
+  /** The files of this node's objects. Keep asking with the same mark. */
+  readonly chunks?: { isHandedOver(mark: CopyMark): boolean } | undefined;
   readonly state: () => ControlState | null;
   /** True if the cluster has agreed on this node's log, or if the node doesn't wait for that. */
   readonly isSettled: () => boolean;
@@ -125,6 +127,7 @@ export class Residence {
     else if (this.#o.hasShards()) this.why = "other nodes have to take its shards: see `starling rebalance status`";
     else if (this.#toHandOver === undefined) this.why = "others take over what it holds of counters with bounds";
     else if (!copy.isHandedOver(this.#toHandOver)) this.why = "handing over what others lack";
+    else if (this.#o.chunks?.isHandedOver(this.#toHandOver) === false) this.why = "handing over the files of objects";
     else if (role !== "none") this.why = "autopilot has to choose who takes its place in the Raft group";
     else if (!(await this.#isLetGo())) this.why = "the Raft group has to let go of it";
     else await this.#propose({ kind: "leave", member: self, cluster, by: self, reason: "it drained", ifVersion: null });

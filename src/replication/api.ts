@@ -21,12 +21,13 @@ import type { Received } from "./writing/jobs.ts";
 
 export { StoreFailedError } from "../storage/store.ts";
 export type { Ends } from "./ends/ends.ts";
+export { levelOf as roomLevelOf } from "./limits/disk-room.ts";
 export type { ChangedKeys, Reached } from "./reading/changes.ts";
 export { dotsIn } from "./reading/log-places.ts";
 export type { ReplicaEvent } from "./reading/telling.ts";
 export { EndedRuns, type RunsBefore } from "./terms/ended-runs.ts";
-export { type Level, levelName, levelOf } from "./terms/levels.ts";
-export { isPassing } from "./terms/passing.ts";
+export { isMet, type Level, levelName, levelOf } from "./terms/levels.ts";
+export { ignorePassing, isPassing } from "./terms/passing.ts";
 export type { Waiting } from "./terms/pauses.ts";
 export * from "./terms/records.ts";
 export type * from "./terms/status.ts";

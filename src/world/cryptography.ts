@@ -1,5 +1,16 @@
 export type HashName =
-  "md5" | "sha1" | "ripemd160" | "sha224" | "sha256" | "sha384" | "sha512" | "sha3-256" | "sha3-512";
+  | "md5"
+  | "sha1"
+  | "ripemd160"
+  | "sha224"
+  | "sha256"
+  | "sha384"
+  | "sha512"
+  | "sha3-256"
+  | "sha3-512"
+  | "crc32"
+  | "crc32c"
+  | "crc64nvme";
 
 export interface Hasher {
   update(bytes: Uint8Array): unknown;
@@ -27,4 +38,18 @@ export function hashOf(cryptography: Pick<Cryptography, "hasher">, name: HashNam
   const hasher = cryptography.hasher(name);
   for (const part of parts) hasher.update(part);
   return hasher.digest();
+}
+
+const BLOCK_BYTES = 64;
+
+export function hmac(
+  cryptography: Pick<Cryptography, "hasher">,
+  name: "sha1" | "sha256",
+  key: Uint8Array,
+  text: Uint8Array,
+): Uint8Array {
+  const block = new Uint8Array(BLOCK_BYTES);
+  block.set(key.length > BLOCK_BYTES ? hashOf(cryptography, name, key) : key);
+  const padded = (pad: number): Uint8Array => block.map((byte) => byte ^ pad);
+  return hashOf(cryptography, name, padded(0x5c), hashOf(cryptography, name, padded(0x36), text));
 }

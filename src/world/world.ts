@@ -5,6 +5,7 @@ import type { Histogram } from "../kernel/histogram.ts";
 import { splitHostPort } from "../kernel/host-port.ts";
 import type { Rng } from "../kernel/rng.ts";
 import type { Spans } from "../kernel/span.ts";
+import type { BlobStore } from "../storage/blobs/blob-store.ts";
 import type { RaftStore } from "../storage/raft-store.ts";
 import type { Store } from "../storage/store.ts";
 import type { Archives } from "./archives.ts";
@@ -194,8 +195,14 @@ export interface ClientCertificate {
 }
 
 /** `body` is the whole body, which the handler may keep. It is given if it is there already, as most bodies come with their headers:
- *  reading it from the request would cost a copy and a wait. If it is absent, the handler reads the request's own body. */
-export type HttpHandler = (request: Request, body?: Uint8Array, by?: Connection) => Response | Promise<Response>;
+ *  reading it from the request would cost a copy and a wait. If it is absent, the handler reads the request's own body.
+ *  `target` is the path and query as they came, where the request's URL may have lost dots. */
+export type HttpHandler = (
+  request: Request,
+  body?: Uint8Array,
+  by?: Connection,
+  target?: string,
+) => Response | Promise<Response>;
 
 /** A request that came in one piece, as plain data. */
 export interface WholeRequest {
@@ -300,6 +307,8 @@ export interface HttpLimits {
   readonly connections: number;
   /** The most bytes of one WebSocket message. A longer one ends the socket with code 4413. 1 MiB if absent. */
   readonly messageBytes?: number;
+  /** True if a path may have `.` or `..` between slashes, as keys of S3 do. */
+  readonly takesAnyPath?: boolean;
 }
 
 export interface Disk {
@@ -312,6 +321,8 @@ export interface Disk {
   removeStore(dataDir: string): Promise<void>;
   /** Opens a member's Raft state in a data directory, and creates nothing there yet. Rejects with an InputError that says what to do. */
   openRaftStore(dataDir: string): Promise<RaftStore>;
+  /** The files of objects in a data directory. Nothing is created before the first one. */
+  openBlobs(dataDir: string): BlobStore;
   /** Reads a small file that the platform provides (a token, a certificate). Rejects with an Error that says why. */
   readText(path: string, bytesMax: number): Promise<string>;
 }

@@ -54,6 +54,7 @@ export class HostileWorld {
         openStore: never,
         listStores: never,
         removeStore: never,
+        openBlobs: never,
         openRaftStore: () => Promise.resolve(this.raft),
         readText: never,
       },

@@ -39,7 +39,14 @@ export async function realNode(limits: Partial<Config["limits"]> = {}): Promise<
       resolveServices: nowhere,
       httpGet: nowhere,
     },
-    disk: { openStore: nowhere, listStores: nowhere, removeStore: nowhere, openRaftStore: nowhere, readText: nowhere },
+    disk: {
+      openStore: nowhere,
+      listStores: nowhere,
+      removeStore: nowhere,
+      openBlobs: nothing,
+      openRaftStore: nowhere,
+      readText: nowhere,
+    },
     aead: { seal: nothing, open: nothing },
     secretBytes: nothing,
   };

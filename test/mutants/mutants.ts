@@ -8,6 +8,7 @@ import { ofTheGossip } from "./of-the-gossip.ts";
 import { ofTheHomes } from "./of-the-homes.ts";
 import { ofTheMoves } from "./of-the-moves.ts";
 import { ofTheNode } from "./of-the-node.ts";
+import { ofTheObjects } from "./of-the-objects.ts";
 import { ofThePlane } from "./of-the-plane.ts";
 import { ofThePromises } from "./of-the-promises.ts";
 import { ofTheRaft } from "./of-the-raft.ts";
@@ -29,6 +30,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofThePromises,
   ...ofTheMoves,
   ...ofTheHomes,
+  ...ofTheObjects,
 ];
 
 /** Every mutant of the model, by name: those here and those that can't be. */

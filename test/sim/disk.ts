@@ -1,5 +1,6 @@
 import { assert, InputError } from "../../src/kernel/assert.ts";
 import type { Rng } from "../../src/kernel/rng.ts";
+import { BlobImage, memoryBlobs } from "../../src/storage/blobs/memory.ts";
 import { MemoryRaftStore, type RaftImage } from "../../src/storage/memory/raft-store.ts";
 import { type MemoryStore, openMemoryStore, type StoreImage } from "../../src/storage/memory/store.ts";
 import type { RaftStore } from "../../src/storage/raft-store.ts";
@@ -19,6 +20,7 @@ import { SimRaftStore } from "./raft-disk.ts";
 import { PHASE_IO } from "./scheduler.ts";
 import { hashBytes } from "./trace.ts";
 
+export const DATA_DIR = "/data";
 const DISK_BYTES = 2 ** 36;
 
 /** What a machine keeps while its processes come and go: a store per data directory. */
@@ -34,6 +36,7 @@ export class SimDisk implements DiskPace {
   slowness = 1;
   /** No room: commits are refused, and nothing of them is written. */
   isFull = false;
+  blobs = new BlobImage();
 
   constructor(rng: Rng) {
     this.#rng = rng;
@@ -60,6 +63,7 @@ export class SimDisk implements DiskPace {
     this.#stores.delete(dataDir);
     this.#images.delete(dataDir);
     this.#rafts.delete(dataDir);
+    if (dataDir === DATA_DIR) this.blobs = new BlobImage();
     for (const name of this.storesIn(dataDir)) this.empty(`${dataDir}/${name}`);
   }
 
@@ -106,8 +110,22 @@ export class SimDisk implements DiskPace {
         if (life.alive) this.empty(dataDir);
       },
       openRaftStore: (dataDir) => this.#openRaft(life, dataDir),
+      openBlobs: () => memoryBlobs(this.blobs, (operation) => this.#inTime(life, operation)),
       readText: (path) => Promise.reject(new Error(`cannot read ${path}: there are no files in the simulation`)),
     };
+  }
+
+  #inTime<T>(life: Life, operation: () => T): Promise<T> {
+    return life.promise((resolve, reject) => {
+      const run = (): void => {
+        try {
+          resolve(operation());
+        } catch (error) {
+          reject(error);
+        }
+      };
+      life.later(this.between(COMMIT_MS), PHASE_IO, "read", run, "blob");
+    });
   }
 
   #open(life: Life, dataDir: string): Promise<Store> {

@@ -2,11 +2,12 @@ import { present } from "../../src/kernel/assert.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
 import type { Commit, Store } from "../../src/storage/store.ts";
 import type { Disk, Log } from "../../src/world/world.ts";
+import { DATA_DIR } from "./disk.ts";
 import type { SimNode } from "./world.ts";
 
 // What checkers and tests see of a node: its disk and its log.
 
-export const DATA_DIR = "/data";
+export { DATA_DIR };
 export const SHARDS_DIR = `${DATA_DIR}/shards`;
 
 /** Who watches the disks: sees what is durable, when, and nothing else of a node. */

@@ -32,5 +32,25 @@ export const GATEWAY_ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/config/units.ts",
     "type src/http/deps.ts",
   ],
-  "src/gateways/gateways.ts": [...OF_GATEWAYS, ...CALLS, "src/gateways/hkp", "src/gateways/services"],
+  "src/gateways/s3": [
+    ...OF_GATEWAYS,
+    ...CALLS,
+    "src/chunks",
+    "src/conflicts/preference.ts",
+    "type src/control/state.ts",
+    "src/http/security/s3-secret.ts",
+    "src/storage/key-order.ts",
+  ],
+  "src/gateways/gateways.ts": [
+    ...OF_GATEWAYS,
+    ...CALLS,
+    "type src/chunks",
+    "src/gateways/hkp",
+    "src/gateways/services",
+    "src/gateways/s3",
+  ],
+
+  // The bytes of objects, which the gateway for S3 doesn't store by itself.
+  "src/chunks": [...OF_GATEWAYS, "type src/config/types.ts", "src/peer/link.ts", "src/storage/blobs"],
+  "src/storage/blobs": [],
 };

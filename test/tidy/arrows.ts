@@ -1,3 +1,4 @@
+import { BACKUP_ARROWS } from "./arrows-backup.ts";
 import { GATEWAY_ARROWS } from "./arrows-gateways.ts";
 
 /** Who may import whom. A file belongs to the longest name here that it is or lies under. It may
@@ -48,8 +49,14 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   // Engines know the interface, never the other way round.
   "src/storage/sqlite": ["src/kernel", "type crdt/index.ts", "src/consensus/core", "src/storage"],
   "src/storage/memory": ["src/kernel", "type crdt/index.ts", "src/consensus/core", "src/storage"],
-  "src/world": ["src/kernel", "type src/consensus/core", "type src/storage/store.ts", "type src/storage/raft-store.ts"],
-  "src/world/real": ["src/kernel", "src/world", "src/storage/sqlite/store.ts", "src/storage/sqlite/raft-store.ts"],
+  "src/world": ["src/kernel", "type src/consensus/core", "type src/storage", "type src/storage/blobs"],
+  "src/world/real": [
+    "src/kernel",
+    "src/world",
+    "src/storage/blobs",
+    "src/storage/sqlite/store.ts",
+    "src/storage/sqlite/raft-store.ts",
+  ],
   // Which constants of a profile go together, and how seeds are written, is said where it is understood.
   "src/config": ["src/kernel", "gossip/index.ts", "gossip/discovery/notation.ts", "src/world/world.ts"],
 
@@ -65,48 +72,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/world/world.ts",
   ],
 
-  // Backups in a place of their own: which files, how they are sealed, how they join.
-  "src/backup/archive": [
-    "src/kernel",
-    "crdt/index.ts",
-    "type src/storage/store.ts",
-    "src/world/archives.ts",
-    "type src/world/world.ts",
-  ],
-
-  // Makes data directories from backups.
-  "src/backup/restoring": [
-    "src/kernel",
-    "crdt/index.ts",
-    "src/backup/archive",
-    "src/config",
-    "src/conflicts/policy.ts",
-    "src/consensus/core/core.ts",
-    "src/control",
-    "type src/plane/api.ts",
-    "src/plane/command-of.ts",
-    "src/plane/founding.ts",
-    "src/plane/keeper.ts",
-    ...["src/placement/map.ts", "src/placement/holding/folders.ts"],
-    "src/replication",
-    "src/storage/closing.ts",
-    "src/storage/store.ts",
-    "src/world/world.ts",
-  ],
-
-  "src/backup/making": [
-    "src/kernel",
-    "crdt/index.ts",
-    "src/backup/archive",
-    "src/config/types.ts",
-    "src/control",
-    "type src/plane/api.ts",
-    ...["src/replication", "src/placement", "src/peer/frames.ts"],
-    "type src/storage/store.ts",
-    "type src/storage/closing.ts",
-    "type src/world/archives.ts",
-    "type src/world/world.ts",
-  ],
+  ...BACKUP_ARROWS,
 
   // Documents of other libraries: their bytes come and go as edits through the replica, like any write.
   "src/documents": [
@@ -224,7 +190,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
 
   // What the store answers (RowKey, journal records) comes through the replica unchanged.
   "src/http": [
-    "src/kernel",
+    ...["src/kernel", "src/chunks/body.ts", "type src/chunks/chunks.ts"],
     "crdt/index.ts",
     "src/conflicts",
     "src/config/names.ts",
@@ -311,7 +277,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/world/world.ts",
   ],
   "src/node.ts": [
-    "src/kernel",
+    ...["src/kernel", "src/chunks"],
     "src/backup/making",
     "crdt/index.ts",
     "gossip/drivers",
@@ -343,7 +309,14 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/reloading.ts",
     ...["src/world/world.ts", "src/world/shaping.ts", "src/world/within.ts"],
   ],
-  "src/hearing.ts": ["src/kernel", "gossip/drivers", "src/replication", "src/members.ts", "src/gossip-memory.ts"],
+  "src/hearing.ts": [
+    "src/kernel",
+    "src/chunks",
+    "gossip/drivers",
+    "src/replication",
+    "src/members.ts",
+    "src/gossip-memory.ts",
+  ],
   "src/telling.ts": [
     "src/config",
     "type src/http/deps.ts",

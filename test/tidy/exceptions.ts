@@ -13,6 +13,7 @@ export const CROSSINGS: Readonly<Record<string, string>> = {};
 export const LONELY: Readonly<Record<string, string>> = {
   "src/storage/memory/store.ts":
     "the store of simulated nodes: imported by tests only, and held to the same contract kit",
+  "src/storage/blobs/memory.ts": "the simulator's files of objects; it stands beside their interface",
   "src/storage/memory/raft-store.ts":
     "the Raft state of simulated members: imported by tests only, and held to the same contract kit",
 };

@@ -102,7 +102,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     why: "What comes from outside, as precise types; peer of @hono/zod-openapi",
     insteadOf: "valibot (thinner OpenAPI bridge)",
     where: [
-      "src/peer/channels.ts",
+      ...["src/chunks", "src/gateways/s3", "src/peer/channels.ts"],
       "src/placement",
       "src/queries/homes",
       "src/peer/frames.ts",

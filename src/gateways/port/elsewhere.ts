@@ -31,9 +31,14 @@ export class Elsewhere {
   }
 
   /** Null if the node can't be reached, or doesn't run this gateway. */
-  async ask(node: string, question: string, headers: ReadRequest["headers"] = {}): Promise<WholeAnswer | null> {
+  async ask(
+    node: string,
+    question: string,
+    headers: ReadRequest["headers"] = {},
+    timeoutMs?: number,
+  ): Promise<WholeAnswer | null> {
     try {
-      return ofGateway(await this.#api.others.askNode(node, this.#requestOf(question, headers)));
+      return ofGateway(await this.#api.others.askNode(node, this.#requestOf(question, headers), timeoutMs));
     } catch (error) {
       if (error instanceof LinkError || error instanceof InputError) return null;
       throw error;

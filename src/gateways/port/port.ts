@@ -1,6 +1,6 @@
 import type { Config } from "../../config/types.ts";
 import { type Api, problemAnswer, toResponse } from "../../http/api/api.ts";
-import { type Call, openCall } from "../../http/call/call.ts";
+import { type Call, cutTarget, openCall } from "../../http/call/call.ts";
 import type { Problem } from "../../http/call/problem.ts";
 import { wayOf } from "../../http/call/proxies.ts";
 import { makeGuard } from "../../http/door/guard.ts";
@@ -48,10 +48,11 @@ export async function openPort(api: Api, world: World, bind: Address, protocol: 
       return { ...own, headers: { ...headers, ...own.headers } };
     }
   };
-  const handle = async (request: Request, body?: Uint8Array, by?: Connection): Promise<Response> => {
+  const handle = async (request: Request, body?: Uint8Array, by?: Connection, target?: string): Promise<Response> => {
     const startedMs = world.clock.monotonicMs();
     const way = wayOf(client.proxies, request.headers, by);
-    const call = openCall(request, `${idPrefix}-${(++calls).toString(36)}`, body, way);
+    const opened = openCall(request, `${idPrefix}-${(++calls).toString(36)}`, body, way);
+    const call = target?.startsWith("/") ? { ...opened, ...cutTarget(target, 0, target.length) } : opened;
     const answered = await answer(call);
     const response = isWhole(answered) ? toResponse(answered) : answered;
     api.requests.note(protocol.name, call.method, response.status, (world.clock.monotonicMs() - startedMs) / 1000);

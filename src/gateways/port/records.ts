@@ -6,7 +6,7 @@ import { ProblemError } from "../../http/call/problem.ts";
 import { joinSeen } from "../../http/call/tokens.ts";
 import { wroteOf } from "../../http/call/wrote.ts";
 import { notMet, waitsFor } from "../../http/records/durable.ts";
-import { writeLevel } from "../../http/records/levels.ts";
+import { type Awaited, writeLevel } from "../../http/records/levels.ts";
 import { type Page, RefusedItem, type WriteRequest, type WriteResult } from "../../replication/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 
@@ -30,6 +30,11 @@ export class Records {
 
   get opsMax(): number {
     return this.#api.config.limits.opsPerRequest;
+  }
+
+  livesHere(bucket: string): boolean {
+    const { state } = this.#api.plane;
+    return !(state && homeOf(state, bucket));
   }
 
   /** A gateway that answered from the wrong replica would call existing records missing. */
@@ -66,18 +71,28 @@ export class Records {
     const api = this.#api;
     const [first] = changes;
     if (!first) return [];
-    for (const { bucket } of changes) this.mustLiveHere(bucket);
-    const awaited = writeLevel(api, NO_PARAMETERS, first.bucket);
-    const by = writer ? { author: writer.caller.name, requestId: writer.id } : { author: "starling" };
-    const requests = changes.map((change): WriteRequest => ({ seen: "blind", ...change, ...by }));
-    const results = (await api.replica.writeAll(requests, requests.length > 1)).map((result) => {
-      if (result instanceof Error) throw result instanceof RefusedItem ? result.refusal : result;
-      return result;
-    });
+    const awaited = this.levelOf(first.bucket);
+    const results = await this.commit(writer, changes);
     const wrote = joinSeen(results.map(wroteOf));
     const isNew = results.some(({ dots }) => dots.length > 0);
     if (writer && (await waitsFor(api, awaited, wrote, isNew)) === false) throw notMet(api, awaited, wrote);
     return results;
+  }
+
+  /** The default level of a bucket's writes. Throws if the present owners can't meet it. */
+  levelOf(bucket: string): Awaited {
+    return writeLevel(this.#api, NO_PARAMETERS, bucket);
+  }
+
+  /** Like `write`, but waits for this node's disk only. */
+  async commit(writer: Writer, changes: readonly Change[]): Promise<WriteResult[]> {
+    for (const { bucket } of changes) this.mustLiveHere(bucket);
+    const by = writer ? { author: writer.caller.name, requestId: writer.id } : { author: "starling" };
+    const requests = changes.map((change): WriteRequest => ({ seen: "blind", ...change, ...by }));
+    return (await this.#api.replica.writeAll(requests, requests.length > 1)).map((result) => {
+      if (result instanceof Error) throw result instanceof RefusedItem ? result.refusal : result;
+      return result;
+    });
   }
 
   /** Calls the listener after each commit with each record that changed, until the returned function is called. */

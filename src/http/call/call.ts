@@ -49,7 +49,7 @@ export function openWhole({ method, target, headers, body }: WholeRequest, id: s
 
 /** Copies the path out of the URL: the path holds the key, which stays in memory with its row, and the rest of the URL must not
  *  stay with it. */
-function cutTarget(url: string, start: number, end: number): Pick<Call, "path" | "search"> {
+export function cutTarget(url: string, start: number, end: number): Pick<Call, "path" | "search"> {
   const mark = url.indexOf("?", start);
   const pathEnd = mark < 0 || mark > end ? end : mark;
   const path = pathEnd === start ? "/" : url.slice(start, pathEnd);

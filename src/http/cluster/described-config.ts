@@ -152,8 +152,19 @@ export const joinTokens = z
 
 const { token, label, roles: rolesOfToken } = apiTokenSchema.shape;
 export const apiTokenMade = z
-  .object({ token, secret: z.string().optional(), label, roles: rolesOfToken, expiresAt: time, version: count })
-  .openapi("TokenMade", { description: "The secret is shown only in this answer. A certificate has no secret." });
+  .object({
+    token,
+    secret: z.string().optional(),
+    s3Secret: z.string().optional(),
+    label,
+    roles: rolesOfToken,
+    expiresAt: time,
+    version: count,
+  })
+  .openapi("TokenMade", {
+    description:
+      "The secrets are shown only in this answer; a certificate has none. Clients of S3 use `token` as their access key, and `s3Secret` as their secret key.",
+  });
 const state = z.enum(["valid", "expired"]);
 export const apiTokens = z
   .object({

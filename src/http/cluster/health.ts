@@ -36,6 +36,7 @@ const CHECKS: { readonly [name: string]: HealthCheck } = {
   members: { isOwn: false, look: members },
   links: { isOwn: false, look: links },
   rows: { isOwn: true, look: rows },
+  objects: { isOwn: true, look: objects },
   shards: { isOwn: true, look: shardsFinding },
   homes: { isOwn: false, look: homesFinding },
   certificate: { isOwn: true, look: certificate },
@@ -143,6 +144,16 @@ function links(api: HttpDeps, { peers }: ReplicaStatus): Finding {
   const states = new Map(peers.map((peer) => [peer.node, peer.link]));
   const unlinked = otherOwners(api).flatMap(({ id }) => (states.get(id) === "up" ? [] : [id]));
   return found(unlinked.length === 0, unlinked.length === 0 ? "all up" : `not up: ${unlinked.join(", ")}`);
+}
+
+function objects({ chunks }: HttpDeps): Finding | null {
+  const figures = chunks?.figures();
+  if (!figures) return null;
+  const { incomplete, trouble } = figures;
+  if (incomplete === 0) return found(true, "this node has the files of all objects");
+  const lack =
+    incomplete === null ? "this node looks for files that it lacks" : `${incomplete} objects lack files here`;
+  return found(trouble === null, trouble === null ? lack : `${lack}: ${trouble}`);
 }
 
 function rows(_: HttpDeps, { partitions }: ReplicaStatus): Finding {

@@ -88,6 +88,11 @@ export class Access {
     const principal = this.asks
       ? this.login(call, shown)
       : ((shown === null ? null : this.holderOf(shown)) ?? this.#anybody(call));
+    return this.admitAs(call, principal);
+  }
+
+  /** Counts the request of a caller that has proved who it is. Throws 429 over a limit. */
+  admitAs(call: Call, principal: Principal): Principal {
     call.caller = principal; // if the request is refused now, the log can say whose it was
     if (principal.meter) principal.meter.admit(call, this.#deps.world.clock.monotonicMs());
     else if (call.connection) letGo(call.connection);
@@ -139,6 +144,14 @@ export class Access {
       holder = next ?? undefined;
     }
     return holder && holder.expiresAtMs > world.clock.wallMs() ? holder.principal : null;
+  }
+
+  /** The valid token with this id, for a protocol whose clients sign their requests. The caller checks the signature. */
+  signerOf(id: string): { readonly token: ApiToken; readonly principal: Principal } | null {
+    const { state } = this.#deps.plane;
+    const token = state?.apiTokens.get(id);
+    if (!state || !token || token.expiresAtMs <= this.#deps.world.clock.wallMs()) return null;
+    return { token, principal: this.#holder(token, state).principal };
   }
 
   #look(token: string, state: ControlState | null): Holder | null {

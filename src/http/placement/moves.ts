@@ -1,4 +1,5 @@
 import { z } from "@hono/zod-openapi";
+import { BUCKET_KEY } from "../../chunks/body.ts";
 import { EVERYWHERE_NAME, homeOf, isInside } from "../../control/homes.ts";
 import type { EndedMove, Move } from "../../control/moves.ts";
 import { bucketName, name } from "../../control/schemas.ts";
@@ -42,6 +43,13 @@ async function startMove(api: Api, call: Call, named: string): Promise<Response>
   const { to, dryRun = false } = check(moveRequest, await readSmallJson(call), "bad-move");
   const state = stateOf(api);
   needsLevel(state, 3, "homes");
+  // Nodes would take the files of its objects for garbage.
+  if (!homeOf(state, bucket) && (await api.replica.read({ bucket, key: BUCKET_KEY })).row.cells.size > 0)
+    throw new ProblemError(
+      "has-objects",
+      `bucket ${bucket} belongs to the object store, whose buckets live everywhere`,
+      { status: 409 },
+    );
   const ask = { kind: "move-bucket", bucket, to } as const;
   const key = state.bucketKeys.get(bucket);
   if (dryRun || key) {

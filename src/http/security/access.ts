@@ -20,6 +20,7 @@ import type { View } from "../call/json.ts";
 import type { Grant, Verb } from "../call/principal.ts";
 import { ProblemError } from "../call/problem.ts";
 import { COOKIE, textOfCertificate } from "../door/access.ts";
+import { s3SecretOf } from "./s3-secret.ts";
 
 const ID_BYTES = 8;
 const SECRET_BYTES = 32;
@@ -88,7 +89,13 @@ async function makeToken(api: Api, call: Call, { roles, label }: Named, ttlMs: n
   const secret = `${token}.${toBase64Url(secretBytes(SECRET_BYTES))}`;
   const hash = toHex(sha256(utf8(secret)));
   const made = await agreeOnToken(api, call, { token, hash, label, roles }, ttlMs);
-  return jsonResponse(api, call, { ...made, secret }, { status: 201, headers: { "cache-control": "no-store" } });
+  const s3Secret = s3SecretOf(api, { token, hash });
+  return jsonResponse(
+    api,
+    call,
+    { ...made, secret, s3Secret },
+    { status: 201, headers: { "cache-control": "no-store" } },
+  );
 }
 
 async function agreeOnToken(

@@ -157,6 +157,7 @@ const headers = z.record(z.string().max(64), z.string().max(65_536));
 export const readBody = z.object({
   target: z.string().max(65_536),
   headers,
+  body: bytes.optional(),
   /** By partition: what the asking node has, as its clients may have written some of it just now. */
   vectors: z.array(bytes).max(MAX_PARTITIONS),
 });

@@ -28,7 +28,7 @@ export class Forwarding {
 
   /** Asks any ready node, or a certain one. */
   asOthers(): { readonly read: Forwarding["ask"]; readonly askNode: Forwarding["askNode"] } {
-    return { read: (request) => this.ask(request), askNode: (node, request) => this.askNode(node, request) };
+    return { read: (request) => this.ask(request), askNode: (...asked) => this.askNode(...asked) };
   }
 
   /** Null if no node that can be reached is ready. */
@@ -50,12 +50,12 @@ export class Forwarding {
   }
 
   /** Asks one node, or this one, about itself, also if it isn't ready. Rejects with LinkError if it can't be reached or can't answer. */
-  async askNode(node: string, request: ReadRequest): Promise<WholeAnswer> {
+  async askNode(node: string, request: ReadRequest, timeoutMs: number = TIMEOUT_MS): Promise<WholeAnswer> {
     if (node === this.#replica.node) return this.#answerHere(request);
     const peer = this.#replica.readiness.peers().find((one) => one.node === node);
     if (!peer?.isUp) throw new LinkError(`there is no link to ${node}`);
     const link = await peer.bulk();
-    const answer = parseBody(readReply, await link.request("read-http", { ...request, vectors: [] }, TIMEOUT_MS));
+    const answer = parseBody(readReply, await link.request("read-http", { ...request, vectors: [] }, timeoutMs));
     if (!answer) throw new LinkError(`${node} can't answer now`);
     return answer;
   }

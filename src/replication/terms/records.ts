@@ -132,6 +132,8 @@ export interface PartitionSeen {
 export interface ReadRequest {
   readonly target: string;
   readonly headers: Readonly<Record<string, string>>;
+  /** A chunk of an object that the asking node passes on. */
+  readonly body?: Uint8Array | undefined;
 }
 
 /** Tells other nodes who is looking at an open document; nobody stores this. Null asks the other node for it. */

@@ -1,5 +1,6 @@
 import { createHash, createPublicKey, type KeyObject, verify } from "node:crypto";
 import type { Cryptography } from "../cryptography.ts";
+import { CRCS } from "./crc.ts";
 
 /** Reading a key takes longer than checking a signature, and one key's signatures come one after the other. */
 const known = new WeakMap<Uint8Array, KeyObject>();
@@ -12,7 +13,7 @@ export function keyObjectOf(der: Uint8Array): KeyObject {
 }
 
 export const cryptography: Cryptography = {
-  hasher: (name) => createHash(name),
+  hasher: (name) => CRCS.get(name)?.() ?? createHash(name),
   verify: ({ key, hash, data, signature }) =>
     new Promise<boolean>((resolve) => {
       verify(hash, data, keyObjectOf(key), signature, (error, holds) => resolve(!error && holds));

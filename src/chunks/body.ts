@@ -1,0 +1,96 @@
+import { z } from "zod";
+import type { Cell, Row } from "../../crdt/index.ts";
+import { InputError } from "../kernel/assert.ts";
+import { concatBytes, fromBase64, fromHex, fromUtf8, toHex } from "../kernel/bytes.ts";
+import { bigEndian, Cursor } from "../kernel/cursor.ts";
+
+// How a record names bytes that lie outside the store (docs/object-store.md, Records and files).
+
+/** A value of this type is JSON with a field `body`. Nodes keep the chunks that such values name, in whatever bucket. */
+export const MANIFEST_TYPE = "application/vnd.starling.manifest";
+/** Keys that begin with the greatest character sort after all objects. They belong to the object store itself. */
+export const OWN_KEYS = "\u{10FFFF}";
+/** The record that makes a bucket one of objects. */
+export const BUCKET_KEY: string = `${OWN_KEYS}s3/bucket`;
+export const CHUNK_BYTES: number = 2 ** 20;
+const NAME_BYTES = 32;
+const SIZE_BYTES = 4;
+export const PIECE_BYTES: number = NAME_BYTES + SIZE_BYTES;
+
+/** A chunk of a body, and how many bytes of the body it holds. */
+export interface Piece {
+  readonly name: string;
+  readonly size: number;
+}
+
+/** All texts are base64. */
+export interface Body {
+  readonly size: number;
+  /** The bytes of a small body. */
+  readonly data?: string | undefined;
+  /** The pieces of any other body. */
+  readonly pieces?: string | undefined;
+  /** The pieces are those of a longer list of pieces, which are the body's. */
+  readonly isListed?: boolean | undefined;
+  /** The key that seals the chunks, in an encrypted bucket. */
+  readonly key?: string | undefined;
+}
+
+export const bodySchema: z.ZodType<Body> = z.object({
+  size: z.int().min(0),
+  data: z.base64().optional(),
+  pieces: z.base64().optional(),
+  isListed: z.boolean().optional(),
+  key: z.base64().length(44).optional(),
+});
+const withBody = z.object({ body: bodySchema });
+
+export function packPieces(pieces: readonly Piece[]): Uint8Array {
+  return concatBytes(pieces.flatMap(({ name, size }) => [fromHex(name), bigEndian(size, SIZE_BYTES)]));
+}
+
+export function unpackPieces(packed: Uint8Array): Piece[] {
+  const cursor = new Cursor(packed, "a list of chunks");
+  const pieces: Piece[] = [];
+  while (cursor.left >= PIECE_BYTES)
+    pieces.push({ name: toHex(cursor.take(NAME_BYTES)), size: cursor.uint(SIZE_BYTES) });
+  return pieces;
+}
+
+/** The pieces that stand in the record itself. */
+export function piecesIn({ pieces }: Body): Piece[] {
+  return pieces === undefined ? [] : unpackPieces(fromBase64(pieces));
+}
+
+/** Null for other values. Buckets are ordinary ones, so a client of the HTTP API may have written anything. */
+export function manifestIn<T>({ content }: Cell, schema: z.ZodType<T>): T | null {
+  if (content.kind !== "register" || content.contentType !== MANIFEST_TYPE) return null;
+  try {
+    return schema.safeParse(JSON.parse(fromUtf8(content.bytes))).data ?? null;
+  } catch (error) {
+    if (error instanceof SyntaxError || error instanceof InputError) return null;
+    throw error;
+  }
+}
+
+/** The bodies of a record that have chunks, those of concurrent values included. */
+export function bodiesIn(row: Row): Body[] {
+  const bodies: Body[] = [];
+  for (const cell of row.cells.values()) {
+    const body = manifestIn(cell, withBody)?.body;
+    if (body?.pieces !== undefined) bodies.push(body);
+  }
+  return bodies;
+}
+
+/** A record that begins with so many other values is no object. A write to a large set must not cost a look at all its elements. */
+const FIRST_CELLS = 8;
+
+export function mayHaveBodies(row: Row): boolean {
+  let looked = 0;
+  for (const { content } of row.cells.values()) {
+    if (content.kind === "register" && content.contentType === MANIFEST_TYPE) return true;
+    if (++looked === FIRST_CELLS) break;
+  }
+  return false;
+}

@@ -1,0 +1,178 @@
+import type { Config } from "../config/types.ts";
+import { isPassing, type ReadRequest, type ReplicaApi, type ReplicaEvent } from "../replication/api.ts";
+import { BLOB_NAME, type BlobStore } from "../storage/blobs/blob-store.ts";
+import { Turns } from "../storage/turns.ts";
+import type { Timer, WholeAnswer, World } from "../world/world.ts";
+import { Bodies } from "./bodies.ts";
+import { bodiesIn, mayHaveBodies } from "./body.ts";
+import { Gatherer } from "./gatherer.ts";
+import { HandingOver } from "./handing-over.ts";
+import { type AskNode, Neighbours, PREFIX } from "./neighbours.ts";
+import { failed, Shelf } from "./shelf.ts";
+import { Spreading } from "./spreading.ts";
+import { Supply } from "./supply.ts";
+import { Sweeper, type Swept } from "./sweeper.ts";
+
+/** The gossip tag of a node that takes objects or has chunks. */
+export const CHUNKS_TAG = "chunks";
+/** How often a node looks whether a sweep is due. */
+const LOOK_EVERY_MS = 60_000;
+
+export interface ChunksParts {
+  readonly config: Pick<Config, "settings">;
+  readonly world: Pick<World, "timers" | "clock" | "log" | "sha256" | "aead">;
+  readonly replica: ReplicaApi;
+  readonly blobs: BlobStore;
+  readonly askNode: AskNode;
+}
+
+export interface ChunkFigures {
+  /** Records whose chunks may be missing on this node; null while the node looks for them. */
+  readonly incomplete: number | null;
+  /** Why this node can't fetch them. */
+  readonly trouble: string | null;
+  /** The result of the last sweep since the start. */
+  readonly swept: Swept | null;
+}
+
+/** The bytes of objects, which lie in files beside the store. In a cluster without objects, this does nothing. */
+export class Chunks {
+  readonly shelf: Shelf;
+  readonly neighbours: Neighbours;
+  readonly supply: Supply;
+  readonly bodies: Bodies;
+  readonly spreading: Spreading;
+  readonly #parts: ChunksParts;
+  readonly #gatherer: Gatherer;
+  readonly #sweeper: Sweeper;
+  readonly #handingOver: HandingOver;
+  readonly #sweeps = new Turns();
+  /** Null until the cluster is known to have objects. */
+  #unfollow: (() => void) | null = null;
+  #timer: Timer | null = null;
+  #sweptMs: number | null = null;
+  #swept: Swept | null = null;
+  #isStopped = false;
+
+  constructor(parts: ChunksParts) {
+    const { world, replica, config } = parts;
+    this.#parts = parts;
+    this.shelf = new Shelf(parts.blobs, world);
+    this.neighbours = new Neighbours(replica, parts.askNode);
+    this.supply = new Supply(this.shelf, this.neighbours);
+    const { shelf, neighbours, supply } = this;
+    const shared = { world, replica, shelf, neighbours, supply, isStopped: () => this.#isStopped };
+    this.bodies = new Bodies(world, shelf, supply, neighbours);
+    this.#gatherer = new Gatherer(shared);
+    this.spreading = new Spreading({ ...shared, gatherer: this.#gatherer });
+    this.#sweeper = new Sweeper({ ...shared, keepMs: () => config.settings["s3.keep"] });
+    this.#handingOver = new HandingOver(shared);
+    shelf.onDamage = () => this.#gatherer.wantAll();
+  }
+
+  /** Begins if this node takes objects or has chunks. Returns the tags that tell other members so. */
+  async open(): Promise<[string, string][]> {
+    const { config, blobs } = this.#parts;
+    if (!config.settings["s3.bind"] && (await blobs.isUnused())) return [];
+    this.begin();
+    return [[CHUNKS_TAG, "1"]];
+  }
+
+  /** From now on this node fetches and sweeps chunks. */
+  begin(): void {
+    if (this.#unfollow || this.#isStopped) return;
+    this.#unfollow = this.#parts.replica.subscribe((event) => this.#hear(event));
+    this.#gatherer.wantAll();
+    this.#lookLater();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#unfollow?.();
+    this.#timer?.cancel();
+    this.#gatherer.stop();
+  }
+
+  /** Null in a cluster without objects. */
+  figures(): ChunkFigures | null {
+    const { incomplete, trouble } = this.#gatherer;
+    return this.#unfollow && { incomplete, trouble, swept: this.#swept };
+  }
+
+  /** True once other nodes have this node's chunks. Keep calling with the same mark. */
+  isHandedOver(mark: unknown): boolean {
+    return this.#unfollow === null || this.#handingOver.isDone(mark);
+  }
+
+  /** Rejects with Unavailable if this node can't know now which chunks are needed. */
+  sweep(): Promise<Swept> {
+    return this.#sweeps.run(async () => {
+      this.#swept = await this.#sweeper.sweep();
+      this.#parts.world.log.info("chunks.swept", { ...this.#swept });
+      // Somebody may have deleted files.
+      this.#gatherer.wantAll();
+      return this.#swept;
+    });
+  }
+
+  #hear(event: ReplicaEvent): void {
+    if (event.kind === "committed") {
+      if (mayHaveBodies(event.row) && bodiesIn(event.row).length > 0) this.#gatherer.want(event.key);
+    } else if (event.kind === "link") this.#gatherer.hurry();
+  }
+
+  #lookLater(): void {
+    const { world, config } = this.#parts;
+    const delayMs = Math.min(LOOK_EVERY_MS, config.settings["s3.sweep_every"]);
+    if (!this.#isStopped) this.#timer = world.timers.after(delayMs, () => void this.#look());
+  }
+
+  async #look(): Promise<void> {
+    const { world, config, blobs, replica } = this.#parts;
+    try {
+      this.#sweptMs ??= await this.#sweeper.sweptMs();
+      const nowMs = replica.ends.nowMs();
+      if (
+        Math.abs(nowMs - this.#sweptMs) >= config.settings["s3.sweep_every"] &&
+        !(await blobs.isUnused().catch(failed))
+      ) {
+        await this.sweep();
+        this.#sweptMs = nowMs;
+      }
+    } catch (error) {
+      if (!isPassing(error)) throw error;
+      world.log.warn("chunks.not-swept", { reason: error.message });
+    }
+    this.#lookLater();
+  }
+
+  /** Null if the request of another node is not about chunks. */
+  answer({ target, body: sent }: ReadRequest): Promise<WholeAnswer> | null {
+    if (!target.startsWith(PREFIX)) return null;
+    this.begin();
+    const slash = target.indexOf("/", PREFIX.length);
+    const reply = (body: Uint8Array | null): WholeAnswer => ({ status: body ? 200 : 404, headers: {}, body });
+    return this.#answer(target.slice(PREFIX.length, slash), target.slice(slash + 1), sent).then(
+      reply,
+      (error: unknown) => {
+        if (!isPassing(error)) throw error;
+        return reply(null);
+      },
+    );
+  }
+
+  async #answer(verb: string, about: string, sent: Uint8Array | undefined): Promise<Uint8Array | null> {
+    const { shelf } = this;
+    const names = about.split(",");
+    if (verb === "hold") await this.spreading.hold(about);
+    else if (verb === "put" && sent) await shelf.pinning((pins) => shelf.put(pins, shelf.nameOf(sent), sent));
+    else if (!names.every((name) => BLOB_NAME.test(name))) return null;
+    else if (verb === "get") return shelf.get(names[0] as string);
+    else if (verb !== "has") return null;
+    else
+      return shelf.pinning(async (pins) =>
+        Uint8Array.from(await Promise.all(names.map((name) => shelf.has(pins, name))), Number),
+      );
+    return new Uint8Array();
+  }
+}

@@ -1,0 +1,139 @@
+import { isPassing, type ReplicaApi } from "../replication/api.ts";
+import type { RowKey } from "../storage/store.ts";
+import type { Timer, World } from "../world/world.ts";
+import { bodiesIn } from "./body.ts";
+import type { Shelf } from "./shelf.ts";
+import type { Supply } from "./supply.ts";
+import { type SurveyParts, survey } from "./survey.ts";
+
+/** Records that are remembered as incomplete. Further ones are found by a survey. */
+const WAITING_MAX = 50_000;
+/** Records that are completed at a time: small objects have one chunk each. */
+const AT_ONCE = 8;
+const RETRY_MS = { least: 500, most: 30_000 };
+
+export interface GathererParts extends SurveyParts {
+  readonly replica: SurveyParts["replica"] & Pick<ReplicaApi, "read">;
+  readonly world: Pick<World, "timers" | "log">;
+  readonly shelf: Shelf;
+  readonly supply: Supply;
+}
+
+/** Fetches the chunks that this node's records name, so that every node comes to hold every object. */
+export class Gatherer {
+  readonly #parts: GathererParts;
+  readonly #waiting = new Map<string, RowKey>();
+  #needsSurvey = false;
+  /** Counts the wishes for a survey: one that comes during a survey needs another. */
+  #surveys = 0;
+  #isRunning = false;
+  #timer: Timer | null = null;
+  #retryMs = RETRY_MS.least;
+  /** Why the last round left records incomplete. */
+  trouble: string | null = null;
+
+  constructor(parts: GathererParts) {
+    this.#parts = parts;
+  }
+
+  /** The records whose chunks may be missing here; null while this node has to look for them. */
+  get incomplete(): number | null {
+    return this.#needsSurvey ? null : this.#waiting.size;
+  }
+
+  want(key: RowKey): void {
+    if (this.#note(key)) this.hurry();
+    else this.wantAll();
+  }
+
+  wantAll(): void {
+    this.#needsSurvey = true;
+    this.#surveys += 1;
+    this.hurry();
+  }
+
+  /** False if too many records wait. */
+  #note(key: RowKey): boolean {
+    if (this.#waiting.size >= WAITING_MAX) return false;
+    this.#waiting.set(`${key.bucket}/${key.key}`, { ...key });
+    return true;
+  }
+
+  /** Ends a long pause between two tries. */
+  hurry(): void {
+    if (this.#retryMs > RETRY_MS.least) this.stop();
+    this.#retryMs = RETRY_MS.least;
+    if (!this.#timer) void this.#run();
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = null;
+  }
+
+  /** Resolves when this node holds all chunks of a record. Rejects with Unavailable. */
+  async complete(key: RowKey): Promise<void> {
+    const { replica, shelf, supply } = this.#parts;
+    const { row } = await replica.read(key);
+    const failures: Error[] = [];
+    // A version whose chunks can't be had must not hold back the others.
+    for (const body of bodiesIn(row))
+      await shelf
+        .pinning(async (pins) => supply.keep(pins, await supply.namesOf(pins, body)))
+        .catch((error: Error) => failures.push(error));
+    if (failures[0]) throw failures.find((error) => !isPassing(error)) ?? failures[0];
+  }
+
+  async #run(): Promise<void> {
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    let trouble: string | null = null;
+    while (trouble === null && this.incomplete !== 0 && !this.#parts.isStopped()) trouble = await this.#round();
+    this.#isRunning = false;
+    this.trouble = trouble;
+    if (trouble === null || this.#parts.isStopped()) return;
+    this.#timer = this.#parts.world.timers.after(this.#retryMs, () => {
+      this.#timer = null;
+      this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS.most);
+      void this.#run();
+    });
+  }
+
+  /** Returns why something is left to do; null if nothing is. */
+  async #round(): Promise<string | null> {
+    let trouble: string | null = null;
+    const isDone = (work: Promise<void>): Promise<boolean> =>
+      work.then(
+        () => true,
+        (error: unknown) => {
+          if (!isPassing(error)) throw error;
+          trouble = error.message;
+          return false;
+        },
+      );
+    const left = [...this.#waiting].values();
+    const work = async (): Promise<void> => {
+      for (const [id, key] of left) {
+        if (this.#parts.isStopped()) return;
+        const isGone = this.#parts.replica.owners.destroyed.has(key.bucket);
+        // The record may have changed meanwhile.
+        if ((isGone || (await isDone(this.complete(key)))) && this.#waiting.get(id) === key) this.#waiting.delete(id);
+      }
+    };
+    await Promise.all(Array.from({ length: AT_ONCE }, work));
+    if (this.#needsSurvey) await isDone(this.#survey(isDone));
+    return trouble;
+  }
+
+  async #survey(isDone: (work: Promise<void>) => Promise<boolean>): Promise<void> {
+    const wishes = this.#surveys;
+    const running: Promise<void>[] = [];
+    let isFull = false;
+    const complete = async (key: RowKey): Promise<void> => {
+      if (!(await isDone(this.complete(key))) && !this.#note(key)) isFull = true;
+    };
+    for await (const { key } of survey(this.#parts)) if (running.push(complete(key)) >= AT_ONCE) await running.shift();
+    await Promise.all(running);
+    this.#needsSurvey = isFull || wishes !== this.#surveys;
+  }
+}

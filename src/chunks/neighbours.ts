@@ -1,0 +1,58 @@
+import { InputError } from "../kernel/assert.ts";
+import type { NodeId } from "../kernel/ids.ts";
+import { LinkError } from "../peer/link.ts";
+import type { ReadRequest, ReplicaApi } from "../replication/api.ts";
+import type { WholeAnswer } from "../world/world.ts";
+
+/** No path of the HTTP API begins so, and clients can't send requests over the links between nodes. */
+export const PREFIX = "/$chunks/";
+/** A chunk shares its link with others, and the bytes between regions may be limited. A link that is cut ends sooner. */
+const TIMEOUT_MS = 60_000;
+
+export type AskNode = (node: string, request: ReadRequest, timeoutMs?: number) => Promise<WholeAnswer>;
+
+/** The other nodes, as far as chunks are concerned. */
+export class Neighbours {
+  readonly #replica: Pick<ReplicaApi, "heard" | "region">;
+  readonly #askNode: AskNode;
+
+  constructor(replica: Pick<ReplicaApi, "heard" | "region">, askNode: AskNode) {
+    this.#replica = replica;
+    this.#askNode = askNode;
+  }
+
+  /** The owners that answer, those of this region first. */
+  get live(): NodeId[] {
+    const near = this.near;
+    return [...near, ...this.#answering().flatMap(({ node }) => (near.includes(node) ? [] : [node]))];
+  }
+
+  /** The owners of this region that answer. */
+  get near(): NodeId[] {
+    return this.#answering().flatMap(({ node, region }) => (region === this.#replica.region ? [node] : []));
+  }
+
+  #answering(): ReturnType<ReplicaApi["heard"]> {
+    return this.#replica.heard().filter(({ isSilent }) => !isSilent);
+  }
+
+  /** Null unless the node has done what it was asked. A node of an earlier version answers 404. */
+  async ask(
+    node: NodeId,
+    question: string,
+    sent?: Uint8Array,
+    timeoutMs: number = TIMEOUT_MS,
+  ): Promise<Uint8Array | null> {
+    try {
+      const { status, body } = await this.#askNode(
+        node,
+        { target: PREFIX + question, headers: {}, body: sent },
+        timeoutMs,
+      );
+      return status === 200 && body instanceof Uint8Array ? body : null;
+    } catch (error) {
+      if (error instanceof LinkError || error instanceof InputError) return null;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,134 @@
+import { toHex } from "../kernel/bytes.ts";
+import { roomLevelOf, Unavailable } from "../replication/api.ts";
+import { BlobError, type BlobStore } from "../storage/blobs/blob-store.ts";
+import type { World } from "../world/world.ts";
+
+/** Chunks that some work needs. The sweeper spares them until the work lets go. */
+export class Pins {
+  readonly #names = new Set<string>();
+  readonly #count: (name: string, by: 1 | -1) => void;
+  #isReleased = false;
+
+  constructor(count: (name: string, by: 1 | -1) => void) {
+    this.#count = count;
+  }
+
+  add(name: string): void {
+    // A fetch that runs ahead may go on after its reader has left.
+    if (this.#isReleased || this.#names.has(name)) return;
+    this.#names.add(name);
+    this.#count(name, 1);
+  }
+
+  release(): void {
+    this.#isReleased = true;
+    for (const name of this.#names) this.#count(name, -1);
+    this.#names.clear();
+  }
+}
+
+/** The chunks on this node's disk. Work pins a chunk before it looks for the file, and the sweeper looks at pins last. So a chunk that
+ *  was found stays until its pin is released. Methods reject with Unavailable if the disk fails or has too little room. */
+export class Shelf {
+  readonly blobs: BlobStore;
+  readonly #world: Pick<World, "sha256" | "log">;
+  readonly #pinned = new Map<string, number>();
+  /** By name: the last change of the file that has not ended yet. */
+  readonly #changing = new Map<string, Promise<unknown>>();
+  /** Files whose bytes don't fit their names. They stay until a sound copy replaces them. */
+  readonly #damaged = new Set<string>();
+  /** All that was pinned since a sweep began: the sweep may have passed the record that names it now. */
+  #spared: Set<string> | null = null;
+  onDamage: () => void = () => {};
+
+  constructor(blobs: BlobStore, world: Pick<World, "sha256" | "log">) {
+    this.blobs = blobs;
+    this.#world = world;
+  }
+
+  pins(): Pins {
+    return new Pins((name, by) => {
+      const count = (this.#pinned.get(name) ?? 0) + by;
+      if (count === 0) this.#pinned.delete(name);
+      else this.#pinned.set(name, count);
+      this.#spared?.add(name);
+    });
+  }
+
+  /** Runs work with pins that end with it. */
+  async pinning<T>(work: (pins: Pins) => Promise<T>): Promise<T> {
+    const pins = this.pins();
+    try {
+      return await work(pins);
+    } finally {
+      pins.release();
+    }
+  }
+
+  nameOf(bytes: Uint8Array): string {
+    return toHex(this.#world.sha256(bytes));
+  }
+
+  /** Writes the file also if one of that name is there, which may be damaged. Records need the last room of a disk more than chunks. */
+  async put(pins: Pins, name: string, bytes: Uint8Array): Promise<void> {
+    pins.add(name);
+    await this.#change(name, async () => {
+      if (roomLevelOf(await this.blobs.room()) !== "ample")
+        throw new Unavailable("disk-full", "this node's disk has too little room for objects: write to another node");
+      await this.blobs.put(name, bytes);
+    });
+    this.#damaged.delete(name);
+  }
+
+  async has(pins: Pins, name: string): Promise<boolean> {
+    pins.add(name);
+    await this.#changing.get(name);
+    return !this.#damaged.has(name) && this.blobs.has(name).catch(failed);
+  }
+
+  /** Null if the chunk is missing or damaged. */
+  async get(name: string): Promise<Uint8Array | null> {
+    await this.#changing.get(name);
+    const bytes = await this.blobs.get(name).catch((error: unknown) => {
+      if (error instanceof BlobError) return error;
+      throw error;
+    });
+    if (bytes === null || (!(bytes instanceof BlobError) && this.nameOf(bytes) === name)) return bytes;
+    if (this.#damaged.has(name)) return null;
+    this.#damaged.add(name);
+    this.#world.log.warn("chunks.damaged", { chunk: name });
+    this.onDamage();
+    return null;
+  }
+
+  /** Runs a sweep, which may remove chunks by the function that it gets. That function resolves to false for a chunk in use. */
+  async sweeping<T>(sweep: (remove: (name: string) => Promise<boolean>) => Promise<T>): Promise<T> {
+    const spared = new Set(this.#pinned.keys());
+    this.#spared = spared;
+    try {
+      return await sweep(async (name) => {
+        if (spared.has(name)) return false;
+        await this.#change(name, () => this.blobs.remove(name));
+        this.#damaged.delete(name);
+        return true;
+      });
+    } finally {
+      this.#spared = null;
+    }
+  }
+
+  /** Changes of one file take turns. */
+  async #change(name: string, change: () => Promise<void>): Promise<void> {
+    const done = (this.#changing.get(name) ?? Promise.resolve()).then(change);
+    const ended = done.catch(() => {});
+    this.#changing.set(name, ended);
+    await ended;
+    if (this.#changing.get(name) === ended) this.#changing.delete(name);
+    return done.catch(failed);
+  }
+}
+
+export function failed(error: unknown): never {
+  if (!(error instanceof BlobError)) throw error;
+  throw new Unavailable("chunks-failed", `this node can't use its files of objects: ${error.message}`);
+}

@@ -1,0 +1,93 @@
+import { z } from "zod";
+import { VersionVector } from "../../crdt/index.ts";
+import { fromBase64, toBase64 } from "../kernel/bytes.ts";
+import type { NodeId } from "../kernel/ids.ts";
+import { isMet, type Level, type PartitionSeen, type ReplicaApi, Unavailable } from "../replication/api.ts";
+import type { RowKey } from "../storage/store.ts";
+import { within } from "../world/within.ts";
+import type { World } from "../world/world.ts";
+import type { Gatherer } from "./gatherer.ts";
+import type { Neighbours } from "./neighbours.ts";
+
+/** How long a write waits for nodes that it doesn't need. */
+const COURTESY_MS = 1_000;
+const RECORD_MS = 3_000;
+const ASK_AGAIN_MS = 200;
+
+const questionSchema = z.object({ bucket: z.string(), key: z.string(), partition: z.int(), vector: z.base64() });
+
+export interface SpreadingParts {
+  readonly replica: Pick<ReplicaApi, "durability" | "owners" | "node" | "region" | "waitFor">;
+  readonly world: Pick<World, "timers" | "clock">;
+  readonly neighbours: Neighbours;
+  readonly gatherer: Gatherer;
+}
+
+/** Waits until other nodes have a write of an object. A node counts only when it has the record and all its chunks. */
+export class Spreading {
+  readonly #parts: SpreadingParts;
+
+  constructor(parts: SpreadingParts) {
+    this.#parts = parts;
+  }
+
+  /** Clients read back what they wrote, at once, and maybe at another node. So this waits a moment until the region's live nodes have the
+   *  record. Also at level `auto`, which never fails, it waits until one of them has the chunks. Resolves to false if a level is not met. */
+  async reach(
+    key: RowKey,
+    wrote: PartitionSeen,
+    { level, timeoutMs }: { readonly level: Level | "node" | "auto"; readonly timeoutMs: number },
+    hasChunks: boolean,
+  ): Promise<boolean> {
+    const { neighbours, replica } = this.#parts;
+    const { near } = neighbours;
+    const isCounting = level !== "auto" && level !== "node";
+    const inRegion = (amount: number): Level => ({ among: "region", amount });
+    const [isReached] = await Promise.all([
+      isCounting &&
+        (hasChunks
+          ? this.#withChunks(key, wrote, level, timeoutMs)
+          : replica.durability.reach([wrote], level, timeoutMs)),
+      near.length > 0 && replica.durability.reach([wrote], inRegion(near.length + 1), COURTESY_MS),
+      near.length > 0 && hasChunks && level === "auto" && this.#withChunks(key, wrote, inRegion(2), COURTESY_MS),
+    ]);
+    return isReached || !isCounting;
+  }
+
+  async #withChunks(
+    key: RowKey,
+    { partition, vector }: PartitionSeen,
+    level: Level,
+    timeoutMs: number,
+  ): Promise<boolean> {
+    const { neighbours, replica, world } = this.#parts;
+    const question = `hold/${JSON.stringify({ bucket: key.bucket, key: key.key, partition, vector: toBase64(vector.encode()) })}`;
+    const have = new Set<NodeId>([replica.node]);
+    const placed = { owners: replica.owners.all, region: replica.region };
+    const isEnough = (): boolean => isMet(level, placed, (node) => have.has(node));
+    const asked = replica.owners.others.filter(({ region }) => level.among !== "region" || region === replica.region);
+    let isOver = isEnough();
+    const enough = new Promise<void>((resolve) => {
+      const ask = async (node: NodeId): Promise<void> => {
+        while (!isOver && !(await neighbours.ask(node, question)))
+          await new Promise<void>((resume) => void world.timers.after(ASK_AGAIN_MS, resume));
+        if (!isOver) have.add(node);
+        if (isEnough()) resolve();
+      };
+      if (isOver) resolve();
+      for (const { id } of asked) void ask(id);
+    });
+    await within(world, timeoutMs, enough);
+    isOver = true;
+    return isEnough();
+  }
+
+  /** Answers another node's `reach`. Rejects with Unavailable. */
+  async hold(question: string): Promise<void> {
+    const { bucket, key, partition, vector } = questionSchema.parse(JSON.parse(question));
+    const seen = { partition, vector: VersionVector.decode(fromBase64(vector)) };
+    if ((await this.#parts.replica.waitFor([seen], RECORD_MS)).length > 0)
+      throw new Unavailable("catching-up", "the record has not come yet");
+    await this.#parts.gatherer.complete({ bucket, key });
+  }
+}

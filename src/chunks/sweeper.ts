@@ -1,0 +1,98 @@
+import { z } from "zod";
+import type { ReplicaApi } from "../replication/api.ts";
+import type { World } from "../world/world.ts";
+import { failed, type Shelf } from "./shelf.ts";
+import type { Supply } from "./supply.ts";
+import { type SurveyParts, survey } from "./survey.ts";
+
+/** Each sweep reads one part of so many of the chunks, to find damage in those that no client reads. */
+const SCRUB_PARTS = 32;
+/** 48 bits of a name fit a number, and a million numbers fit a small node. Two names that begin alike only keep a chunk too long. */
+const markOf = (name: string): number => Number.parseInt(name.slice(0, 12), 16);
+/** A Set holds no more than 2^24 numbers. */
+const MARK_SETS = 64;
+
+const noteSchema = z.object({
+  sweeps: z.int().min(0),
+  sweptMs: z.number(),
+  /** By name: since when no record names the chunk. */
+  unnamed: z.record(z.string(), z.number()),
+});
+type Note = z.infer<typeof noteSchema>;
+
+export interface SweeperParts extends SurveyParts {
+  readonly replica: SurveyParts["replica"] & Pick<ReplicaApi, "ends">;
+  readonly world: Pick<World, "timers" | "log">;
+  readonly shelf: Shelf;
+  readonly supply: Supply;
+  readonly keepMs: () => number;
+}
+
+export interface Swept {
+  readonly chunks: number;
+  readonly unnamed: number;
+  readonly removed: number;
+}
+
+/** Deletes this node's copies of chunks that none of this node's records has named for some time. No node deletes a chunk because another
+ *  node says so: that node may not have heard of a record yet. */
+export class Sweeper {
+  readonly #parts: SweeperParts;
+
+  constructor(parts: SweeperParts) {
+    this.#parts = parts;
+  }
+
+  /** The time of the last sweep, also before a restart; 0 if there was none. */
+  async sweptMs(): Promise<number> {
+    return (await this.#readNote()).sweptMs;
+  }
+
+  /** Rejects with Unavailable, and deletes nothing, unless it knows all chunks that records name. */
+  sweep(): Promise<Swept> {
+    const { shelf, replica, keepMs, isStopped } = this.#parts;
+    return shelf.sweeping(async (remove) => {
+      const before = await this.#readNote();
+      const isNamed = await this.#mark();
+      const nowMs = replica.ends.nowMs();
+      const note: Note = { sweeps: before.sweeps + 1, sweptMs: nowMs, unnamed: {} };
+      const swept = { chunks: 0, unnamed: 0, removed: 0 };
+      const judge = async (name: string): Promise<void> => {
+        const sinceMs = Math.min(before.unnamed[name] ?? nowMs, nowMs);
+        if (isNamed(name)) {
+          if (markOf(name) % SCRUB_PARTS === note.sweeps % SCRUB_PARTS) await shelf.get(name);
+        } else if (nowMs - sinceMs >= keepMs() && (await remove(name))) return void swept.removed++;
+        else [note.unnamed[name], swept.unnamed] = [sinceMs, swept.unnamed + 1];
+        swept.chunks += 1;
+      };
+      try {
+        for await (const names of shelf.blobs.list()) for (const name of names) if (!isStopped()) await judge(name);
+        if (!isStopped()) await shelf.blobs.writeNote(JSON.stringify(note));
+      } catch (error) {
+        failed(error);
+      }
+      return swept;
+    });
+  }
+
+  async #mark(): Promise<(name: string) => boolean> {
+    const { shelf, supply } = this.#parts;
+    const marks = Array.from({ length: MARK_SETS }, () => new Set<number>());
+    const setOf = (mark: number): Set<number> => marks[mark % MARK_SETS] as Set<number>;
+    for await (const { bodies } of survey(this.#parts))
+      for (const body of bodies)
+        for (const name of await shelf.pinning((pins) => supply.namesOf(pins, body)))
+          setOf(markOf(name)).add(markOf(name));
+    return (name) => setOf(markOf(name)).has(markOf(name));
+  }
+
+  /** Without its note, a node only keeps chunks longer. */
+  async #readNote(): Promise<Note> {
+    const text = await this.#parts.shelf.blobs.readNote().catch(() => "");
+    try {
+      return noteSchema.parse(JSON.parse(text));
+    } catch {
+      return { sweeps: 0, sweptMs: 0, unnamed: {} };
+    }
+  }
+}

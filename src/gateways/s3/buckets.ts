@@ -1,0 +1,102 @@
+import { BUCKET_KEY, OWN_KEYS } from "../../chunks/body.ts";
+import { noteAct } from "../../http/api/api.ts";
+import type { Call } from "../../http/call/call.ts";
+import { REMOVE_ALL, storedIn } from "../port/records.ts";
+import { s3Error } from "./errors.ts";
+import type { Holdings } from "./holdings.ts";
+import { assign, versionsIn } from "./layout.ts";
+
+const NAME = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
+const NO_NAME = /\.\.|\.-|-\.|^\d+\.\d+\.\d+\.\d+$/;
+const JSON_TYPE = "application/json";
+
+export type Versioning = "Enabled" | "Suspended";
+
+export interface Bucket {
+  readonly name: string;
+  readonly createdMs: number;
+  /** Undefined if versioning was never switched on. */
+  readonly versioning: Versioning | undefined;
+}
+
+/** A bucket of S3 is an ordinary bucket with one record about itself. So it can be made without the control plane, also in a cut. */
+export class Buckets {
+  readonly #holdings: Holdings;
+
+  constructor(holdings: Holdings) {
+    this.#holdings = holdings;
+  }
+
+  async #here(name: string): Promise<Bucket | null> {
+    const { records } = this.#holdings;
+    const values = storedIn(await records.read({ bucket: name, key: BUCKET_KEY }));
+    if (values.length === 0) {
+      // An object may have been written while another region deleted the bucket.
+      const [first] = (await records.page(name, "", undefined, 1)).rows;
+      const version = first && !first.key.startsWith(OWN_KEYS) ? versionsIn(first.row)[0] : undefined;
+      return version ? { name, createdMs: version.atMs, versioning: undefined } : null;
+    }
+    const said = values.map(({ bytes }) => new TextDecoder().decode(bytes));
+    // Of concurrent changes, the one that keeps more data counts.
+    const versioning = (["Enabled", "Suspended"] as const).find((one) => said.includes(JSON.stringify(one)));
+    return { name, versioning, createdMs: Math.min(...values.map(({ stamp }) => stamp.hlc.ms)) };
+  }
+
+  async find(name: string): Promise<Bucket> {
+    const key = { bucket: name, key: BUCKET_KEY };
+    const bucket = NAME.test(name) && (await this.#holdings.find("everywhere", key, () => this.#here(name)));
+    if (!bucket)
+      throw s3Error("NoSuchBucket", `there is no bucket ${JSON.stringify(name.slice(0, 80))}: create it first`);
+    return bucket;
+  }
+
+  /** Those that the caller may read. */
+  async list({ caller }: Call): Promise<Bucket[]> {
+    const { api } = this.#holdings.parts;
+    const found: Bucket[] = [];
+    for (const { bucket } of await api.replica.buckets()) {
+      const isListed = NAME.test(bucket) && caller.may("read", bucket) && this.#holdings.records.livesHere(bucket);
+      const one = isListed && !api.replica.owners.destroyed.has(bucket) && (await this.#here(bucket));
+      if (one) found.push(one);
+    }
+    return found;
+  }
+
+  /** A bucket that exists is no error: rclone creates its bucket before each upload. */
+  async create(call: Call, name: string): Promise<void> {
+    if (!NAME.test(name) || NO_NAME.test(name))
+      throw s3Error(
+        "InvalidBucketName",
+        "a bucket's name has 3 to 63 of a-z 0-9 . -, with a letter or digit at both ends and beside each dot, and is no IP address",
+      );
+    if (await this.#here(name)) return;
+    const [first] = (await this.#holdings.records.page(name, "", undefined, 1)).rows;
+    if (first && !first.key.startsWith(OWN_KEYS))
+      throw s3Error("BucketAlreadyExists", `bucket ${name} has records that are no objects: choose another name`);
+    await this.#change(call, name, "s3.create-bucket", [assign(["layout"], 1, JSON_TYPE)]);
+  }
+
+  setVersioning(call: Call, { name }: Bucket, versioning: Versioning): Promise<void> {
+    return this.#change(call, name, `s3.versioning-${versioning.toLowerCase()}`, [
+      assign(["versioning"], versioning, JSON_TYPE),
+    ]);
+  }
+
+  /** Also ends the uploads that are under way. */
+  async remove(call: Call, { name }: Bucket): Promise<void> {
+    const { records } = this.#holdings;
+    await this.#holdings.catchUp("everywhere", null);
+    for await (const { key } of records.scan(name, "")) {
+      if (!key.startsWith(OWN_KEYS))
+        throw s3Error("BucketNotEmpty", "delete the objects of the bucket first, with all their versions");
+      if (key !== BUCKET_KEY) await records.commit(call, [{ bucket: name, key, ops: REMOVE_ALL }]);
+    }
+    await this.#change(call, name, "s3.delete-bucket", REMOVE_ALL);
+  }
+
+  async #change(call: Call, bucket: string, what: string, ops: typeof REMOVE_ALL): Promise<void> {
+    const life = ops === REMOVE_ALL ? {} : { life: null };
+    await this.#holdings.write(call, [{ bucket, key: BUCKET_KEY, ops, ...life }], { reach: "everywhere" });
+    noteAct(this.#holdings.parts.api, call, what, { bucket });
+  }
+}

@@ -1,0 +1,29 @@
+import type { Call } from "../../http/call/call.ts";
+import { s3SecretOf } from "../../http/security/s3-secret.ts";
+import type { GatewayParts } from "../port/gateway.ts";
+import { s3Error } from "./errors.ts";
+import type { Claim, PieceCheck } from "./signature.ts";
+
+/** Finds the caller, and counts the request. Where clients need no token, any access key will do, as S3's clients must sign with
+ *  something. Returns what checks a body's signed pieces; null if the signature is not checked. */
+export function admit({ api, world }: GatewayParts, call: Call, claim: Claim | null): PieceCheck | null {
+  const { access, plane } = api;
+  claim?.checkTime(world.clock.wallMs());
+  const signer = claim && access.signerOf(claim.accessKey);
+  const secret = signer && s3SecretOf(api, signer.token);
+  if (!claim || !signer || !secret) {
+    if (!access.asks) {
+      access.admit(call, null);
+      return null;
+    }
+    if (!claim) throw s3Error("AccessDenied", "this node asks who you are: sign the request with the keys of a token");
+    if (plane.state === null) throw s3Error("SlowDown", "this node hasn't heard yet who may ask it: try again");
+    throw s3Error(
+      "InvalidAccessKeyId",
+      "this access key is no token's id here, or the token has expired or is revoked",
+    );
+  }
+  const check = claim.verify(secret);
+  access.admitAs(call, signer.principal);
+  return check;
+}

@@ -1,0 +1,136 @@
+import type { WholeAnswer } from "../../world/world.ts";
+import { findObject, getAttributes, getObject } from "./downloads.ts";
+import { notImplemented, s3Error } from "./errors.ts";
+import { type Exchange, emptyAnswer, type Handler, OWNER } from "./exchange.ts";
+import { listObjects, listUploads, listVersions } from "./listings.ts";
+import { abortUpload, completeUpload, copyPart, createUpload, listParts, putPart } from "./multipart.ts";
+import type { S3Request } from "./request.ts";
+import { copyObject, deleteObject, deleteObjects, putObject } from "./writes.ts";
+import { malformed, xmlAnswer } from "./xml.ts";
+
+/** The parameters that say which call of S3 is meant. A call that isn't offered must not be taken for a plain PUT or DELETE. */
+const SUBJECTS: readonly string[] = [
+  ...[
+    "uploadId",
+    "uploads",
+    "delete",
+    "versions",
+    "versioning",
+    "location",
+    "attributes",
+    "acl",
+    "tagging",
+    "policy",
+    "cors",
+  ],
+  ...[
+    "lifecycle",
+    "encryption",
+    "object-lock",
+    "website",
+    "replication",
+    "publicAccessBlock",
+    "ownershipControls",
+    "abac",
+  ],
+  ...[
+    "accelerate",
+    "analytics",
+    "intelligent-tiering",
+    "inventory",
+    "legal-hold",
+    "logging",
+    "metrics",
+    "notification",
+  ],
+  ...["policyStatus", "requestPayment", "restore", "retention", "select", "session", "torrent", "renameObject"],
+  ...["metadataTable", "metadataConfiguration", "metadataInventoryTable", "metadataJournalTable"],
+];
+
+const XSI = { "@xmlns:xsi": "http://www.w3.org/2001/XMLSchema-instance", "@xsi:type": "CanonicalUser" };
+const accessList = (): WholeAnswer =>
+  xmlAnswer("AccessControlPolicy", {
+    Owner: OWNER,
+    AccessControlList: { Grant: { Grantee: { ...XSI, ...OWNER }, Permission: "FULL_CONTROL" } },
+  });
+
+/** Clients ask for these settings by themselves, and expect this code if a bucket has none. */
+const notSet =
+  (code: string): Handler =>
+  () => {
+    throw s3Error(code, "buckets here have no such setting");
+  };
+
+async function putVersioning(exchange: Exchange): Promise<WholeAnswer> {
+  const asked = await exchange.payload().xml("VersioningConfiguration");
+  const status = asked.textOf("Status");
+  if (asked.textOf("MfaDelete") === "Enabled") throw notImplemented("MFA delete");
+  if (status !== "Enabled" && status !== "Suspended") throw malformed("Status is Enabled or Suspended");
+  await exchange.buckets.setVersioning(exchange.call, exchange.found, status);
+  return emptyAnswer(200);
+}
+
+/** Access lists other than `private` were refused before. */
+function putAccessList({ headers }: Exchange): WholeAnswer {
+  if (!headers.has("x-amz-acl")) throw notImplemented("an access list");
+  return emptyAnswer(200);
+}
+
+const isCopy = ({ headers }: Exchange): boolean => headers.has("x-amz-copy-source");
+
+const OF_BUCKET: Readonly<Record<string, Handler>> = {
+  GET: listObjects,
+  HEAD: () => emptyAnswer(200),
+  DELETE: ({ buckets, call, found }) => buckets.remove(call, found).then(() => emptyAnswer(204)),
+  "GET versions": listVersions,
+  "GET uploads": listUploads,
+  "POST delete": deleteObjects,
+  "GET location": () => xmlAnswer("LocationConstraint", {}),
+  "GET versioning": ({ found }) => xmlAnswer("VersioningConfiguration", { Status: found.versioning }),
+  "PUT versioning": putVersioning,
+  "GET acl": accessList,
+  "PUT acl": putAccessList,
+  "GET requestPayment": () => xmlAnswer("RequestPaymentConfiguration", { Payer: "BucketOwner" }),
+  "GET tagging": notSet("NoSuchTagSet"),
+  "GET policy": notSet("NoSuchBucketPolicy"),
+  "GET cors": notSet("NoSuchCORSConfiguration"),
+  "GET lifecycle": notSet("NoSuchLifecycleConfiguration"),
+  "GET website": notSet("NoSuchWebsiteConfiguration"),
+  "GET publicAccessBlock": notSet("NoSuchPublicAccessBlockConfiguration"),
+  "GET encryption": notSet("ServerSideEncryptionConfigurationNotFoundError"),
+  "GET object-lock": notSet("ObjectLockConfigurationNotFoundError"),
+  "GET replication": notSet("ReplicationConfigurationNotFoundError"),
+  "GET ownershipControls": notSet("OwnershipControlsNotFoundError"),
+};
+
+const OF_OBJECT: Readonly<Record<string, Handler>> = {
+  GET: getObject,
+  HEAD: getObject,
+  PUT: (exchange) => (isCopy(exchange) ? copyObject(exchange) : putObject(exchange)),
+  DELETE: deleteObject,
+  "POST uploads": createUpload,
+  "PUT uploadId": (exchange) => (isCopy(exchange) ? copyPart(exchange) : putPart(exchange)),
+  "GET uploadId": listParts,
+  "POST uploadId": completeUpload,
+  "DELETE uploadId": abortUpload,
+  "GET attributes": getAttributes,
+  "GET acl": (exchange) => findObject(exchange).then(accessList),
+  "PUT acl": (exchange) => findObject(exchange).then(() => putAccessList(exchange)),
+  // The aws CLI asks for tags before it copies a large object.
+  "GET tagging": (exchange) => findObject(exchange).then(() => xmlAnswer("Tagging", { TagSet: {} })),
+};
+
+/** Such as `GET` or `POST uploads`. */
+export function nameOfCall({ call, query }: S3Request): string {
+  const subject = SUBJECTS.find((name) => query.has(name));
+  return subject === undefined ? call.method : `${call.method} ${subject}`;
+}
+
+/** For a request in a bucket that exists. Throws 501. */
+export function handlerOf(request: S3Request): Handler {
+  const name = nameOfCall(request);
+  const handler = (request.key === "" ? OF_BUCKET : OF_OBJECT)[name];
+  if (!handler)
+    throw notImplemented(`the call ${name.replace(" ", " ?")} of ${request.key === "" ? "a bucket" : "an object"}`);
+  return handler;
+}

@@ -1,0 +1,140 @@
+import { CHUNK_BYTES } from "../../chunks/body.ts";
+import { concatBytes } from "../../kernel/bytes.ts";
+import type { WholeAnswer } from "../../world/world.ts";
+import { isWanted } from "./conditions.ts";
+import { s3Error } from "./errors.ts";
+import { type Exchange, emptyAnswer } from "./exchange.ts";
+import { NULL_VERSION, partSizesOf, quoted, type Version } from "./layout.ts";
+import { checksumHeaders, checksumXml, STANDARD_HEADERS } from "./metadata.ts";
+import { asHeader, countOf } from "./request.ts";
+import { xmlAnswer } from "./xml.ts";
+
+export const PARTS_MAX = 10_000;
+
+/** Objects are users' files. A browser shows them, but runs no script of theirs with this host's cookies. */
+const INERT = { "content-security-policy": "sandbox", "x-content-type-options": "nosniff" };
+
+export function partNumberOf({ query }: Exchange): number | undefined {
+  if (!query.has("partNumber")) return undefined;
+  const number = countOf(query.get("partNumber"), "partNumber", PARTS_MAX + 1, 0);
+  if (number < 1 || number > PARTS_MAX) throw s3Error("InvalidArgument", `partNumber lies between 1 and ${PARTS_MAX}`);
+  return number;
+}
+
+export function findObject(exchange: Exchange): Promise<Version> {
+  const { objects, query, headers } = exchange;
+  return objects.find(exchange, query.get("versionId"), (version) => void isWanted(headers, version));
+}
+
+function versionHeaders({ found }: Exchange, { version, atMs }: Version): Record<string, string> {
+  const hasVersions = found.versioning !== undefined || version !== NULL_VERSION;
+  return { "last-modified": new Date(atMs).toUTCString(), ...(hasVersions && { "x-amz-version-id": version }) };
+}
+
+/** The first byte and the one after the last; null for the whole object. A malformed range is ignored, as RFC 9110 says. */
+function rangeOf(exchange: Exchange, object: Version): readonly [number, number] | null {
+  const { headers } = exchange;
+  const { size } = object.body;
+  const part = partNumberOf(exchange);
+  if (part !== undefined) {
+    const sizes = partSizesOf(object);
+    const from = sizes.slice(0, part - 1).reduce((sum, one) => sum + one, 0);
+    if (part > sizes.length) throw s3Error("InvalidPart", `this object has ${sizes.length} parts`);
+    return size === 0 ? null : [from, from + (sizes[part - 1] as number)];
+  }
+  const [, first, last] = /^bytes=(\d*)-(\d*)$/.exec(headers.get("range") ?? "") ?? [];
+  const isChanged = ![undefined, quoted(object), new Date(object.atMs).toUTCString()].includes(headers.get("if-range"));
+  if ((!first && !last) || (first && last && Number(last) < Number(first)) || isChanged) return null;
+  const from = first ? Number(first) : Math.max(0, size - Number(last));
+  if (from >= size)
+    throw s3Error("InvalidRange", `the object has ${size} bytes`, { "content-range": `bytes */${size}` });
+  return [from, first && last ? Math.min(size, Number(last) + 1) : size];
+}
+
+/** GET and HEAD. */
+export async function getObject(exchange: Exchange): Promise<WholeAnswer | Response> {
+  const { query, call } = exchange;
+  const object = await findObject(exchange);
+  const { size } = object.body;
+  const known = { ...versionHeaders(exchange, object), etag: quoted(object) };
+  if (!isWanted(exchange.headers, object)) return emptyAnswer(304, known);
+  const range = rangeOf(exchange, object);
+  const [from, to] = range ?? [0, size];
+  const asked = STANDARD_HEADERS.flatMap((name) => {
+    const value = query.get(`response-${name}`);
+    return value === undefined ? [] : [[name, asHeader(value)]];
+  });
+  const headers: Record<string, string> = {
+    "content-type": "binary/octet-stream",
+    ...object.headers,
+    ...Object.fromEntries(asked),
+    ...known,
+    ...INERT,
+    "accept-ranges": "bytes",
+    "content-length": String(to - from),
+    ...(range && { "content-range": `bytes ${from}-${to - 1}/${size}` }),
+    ...(!range && exchange.headers.get("x-amz-checksum-mode") === "ENABLED" && checksumHeaders(object.checksum)),
+    ...(object.parts && query.has("partNumber") && { "x-amz-mp-parts-count": String(partSizesOf(object).length) }),
+  };
+  const status = range ? 206 : 200;
+  if (call.method === "HEAD") return emptyAnswer(status, headers);
+  const body = await bytesOf(exchange, object, from, to);
+  return body instanceof Uint8Array ? { status, headers, body } : new Response(body, { status, headers });
+}
+
+/** The first chunk is read before the answer begins, so that most failures get a proper error. A later one cuts the connection: after a
+ *  polite end, half a file would look whole. */
+async function bytesOf(
+  { holdings }: Exchange,
+  { body }: Version,
+  from: number,
+  to: number,
+): Promise<Uint8Array | ReadableStream<Uint8Array>> {
+  const { shelf, bodies } = holdings.chunks;
+  if (to - from <= CHUNK_BYTES)
+    return shelf.pinning(async (pins) => {
+      const parts: Uint8Array[] = [];
+      for await (const part of bodies.read(pins, body, from, to)) parts.push(part);
+      return parts.length === 1 ? (parts[0] as Uint8Array) : concatBytes(parts);
+    });
+  const pins = shelf.pins();
+  const parts = bodies.read(pins, body, from, to);
+  const next = (): Promise<IteratorResult<Uint8Array>> =>
+    parts.next().catch((error: unknown) => {
+      pins.release();
+      throw error;
+    });
+  let first: IteratorResult<Uint8Array> | null = await next();
+  return new ReadableStream<Uint8Array>({
+    async pull(controller) {
+      const { done, value } = first ?? (await next());
+      first = null;
+      if (!done) return controller.enqueue(value);
+      pins.release();
+      controller.close();
+    },
+    cancel: () => pins.release(),
+  });
+}
+
+export async function getAttributes(exchange: Exchange): Promise<WholeAnswer> {
+  const { headers } = exchange;
+  const object = await findObject(exchange);
+  const wanted = (headers.get("x-amz-object-attributes") ?? "").split(",").map((name) => name.trim());
+  const most = countOf(headers.get("x-amz-max-parts"), "x-amz-max-parts", 1_000);
+  const after = countOf(headers.get("x-amz-part-number-marker"), "x-amz-part-number-marker", PARTS_MAX, 0);
+  const sizes = partSizesOf(object);
+  const page = sizes.slice(after, after + most).map((Size, at) => ({ PartNumber: after + at + 1, Size }));
+  const all = {
+    ETag: object.etag,
+    Checksum: object.checksum && checksumXml(object.checksum),
+    ObjectParts: object.parts && {
+      ...{ PartsCount: sizes.length, PartNumberMarker: after, NextPartNumberMarker: after + page.length },
+      ...{ MaxParts: most, IsTruncated: after + page.length < sizes.length, Part: page },
+    },
+    StorageClass: "STANDARD",
+    ObjectSize: object.body.size,
+  };
+  const asked = Object.fromEntries(Object.entries(all).filter(([name]) => wanted.includes(name)));
+  return xmlAnswer("GetObjectAttributesResponse", asked, versionHeaders(exchange, object));
+}

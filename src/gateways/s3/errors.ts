@@ -1,0 +1,56 @@
+import { type Problem, ProblemError } from "../../http/call/problem.ts";
+import type { WholeAnswer } from "../../world/world.ts";
+import { type Xml, xmlAnswer } from "./xml.ts";
+
+/** The status of each code that is not a plain 400. */
+const STATUS: Readonly<Record<string, number>> = {
+  AccessDenied: 403,
+  InvalidAccessKeyId: 403,
+  RequestTimeTooSkewed: 403,
+  SignatureDoesNotMatch: 403,
+  MethodNotAllowed: 405,
+  BucketAlreadyExists: 409,
+  BucketNotEmpty: 409,
+  ConditionalRequestConflict: 409,
+  PreconditionFailed: 412,
+  InvalidRange: 416,
+  NotImplemented: 501,
+  SlowDown: 503,
+};
+
+/** An error with one of S3's codes as its slug. */
+export function s3Error(code: string, message: string, headers: Record<string, string> = {}): ProblemError {
+  const status = STATUS[code] ?? (/^NoSuch|NotFoundError$/.test(code) ? 404 : 400);
+  return new ProblemError(code, message, { status, headers });
+}
+
+export function notImplemented(what: string): ProblemError {
+  return s3Error("NotImplemented", `${what} is not offered here: see the manual's page on the object store`);
+}
+
+/** The codes for errors of the HTTP API. */
+const CODES: Readonly<Record<string, string>> = {
+  "key-too-large": "KeyTooLongError",
+  "bad-bucket": "InvalidBucketName",
+  "body-incomplete": "IncompleteBody",
+  "body-too-large": "MaxMessageLengthExceeded",
+  "quota-exceeded": "QuotaExceeded",
+  internal: "InternalError",
+};
+
+export function codeOf({ type, status }: Pick<Problem, "type" | "status">): { code: string; status: number } {
+  if (/^[A-Z]/.test(type)) return { code: type, status };
+  if (status === 401 || status === 403) return { code: "AccessDenied", status: 403 };
+  // Clients repeat a request after 503, and take most other errors for final.
+  if (status === 429 || status === 503 || status === 504) return { code: "SlowDown", status: 503 };
+  return { code: CODES[type] ?? "InvalidRequest", status: status === 413 ? 400 : status };
+}
+
+export function errorXml(problem: Pick<Problem, "type" | "status" | "detail">, requestId: string): Xml {
+  return { Code: codeOf(problem).code, Message: problem.detail, RequestId: requestId };
+}
+
+export function refusalOf(problem: Problem, requestId: string): WholeAnswer {
+  const answer = xmlAnswer("Error", errorXml(problem, requestId), { "x-amz-request-id": requestId });
+  return { ...answer, status: codeOf(problem).status };
+}

@@ -1,0 +1,41 @@
+import type { WholeAnswer } from "../../world/world.ts";
+import type { Bucket, Buckets } from "./buckets.ts";
+import type { Holdings } from "./holdings.ts";
+import type { KeyHomes } from "./key-homes.ts";
+import type { ChecksumName } from "./layout.ts";
+import type { Objects, Outcome } from "./objects.ts";
+import type { Payload } from "./payload.ts";
+import type { S3Request } from "./request.ts";
+import type { Uploads } from "./uploads.ts";
+
+/** The parts of the gateway that calls use. */
+export interface Kit {
+  readonly holdings: Holdings;
+  readonly buckets: Buckets;
+  readonly objects: Objects;
+  readonly homes: KeyHomes;
+  readonly uploads: Uploads;
+}
+
+/** A request whose caller has the right to it, in a bucket that exists. */
+export interface Exchange extends Kit, S3Request {
+  readonly found: Bucket;
+  /** The request's body. @param checksum as in Payload */
+  payload(checksum?: ChecksumName | null): Payload;
+}
+
+export type Handler = (exchange: Exchange) => Promise<WholeAnswer | Response> | WholeAnswer;
+
+export function emptyAnswer(status: number, headers: Readonly<Record<string, string>> = {}): WholeAnswer {
+  return { status, headers, body: null };
+}
+
+export function outcomeHeaders({ version, isMarker }: Pick<Outcome, "version" | "isMarker">): Record<string, string> {
+  return {
+    ...(version !== undefined && { "x-amz-version-id": version }),
+    ...(isMarker && { "x-amz-delete-marker": "true" }),
+  };
+}
+
+/** Buckets have no owners here: roles say who may do what. */
+export const OWNER = { ID: "starling", DisplayName: "starling" } as const;

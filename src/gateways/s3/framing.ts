@@ -1,0 +1,88 @@
+import { bodyIncomplete } from "../../http/call/body.ts";
+import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
+import { s3Error } from "./errors.ts";
+import type { PieceCheck } from "./signature.ts";
+
+const LINE_BYTES_MAX = 1_024;
+/** A signed piece is held in memory until its signature is checked. Clients send 64 KiB to 1 MiB. */
+const SIGNED_BYTES_MAX = 16 * 2 ** 20;
+const TRAILERS_MAX = 16;
+const LINE_FEED = 10;
+
+/** Takes the framing `aws-chunked` off a body: pieces that begin with their size and maybe a signature, an empty piece, then trailers. */
+export async function* unframed(
+  source: AsyncIterator<Uint8Array>,
+  check: PieceCheck | null,
+  trailers: Map<string, string>,
+): AsyncGenerator<Uint8Array> {
+  const input = new Input(source);
+  for (let size = -1; size !== 0; ) {
+    const line = await input.line();
+    if (line === null) throw bodyIncomplete();
+    const [, digits, signature = ""] = /^([0-9a-fA-F]{1,9})(?:;chunk-signature=(\w+))?$/.exec(line) ?? [];
+    size = Number.parseInt(digits ?? "", 16);
+    if (!(size <= (check ? SIGNED_BYTES_MAX : Number.POSITIVE_INFINITY))) throw badFraming();
+    if (check) {
+      const parts: Uint8Array[] = [];
+      for await (const part of input.take(size)) parts.push(part);
+      const piece = concatBytes(parts);
+      check(piece, signature);
+      yield piece;
+    } else yield* input.take(size);
+    if (size > 0 && (await input.line()) !== "") throw badFraming();
+  }
+  for (let lines = 0, line = await input.line(); line !== null; line = await input.line()) {
+    if (++lines > TRAILERS_MAX) throw badFraming();
+    const colon = line.indexOf(":");
+    if (colon > 0) trailers.set(line.slice(0, colon).toLowerCase(), line.slice(colon + 1).trim());
+  }
+}
+
+function badFraming(): Error {
+  return s3Error("InvalidRequest", "the body is not framed as aws-chunked, or a signed piece has more than 16 MiB");
+}
+
+class Input {
+  readonly #source: AsyncIterator<Uint8Array>;
+  #have: Uint8Array = EMPTY_BYTES;
+
+  constructor(source: AsyncIterator<Uint8Array>) {
+    this.#source = source;
+  }
+
+  /** False at the end. */
+  async #fill(): Promise<boolean> {
+    while (this.#have.length === 0) {
+      const next = await this.#source.next();
+      if (next.done) return false;
+      this.#have = next.value;
+    }
+    return true;
+  }
+
+  #cut(length: number): Uint8Array {
+    const part = this.#have.subarray(0, length);
+    this.#have = this.#have.subarray(length);
+    return part;
+  }
+
+  /** Null at the end. */
+  async line(): Promise<string | null> {
+    let text = "";
+    while (!text.endsWith("\n") && (await this.#fill())) {
+      const length = this.#have.indexOf(LINE_FEED) + 1 || this.#have.length;
+      if (text.length + length > LINE_BYTES_MAX) throw badFraming();
+      text += String.fromCharCode(...this.#cut(length));
+    }
+    return text === "" ? null : text.trimEnd();
+  }
+
+  async *take(size: number): AsyncGenerator<Uint8Array> {
+    for (let left = size; left > 0; ) {
+      if (!(await this.#fill())) throw bodyIncomplete();
+      const part = this.#cut(left);
+      left -= part.length;
+      yield part;
+    }
+  }
+}

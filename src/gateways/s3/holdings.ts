@@ -1,0 +1,125 @@
+import type { Chunks } from "../../chunks/chunks.ts";
+import { mustBeReadable } from "../../http/api/readable.ts";
+import { joinSeen } from "../../http/call/tokens.ts";
+import { wroteOf } from "../../http/call/wrote.ts";
+import { toBase64, toHex } from "../../kernel/bytes.ts";
+import type { Level } from "../../replication/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { GatewayParts } from "../port/gateway.ts";
+import type { Change, Records, Writer } from "../port/records.ts";
+import { s3Error } from "./errors.ts";
+
+/** How long a node waits for others before it answers from its own records. */
+const ASK_MS = 1_000;
+const KEY_BYTES = 32;
+
+export interface S3Parts extends GatewayParts {
+  readonly chunks: Chunks;
+}
+
+/** How far a node looks for a record that it lacks. Objects are looked for in the region only, so that a miss is answered at local speed. */
+export type Reach = "region" | "everywhere";
+
+/** The gateway's records and chunks, with what S3's clients expect of them: they read their writes at any node. */
+export class Holdings {
+  readonly parts: S3Parts;
+  readonly records: Records;
+  readonly chunks: Chunks;
+
+  constructor(parts: S3Parts) {
+    this.parts = parts;
+    this.records = parts.records;
+    this.chunks = parts.chunks;
+  }
+
+  get nowMs(): number {
+    return Math.floor(this.parts.world.clock.wallMs());
+  }
+
+  /** Ids sort by their time. */
+  newId(): string {
+    return this.nowMs.toString(16).padStart(12, "0") + toHex(this.parts.world.secretBytes(10));
+  }
+
+  /** In an encrypted bucket each body has a key of its own. The key stands in a record, which the bucket's key seals. */
+  newKey(bucket: string): string | undefined {
+    const { api, world } = this.parts;
+    return api.plane.state?.bucketKeys.has(bucket) ? toBase64(world.secretBytes(KEY_BYTES)) : undefined;
+  }
+
+  /** Throws 503 while this node lacks records. */
+  mustBeReady(): Promise<void> {
+    return mustBeReadable(this.parts.api);
+  }
+
+  /** The level that all live nodes in reach meet; null if there is no other one. */
+  #levelOf(reach: Reach): Level | null {
+    const { near, live } = this.chunks.neighbours;
+    const others = (reach === "region" ? near : live).length;
+    return others === 0 ? null : { among: reach === "region" ? "region" : "owners", amount: others + 1 };
+  }
+
+  /** Fetches what other nodes have of a record, or of all records. False if there is no node to ask. */
+  async catchUp(reach: Reach, key: RowKey | null): Promise<boolean> {
+    const level = this.#levelOf(reach);
+    if (level) await this.join(level, key, ASK_MS);
+    return level !== null;
+  }
+
+  /** False if too few nodes answered. */
+  async join(level: Level, key: RowKey | null, timeoutMs: number): Promise<boolean> {
+    const { replica } = this.parts.api;
+    const all = (): number[] => Array.from({ length: 2 ** replica.layout.partitionBits }, (_, partition) => partition);
+    const partitions = key ? [(await replica.read(key)).partition] : all();
+    return (await replica.durability.join(partitions, level, timeoutMs)).length === 0;
+  }
+
+  /** Looks again after it has asked other nodes, if the first look finds nothing. */
+  async find<T>(reach: Reach, key: RowKey | null, look: () => Promise<T | null | undefined>): Promise<T | null> {
+    return (await look()) ?? ((await this.catchUp(reach, key)) ? ((await look()) ?? null) : null);
+  }
+
+  /** A node that leaves hands over its chunks once, so it takes no new ones. */
+  #mustStay(): void {
+    const { plane, replica } = this.parts.api;
+    const state = plane.state?.members.get(replica.node)?.state;
+    if (state === "draining") throw s3Error("SlowDown", "this node is leaving the cluster: upload to another one");
+  }
+
+  /** Writes all changes or none. Waits until the first change has the bucket's level, with its chunks. The caller holds these chunks. */
+  async write(writer: Writer, changes: readonly [Change, ...Change[]], how: WriteWay = {}): Promise<void> {
+    const [first] = changes;
+    if (how.hasChunks) this.#mustStay();
+    const awaited = this.records.levelOf(first.bucket);
+    const results = await this.records.commit(writer, changes);
+    if (results.every(({ dots }) => dots.length === 0)) return;
+    const wrote = results.map(wroteOf);
+    const { durability } = this.parts.api.replica;
+    const everywhere = how.reach === "everywhere" && this.#levelOf("everywhere");
+    const reach = (level: typeof awaited.level): Promise<boolean> =>
+      this.chunks.spreading.reach(
+        first,
+        wrote[0] as (typeof wrote)[number],
+        { ...awaited, level },
+        how.hasChunks ?? false,
+      );
+    const met = await Promise.all([
+      reach(awaited.level),
+      how.level === undefined || reach(how.level),
+      !everywhere || durability.reach(joinSeen(wrote), everywhere, ASK_MS).then(() => true),
+    ]);
+    if (met.includes(false))
+      throw s3Error(
+        "SlowDown",
+        "the write is on this node's disk and goes on spreading, but too few other nodes confirmed it in time",
+      );
+  }
+}
+
+export interface WriteWay {
+  readonly hasChunks?: boolean;
+  /** A level that must be met beside the bucket's. */
+  readonly level?: Level | undefined;
+  /** Waits a moment for the live nodes of other regions, too. */
+  readonly reach?: Reach;
+}

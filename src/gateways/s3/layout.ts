@@ -1,0 +1,113 @@
+import { z } from "zod";
+import type { Cell, Op, Row } from "../../../crdt/index.ts";
+import { type Body, bodySchema, MANIFEST_TYPE, manifestIn, OWN_KEYS } from "../../chunks/body.ts";
+import { later } from "../../conflicts/preference.ts";
+import { compareText, utf8 } from "../../kernel/bytes.ts";
+import { groupBy } from "../../kernel/group-by.ts";
+
+// How objects stand in records (docs/object-store.md, Records and files).
+
+/** The gateway's own records stand in the bucket that they are about, so the bucket's rights and its key cover them. */
+export const UPLOADS: string = `${OWN_KEYS}s3/uploads/`;
+export const partsOf = (upload: string): string => `${OWN_KEYS}s3/parts/${upload}/`;
+/** The version of objects that were written without versioning. */
+export const NULL_VERSION = "null";
+
+export const CHECKSUMS = ["crc32", "crc32c", "crc64nvme", "sha1", "sha256"] as const;
+export type ChecksumName = (typeof CHECKSUMS)[number];
+export interface Checksum {
+  readonly name: ChecksumName;
+  /** Base64. For an object of parts, the checksum of the parts' checksums, a dash, and their number. */
+  readonly value: string;
+}
+
+export type KeptHeaders = Readonly<Record<string, string>>;
+
+/** An object, a part of an upload, or a delete marker. */
+export interface Manifest {
+  readonly layout: 1;
+  readonly id: string;
+  readonly atMs: number;
+  /** Greater than that of each version that the writer saw, whatever the clocks say. */
+  readonly order: number;
+  /** Without quotes. */
+  readonly etag: string;
+  readonly body: Body;
+  readonly headers: KeptHeaders;
+  readonly checksum?: Checksum | undefined;
+  /** Each pair is a size, and how many parts in a row have it. */
+  readonly parts?: readonly (readonly [number, number])[] | undefined;
+  readonly isMarker?: boolean | undefined;
+}
+
+/** These texts go into headers of answers. */
+const word = z.string().regex(/^[\w+/=-]{0,100}$/);
+export const timeMs: z.ZodType<number> = z
+  .int()
+  .min(0)
+  .max(2 ** 47);
+export const headersSchema: z.ZodType<KeptHeaders> = z.record(
+  z
+    .string()
+    .regex(/^(?:cache-control|content-(?:disposition|encoding|language|type)|expires|x-amz-meta-[\w!#$%&'*+.^`|~-]*)$/),
+  z.string().regex(/^[\t -~\u0080-\u00ff]*$/),
+);
+
+export const manifestSchema: z.ZodType<Manifest> = z.object({
+  layout: z.literal(1),
+  id: word,
+  atMs: timeMs,
+  order: z.number(),
+  etag: word,
+  body: bodySchema,
+  headers: headersSchema,
+  checksum: z.object({ name: z.enum(CHECKSUMS), value: word }).optional(),
+  parts: z
+    .array(z.tuple([z.int().min(0), z.int().min(1).max(10_000)]))
+    .max(10_000)
+    .optional(),
+  isMarker: z.boolean().optional(),
+});
+
+export interface Version extends Manifest {
+  /** As clients name it. */
+  readonly version: string;
+  /** Several, if a request was repeated at another node. */
+  readonly cells: readonly Cell[];
+}
+
+/** The versions in a record, the current one first. Concurrent writes of one field all show: the one that the HTTP API shows has the
+ *  field's name, and the others have their own ids. */
+export function versionsIn(row: Row): Version[] {
+  const found = [...row.cells.values()].flatMap((cell) => {
+    const manifest = cell.path.length <= 1 ? manifestIn(cell, manifestSchema) : null;
+    return manifest && word.safeParse(cell.path[0] ?? "").success ? [{ cell, manifest }] : [];
+  });
+  const fields = [...groupBy(found, ({ cell }) => cell.path[0] ?? "")].map(([field, all]) => {
+    const siblings = groupBy(
+      all.sort((a, b) => later(b.cell, a.cell)),
+      ({ manifest }) => manifest.id,
+    );
+    const versions = [...siblings].map(([id, same], at): Version => {
+      const { manifest } = same[0] as (typeof same)[number];
+      return { ...manifest, version: at === 0 ? field : id, cells: same.map(({ cell }) => cell) };
+    });
+    return { field, versions, order: Math.max(...versions.map(({ order }) => order)) };
+  });
+  return fields.sort((a, b) => b.order - a.order || compareText(b.field, a.field)).flatMap(({ versions }) => versions);
+}
+
+export function findVersion(versions: readonly Version[], wanted: string): Version | undefined {
+  return versions.find(({ version }) => version === wanted) ?? versions.find(({ id }) => id === wanted);
+}
+
+export function assign(path: readonly string[], value: unknown, contentType: string = MANIFEST_TYPE): Op {
+  return { path, slot: { op: "assign", contentType, bytes: utf8(JSON.stringify(value)) } };
+}
+
+export function partSizesOf({ parts, body }: Manifest): number[] {
+  return parts?.flatMap(([size, count]) => Array<number>(count).fill(size)) ?? [body.size];
+}
+
+export const quoted = ({ etag }: Pick<Manifest, "etag">): string => `"${etag}"`;
+export const isoTime = (ms: number): string => new Date(ms - (ms % 1_000)).toISOString();

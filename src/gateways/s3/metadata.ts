@@ -1,0 +1,67 @@
+import { notImplemented, s3Error } from "./errors.ts";
+import type { Checksum, KeptHeaders } from "./layout.ts";
+import type { Xml } from "./xml.ts";
+
+export const STANDARD_HEADERS: readonly string[] = [
+  "cache-control",
+  "content-disposition",
+  "content-encoding",
+  "content-language",
+  "content-type",
+  "expires",
+];
+const META = "x-amz-meta-";
+/** As in S3. */
+const META_BYTES_MAX = 2 * 2 ** 10;
+const HEADERS_BYTES_MAX = 8 * 2 ** 10;
+
+/** A client that asks for protection must not believe that it got it. */
+const REFUSED: readonly (readonly [RegExp, string])[] = [
+  [/^x-amz-(?:copy-source-)?server-side-encryption/, "encryption by headers (give the bucket a key instead)"],
+  [/^x-amz-object-lock-/, "object lock"],
+  [/^x-amz-grant-/, "an access list"],
+  [/^x-amz-tagging$/, "tagging"],
+  [/^x-amz-write-offset-bytes$/, "appending to an object"],
+];
+const PRIVATE: readonly string[] = ["", "private", "bucket-owner-full-control"];
+
+export function mustBeOffered(headers: ReadonlyMap<string, string>): void {
+  for (const [name, value] of headers) {
+    const [, what] = (value !== "" && REFUSED.find(([pattern]) => pattern.test(name))) || [];
+    if (what) throw notImplemented(what);
+  }
+  if (!PRIVATE.includes(headers.get("x-amz-acl") ?? "")) throw notImplemented("an access list");
+  if (headers.get("x-amz-bucket-object-lock-enabled")?.toLowerCase() === "true") throw notImplemented("object lock");
+}
+
+/** The headers of an upload that downloads get back. */
+export function keptHeaders(headers: ReadonlyMap<string, string>): KeptHeaders {
+  const kept = new Map([...headers].filter(([name]) => name.startsWith(META) || STANDARD_HEADERS.includes(name)));
+  const encodings = (kept.get("content-encoding") ?? "").split(",").filter((one) => one.trim() !== "aws-chunked");
+  if (encodings.join("") === "") kept.delete("content-encoding");
+  else kept.set("content-encoding", encodings.join().trim());
+  let [own, all] = [0, 0];
+  for (const [name, value] of kept) {
+    all += name.length + value.length;
+    if (name.startsWith(META)) own += name.length - META.length + value.length;
+  }
+  if (own > META_BYTES_MAX || all > HEADERS_BYTES_MAX)
+    throw s3Error("MetadataTooLarge", "an object has 2 KiB of x-amz-meta-* at most, and 8 KiB of headers in all");
+  return Object.fromEntries(kept);
+}
+
+const typeOf = ({ value }: Checksum): string => (value.includes("-") ? "COMPOSITE" : "FULL_OBJECT");
+
+export function checksumHeaders(checksum: Checksum | undefined): Record<string, string> {
+  return checksum
+    ? { [`x-amz-checksum-${checksum.name}`]: checksum.value, "x-amz-checksum-type": typeOf(checksum) }
+    : {};
+}
+
+export function checksumXml(checksum: Checksum | undefined, hasType = true): Xml {
+  if (!checksum) return {};
+  return {
+    [`Checksum${checksum.name.toUpperCase()}`]: checksum.value,
+    ChecksumType: hasType ? typeOf(checksum) : undefined,
+  };
+}

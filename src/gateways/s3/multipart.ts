@@ -1,0 +1,195 @@
+import type { Piece } from "../../chunks/body.ts";
+import type { Pins } from "../../chunks/shelf.ts";
+import { fromBase64, fromHex, toBase64, toHex } from "../../kernel/bytes.ts";
+import { ignorePassing } from "../../replication/api.ts";
+import { hashOf } from "../../world/cryptography.ts";
+import type { WholeAnswer } from "../../world/world.ts";
+import { writeConditions } from "./conditions.ts";
+import { PARTS_MAX, partNumberOf } from "./downloads.ts";
+import { s3Error } from "./errors.ts";
+import { type Exchange, emptyAnswer, OWNER, outcomeHeaders } from "./exchange.ts";
+import { type Checksum, isoTime, type Manifest, NULL_VERSION, quoted, UPLOADS } from "./layout.ts";
+import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
+import { patiently } from "./patience.ts";
+import { checksumNamed, Summed, UPLOAD_BYTES_MAX } from "./payload.ts";
+import { countOf, pathEncode } from "./request.ts";
+import { noSuchUpload, type Upload } from "./uploads.ts";
+import { change, sourceOf } from "./writes.ts";
+import { malformed, xmlAnswer } from "./xml.ts";
+
+const PART_BYTES_MIN = 5 * 2 ** 20;
+/** A node has the list of an object's chunks in memory while it serves the object. */
+const OBJECT_BYTES_MAX = 2 ** 40;
+
+async function uploadOf(exchange: Exchange): Promise<Upload> {
+  const upload = await exchange.uploads.find(exchange, exchange.query.get("uploadId") ?? "");
+  if (!upload) throw noSuchUpload();
+  return upload;
+}
+
+export async function createUpload(exchange: Exchange): Promise<WholeAnswer> {
+  const { uploads, call, headers, bucket, key } = exchange;
+  const asked = checksumNamed(headers.get("x-amz-checksum-algorithm"));
+  // The checksum of a whole object would need all its bytes read again. Its parts are checked all the same.
+  const checksum = asked === "crc64nvme" || headers.get("x-amz-checksum-type") === "FULL_OBJECT" ? undefined : asked;
+  const { id } = await uploads.create(call, exchange, { headers: keptHeaders(headers), checksum });
+  const told = checksum
+    ? { "x-amz-checksum-algorithm": checksum.toUpperCase(), "x-amz-checksum-type": "COMPOSITE" }
+    : {};
+  return xmlAnswer("InitiateMultipartUploadResult", { Bucket: bucket, Key: key, UploadId: id }, told);
+}
+
+async function storePart(exchange: Exchange, pins: Pins, upload: Upload, bytes: Summed): Promise<Manifest> {
+  const { holdings, uploads, call, bucket } = exchange;
+  const number = partNumberOf(exchange);
+  if (number === undefined) throw s3Error("InvalidArgument", "a part needs a partNumber");
+  const body = await holdings.chunks.bodies.write(pins, bytes, { key: upload.sealedBy, mayInline: false });
+  const [id, atMs, { checksum }] = [holdings.newId(), holdings.nowMs, bytes];
+  const part: Manifest = { layout: 1, id, atMs, order: 0, etag: toHex(bytes.md5), body, headers: {}, checksum };
+  await uploads.putPart(call, bucket, upload, number, part);
+  return part;
+}
+
+export async function putPart(exchange: Exchange): Promise<WholeAnswer> {
+  const upload = await uploadOf(exchange);
+  const bytes = exchange.payload(upload.checksum);
+  const part = await exchange.holdings.chunks.shelf.pinning((pins) => storePart(exchange, pins, upload, bytes));
+  return emptyAnswer(200, { etag: quoted(part), ...checksumHeaders(part.checksum) });
+}
+
+export async function copyPart(exchange: Exchange): Promise<WholeAnswer | Response> {
+  const { chunks, parts } = exchange.holdings;
+  const [upload, { object, headers }] = [await uploadOf(exchange), await sourceOf(exchange)];
+  const range = exchange.headers.get("x-amz-copy-source-range");
+  const [, first, last] = /^bytes=(\d+)-(\d+)$/.exec(range ?? "") ?? [];
+  const [from, to] = range === undefined ? [0, object.body.size] : [Number(first), Number(last) + 1];
+  if (range !== undefined && !(from < to))
+    throw s3Error("InvalidArgument", "x-amz-copy-source-range is bytes=first-last");
+  if (to > object.body.size) throw s3Error("InvalidRange", `the source has ${object.body.size} bytes`);
+  if (to - from > UPLOAD_BYTES_MAX) throw s3Error("EntityTooLarge", "a part has 5 GiB at most");
+  const copy = chunks.shelf.pinning(async (pins) => {
+    const bytes = new Summed(
+      parts.world.cryptography,
+      chunks.bodies.read(pins, object.body, from, to),
+      upload.checksum,
+    );
+    const part = await storePart(exchange, pins, upload, bytes);
+    const result = { LastModified: isoTime(part.atMs), ETag: quoted(part), ...checksumXml(part.checksum, false) };
+    return xmlAnswer("CopyPartResult", result, headers);
+  });
+  return patiently(exchange, copy);
+}
+
+export async function listParts(exchange: Exchange): Promise<WholeAnswer> {
+  const { holdings, uploads, query, bucket, key } = exchange;
+  const upload = await uploadOf(exchange);
+  const most = countOf(query.get("max-parts"), "max-parts", 1_000);
+  const after = countOf(query.get("part-number-marker"), "part-number-marker", PARTS_MAX, 0);
+  await holdings.catchUp("everywhere", null);
+  const all = [...(await uploads.parts(bucket, upload))].flatMap(([PartNumber, [part]]) =>
+    part && PartNumber > after
+      ? [
+          {
+            PartNumber,
+            LastModified: isoTime(part.atMs),
+            ETag: quoted(part),
+            Size: part.body.size,
+            ...checksumXml(part.checksum, false),
+          },
+        ]
+      : [],
+  );
+  const page = all.slice(0, most);
+  return xmlAnswer("ListPartsResult", {
+    ...{ Bucket: bucket, Key: key, UploadId: upload.id, Initiator: OWNER, Owner: OWNER, StorageClass: "STANDARD" },
+    ...{ PartNumberMarker: after, NextPartNumberMarker: page.at(-1)?.PartNumber ?? after, MaxParts: most },
+    ...{ IsTruncated: all.length > most, ChecksumAlgorithm: upload.checksum?.toUpperCase(), Part: page },
+  });
+}
+
+export async function abortUpload(exchange: Exchange): Promise<WholeAnswer> {
+  await exchange.uploads.abort(exchange.call, exchange.bucket, await uploadOf(exchange));
+  return emptyAnswer(204);
+}
+
+type Named = readonly { readonly number: number; readonly etag: string }[];
+
+/** The object has its upload's id. So a repeated request finds it, also at another node, and writes no second version. */
+export async function completeUpload(exchange: Exchange): Promise<WholeAnswer | Response> {
+  const { holdings, uploads, objects, query } = exchange;
+  const id = query.get("uploadId") ?? "";
+  const upload = await uploads.find(exchange, id);
+  const done = async () => (await objects.versions(exchange)).find((version) => version.id === id);
+  const object = upload ? await done() : await holdings.find("everywhere", exchange, done);
+  if (object) return completed(exchange, object, object.version === NULL_VERSION ? undefined : object.version);
+  if (!upload) throw noSuchUpload();
+  const named: Named = (await exchange.payload(null).xml("CompleteMultipartUpload")).all("Part").map((part) => ({
+    number: Number(part.textOf("PartNumber")),
+    etag: (part.textOf("ETag") ?? "").trim().replaceAll('"', ""),
+  }));
+  if (named.length === 0 || named.length > PARTS_MAX) throw malformed(`name 1 to ${PARTS_MAX} parts`);
+  if (named.some(({ number }, at) => !(number > (named[at - 1]?.number ?? 0))))
+    throw s3Error("InvalidPartOrder", "name the parts in the order of their numbers, each once");
+  const parts = await holdings.find("everywhere", null, () => chosen(exchange, upload, named));
+  if (!parts) throw s3Error("InvalidPart", "a part that is named was not uploaded, or has another ETag");
+  if (parts.slice(0, -1).some(({ body }) => body.size < PART_BYTES_MIN))
+    throw s3Error("EntityTooSmall", "each part but the last has 5 MiB at least");
+  if (parts.reduce((sum, { body }) => sum + body.size, 0) > OBJECT_BYTES_MAX)
+    throw s3Error("EntityTooLarge", "an object has 1 TiB at most");
+  return patiently(
+    exchange,
+    holdings.chunks.shelf.pinning((pins) => join(exchange, pins, upload, parts)),
+  );
+}
+
+/** Null if a part is missing. */
+async function chosen({ uploads, bucket }: Exchange, upload: Upload, named: Named): Promise<Manifest[] | null> {
+  const all = await uploads.parts(bucket, upload);
+  const parts = named.flatMap(({ number, etag }) => all.get(number)?.find((part) => part.etag === etag) ?? []);
+  return parts.length === named.length ? parts : null;
+}
+
+async function join(exchange: Exchange, pins: Pins, upload: Upload, parts: readonly Manifest[]): Promise<WholeAnswer> {
+  const { holdings, uploads, call, bucket, headers } = exchange;
+  const { supply, bodies } = holdings.chunks;
+  const { cryptography } = holdings.parts.world;
+  const conditions = writeConditions(headers);
+  const sums = parts.flatMap(({ checksum }) => (checksum ? [fromBase64(checksum.value)] : []));
+  const name = upload.checksum;
+  const checksum: Checksum | undefined = name && {
+    name,
+    value: `${toBase64(hashOf(cryptography, name, ...sums))}-${parts.length}`,
+  };
+  const sent = name && headers.get(`x-amz-checksum-${name}`);
+  if (sent !== undefined && sent.split("-")[0] !== checksum?.value.split("-")[0])
+    throw s3Error("BadDigest", "the checksums of the parts don't fit that of the object");
+  const pieces: Piece[][] = [];
+  const runs: [number, number][] = [];
+  for (const { body } of parts) {
+    pieces.push(await supply.piecesOf(pins, body));
+    const last = runs.at(-1);
+    if (last?.[0] === body.size) last[1] += 1;
+    else runs.push([body.size, 1]);
+  }
+  const body = await bodies.of(pins, pieces.flat(), upload.sealedBy);
+  const etag = `${toHex(hashOf(cryptography, "md5", ...parts.map((part) => fromHex(part.etag))))}-${parts.length}`;
+  const put = { id: upload.id, etag, body, headers: upload.headers, checksum, parts: runs };
+  const { version } = await change(exchange, { put, conditions, ends: UPLOADS + upload.id });
+  await uploads.removeParts(call, bucket, upload).catch(ignorePassing);
+  return completed(exchange, put, version);
+}
+
+function completed(
+  { bucket, key }: Exchange,
+  object: Pick<Manifest, "etag" | "checksum">,
+  version: string | undefined,
+): WholeAnswer {
+  const result = {
+    Location: `/${bucket}/${pathEncode(key)}`,
+    Bucket: bucket,
+    Key: key,
+    ETag: quoted(object),
+    ...checksumXml(object.checksum),
+  };
+  return xmlAnswer("CompleteMultipartUploadResult", result, outcomeHeaders({ version, isMarker: false }));
+}

@@ -1,0 +1,103 @@
+import type { Call } from "../../http/call/call.ts";
+import type { Closer } from "../../storage/closing.ts";
+import type { WholeAnswer } from "../../world/world.ts";
+import type { Answerer } from "../port/elsewhere.ts";
+import type { Gateway } from "../port/gateway.ts";
+import { openPort } from "../port/port.ts";
+import { Buckets } from "./buckets.ts";
+import { admit } from "./callers.ts";
+import { handlerOf, nameOfCall } from "./calls.ts";
+import { refusalOf, s3Error } from "./errors.ts";
+import { emptyAnswer, type Kit, OWNER } from "./exchange.ts";
+import { Holdings, type S3Parts } from "./holdings.ts";
+import { KeyHomes } from "./key-homes.ts";
+import { isoTime } from "./layout.ts";
+import { mustBeOffered } from "./metadata.ts";
+import { checkKey, Objects } from "./objects.ts";
+import { Payload } from "./payload.ts";
+import { countOf, requestOf, type S3Request, withHoisted } from "./request.ts";
+import { claimOf } from "./signature.ts";
+import { Uploads } from "./uploads.ts";
+import { xmlAnswer } from "./xml.ts";
+
+const BUCKETS_MAX = 10_000;
+
+/** An object store for the clients of S3 (docs/object-store.md). */
+export class ObjectStore implements Gateway {
+  readonly #parts: S3Parts;
+  readonly #kit: Kit;
+  readonly answerOthers: Answerer;
+
+  constructor(parts: S3Parts) {
+    this.#parts = parts;
+    const holdings = new Holdings(parts);
+    const objects = new Objects(holdings);
+    const homes = new KeyHomes(holdings, objects);
+    this.#kit = { holdings, objects, homes, buckets: new Buckets(holdings), uploads: new Uploads(holdings) };
+    this.answerOthers = homes.answerOthers;
+  }
+
+  async open(closers: Closer[]): Promise<Record<string, string>> {
+    const { api, world } = this.#parts;
+    const bind = api.config.settings["s3.bind"];
+    if (!bind) return {};
+    const port = await openPort(api, world, bind, {
+      name: "s3",
+      answer: async (call) => withId(await this.#answer(call), call),
+      refusal: (problem, call) => refusalOf(problem, call.id),
+      limits: { takesAnyPath: { value: true } },
+    });
+    closers.push(() => port.close());
+    return {};
+  }
+
+  async #answer(call: Call): Promise<WholeAnswer | Response> {
+    const { cryptography } = this.#parts.world;
+    const { holdings, buckets } = this.#kit;
+    const signed = requestOf(call);
+    const check = admit(this.#parts, call, claimOf(cryptography, signed));
+    const request = withHoisted(signed);
+    const { bucket, key } = request;
+    const isRead = call.method === "GET" || call.method === "HEAD";
+    if (bucket !== "") call.caller.must(isRead ? "read" : "write", bucket);
+    else if (!isRead || key !== "")
+      throw s3Error("MethodNotAllowed", "name a bucket in the path: this server knows path style only");
+    mustBeOffered(request.headers);
+    await holdings.mustBeReady();
+    if (bucket === "") return this.#listBuckets(request);
+    if (key === "" && nameOfCall(request) === "PUT") {
+      await buckets.create(call, bucket);
+      return emptyAnswer(200, { location: `/${bucket}` });
+    }
+    if (key !== "") checkKey(key, this.#parts.api.config.limits.keyBytes);
+    const found = await buckets.find(bucket);
+    return handlerOf(request)({
+      ...this.#kit,
+      ...request,
+      found,
+      payload: (name) => new Payload(cryptography, request, check, name),
+    });
+  }
+
+  async #listBuckets({ call, query }: S3Request): Promise<WholeAnswer> {
+    const [prefix, after = ""] = [query.get("prefix"), query.get("continuation-token")];
+    const most = countOf(query.get("max-buckets"), "max-buckets", BUCKETS_MAX);
+    const all = (await this.#kit.buckets.list(call)).filter(
+      ({ name }) => name.startsWith(prefix ?? "") && name > after,
+    );
+    const page = all.slice(0, most).map(({ name, createdMs }) => ({ Name: name, CreationDate: isoTime(createdMs) }));
+    const ContinuationToken = all.length > most ? page.at(-1)?.Name : undefined;
+    return xmlAnswer("ListAllMyBucketsResult", {
+      Owner: OWNER,
+      Buckets: { Bucket: page },
+      Prefix: prefix,
+      ContinuationToken,
+    });
+  }
+}
+
+function withId(answer: WholeAnswer | Response, { id }: Call): WholeAnswer | Response {
+  if (!("ok" in answer)) return { ...answer, headers: { ...answer.headers, "x-amz-request-id": id } };
+  answer.headers.set("x-amz-request-id", id);
+  return answer;
+}

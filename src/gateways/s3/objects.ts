@@ -1,0 +1,133 @@
+import type { Op, Row } from "../../../crdt/index.ts";
+import { OWN_KEYS } from "../../chunks/body.ts";
+import { utf8Length } from "../../kernel/bytes.ts";
+import type { Level } from "../../replication/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { type Change, REMOVE_ALL, type Writer } from "../port/records.ts";
+import type { Versioning } from "./buckets.ts";
+import { type Conditions, mustHold } from "./conditions.ts";
+import { s3Error } from "./errors.ts";
+import type { Holdings } from "./holdings.ts";
+import { assign, findVersion, type Manifest, NULL_VERSION, type Version, versionsIn } from "./layout.ts";
+
+/** All versions of a key stand in one record, which has a size. */
+export const VERSIONS_MAX = 1_000;
+
+/** A change of an object, as plain data: a node may send it to the key's home. */
+export interface Order extends RowKey {
+  readonly versioning: Versioning | undefined;
+  /** The new version. Absent for a delete. */
+  readonly put?: Omit<Manifest, "layout" | "order" | "atMs"> | undefined;
+  /** The version that a delete removes for good. */
+  readonly version?: string | undefined;
+  /** The key of a record that ends with this change. */
+  readonly ends?: string | undefined;
+  readonly conditions?: Conditions | undefined;
+}
+
+export interface Outcome {
+  /** The version that was written or removed. Undefined in a bucket that never had versioning. */
+  readonly version: string | undefined;
+  readonly isMarker: boolean;
+  readonly atMs: number;
+  /** The id of what was written. */
+  readonly id?: string | undefined;
+}
+
+export function checkKey(key: string, bytesMax: number): void {
+  if (utf8Length(key) > bytesMax)
+    throw s3Error("KeyTooLongError", `a key has ${bytesMax} bytes at most (limits.key_bytes)`);
+  if (key === "" || key.startsWith(OWN_KEYS))
+    throw s3Error("InvalidArgument", "a key is not empty, and doesn't begin with U+10FFFF");
+}
+
+/** The versions of objects. Every change of them takes this way. */
+export class Objects {
+  readonly #holdings: Holdings;
+
+  constructor(holdings: Holdings) {
+    this.#holdings = holdings;
+  }
+
+  async versions(key: RowKey): Promise<Version[]> {
+    checkKey(key.key, this.#holdings.parts.api.config.limits.keyBytes);
+    return versionsIn(await this.#holdings.records.read({ bucket: key.bucket, key: key.key }));
+  }
+
+  /** The current version, or the one named. A node asks the others of its region before it answers 404 or 412.
+   *  @param check throws if the version is not what the client expects */
+  async find(key: RowKey, wanted: string | undefined, check: (version: Version) => void): Promise<Version> {
+    const look = async (): Promise<Version> => {
+      const version = shown(await this.versions(key), wanted);
+      check(version);
+      return version;
+    };
+    return look().catch(async (error: unknown) => {
+      const mayBeBehind = error instanceof Error && "status" in error && (error.status === 404 || error.status === 412);
+      if (!mayBeBehind || !(await this.#holdings.catchUp("region", key))) throw error;
+      return look();
+    });
+  }
+
+  /** Carries out an order at this node. Its conditions mean something only at the key's home.
+   *  @param level must be met beside the bucket's */
+  change(writer: Writer, order: Order, level?: Level): Promise<Outcome> {
+    const { chunks } = this.#holdings;
+    const { bucket, key, put, ends } = order;
+    return chunks.shelf.pinning(async (pins) => {
+      if (put) await chunks.supply.hold(pins, put.body);
+      const [change, outcome] = this.#plan(order, await this.versions({ bucket, key }));
+      const ended: Change[] = ends === undefined ? [] : [{ bucket, key: ends, ops: REMOVE_ALL }];
+      const hasChunks = put?.body.pieces !== undefined;
+      if (change) await this.#holdings.write(writer, [{ bucket, key, ...change }, ...ended], { hasChunks, level });
+      return outcome;
+    });
+  }
+
+  #plan(order: Order, versions: readonly Version[]): [Omit<Change, "bucket" | "key"> | null, Outcome] {
+    const { put, version, versioning, conditions } = order;
+    const atMs = this.#holdings.nowMs;
+    const meant = version === undefined ? versions[0] : findVersion(versions, version);
+    const object = meant?.isMarker && version === undefined ? undefined : meant;
+    // As in S3, a delete of what isn't there succeeds on any condition.
+    if (conditions && (put || object)) mustHold(conditions, object);
+    if (version !== undefined) {
+      const removal = meant && { ops: REMOVE_ALL, seen: { dots: meant.cells.map(({ dot }) => dot) } };
+      return [removal ?? null, { version, isMarker: meant?.isMarker ?? false, atMs }];
+    }
+    // A write on a condition must not replace a value that came after the condition was checked.
+    const seen = conditions ? { dots: versions.flatMap(({ cells }) => cells.map(({ dot }) => dot)) } : "blind";
+    const hasVersions = versioning !== undefined || versions.some(({ cells }) => cells[0]?.path[0] !== NULL_VERSION);
+    if (!put && !hasVersions)
+      return [
+        { ops: REMOVE_ALL, seen },
+        { version, isMarker: false, atMs },
+      ];
+    const made = put ?? { id: this.#holdings.newId(), etag: "", body: { size: 0 }, headers: {}, isMarker: true };
+    const field = versioning === "Enabled" ? made.id : NULL_VERSION;
+    const manifest: Manifest = {
+      layout: 1,
+      ...made,
+      atMs,
+      order: Math.max(atMs, ...versions.map((one) => one.order + 1)),
+    };
+    const ops: Op[] = [assign([field], manifest)];
+    const outcome = { version: hasVersions ? field : undefined, isMarker: !put, atMs, id: made.id };
+    return [{ ops, seen, ...(put && field !== NULL_VERSION && { guard: mustHaveRoom }) }, outcome];
+  }
+}
+
+function mustHaveRoom({ cells }: Row): void {
+  if (cells.size >= VERSIONS_MAX)
+    throw s3Error("TooManyVersions", `a key has ${VERSIONS_MAX} versions at most: delete old ones`);
+}
+
+function shown(versions: readonly Version[], wanted: string | undefined): Version {
+  const found = wanted === undefined ? versions[0] : findVersion(versions, wanted);
+  if (!found && wanted !== undefined) throw s3Error("NoSuchVersion", "this key has no such version");
+  if (!found) throw s3Error("NoSuchKey", "there is no object with this key");
+  if (!found.isMarker) return found;
+  const headers = { "x-amz-delete-marker": "true", "x-amz-version-id": found.version };
+  if (wanted === undefined) throw s3Error("NoSuchKey", "the object with this key was deleted", headers);
+  throw s3Error("MethodNotAllowed", "this version is a delete marker", { ...headers, allow: "DELETE" });
+}

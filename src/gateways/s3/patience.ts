@@ -1,0 +1,45 @@
+import { INTERNAL, problemOf } from "../../http/call/problem.ts";
+import { utf8 } from "../../kernel/bytes.ts";
+import { within } from "../../world/within.ts";
+import type { WholeAnswer } from "../../world/world.ts";
+import { errorXml } from "./errors.ts";
+import type { Exchange } from "./exchange.ts";
+import { DECLARATION, XML_HEADERS, xmlOf } from "./xml.ts";
+
+/** Well below the time for which clients and proxies wait for a byte. */
+const SILENCE_MS = 10_000;
+
+/** Answers with the XML that some work makes. If the work takes long, the answer begins with 200 and spaces, and may end in an error. S3
+ *  does the same, so its clients look for that error. */
+export async function patiently(
+  { holdings, call }: Exchange,
+  work: Promise<WholeAnswer>,
+): Promise<WholeAnswer | Response> {
+  const { world } = holdings.parts;
+  let isOver = false;
+  const end = (): void => {
+    isOver = true;
+  };
+  const over = work.then(end, end);
+  await within(world, SILENCE_MS, over);
+  if (isOver) return work;
+  const rest = work.then(
+    ({ body }) => (body as string).slice(DECLARATION.length),
+    (error: unknown) => {
+      const problem = problemOf(error)?.problem;
+      if (!problem)
+        world.log.error("http.handler-failed", { error: error instanceof Error ? error.stack : String(error) });
+      return xmlOf("Error", errorXml(problem ?? INTERNAL, call.id));
+    },
+  );
+  const body = new ReadableStream<Uint8Array>({
+    start: (controller) => controller.enqueue(utf8(DECLARATION)),
+    async pull(controller) {
+      await within(world, SILENCE_MS, over);
+      if (!isOver) return controller.enqueue(utf8(" "));
+      controller.enqueue(utf8(await rest));
+      controller.close();
+    },
+  });
+  return new Response(body, { headers: XML_HEADERS });
+}

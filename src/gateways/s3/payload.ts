@@ -1,0 +1,139 @@
+import { arrived, bodyIncomplete } from "../../http/call/body.ts";
+import { concatBytes, EMPTY_BYTES, fromUtf8, toBase64, toHex } from "../../kernel/bytes.ts";
+import type { Cryptography, Hasher } from "../../world/cryptography.ts";
+import { s3Error } from "./errors.ts";
+import { unframed } from "./framing.ts";
+import { CHECKSUMS, type Checksum, type ChecksumName } from "./layout.ts";
+import type { S3Request } from "./request.ts";
+import type { PieceCheck } from "./signature.ts";
+import { type Element, parseXml } from "./xml.ts";
+
+/** As in S3, for one PUT or one part. */
+export const UPLOAD_BYTES_MAX: number = 5 * 2 ** 30;
+/** 10,000 parts with their checksums, or 1,000 long keys. */
+const XML_BYTES_MAX = 4 * 2 ** 20;
+
+export function checksumNamed(text: string | undefined): ChecksumName | undefined {
+  return CHECKSUMS.find((name) => name === text?.toLowerCase());
+}
+
+/** Bytes with their MD5 and a checksum, which are known once all bytes were read. */
+export class Summed implements AsyncIterable<Uint8Array> {
+  readonly #source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+  readonly #md5: Hasher;
+  readonly #other: { readonly name: ChecksumName; readonly hasher: Hasher } | undefined;
+  md5: Uint8Array = EMPTY_BYTES;
+  checksum: Checksum | undefined;
+
+  constructor(
+    hashing: Cryptography,
+    source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+    name: ChecksumName | undefined,
+  ) {
+    this.#source = source;
+    this.#md5 = hashing.hasher("md5");
+    this.#other = name && { name, hasher: hashing.hasher(name) };
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
+    for await (const bytes of this.#source) {
+      this.#md5.update(bytes);
+      this.#other?.hasher.update(bytes);
+      yield bytes;
+    }
+    this.md5 = this.#md5.digest();
+    this.checksum = this.#other && { name: this.#other.name, value: toBase64(this.#other.hasher.digest()) };
+    this.verify();
+  }
+
+  /** Throws if the bytes are not those that their sender meant. */
+  protected verify(): void {}
+}
+
+/** The body of a request, without its framing. Its last read rejects if a hash or checksum that the client sent doesn't fit. Checksums
+ *  of unknown kinds are ignored, so that newer clients keep working. */
+export class Payload extends Summed {
+  readonly #request: S3Request;
+  readonly #trailers: ReadonlyMap<string, string>;
+
+  /** @param name the checksum to compute; by default the one that the client sends. Null: the headers' checksums are not about the body */
+  constructor(hashing: Cryptography, request: S3Request, check: PieceCheck | null, name?: ChecksumName | null) {
+    const { headers } = request;
+    const sent = CHECKSUMS.find(
+      (one) => headers.has(`x-amz-checksum-${one}`) || headers.get("x-amz-trailer") === `x-amz-checksum-${one}`,
+    );
+    const trailers = new Map<string, string>();
+    if (headers.has("content-md5") && !/^[A-Za-z0-9+/]{22}==$/.test(headers.get("content-md5") ?? ""))
+      throw s3Error("InvalidDigest", "Content-MD5 is the MD5 of the body, in base64");
+    if (name && sent && name !== sent) throw s3Error("InvalidRequest", `this upload's parts have checksums of ${name}`);
+    super(hashing, bodyOf(hashing, request, check, trailers), name === null ? undefined : (name ?? sent));
+    this.#request = request;
+    this.#trailers = trailers;
+  }
+
+  protected override verify(): void {
+    const { headers, query } = this.#request;
+    const md5 = headers.get("content-md5");
+    if (md5 !== undefined && md5 !== toBase64(this.md5))
+      throw s3Error("BadDigest", "the body doesn't fit its Content-MD5");
+    const name = `x-amz-checksum-${this.checksum?.name}`;
+    const sent = this.#trailers.get(name) ?? headers.get(name);
+    if (sent === undefined || sent === this.checksum?.value) return;
+    const hint = query.has(name)
+      ? ': the URL was presigned with the checksum of an empty body; set requestChecksumCalculation to "WHEN_REQUIRED"'
+      : "";
+    throw s3Error("BadDigest", `the body doesn't fit its ${name}${hint}`);
+  }
+
+  async whole(bytesMax: number): Promise<Uint8Array> {
+    const parts: Uint8Array[] = [];
+    let size = 0;
+    for await (const bytes of this) {
+      size += bytes.length;
+      if (size > bytesMax) throw s3Error("MaxMessageLengthExceeded", `this call takes ${bytesMax} bytes at most`);
+      parts.push(bytes);
+    }
+    return concatBytes(parts);
+  }
+
+  async xml(root: string): Promise<Element> {
+    return parseXml(fromUtf8(await this.whole(XML_BYTES_MAX)), root);
+  }
+}
+
+async function* bodyOf(
+  hashing: Cryptography,
+  request: S3Request,
+  check: PieceCheck | null,
+  trailers: Map<string, string>,
+): AsyncGenerator<Uint8Array> {
+  const { headers } = request;
+  const told = headers.get("x-amz-content-sha256") ?? "UNSIGNED-PAYLOAD";
+  const isFramed = told.startsWith("STREAMING-");
+  const announced = headers.get(isFramed ? "x-amz-decoded-content-length" : "content-length");
+  const tooLarge = (): Error =>
+    s3Error("EntityTooLarge", "one request takes 5 GiB at most: upload the object in parts");
+  if (Number(announced) > UPLOAD_BYTES_MAX) throw tooLarge();
+  const sha = isFramed || told === "UNSIGNED-PAYLOAD" ? null : hashing.hasher("sha256");
+  const raw = rawBody(request);
+  let size = 0;
+  for await (const bytes of isFramed ? unframed(raw, told.includes("HMAC") ? check : null, trailers) : raw) {
+    size += bytes.length;
+    if (size > UPLOAD_BYTES_MAX) throw tooLarge();
+    sha?.update(bytes);
+    yield bytes;
+  }
+  if (announced !== undefined && Number(announced) !== size) throw bodyIncomplete();
+  if (sha && toHex(sha.digest()) !== told)
+    throw s3Error("XAmzContentSHA256Mismatch", "the body doesn't fit its x-amz-content-sha256");
+}
+
+async function* rawBody({ call }: S3Request): AsyncGenerator<Uint8Array> {
+  if (call.body) return yield call.body;
+  const reader = call.source?.body?.getReader();
+  while (reader) {
+    const { done, value } = await arrived(reader.read());
+    if (done) return;
+    yield value;
+  }
+}

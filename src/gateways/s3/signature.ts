@@ -1,0 +1,163 @@
+import { concatBytes, EMPTY_BYTES, toBase64, toHex, utf8 } from "../../kernel/bytes.ts";
+import { equalMacs } from "../../kernel/mac.ts";
+import { compareUtf8 } from "../../storage/key-order.ts";
+import { type Cryptography, hashOf, hmac } from "../../world/cryptography.ts";
+import { s3Error } from "./errors.ts";
+import { bytesOfHeader, pathEncode, type S3Request, uriEncode } from "./request.ts";
+
+type Hashing = Pick<Cryptography, "hasher">;
+
+const ALGORITHM = "AWS4-HMAC-SHA256";
+const SKEW_MS = 15 * 60_000;
+const WEEK_SECONDS = 7 * 86_400;
+
+/** Checks the next piece of a body that comes in signed pieces. */
+export type PieceCheck = (bytes: Uint8Array, signature: string) => void;
+
+/** What a request says about its sender. */
+export interface Claim {
+  readonly accessKey: string;
+  /** Throws 403 if the signature is not valid at this time. */
+  checkTime(nowMs: number): void;
+  /** Throws 403 unless this secret made the signature. */
+  verify(secret: string): PieceCheck | null;
+}
+
+/** Null if the request is not signed. */
+export function claimOf(hashing: Hashing, request: S3Request): Claim | null {
+  const { query, headers } = request;
+  const header = headers.get("authorization");
+  if (query.has("X-Amz-Signature")) return version4(hashing, request, (name) => query.get(`X-Amz-${name}`), true);
+  if (query.has("AWSAccessKeyId")) return version2(hashing, request, null);
+  if (header === undefined || header === "") return null;
+  if (header.startsWith("AWS ")) return version2(hashing, request, header.slice(4));
+  if (!header.startsWith(`${ALGORITHM} `))
+    throw s3Error("InvalidArgument", "sign the request as AWS does, with the access key and the secret key of a token");
+  const fields = header.slice(ALGORITHM.length).split(",");
+  const named = new Map(fields.map((field) => field.trim().split("=", 2) as [string, string]));
+  return version4(hashing, request, (name) => named.get(name), false);
+}
+
+export function mustMatch(made: string, shown: string): void {
+  if (!equalMacs(utf8(made), utf8(shown)))
+    throw s3Error(
+      "SignatureDoesNotMatch",
+      "the signature is wrong: check the secret key, and that proxies pass Host on unchanged",
+    );
+}
+
+/** @param scope day, region, service and `aws4_request`. Any region will do, because clients make one up */
+export function signerOf(hashing: Hashing, secret: string, scope: readonly string[]): (text: string) => string {
+  const key = scope.reduce((before, part) => hmac(hashing, "sha256", before, utf8(part)), utf8(`AWS4${secret}`));
+  return (text) => toHex(hmac(hashing, "sha256", key, utf8(text)));
+}
+
+export function signVersion2(hashing: Hashing, secret: string, text: Uint8Array): string {
+  return toBase64(hmac(hashing, "sha1", utf8(secret), text));
+}
+
+function mustBeNow(signedMs: number, nowMs: number): void {
+  if (Number.isNaN(signedMs)) throw s3Error("AccessDenied", "a signed request needs a valid Date or X-Amz-Date");
+  if (Math.abs(nowMs - signedMs) > SKEW_MS)
+    throw s3Error("RequestTimeTooSkewed", "the clocks of the client and this node differ by more than 15 minutes");
+}
+
+function mustNotBeOver(untilMs: number, nowMs: number): void {
+  if (!(nowMs <= untilMs)) throw s3Error("AccessDenied", "Request has expired");
+}
+
+const byName = ([a, x]: readonly string[], [b, y]: readonly string[]): number =>
+  compareUtf8(a ?? "", b ?? "") || compareUtf8(x ?? "", y ?? "");
+
+function version4(
+  hashing: Hashing,
+  request: S3Request,
+  field: (name: string) => string | undefined,
+  isUrl: boolean,
+): Claim {
+  const { call, headers } = request;
+  const [accessKey = "", ...scope] = field("Credential")?.split("/") ?? [];
+  const [signed, signature] = [field("SignedHeaders")?.split(";"), field("Signature")];
+  if (scope.length !== 4 || !signed || signature === undefined)
+    throw s3Error("AuthorizationHeaderMalformed", "a signature needs Credential, SignedHeaders and Signature");
+  const told = (isUrl ? field("Date") : (headers.get("x-amz-date") ?? headers.get("date"))) ?? "";
+  const signedMs = Date.parse(told.replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/, "$1-$2-$3T$4:$5:$6Z"));
+  const sha = (bytes: Uint8Array): string => toHex(hashOf(hashing, "sha256", bytes));
+  const checkTime = (nowMs: number): void => {
+    mustBeNow(signedMs, isUrl ? Math.min(nowMs, signedMs) : nowMs);
+    if (!isUrl) return;
+    const seconds = Number(field("Expires"));
+    if (!(seconds <= WEEK_SECONDS)) throw s3Error("AccessDenied", "a presigned URL lasts a week at most");
+    mustNotBeOver(signedMs + 1_000 * seconds, nowMs);
+  };
+  const verify = (secret: string): PieceCheck => {
+    const unsigned = [...headers.keys()].find((name) => /^(?:x-amz-|host$)/.test(name) && !signed.includes(name));
+    if (unsigned) throw s3Error("AccessDenied", `the header ${unsigned} must be signed`);
+    const pairs = request.pairs.filter(([name]) => name !== "X-Amz-Signature").map((pair) => pair.map(uriEncode));
+    const rest = [
+      pairs
+        .sort(byName)
+        .map((pair) => pair.join("="))
+        .join("&"),
+      ...signed.map((name) => `${name}:${(headers.get(name) ?? "").replace(/[ \t]+/g, " ")}`),
+      "",
+      signed.join(";"),
+      headers.get("x-amz-content-sha256") ?? (isUrl ? "UNSIGNED-PAYLOAD" : sha(EMPTY_BYTES)),
+    ];
+    const sign = signerOf(hashing, secret, scope);
+    const head = [new Date(signedMs).toISOString().replace(/[-:]|\.\d+/g, ""), scope.join("/")];
+    const madeFor = (path: string): string =>
+      sign([ALGORITHM, ...head, sha(bytesOfHeader([call.method, path, ...rest].join("\n")))].join("\n"));
+    // Clients sign the path as they send it. A proxy may have encoded it in another way since.
+    const made = madeFor(call.path);
+    if (!equalMacs(utf8(made), utf8(signature)))
+      mustMatch(madeFor(pathEncode(decodeURIComponent(call.path))), signature);
+    let before = signature;
+    return (bytes, shown) => {
+      before = sign([`${ALGORITHM}-PAYLOAD`, ...head, before, sha(EMPTY_BYTES), sha(bytes)].join("\n"));
+      mustMatch(before, shown);
+    };
+  };
+  return { accessKey, checkTime, verify };
+}
+
+/** The parameters that version 2 signs. */
+const SIGNED_PARAMETER =
+  /^(?:acl|cors|delete|lifecycle|location|partNumber|policy|response-[a-z-]+|tagging|uploadId|uploads|versionId|versioning|versions)$/;
+
+/** boto3 and s3cmd still presign URLs in this way. @param header `key:signature`; null for a URL */
+function version2(hashing: Hashing, request: S3Request, header: string | null): Claim {
+  const { call, query, pairs } = request;
+  const [accessKey, signature] = header?.split(":") ?? [query.get("AWSAccessKeyId"), query.get("Signature")];
+  if (accessKey === undefined || signature === undefined)
+    throw s3Error("InvalidArgument", "a signature of version 2 needs an access key and a signature");
+  const headers = request.headers;
+  const date = header === null ? query.get("Expires") : headers.has("x-amz-date") ? "" : headers.get("date");
+  const checkTime = (nowMs: number): void =>
+    header === null
+      ? mustNotBeOver(1_000 * Number(date), nowMs)
+      : mustBeNow(Date.parse(headers.get("x-amz-date") ?? date ?? ""), nowMs);
+  const verify = (secret: string): null => {
+    const own = (all: Iterable<readonly [string, string]>): (readonly [string, string])[] =>
+      [...all].filter(([name]) => /^x-amz-/i.test(name)).map(([name, value]) => [name.toLowerCase(), value]);
+    const inUrl = own(pairs).map(([name, value]) => [name, String.fromCharCode(...utf8(value))] as const);
+    const amazon = [...new Map([...own(headers), ...inUrl])].sort(byName).map((pair) => pair.join(":"));
+    const lines = [
+      call.method,
+      headers.get("content-md5") ?? "",
+      headers.get("content-type") ?? "",
+      date ?? "",
+      ...amazon,
+    ];
+    const parameters = pairs.filter(([name]) => SIGNED_PARAMETER.test(name)).sort(byName);
+    const search = parameters.map(([name, value]) => (value === "" ? name : `${name}=${value}`)).join("&");
+    const path = request.key === "" && request.bucket !== "" ? `/${request.bucket}/` : call.path;
+    const resource = utf8(search === "" ? path : `${path}?${search}`);
+    mustMatch(
+      signVersion2(hashing, secret, concatBytes([bytesOfHeader(`${lines.join("\n")}\n`), resource])),
+      signature,
+    );
+    return null;
+  };
+  return { accessKey, checkTime, verify };
+}

@@ -1,0 +1,122 @@
+import { z } from "zod";
+import type { Row } from "../../../crdt/index.ts";
+import { MANIFEST_TYPE, manifestIn } from "../../chunks/body.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { REMOVE_ALL, type Writer } from "../port/records.ts";
+import { s3Error } from "./errors.ts";
+import type { Holdings } from "./holdings.ts";
+import {
+  assign,
+  CHECKSUMS,
+  type ChecksumName,
+  headersSchema,
+  type KeptHeaders,
+  type Manifest,
+  partsOf,
+  timeMs,
+  UPLOADS,
+  type Version,
+  versionsIn,
+} from "./layout.ts";
+
+/** An upload that nobody completes ends by itself, with its parts. */
+const LIFE_MS = 7 * 86_400_000;
+const ID = /^[0-9a-f]{32}$/;
+
+export interface Upload {
+  readonly layout: 1;
+  readonly id: string;
+  readonly key: string;
+  readonly atMs: number;
+  readonly headers: KeptHeaders;
+  /** Seals the chunks of all parts, in an encrypted bucket. */
+  readonly sealedBy?: string | undefined;
+  readonly checksum?: ChecksumName | undefined;
+}
+
+const uploadSchema: z.ZodType<Upload> = z.object({
+  layout: z.literal(1),
+  id: z.string().regex(ID),
+  key: z.string(),
+  atMs: timeMs,
+  headers: headersSchema,
+  sealedBy: z.base64().length(44).optional(),
+  checksum: z.enum(CHECKSUMS).optional(),
+});
+
+function uploadIn(row: Row): Upload | undefined {
+  return [...row.cells.values()].flatMap((cell) => manifestIn(cell, uploadSchema) ?? [])[0];
+}
+
+export function noSuchUpload(): Error {
+  return s3Error("NoSuchUpload", "this key has no such upload: it was completed or aborted, or is older than 7 days");
+}
+
+/** Multipart uploads that are under way. Each part is a record of its own, so parts can go to any node at the same time. */
+export class Uploads {
+  readonly #holdings: Holdings;
+
+  constructor(holdings: Holdings) {
+    this.#holdings = holdings;
+  }
+
+  async create(writer: Writer, { bucket, key }: RowKey, more: Pick<Upload, "headers" | "checksum">): Promise<Upload> {
+    const holdings = this.#holdings;
+    const upload: Upload = {
+      layout: 1,
+      id: holdings.newId(),
+      key,
+      atMs: holdings.nowMs,
+      sealedBy: holdings.newKey(bucket),
+      ...more,
+    };
+    const ops = [assign([], upload, MANIFEST_TYPE)];
+    await holdings.write(writer, [{ bucket, key: UPLOADS + upload.id, ops, life: { ttlMs: LIFE_MS } }]);
+    return upload;
+  }
+
+  async find({ bucket, key }: RowKey, id: string): Promise<Upload | null> {
+    const place = { bucket, key: UPLOADS + id };
+    const look = async (): Promise<Upload | undefined> => uploadIn(await this.#holdings.records.read(place));
+    const upload = ID.test(id) ? await this.#holdings.find("everywhere", place, look) : null;
+    return upload?.key === key ? upload : null;
+  }
+
+  async *all(bucket: string): AsyncGenerator<Upload> {
+    for await (const { row } of this.#holdings.records.scan(bucket, UPLOADS)) {
+      const upload = uploadIn(row);
+      if (upload) yield upload;
+    }
+  }
+
+  /** The caller holds the part's chunks. */
+  putPart(writer: Writer, bucket: string, { id }: Upload, number: number, part: Manifest): Promise<void> {
+    const key = partsOf(id) + String(number).padStart(5, "0");
+    const change = { bucket, key, ops: [assign([], part)], life: { ttlMs: LIFE_MS } };
+    return this.#holdings.write(writer, [change], { hasChunks: part.body.pieces !== undefined });
+  }
+
+  /** By number, in their order. A part that was sent to two nodes has two forms, the later one first. */
+  async parts(bucket: string, { id }: Upload): Promise<Map<number, Version[]>> {
+    const parts = new Map<number, Version[]>();
+    for await (const { key, row } of this.#holdings.records.scan(bucket, partsOf(id)))
+      parts.set(Number(key.slice(partsOf(id).length)), versionsIn(row));
+    return parts;
+  }
+
+  async abort(writer: Writer, bucket: string, upload: Upload): Promise<void> {
+    await this.#holdings.write(writer, [{ bucket, key: UPLOADS + upload.id, ops: REMOVE_ALL }]);
+    await this.removeParts(writer, bucket, upload);
+  }
+
+  /** Parts that this misses end by themselves. */
+  async removeParts(writer: Writer, bucket: string, { id }: Upload): Promise<void> {
+    const { records } = this.#holdings;
+    for (let after: string | undefined; ; ) {
+      const { rows, next } = await records.page(bucket, partsOf(id), after);
+      await Promise.all(rows.map(({ key }) => records.commit(writer, [{ bucket, key, ops: REMOVE_ALL }])));
+      if (!next) return;
+      after = next.key;
+    }
+  }
+}

@@ -1,0 +1,139 @@
+import { percentDecode } from "../../http/call/call.ts";
+import { problemOf } from "../../http/call/problem.ts";
+import { toHex } from "../../kernel/bytes.ts";
+import type { WholeAnswer } from "../../world/world.ts";
+import { conditionsOf, isWanted, writeConditions } from "./conditions.ts";
+import { codeOf, s3Error } from "./errors.ts";
+import { type Exchange, emptyAnswer, outcomeHeaders } from "./exchange.ts";
+import { isoTime, NULL_VERSION, quoted, type Version } from "./layout.ts";
+import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
+import type { Order, Outcome } from "./objects.ts";
+import { patiently } from "./patience.ts";
+import { checksumNamed, Summed } from "./payload.ts";
+import { type Element, malformed, type Xml, xmlAnswer } from "./xml.ts";
+
+const DELETES_MAX = 1_000;
+/** Deletes that wait for other nodes at a time. */
+const DELETES_AT_ONCE = 100;
+
+export function change(exchange: Exchange, order: Partial<Order>): Promise<Outcome> {
+  const { homes, call, bucket, key, found } = exchange;
+  return homes.change(call, { bucket, key, versioning: found.versioning, ...order });
+}
+
+/** Stores bytes as the exchange's object. Returns the headers that say what was stored. */
+export function store(exchange: Exchange, bytes: Summed): Promise<Record<string, string>> {
+  const { holdings, bucket } = exchange;
+  const [headers, conditions] = [keptHeaders(exchange.headers), writeConditions(exchange.headers)];
+  return holdings.chunks.shelf.pinning(async (pins) => {
+    const body = await holdings.chunks.bodies.write(pins, bytes, { key: holdings.newKey(bucket), mayInline: true });
+    const put = { id: holdings.newId(), etag: toHex(bytes.md5), body, headers, checksum: bytes.checksum };
+    const outcome = await change(exchange, { put, conditions });
+    return { etag: quoted(put), ...checksumHeaders(put.checksum), ...outcomeHeaders(outcome) };
+  });
+}
+
+export async function putObject(exchange: Exchange): Promise<WholeAnswer> {
+  return emptyAnswer(200, await store(exchange, exchange.payload()));
+}
+
+export interface Source {
+  readonly object: Version;
+  readonly bucket: string;
+  /** True if the request names the current version of its own key. */
+  readonly isItself: boolean;
+  /** For the answer. */
+  readonly headers: Record<string, string>;
+}
+
+/** The object that `x-amz-copy-source` names. */
+export async function sourceOf(exchange: Exchange): Promise<Source> {
+  const { headers, call, buckets, objects } = exchange;
+  const [path = "", version] = (headers.get("x-amz-copy-source") ?? "").split("?versionId=");
+  const [, bucket, key] = /^\/?([^/]+)\/(.+)$/s.exec(percentDecode(path, "InvalidArgument")) ?? [];
+  if (bucket === undefined || key === undefined) throw s3Error("InvalidArgument", "x-amz-copy-source is bucket/key");
+  call.caller.must("read", bucket);
+  await buckets.find(bucket);
+  const object = await objects.find({ bucket, key }, version, (found) => {
+    if (!isWanted(headers, found, "x-amz-copy-source-"))
+      throw s3Error("PreconditionFailed", "a condition about the source doesn't hold");
+  });
+  const isItself = bucket === exchange.bucket && key === exchange.key && version === undefined;
+  return {
+    object,
+    bucket,
+    isItself,
+    headers: object.version === NULL_VERSION ? {} : { "x-amz-copy-source-version-id": object.version },
+  };
+}
+
+export async function copyObject(exchange: Exchange): Promise<WholeAnswer | Response> {
+  const { holdings, bucket } = exchange;
+  const { shelf, bodies, supply } = holdings.chunks;
+  const source = await sourceOf(exchange);
+  const isReplaced = exchange.headers.get("x-amz-metadata-directive") === "REPLACE";
+  if (source.isItself && !isReplaced)
+    throw s3Error("InvalidRequest", "a copy of an object onto itself must replace its metadata");
+  const headers = isReplaced ? keptHeaders(exchange.headers) : source.object.headers;
+  const conditions = writeConditions(exchange.headers);
+  const copy = shelf.pinning(async (pins) => {
+    let { body, etag, checksum, parts } = source.object;
+    const key = holdings.newKey(bucket);
+    const name = checksumNamed(exchange.headers.get("x-amz-checksum-algorithm")) ?? checksum?.name;
+    // Chunks are shared unless a bucket's key says otherwise: a copy must outlive the key of its source, and end with its own.
+    const isShared = body.key === undefined ? key === undefined : source.bucket === bucket;
+    if (isShared && name === checksum?.name) await supply.hold(pins, body);
+    else {
+      const bytes = new Summed(holdings.parts.world.cryptography, bodies.read(pins, body), name);
+      body = await bodies.write(pins, bytes, { key, mayInline: true });
+      [etag, checksum, parts] = [toHex(bytes.md5), bytes.checksum, undefined];
+    }
+    const outcome = await change(exchange, {
+      put: { id: holdings.newId(), etag, body, headers, checksum, parts },
+      conditions,
+    });
+    const result = { LastModified: isoTime(outcome.atMs), ETag: quoted({ etag }), ...checksumXml(checksum) };
+    return xmlAnswer("CopyObjectResult", result, { ...source.headers, ...outcomeHeaders(outcome) });
+  });
+  return patiently(exchange, copy);
+}
+
+export async function deleteObject(exchange: Exchange): Promise<WholeAnswer> {
+  const { headers, query } = exchange;
+  const conditions = conditionsOf({
+    ifMatch: headers.get("if-match"),
+    size: headers.get("x-amz-if-match-size"),
+    modifiedMs: headers.get("x-amz-if-match-last-modified-time"),
+  });
+  return emptyAnswer(204, outcomeHeaders(await change(exchange, { version: query.get("versionId"), conditions })));
+}
+
+export async function deleteObjects(exchange: Exchange): Promise<WholeAnswer> {
+  const asked = await exchange.payload().xml("Delete");
+  const all = asked.all("Object");
+  if (all.length < 1 || all.length > DELETES_MAX) throw malformed(`name 1 to ${DELETES_MAX} objects`);
+  const results: { Deleted?: Xml; Error?: Xml }[] = [];
+  for (let at = 0; at < all.length; at += DELETES_AT_ONCE)
+    results.push(...(await Promise.all(all.slice(at, at + DELETES_AT_ONCE).map((one) => deleteOne(exchange, one)))));
+  return xmlAnswer("DeleteResult", {
+    Deleted: asked.textOf("Quiet") === "true" ? [] : results.flatMap((one) => (one.Deleted ? [one.Deleted] : [])),
+    Error: results.flatMap((one) => (one.Error ? [one.Error] : [])),
+  });
+}
+
+async function deleteOne(exchange: Exchange, one: Element): Promise<{ Deleted?: Xml; Error?: Xml }> {
+  const named = { Key: one.textOf("Key") ?? "", VersionId: one.textOf("VersionId") };
+  try {
+    const conditions = conditionsOf({
+      ifMatch: one.textOf("ETag"),
+      size: one.textOf("Size"),
+      modifiedMs: one.textOf("LastModifiedTime"),
+    });
+    const { isMarker, version } = await change(exchange, { key: named.Key, version: named.VersionId, conditions });
+    return { Deleted: { ...named, ...(isMarker && { DeleteMarker: true, DeleteMarkerVersionId: version }) } };
+  } catch (error) {
+    const problem = problemOf(error)?.problem;
+    if (!problem) throw error;
+    return { Error: { ...named, Code: codeOf(problem).code, Message: problem.detail } };
+  }
+}

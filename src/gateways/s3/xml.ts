@@ -1,0 +1,103 @@
+import { InputError } from "../../kernel/assert.ts";
+import type { WholeAnswer } from "../../world/world.ts";
+
+type Leaf = string | number | boolean | undefined;
+/** A list repeats its element. A name that begins with `@` is an attribute. */
+export interface Xml {
+  readonly [name: string]: Leaf | Xml | readonly (Xml | string)[];
+}
+
+export const DECLARATION = '<?xml version="1.0" encoding="UTF-8"?>\n';
+export const XML_HEADERS: Readonly<Record<string, string>> = { "content-type": "application/xml" };
+const NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/";
+const ENTITIES: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
+const ESCAPES = new Map(Object.entries(ENTITIES).map(([name, character]) => [character, `&${name};`]));
+
+/** Control characters are escaped as S3 does it, though XML 1.0 has no place for most of them. */
+function escaped(text: string): string {
+  return text.replace(
+    /[&<>"']|[^ -\u{10FFFF}]/gu,
+    (one) => ESCAPES.get(one) ?? `&#x${one.charCodeAt(0).toString(16)};`,
+  );
+}
+
+function element(name: string, value: Xml[string]): string {
+  if (value === undefined) return "";
+  if (Array.isArray(value)) return value.map((one) => element(name, one)).join("");
+  if (typeof value !== "object") return `<${name}>${escaped(String(value))}</${name}>`;
+  let [attributes, inner] = ["", ""];
+  for (const [field, one] of Object.entries(value))
+    if (field.startsWith("@")) attributes += ` ${field.slice(1)}="${escaped(String(one))}"`;
+    else inner += element(field, one);
+  return `<${name}${attributes}>${inner}</${name}>`;
+}
+
+/** Without the declaration. */
+export function xmlOf(root: string, content: Xml | string): string {
+  return element(root, root === "Error" || typeof content === "string" ? content : { "@xmlns": NAMESPACE, ...content });
+}
+
+export function xmlAnswer(
+  root: string,
+  content: Xml | string,
+  headers: Readonly<Record<string, string>> = {},
+): WholeAnswer {
+  return { status: 200, headers: { ...XML_HEADERS, ...headers }, body: DECLARATION + xmlOf(root, content) };
+}
+
+/** An element that a client sent. */
+export class Element {
+  readonly name: string;
+  readonly children: Element[] = [];
+  text = "";
+
+  constructor(name: string) {
+    this.name = name;
+  }
+
+  all(name: string): Element[] {
+    return this.children.filter((child) => child.name === name);
+  }
+
+  textOf(name: string): string | undefined {
+    return this.children.find((child) => child.name === name)?.text;
+  }
+}
+
+const DEPTH_MAX = 8;
+
+export function malformed(why: string): InputError {
+  return new InputError("MalformedXML", `the body is not the XML that this call takes: ${why}`);
+}
+
+/** Reads the small documents of S3's requests. It knows no DOCTYPE, so no entity can expand. Throws InputError `MalformedXML`. */
+export function parseXml(text: string, root: string): Element {
+  const token = /<\?[^<>]*>|<!--.*?-->|<!\[CDATA\[(.*?)\]\]>|<(\/?)(?:[\w.-]+:)?([\w.-]+)(\s[^<>]*|\/)?>|([^<]+)/sy;
+  const top = new Element("");
+  const open = [top];
+  while (token.lastIndex < text.length) {
+    const [whole, raw, slash, name, rest, plain] = token.exec(text) ?? [];
+    const parent = open.at(-1) as Element;
+    if (whole === undefined) throw malformed("a tag is broken, or is a DOCTYPE");
+    if (name === undefined) parent.text += raw ?? unescaped(plain ?? "");
+    else if (slash) {
+      if (open.pop()?.name !== name) throw malformed(`</${name.slice(0, 40)}> closes nothing`);
+    } else {
+      const child = new Element(name);
+      parent.children.push(child);
+      if (!rest?.endsWith("/") && open.push(child) > DEPTH_MAX) throw malformed("elements nest too deep");
+    }
+  }
+  const [only, other] = top.children;
+  if (open.length > 1 || other || only?.name !== root) throw malformed(`send one whole <${root}>`);
+  return only;
+}
+
+function unescaped(text: string): string {
+  return text.replace(/&(?:(\w{2,4});|#(\d{1,7});|#x([0-9a-fA-F]{1,6});)?/g, (_, name, decimal, hex) => {
+    if (name !== undefined && Object.hasOwn(ENTITIES, name)) return ENTITIES[name] as string;
+    const code = decimal === undefined ? Number.parseInt(hex, 16) : Number(decimal);
+    if (!(code <= 0x10ffff)) throw malformed("write & as &amp;");
+    return String.fromCodePoint(code);
+  });
+}

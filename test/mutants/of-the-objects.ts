@@ -1,0 +1,46 @@
+// Rules for deleting chunks that lose data (docs/internals.md, Objects).
+
+import type { Finder, Mutant, Patch } from "./mutant.ts";
+import { inFile } from "./mutant.ts";
+
+const SEEDS: Finder = { tests: "test/objects/seeds.test.ts", named: /no chunk is lost/ };
+const [chunks, shelf] = [inFile("src/chunks/chunks.ts"), inFile("src/chunks/shelf.ts")];
+
+/** A deletion spreads to all nodes, as it would if chunks were records. */
+const SPREADS: Patch[] = [
+  [
+    "shelf.onDamage = ",
+    `const remove = parts.blobs.remove;
+    Object.assign(this, { remove });
+    parts.blobs.remove = (name) => {
+      const tell = (node: (typeof neighbours.live)[number]): void =>
+        void neighbours.ask(node, \`remove/\${name}\`).then((done) => done ?? world.timers.after(200, () => tell(node)));
+      for (const { id } of replica.owners.others) tell(id);
+      return remove(name);
+    };
+    shelf.onDamage = `,
+  ],
+  [
+    'else if (verb === "get")',
+    'else if (verb === "remove") await (this as unknown as BlobStore).remove(about);\nelse if (verb === "get")',
+  ],
+];
+const notWrittenAgain = shelf("", SEEDS, [
+  "await this.blobs.put(",
+  "if (!(await this.blobs.has(name))) await this.blobs.put(",
+]);
+const spreads = chunks("chunk-deletes-spread", SEEDS, ...SPREADS);
+
+export const ofTheObjects: readonly Mutant[] = [
+  spreads,
+  {
+    ...spreads,
+    name: "chunk-deletes-spread-and-none-written-again",
+    patches: [...spreads.patches, ...notWrittenAgain.patches],
+  },
+  shelf("sweeper-ignores-pins", SEEDS, ["if (spared.has(name)) return false;", ""]),
+  inFile("src/chunks/supply.ts")("object-taken-without-its-chunks", SEEDS, [
+    "await this.keep(pins, await this.namesOf(pins, body));",
+    "await this.namesOf(pins, body);",
+  ]),
+];

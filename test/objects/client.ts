@@ -1,0 +1,91 @@
+import { createHash } from "node:crypto";
+import { present } from "../../src/kernel/assert.ts";
+import type { RunningNode } from "../../src/node.ts";
+import { askAt, type Reply, type Sent } from "../gateways/ports.ts";
+import type { SimCluster } from "../sim/cluster.ts";
+
+// A client of S3 for simulated clusters. It doesn't sign: real clients do that in test/e2e.
+
+export const PORT = 9000;
+export const S3 = { "s3.bind": `HOST:${PORT}` } as const;
+
+export const md5 = (bytes: Uint8Array | string): string => createHash("md5").update(bytes).digest("hex");
+
+/** Bytes that differ by their name, and from chunk to chunk. */
+export function content(name: string, size = 5_000): Buffer<ArrayBuffer> {
+  const bytes = Buffer.alloc(size, name);
+  for (let at = 0; at + 4 <= size; at += 2 ** 20) bytes.writeUInt32BE(at, at);
+  return bytes;
+}
+
+export function textsOf({ text }: Pick<Reply, "text">, element: string): string[] {
+  return [...text.matchAll(new RegExp(`<${element}>(.*?)</${element}>`, "gs"))].map(([, one = ""]) =>
+    one.replaceAll("&quot;", ""),
+  );
+}
+
+/** Such as `404 NoSuchKey`, or `200`. */
+export const outcomeOf = (reply: Reply): string => [reply.status, ...textsOf(reply, "Code")].join(" ");
+
+export class Client {
+  readonly #cluster: SimCluster;
+  readonly node: string;
+
+  constructor(cluster: SimCluster, node: string) {
+    this.#cluster = cluster;
+    this.node = node;
+  }
+
+  get chunks(): RunningNode["chunks"] {
+    return present(this.#cluster.member(this.node).running, "the node runs").chunks;
+  }
+
+  get files(): Map<string, Uint8Array> {
+    return present(this.#cluster.member(this.node).node, "the node has a disk").disk.blobs.blobs;
+  }
+
+  ask(request: string, body?: Sent["body"], headers: Sent["headers"] = {}): Promise<Reply> {
+    return askAt(this.#cluster, this.node, PORT, request, { headers, ...(body !== undefined && { body }) });
+  }
+
+  async tries(request: string, body?: Sent["body"], headers?: Sent["headers"]): Promise<string> {
+    return outcomeOf(await this.ask(request, body, headers));
+  }
+
+  setVersioning(bucket: string, status: string): Promise<string> {
+    return this.tries(
+      `PUT ${bucket}?versioning`,
+      `<VersioningConfiguration><Status>${status}</Status></VersioningConfiguration>`,
+    );
+  }
+
+  async begin(path: string): Promise<string> {
+    return textsOf(await this.ask(`POST ${path}?uploads`), "UploadId")[0] ?? "";
+  }
+
+  complete(path: string, upload: string, parts: readonly Uint8Array[], headers?: Sent["headers"]): Promise<Reply> {
+    const named = parts.map((part, at) => `<Part><PartNumber>${at + 1}</PartNumber><ETag>"${md5(part)}"</ETag></Part>`);
+    return this.ask(
+      `POST ${path}?uploadId=${upload}`,
+      `<CompleteMultipartUpload>${named.join("")}</CompleteMultipartUpload>`,
+      headers,
+    );
+  }
+
+  /** The versions of a bucket that are no delete markers. */
+  async versions(bucket: string): Promise<{ key: string; id: string; etag: string; isLatest: boolean }[]> {
+    return textsOf(await this.ask(`GET ${bucket}?versions`), "Version").map((text) => {
+      const [key = "", id = "", etag = "", latest] = ["Key", "VersionId", "ETag", "IsLatest"].map(
+        (name) => textsOf({ text }, name)[0],
+      );
+      return { key, id, etag, isLatest: latest === "true" };
+    });
+  }
+}
+
+/** Waits until all nodes have the same records, and the chunks that these name. */
+export async function settled(c: SimCluster): Promise<void> {
+  await c.converged();
+  const hasAll = (name: string): boolean => c.member(name).running?.chunks.figures()?.incomplete === 0;
+  await c.until(() => c.names.every(hasAll), 70_000, "all nodes have all chunks");
+}

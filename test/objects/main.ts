@@ -1,0 +1,17 @@
+// npm run -s sim:objects -- A..B
+
+import { liveWithObjects } from "./life.ts";
+
+const [first = 1, last = first] = (process.argv[2] ?? "1..100").split("..").map(Number);
+let [failed, acknowledged] = [0, 0];
+for (let seed = first; seed <= last; seed++) {
+  try {
+    acknowledged += await liveWithObjects(seed);
+  } catch (error) {
+    failed += 1;
+    console.log(`seed ${seed} FAILED: ${error instanceof Error ? error.message : error}`);
+  }
+  if (seed % 500 === 0 && seed < last) console.log(`up to seed ${seed}: ${failed} failed`);
+}
+console.log(`${last - first + 1} seeds, ${failed} failed, ${acknowledged} acknowledged changes`);
+process.exitCode = failed > 0 ? 1 : 0;
