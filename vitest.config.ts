@@ -1,5 +1,10 @@
-import { defineConfig } from "vitest/config";
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, join, relative, resolve } from "node:path";
+import { defineConfig, type Plugin } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
+
+/** Whether tests import dist/ in place of the sources. `npm test` and `npm run test:all` build it first. */
+const IS_BUILT = process.env.TEST_BUILT === "1" || /^test(?::all)?$/.test(process.env.npm_lifecycle_event ?? "");
 
 /** What `npm test` runs: three minutes on two cores. All other test files, new ones too, run in `npm run test:all` and in
  *  `.ci/run` only. Who adds a line here measures what it costs. */
@@ -32,8 +37,41 @@ class SlowFirst extends BaseSequencer {
   }
 }
 
+// Lets tests import what the compiler has put into dist/, which Node loads by itself. Vitest loads sources more slowly, and
+// each use of an import then calls a getter.
+
+const ROOT = import.meta.dirname;
+const BUILT = /^(?:crdt|gossip|src|test)\/.*\.ts$/;
+/** Tests, and helpers that import one that finds files beside itself. */
+const NEVER = /\.test\.ts$|^test\/(?:e2e|tidy)\//;
+
+/** What vitest must leave to Node. */
+const IN_DIST = /\/dist\/(?:crdt|gossip|src|test)\/.*\.js$/;
+
+function built(): Plugin {
+  return {
+    name: "built",
+    enforce: "pre",
+    resolveId(source, importer) {
+      if (importer === undefined || !source.startsWith(".")) return null;
+      const path = relative(ROOT, resolve(dirname(importer), source)).replaceAll("\\", "/");
+      if (!BUILT.test(path) || NEVER.test(path) || looksBesideItself(path)) return null;
+      const compiled = join(ROOT, "dist", path.replace(/\.ts$/, ".js"));
+      if (!existsSync(compiled)) throw new Error(`${path} is not built: run node bin/setup.mjs --dev`);
+      return compiled;
+    },
+  };
+}
+
+/** The product finds its files from dist/, too; helpers of tests don't. */
+function looksBesideItself(path: string): boolean {
+  return path.startsWith("test/") && readFileSync(join(ROOT, path), "utf8").includes("import.meta");
+}
+
 export default defineConfig({
+  plugins: IS_BUILT ? [built()] : [],
   test: {
+    server: { deps: { external: [IN_DIST] } },
     projects: [
       { extends: true, test: { name: "quick", include: QUICK } },
       // One process for many files: loading the same modules again costs more than most of these tests.
@@ -58,7 +96,8 @@ export default defineConfig({
     // measure that.
     pool: "forks",
     // Tests that measure memory collect garbage first. Set later, while V8 runs, a flag may corrupt data, as Node's manual says.
-    execArgv: ["--expose-gc"],
+    // The other two save processor time: simulated nodes make much garbage that dies young.
+    execArgv: ["--expose-gc", "--max-semi-space-size=64", "--single-threaded-gc"],
     maxWorkers: 2,
     sequence: { sequencer: SlowFirst },
     // Real nodes on a busy machine take long to start: a time-out is there for what hangs. Long tests set their own.

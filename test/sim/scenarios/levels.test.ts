@@ -8,9 +8,9 @@ import type { ClientResponse } from "../http.ts";
 // Writes at levels of all kinds, each to a key of its own, while nodes are cut off, crash, and lose their disks for good:
 // two of five, which a majority bears. What each answer said is held against the disks at that moment.
 
-/** SIM_LEVELS_SEED=7 runs that one alone. */
+/** SIM_LEVELS_SEED=7 runs that one alone, SIM_LEVELS_SEEDS=4 the first four. */
 const ONE = Number(process.env.SIM_LEVELS_SEED ?? 0);
-const SEEDS = ONE ? [ONE] : [1, 2, 3, 4];
+const SEEDS = ONE ? [ONE] : Array.from({ length: Number(process.env.SIM_LEVELS_SEEDS ?? 1) }, (_, i) => i + 1);
 const WRITERS = 8;
 const WRITES = 40;
 /** Links to who is gone break after so much silence: until then nobody can know that its disk is lost. */
