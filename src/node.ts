@@ -136,7 +136,7 @@ export async function startNode(config: Config, outerWorld: World, extras: NodeE
     const served: Served = openServed({ ...below, policies, portions, reach, store, fail }, closers);
     const { placement } = served;
     const audit = await openAudit({ config, world, extras }, closers);
-    const backups = openBackups({ ...below, config: portions.everywhere, store, placement }, closers);
+    const backups = openBackups({ ...below, config: portions.everywhere, store, placement, chunks }, closers);
     const reload = reloadOf({ config, reread: extras.reread, audit, log: world.log });
     const parts = { ...below, ...served, audit, backups, members, shaped, reload, chunks };
     const keeper = keepSecurity(parts, onGone, closers);

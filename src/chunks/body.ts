@@ -63,7 +63,7 @@ export function piecesIn({ pieces }: Body): Piece[] {
 }
 
 /** Null for other values. Buckets are ordinary ones, so a client of the HTTP API may have written anything. */
-export function manifestIn<T>({ content }: Cell, schema: z.ZodType<T>): T | null {
+export function manifestIn<T>({ content }: Pick<Cell, "content">, schema: z.ZodType<T>): T | null {
   if (content.kind !== "register" || content.contentType !== MANIFEST_TYPE) return null;
   try {
     return schema.safeParse(JSON.parse(fromUtf8(content.bytes))).data ?? null;
@@ -74,7 +74,7 @@ export function manifestIn<T>({ content }: Cell, schema: z.ZodType<T>): T | null
 }
 
 /** The bodies of a record that have chunks, those of concurrent values included. */
-export function bodiesIn(row: Row): Body[] {
+export function bodiesIn(row: { readonly cells: { values(): Iterable<Pick<Cell, "content">> } }): Body[] {
   const bodies: Body[] = [];
   for (const cell of row.cells.values()) {
     const body = manifestIn(cell, withBody)?.body;

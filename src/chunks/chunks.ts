@@ -8,6 +8,7 @@ import { bodiesIn, mayHaveBodies } from "./body.ts";
 import { Gatherer } from "./gatherer.ts";
 import { HandingOver } from "./handing-over.ts";
 import { type AskNode, Neighbours, PREFIX } from "./neighbours.ts";
+import { Returning } from "./returning.ts";
 import { failed, Shelf } from "./shelf.ts";
 import { Spreading } from "./spreading.ts";
 import { Supply } from "./supply.ts";
@@ -42,6 +43,7 @@ export class Chunks {
   readonly supply: Supply;
   readonly bodies: Bodies;
   readonly spreading: Spreading;
+  readonly returning: Returning;
   readonly #parts: ChunksParts;
   readonly #gatherer: Gatherer;
   readonly #sweeper: Sweeper;
@@ -65,6 +67,7 @@ export class Chunks {
     this.bodies = new Bodies(world, shelf, supply, neighbours);
     this.#gatherer = new Gatherer(shared);
     this.spreading = new Spreading({ ...shared, gatherer: this.#gatherer });
+    this.returning = new Returning({ ...shared, gatherer: this.#gatherer });
     this.#sweeper = new Sweeper({ ...shared, keepMs: () => config.settings["s3.keep"] });
     this.#handingOver = new HandingOver(shared);
     shelf.onDamage = () => this.#gatherer.wantAll();
@@ -91,6 +94,7 @@ export class Chunks {
     this.#unfollow?.();
     this.#timer?.cancel();
     this.#gatherer.stop();
+    this.returning.stop();
   }
 
   /** Null in a cluster without objects. */

@@ -41,6 +41,11 @@ export class Gatherer {
     return this.#needsSurvey ? null : this.#waiting.size;
   }
 
+  /** These records, by `bucket/key`. */
+  get waiting(): ReadonlyMap<string, RowKey> {
+    return this.#waiting;
+  }
+
   want(key: RowKey): void {
     if (this.#note(key)) this.hurry();
     else this.wantAll();

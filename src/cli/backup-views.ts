@@ -90,7 +90,7 @@ interface Shown {
   readonly owners: StoredManifest["owners"];
 }
 
-function shown({ name, atMs, node, files, partitions, owners }: StoredManifest): Shown {
+function shown({ name, atMs, node, files, partitions, owners, chunks }: StoredManifest): Shown {
   const lacks = owners.flatMap((owner) => {
     if (!owner.isLinked)
       return [
@@ -99,11 +99,12 @@ function shown({ name, atMs, node, files, partitions, owners }: StoredManifest):
     if (!owner.behindEntries) return [];
     return [`without the last ${formatCount(owner.behindEntries)} writes of ${owner.node}`];
   });
+  if (chunks?.lacking) lacks.push(`without the bytes of ${formatCount(chunks.lacking)} objects`);
   return {
     name,
     atMs,
     node,
-    sizeBytes: files.reduce((sum, file) => sum + file.sizeBytes, 0),
+    sizeBytes: files.reduce((sum, file) => sum + file.sizeBytes, chunks?.sizeBytes ?? 0),
     records: partitions.reduce<number | null>(
       (sum, { records }) => (sum === null || records === null ? null : sum + records),
       0,
@@ -165,7 +166,7 @@ function sinceText(ms: number, nowMs: number): string {
 
 function show(
   out: Output,
-  { backups, files, sizeBytes, fromMs, toMs, lost, findings, shards = [] }: VerifiedCluster,
+  { backups, files, sizeBytes, fromMs, toMs, lost, findings, lackingObjects, shards = [] }: VerifiedCluster,
   isDeep: boolean,
 ): void {
   for (const { kind, detail } of findings) out.line(`${out.color.red(kind)}\t${detail}`);
@@ -177,6 +178,8 @@ function show(
   const data = shards.length === 0 ? "data" : "data outside homes";
   out.line(`${data} can be restored as of any time from ${timeText(fromMs)} to ${timeText(toMs)} UTC`);
   for (const gap of lost) out.line(`but not ${lostText(gap)}`);
+  if (lackingObjects)
+    out.line(`but no node gave the newest backup the bytes of ${formatCount(lackingObjects)} objects`);
   const living = shards.filter(({ isRemoved }) => !isRemoved);
   const homeOf = ({ shard }: VerifiedShard): string => shard.replace(/\..*/, "");
   for (const home of new Set(living.map(homeOf)))

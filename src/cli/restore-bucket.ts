@@ -2,6 +2,7 @@ import { createReadStream, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Command } from "commander";
+import type { ObjectRecord } from "../backup/restoring/objects.ts";
 import type { Past } from "../backup/restoring/restoring.ts";
 import { openArchive } from "./archive-options.ts";
 import { effectiveSettings } from "./config-sources.ts";
@@ -13,7 +14,7 @@ import type { NodeClient } from "./http-client.ts";
 import { lineBlocks } from "./import-lines.ts";
 import { importBlocks } from "./import-stream.ts";
 import { preview } from "./output.ts";
-import { noteNewest, type OpenRestoring, type RestoreOptions, timeOf } from "./restore-options.ts";
+import { askOf, lackingText, noteNewest, type OpenRestoring, type RestoreOptions, timeOf } from "./restore-options.ts";
 import { pastOf } from "./restore-past.ts";
 import { type Changes, RestorePlan } from "./restore-plan.ts";
 import { writeHeaders } from "./write-options.ts";
@@ -39,9 +40,19 @@ export async function restoreBucket(open: OpenRestoring, options: BucketOptions,
     const scope = { bucket: options.bucket, prefix: options.record ?? options.prefix ?? "" };
     past = await pastOf(restoring, plans, scope, dir);
     await catchUp(context, options.bucket);
-    const changes = await compare(context, past, options, join(dir, "lines"));
+    let changes = await compare(context, past, options, join(dir, "lines"));
+    const needed = options.dryRun === true ? [] : changes.objects;
+    const lacking = await restoring.chunks(archive, needed, askOf(context.client));
+    if (lacking.length > 0) {
+      // No record is written whose chunks the cluster doesn't hold.
+      const leftOut = new Set(past.objects);
+      for (const object of needed) leftOut.delete(object);
+      for (const object of lacking) leftOut.add(object);
+      changes = await compare(context, past, options, join(dir, "lines"), leftOut);
+    }
     if (options.dryRun !== true) await write(context, options, changes);
     tell(context, options, changes, past.suspects);
+    if (lacking.length > 0) throw new CliError(EXIT.failed, lackingText(lacking, "are left out"));
   } finally {
     await past?.stop();
     rmSync(dir, { recursive: true, force: true });
@@ -62,21 +73,27 @@ async function compare(
   past: Past,
   options: BucketOptions,
   linesFile: string,
-): Promise<Changes> {
+  leftOut: ReadonlySet<ObjectRecord> = new Set(),
+): Promise<Changes & { readonly objects: readonly ObjectRecord[] }> {
   const { bucket, record } = options;
   const prefix = record ?? options.prefix ?? "";
   const plan = new RestorePlan(options, linesFile);
   const now = linesOf(client, new URLSearchParams({ bucket, prefix }));
   const isPrinted = options.dryRun === true && !out.json;
+  const byKey = new Map(past.objects.map((object) => [object.key, object]));
+  const objects: ObjectRecord[] = [];
   let isFirst = true;
   for await (const difference of differences(past.lines(), now)) {
     if (record !== undefined && difference.key !== record) continue;
-    if (plan.add(difference) === "keep" || !isPrinted) continue;
+    const object = byKey.get(difference.key);
+    if ((object && leftOut.has(object)) || plan.add(difference) === "keep") continue;
+    if (object) objects.push(object);
+    if (!isPrinted) continue;
     if (isFirst) out.line("key\tnow\tthen");
     isFirst = false;
     out.line([preview(difference.key, 200), shown(difference.now), shown(difference.was)].join("\t"));
   }
-  return plan.end();
+  return { ...plan.end(), objects };
 }
 
 function shown(line: Difference["now"]): string {

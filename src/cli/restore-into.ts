@@ -12,7 +12,14 @@ import type { Output } from "./output.ts";
 import { keepClients } from "./own-clients.ts";
 import { keepOwnCluster, makeOwnCluster } from "./own-cluster.ts";
 import { foundSecurity } from "./own-security.ts";
-import { noteNewest, type OpenRestoring, type RestoreOptions, timeOf } from "./restore-options.ts";
+import {
+  lackingText,
+  namesOf,
+  noteNewest,
+  type OpenRestoring,
+  type RestoreOptions,
+  timeOf,
+} from "./restore-options.ts";
 import { beginRestore, endRestore, undoRestore } from "./unfinished.ts";
 
 const COUNTERS_SHOWN = 10;
@@ -43,7 +50,7 @@ export async function restoreInto(
     if (isSecured) keepClients(dataDir, values);
     const own = { ...makeOwnCluster(name), salt: plan.salt };
     const config = makeConfig(effectiveSettings(self).values, own);
-    const { counters, refused, waiting, ...made } = await restoring.directory(plan, config, {
+    const { counters, refused, waiting, lacking, ...made } = await restoring.directory(plan, config, {
       withTokens: options.tokens === true,
       reopens: options.reopen === true,
     });
@@ -60,6 +67,7 @@ export async function restoreInto(
       waiting,
       refused,
       authority,
+      ...(lacking.length > 0 && { lackingObjects: namesOf(lacking) }),
       ...homeFacts(plan, made.shards),
     };
     out.result(facts, () => {
@@ -71,6 +79,7 @@ export async function restoreInto(
       if (waiting > 0)
         out.note(`${formatCount(waiting)} changes are left out: they depend on others that no backup has`);
       for (const reason of refused) out.note(`a part of the configuration is missing: ${reason}`);
+      if (lacking.length > 0) out.note(lackingText(lacking, "can't be downloaded: delete them, or upload them again"));
       tellCounters(out, counters, options.reopen === true);
       if (authority !== null)
         out.note(`the new cluster has a new authority: clients need ${authority} (--ca, STARLING_CA)`);

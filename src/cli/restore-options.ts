@@ -1,9 +1,13 @@
+import type { Ask, ObjectRecord } from "../backup/restoring/objects.ts";
 import type { Restoring } from "../backup/restoring/restoring.ts";
 import type { Values } from "../config/settings.ts";
 import { parseDurationMs } from "../config/units.ts";
 import { InputError } from "../kernel/assert.ts";
 import { CliError, EXIT } from "./exit.ts";
-import type { Output } from "./output.ts";
+import type { NodeClient } from "./http-client.ts";
+import { type Output, preview } from "./output.ts";
+
+const OBJECTS_NAMED = 10;
 
 export type KeyValues = Pick<Values, "security.key_file" | "security.key_command">;
 
@@ -45,6 +49,21 @@ export function noteNewest(out: Output, atMs: number, newestMs: number, advice =
   out.note(
     `the newest backup is from ${new Date(newestMs).toISOString()}, so what was written between then and --at is missing${advice}`,
   );
+}
+
+export function askOf(client: NodeClient): Ask {
+  return (method, path, body) =>
+    client.request(method, path, body && { body, headers: { "content-type": "application/octet-stream" } });
+}
+
+export const namesOf = (objects: readonly ObjectRecord[]): string[] =>
+  objects.map(({ bucket, key }) => `${bucket}/${key}`);
+
+/** @param outcome what that means for these objects */
+export function lackingText(objects: readonly ObjectRecord[], outcome: string): string {
+  const names = namesOf(objects.slice(0, OBJECTS_NAMED)).map((name) => preview(name, 200));
+  const more = objects.length > OBJECTS_NAMED ? ", …" : "";
+  return `the archive lacks bytes of ${objects.length} objects, which ${outcome}: ${names.join(", ")}${more}`;
 }
 
 function durationOf(at: string): number {

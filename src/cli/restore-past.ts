@@ -29,7 +29,7 @@ export async function pastOf(
     for (const node of past.suspects) suspects.add(node);
   }
   const lines = (): AsyncGenerator<string> => merged(plans.map((plan) => linesIn(fileOf(plan))));
-  return { suspects: [...suspects].sort(), lines, stop: async () => {} };
+  return { suspects: [...suspects].sort(), objects: [], lines, stop: async () => {} };
 }
 
 async function* ended(lines: AsyncIterable<string>): AsyncGenerator<string> {

@@ -46,7 +46,7 @@ export interface HttpDeps {
   readonly placement?: Placement;
   readonly others: Others;
   /** The files of objects. Absent in an API over one replica alone. */
-  readonly chunks?: Pick<Chunks, "figures">;
+  readonly chunks?: Pick<Chunks, "figures" | "begin" | "returning">;
   readonly bucketKeys: Pick<BucketKeys, "wrap" | "mustOpen" | "states" | "openEntry">;
   readonly audit: AuditLog;
   /** Reads this node's settings again, and takes over what can change while it runs. Throws InputError `bad-config`. */

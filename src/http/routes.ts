@@ -307,8 +307,8 @@ function clusterRoutes(api: Api): Route[] {
     {
       method: "post",
       path: "/cluster/offer",
-      summary: "Takes log entries from a backup of this cluster, as `starling restore --offer` sends them",
-      query: ["proof", "shard"],
+      summary: "Takes log entries of this cluster, or a chunk of an object, as `starling restore` sends them",
+      query: ["proof", "shard", "chunk", "wantedAfter"],
       body: { [OFFER_TYPE]: bytes },
       answers: {
         200: "The entries were taken. `gaps` names entries that must come first.",

@@ -7,6 +7,8 @@ import { type ArchiveWorld, KEY_BYTES, Sealing } from "./sealing.ts";
 
 /** The largest file, before and after compression. Rows and entries are joined up to 8 MiB, and one of them may have more than that. */
 export const FILE_BYTES_MAX: number = 64 * 2 ** 20;
+/** A terabyte has 16 chunks in each folder, so a backup finds out with one short listing whether a chunk is there. */
+export const CHUNK_FOLDER_DIGITS = 4;
 const MANIFEST = /^(\d{8}T\d{6}\.\d{3}Z)-([a-z0-9-]+)-([0-9a-f]{32})$/;
 
 /** A shard's folder is named by its number, too: a home that is made again has shards with the same names. */
@@ -154,7 +156,7 @@ export class Archive {
   ): Promise<BackupFile> {
     assert(plain.length <= FILE_BYTES_MAX, `a file of a backup has at most ${FILE_BYTES_MAX} bytes`);
     const packed = await this.#world.archives.compress(plain);
-    const bytes = this.#sealing?.seal(kind, packed) ?? packed;
+    const bytes = this.#sealingOf(kind)?.seal(kind, packed) ?? packed;
     const file = { kind, name: toHex(this.#world.sha256(bytes)), sizeBytes: bytes.length };
     // Also if the file is there: an old one that no backup names could be removed at any time.
     if (!kept.some((one) => one.kind === kind && one.name === file.name))
@@ -170,13 +172,52 @@ export class Archive {
     if (bytes === null) throw new InputError("backup-file-missing", `${path} is missing`);
     if (toHex(this.#world.sha256(bytes)) !== file.name)
       throw new InputError("backup-file-damaged", `${path} is damaged: its content doesn't match its name`);
-    const opened = this.#sealing ? this.#sealing.open(file.kind, bytes) : isGzip(bytes) ? bytes : undefined;
+    const sealing = this.#sealingOf(file.kind);
+    const opened = sealing ? sealing.open(file.kind, bytes) : isGzip(bytes) ? bytes : undefined;
     if (!opened)
       throw new InputError(
         "wrong-backup-key",
         `${path} is ${this.#sealing ? "not sealed with the key of backup.key_file" : "sealed: set backup.key_file"}`,
       );
     return expanded(this.#world, path, opened);
+  }
+
+  /** A list `held` has only names of files, which `backup verify` must read without the key. */
+  #sealingOf(kind: BackupFile["kind"]): Sealing | null {
+    return kind === "held" ? null : this.#sealing;
+  }
+
+  /** What this archive calls the chunk of an object that has this SHA-256. */
+  chunkName(hash: string): string {
+    return this.#sealing?.chunkName(hash) ?? hash;
+  }
+
+  /** Returns the size of the file. */
+  async putChunk(name: string, plain: Uint8Array): Promise<number> {
+    const bytes = this.#sealing?.seal("chunk", plain) ?? plain;
+    await this.target.put(this.pathOfChunk(name), bytes);
+    return bytes.length;
+  }
+
+  /** Throws InputError `backup-file-missing` or `backup-file-damaged`. */
+  async getChunk(name: string): Promise<Uint8Array> {
+    const path = this.pathOfChunk(name);
+    const bytes = await this.target.get(path);
+    if (bytes === null) throw new InputError("backup-file-missing", `${path} is missing`);
+    const plain = this.#sealing ? this.#sealing.open("chunk", bytes) : bytes;
+    if (plain && this.chunkName(toHex(this.#world.sha256(plain))) === name) return plain;
+    throw new InputError("backup-file-damaged", `${path} is damaged: its content doesn't match its name`);
+  }
+
+  /** Returns the chunks in one of their folders, or in all, and what interrupted writes left there. */
+  async *chunks(folder = ""): AsyncGenerator<TargetFile> {
+    for await (const file of this.target.list(`${this.folder}+chunks${folder && `/${folder}`}`))
+      if (/\/(?:[0-9a-f]{64}|\.unfinished-[^/]*)$/.test(file.name)) yield file;
+  }
+
+  /** Chunks lie beside this archive's folder, like shards. */
+  pathOfChunk(name: string): string {
+    return `${this.folder}+chunks/${name.slice(0, CHUNK_FOLDER_DIGITS)}/${name}`;
   }
 
   /** Stores the manifest of a backup, last of all: without it there is no backup. Returns its name. */
@@ -195,7 +236,7 @@ export class Archive {
   /** Returns the files of all backups, also those that no manifest names, and what interrupted writes left. */
   async *files(): AsyncGenerator<TargetFile> {
     for await (const file of this.target.list(this.folder))
-      if (/\/(?:(?:rows|log|control)\/[0-9a-f]{64}|\.unfinished-[^/]*)$/.test(file.name)) yield file;
+      if (/\/(?:(?:rows|log|control|held|wanted)\/[0-9a-f]{64}|\.unfinished-[^/]*)$/.test(file.name)) yield file;
   }
 
   /** Where a file lies in the target. */

@@ -8,7 +8,11 @@ export async function inTurns<T, R>(items: readonly T[], run: (item: T) => Promi
   const work = async (): Promise<void> => {
     while (next < items.length) {
       const at = next++;
-      results[at] = await run(items[at] as T);
+      results[at] = await run(items[at] as T).catch((error: unknown) => {
+        // Nobody waits for the others any more.
+        next = items.length;
+        throw error;
+      });
     }
   };
   await Promise.all(Array.from({ length: READS }, work));

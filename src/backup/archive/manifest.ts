@@ -25,6 +25,8 @@ export interface Manifest {
   /** By partition. */
   readonly partitions: readonly BackedUpPartition[];
   readonly files: readonly BackupFile[];
+  /** Absent if the backup needs no chunks of objects. */
+  readonly chunks?: BackedUpChunks | undefined;
   /** How each other owner of the data stood. */
   readonly owners: readonly OwnerThen[];
   /** Encrypted buckets with the fingerprints of their keys; null: the key was destroyed. */
@@ -44,8 +46,17 @@ export interface BackedUpPartition {
   readonly records: number | null;
 }
 
+export interface BackedUpChunks {
+  /** `held`: the chunks that the backups need since the last one with all rows. `wanted`: the objects whose chunks no node gave. */
+  readonly files: readonly BackupFile[];
+  /** Of the chunks that this backup added. */
+  readonly sizeBytes: number;
+  /** The number of wanted objects. */
+  readonly lacking: number;
+}
+
 export interface BackupFile {
-  readonly kind: "rows" | "log" | "control";
+  readonly kind: "rows" | "log" | "control" | "held" | "wanted";
   /** The SHA-256 of the bytes as they are stored, in hex. */
   readonly name: string;
   readonly sizeBytes: number;
@@ -73,6 +84,7 @@ export interface StoredManifest extends Manifest {
 const count = z.int().min(0);
 const text = z.string().max(256);
 const vector = z.string().regex(/^[A-Za-z0-9+/]*={0,2}$/);
+const file = z.object({ name: z.string().regex(/^[0-9a-f]{64}$/), sizeBytes: count });
 
 const schema = z.object({
   format: z.literal(FORMAT),
@@ -97,14 +109,10 @@ const schema = z.object({
       records: count.nullable(),
     }),
   ),
-  files: z.array(
-    z.object({
-      kind: z.enum(["rows", "log", "control"]),
-      name: z.string().regex(/^[0-9a-f]{64}$/),
-      sizeBytes: count,
-      partitions: z.array(count).optional(),
-    }),
-  ),
+  files: z.array(file.extend({ kind: z.enum(["rows", "log", "control"]), partitions: z.array(count).optional() })),
+  chunks: z
+    .object({ files: z.array(file.extend({ kind: z.enum(["held", "wanted"]) })), sizeBytes: count, lacking: count })
+    .optional(),
   owners: z.array(
     z.object({
       node: text,

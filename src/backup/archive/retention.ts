@@ -1,5 +1,7 @@
+import type { TargetFile } from "../../world/archives.ts";
 import type { Archive } from "./archive.ts";
 import { gapsIn } from "./chain.ts";
+import { CHUNK_STAYS_MS, filesOf, heldBy } from "./chunk-files.ts";
 import type { Manifest } from "./manifest.ts";
 
 const DAY_MS = 86_400_000;
@@ -19,20 +21,26 @@ export function isFullDue(newest: Pick<Manifest, "atMs"> | null, nowMs: number):
 
 /** Removes backups that no time within the last `keepMs` needs, and files that no backup names. A file that is younger than a day stays:
  *  the backup that it belongs to may still be under way. Call this after a backup with all rows: others change nothing here.
- *  Rejects, having removed nothing, if a manifest can't be read. */
+ *  Rejects, having removed nothing, if a manifest or a list of chunks can't be read. */
 export async function removeOld(archive: Archive, keepMs: number, nowMs: number): Promise<Removed> {
   const manifests = await archive.manifests();
   const old = manifests.slice(0, firstNeeded(manifests, nowMs - keepMs));
+  const files = manifests.slice(old.length).flatMap(filesOf);
+  const named = await heldBy(archive, files);
+  for (const file of files) named.add(archive.pathOf(file));
   // The oldest first: what remains if this ends early still has all that it needs.
   for (const { name } of old) await archive.removeManifest(name);
-  const named = new Set(manifests.slice(old.length).flatMap(({ files }) => files.map((file) => archive.pathOf(file))));
   const removed = { backups: old.length, files: 0, sizeBytes: 0 };
-  for await (const { name, sizeBytes, changedMs } of archive.files()) {
-    if (named.has(name) || changedMs > nowMs - DAY_MS) continue;
-    await archive.target.remove(name);
-    removed.files += 1;
-    removed.sizeBytes += sizeBytes;
-  }
+  const remove = async (found: AsyncIterable<TargetFile>, staysMs: number): Promise<void> => {
+    for await (const { name, sizeBytes, changedMs } of found) {
+      if (named.has(name) || changedMs > nowMs - staysMs) continue;
+      await archive.target.remove(name);
+      removed.files += 1;
+      removed.sizeBytes += sizeBytes;
+    }
+  };
+  await remove(archive.files(), DAY_MS);
+  if (manifests[0]?.replica === "everywhere") await remove(archive.chunks(), CHUNK_STAYS_MS);
   return removed;
 }
 

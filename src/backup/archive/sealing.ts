@@ -29,6 +29,7 @@ export class Sealing {
   readonly #key: Uint8Array;
   readonly #nonces: Mac;
   readonly #sums: Mac;
+  readonly #chunks: Uint8Array;
 
   constructor(world: ArchiveWorld, key: Uint8Array) {
     const derive = (use: string): Uint8Array => world.sha256(concatBytes([key, utf8(use)]));
@@ -37,6 +38,7 @@ export class Sealing {
     this.#key = key;
     this.#nonces = new Mac(world.sha256, derive("nonce"));
     this.#sums = new Mac(world.sha256, derive("manifest"));
+    this.#chunks = derive("chunk");
   }
 
   /** The nonce is a MAC of the content: two contents get the same one as seldom as with random nonces. */
@@ -49,6 +51,11 @@ export class Sealing {
   /** Undefined if these bytes were sealed with another key, or as a file of another kind. */
   open(kind: string, sealed: Uint8Array): Uint8Array | undefined {
     return this.#world.aead.open(this.#key, sealed, utf8(kind));
+  }
+
+  /** Without the key, the name doesn't tell whether a chunk has some known content. */
+  chunkName(hash: string): string {
+    return toHex(this.#world.sha256(concatBytes([this.#chunks, utf8(hash)])));
   }
 
   sumOf(manifest: Uint8Array): string {

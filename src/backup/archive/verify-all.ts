@@ -55,7 +55,9 @@ export async function verifyCluster(
 function joined(parts: readonly Verified[]): Verified {
   const sum = (of: "backups" | "files" | "sizeBytes"): number => parts.reduce((all, part) => all + part[of], 0);
   const times = (of: "fromMs" | "toMs"): number[] => parts.flatMap((part) => part[of] ?? []).sort((a, b) => a - b);
+  const lackingObjects = Math.max(0, ...parts.map((part) => part.lackingObjects ?? 0));
   return {
+    ...(lackingObjects > 0 && { lackingObjects }),
     backups: sum("backups"),
     files: sum("files"),
     sizeBytes: sum("sizeBytes"),

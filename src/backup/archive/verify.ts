@@ -1,7 +1,8 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import { fromBase64 } from "../../kernel/bytes.ts";
+import { fromBase64, fromUtf8 } from "../../kernel/bytes.ts";
 import { type Archive, timeOfManifest } from "./archive.ts";
 import { type Chain, chainTo, firstWhole, gapsIn, lostTimesIn } from "./chain.ts";
+import { filesOf, heldBy } from "./chunk-files.ts";
 import { decodeControl, decodeLog, decodeRows } from "./contents.ts";
 import { inTurns } from "./in-turns.ts";
 import type { BackupFile, StoredManifest } from "./manifest.ts";
@@ -17,6 +18,8 @@ export interface Verified {
   /** Times between these two that can't be restored, because a node's log was cut before a backup had read it. */
   readonly lost: readonly { readonly fromMs: number; readonly toMs: number }[];
   readonly findings: readonly Finding[];
+  /** Objects whose chunks no node gave to the newest backup. Absent if there are none. */
+  readonly lackingObjects?: number;
 }
 
 /** Makes the data that a chain describes, and returns the digest of each partition, in hex. */
@@ -36,7 +39,7 @@ export async function verifyArchive(archive: Archive, digestsOf: DigestsOf | nul
 async function look(archive: Archive, digestsOf: DigestsOf | null): Promise<Verified> {
   const { manifests, damaged } = await readAll(archive);
   const findings = [...damaged, ...missingBackups(archive, manifests, damaged)];
-  const files = new Map(manifests.flatMap((one) => one.files.map((file) => [archive.pathOf(file), file])));
+  const files = new Map(manifests.flatMap((one) => filesOf(one).map((file) => [archive.pathOf(file), file])));
   findings.push(...(await wrongSizes(archive, files)));
   if (digestsOf) findings.push(...(await damagedFiles(archive, files, new Set(findings.map(({ file }) => file)))));
   const whole = firstWhole(manifests);
@@ -44,15 +47,46 @@ async function look(archive: Archive, digestsOf: DigestsOf | null): Promise<Veri
   if (findings.length === 0) findings.push(...gapsFrom(manifests, whole));
   if (findings.length === 0 && digestsOf && manifests.length > 0)
     findings.push(...(await otherData(archive, manifests, digestsOf)));
+  const sound = [...files].flatMap(([path, one]) => (findings.some(({ file }) => file === path) ? [] : [one]));
+  const chunks = await lookAtChunks(archive, sound, digestsOf !== null);
+  const lackingObjects = manifests.at(-1)?.chunks?.lacking ?? 0;
   return {
     backups: manifests.length,
-    files: files.size,
-    sizeBytes: [...files.values()].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+    files: files.size + chunks.files,
+    sizeBytes: [...files.values()].reduce((sum, { sizeBytes }) => sum + sizeBytes, chunks.sizeBytes),
     fromMs: manifests[whole]?.atMs ?? null,
     toMs: manifests.at(-1)?.atMs ?? null,
     lost: lostTimesIn(manifests).filter(({ fromMs }) => fromMs >= (manifests[whole]?.atMs ?? 0)),
-    findings,
+    findings: [...findings, ...chunks.findings],
+    ...(lackingObjects > 0 && { lackingObjects }),
   };
+}
+
+/** Checks the chunks that the lists among these files name. */
+async function lookAtChunks(
+  archive: Archive,
+  files: readonly BackupFile[],
+  isDeep: boolean,
+): Promise<Pick<Verified, "files" | "sizeBytes" | "findings">> {
+  const findings: Finding[] = [];
+  const missing = await heldBy(archive, files).catch((error: unknown) => {
+    findings.push(findingOf(error, null));
+    return new Set<string>();
+  });
+  const [count, there] = [missing.size, [] as string[]];
+  let sizeBytes = 0;
+  for await (const file of count > 0 ? archive.chunks() : [])
+    if (missing.delete(file.name)) {
+      there.push(file.name);
+      sizeBytes += file.sizeBytes;
+    }
+  for (const file of missing) findings.push({ kind: "missing", file, detail: `${file} is missing` });
+  await inTurns(isDeep ? there : [], async (path) => {
+    await archive
+      .getChunk(path.slice(path.lastIndexOf("/") + 1))
+      .catch((error) => findings.push(findingOf(error, path)));
+  });
+  return { files: count, sizeBytes, findings };
 }
 
 /** Manifests that later ones go on from. Retention removes the oldest ones, up to one with all rows. */
@@ -90,7 +124,7 @@ async function wrongSizes(archive: Archive, files: ReadonlyMap<string, BackupFil
   });
 }
 
-const DECODERS = { rows: decodeRows, log: decodeLog, control: decodeControl };
+const DECODERS = { rows: decodeRows, log: decodeLog, control: decodeControl, held: fromUtf8, wanted: fromUtf8 };
 
 async function damagedFiles(
   archive: Archive,

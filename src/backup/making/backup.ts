@@ -12,6 +12,7 @@ import { type Control, encodeControl } from "../archive/contents.ts";
 import type { BackedUpPartition, BackupFile, Manifest, StoredManifest } from "../archive/manifest.ts";
 import { isFullDue } from "../archive/retention.ts";
 import { FileWriter } from "./files.ts";
+import { type ObjectParts, ObjectWriter } from "./objects.ts";
 import { Pace } from "./pace.ts";
 
 /** How many bytes are read at a time. More: clients wait longer; less: more reads. */
@@ -50,6 +51,8 @@ export interface BackupOptions {
   readonly before: StoredManifest | null;
   readonly circumstances: () => Circumstances;
   readonly control: () => NamedControl;
+  /** Absent for a shard, which has no objects. */
+  readonly objects?: ObjectParts;
   readonly progress: Progress;
   /** True once the node stops. */
   readonly isOver: () => boolean;
@@ -67,7 +70,8 @@ interface Part {
 class LogCut extends Error {}
 
 /** Makes a backup: the rows of partitions that the log can't continue, then the log of all partitions up to one commit of this node. So
- *  the backup has atomic batches whole. Resolves when the manifest is stored: without it there is no backup. */
+ *  the backup has atomic batches whole. Then come the chunks of objects. Resolves when the manifest is stored: without it there is no
+ *  backup. */
 export async function makeBackup(options: BackupOptions): Promise<StoredManifest> {
   for (let triesLeft = TRIES - 1; ; triesLeft--)
     try {
@@ -86,11 +90,14 @@ class Backup {
   readonly #o: BackupOptions;
   readonly #pace: Pace;
   readonly #files: FileWriter;
+  readonly #objects: ObjectWriter | undefined;
+  #chunkBytes = 0;
 
   constructor(options: BackupOptions) {
     this.#o = options;
     this.#pace = new Pace(options.world);
     this.#files = new FileWriter(options.archive, options.layout);
+    this.#objects = options.objects && new ObjectWriter(options.objects, options.archive, options.before?.chunks);
     Object.assign(options.progress, { rows: 0, entries: 0, partitionsDone: 0, storedBytes: 0 });
   }
 
@@ -111,6 +118,15 @@ class Backup {
       progress.partitionsDone += 1;
     }
     const files = [...(await this.#files.end()), control];
+    const chunks = await this.#objects?.end({
+      isFull: parts.every(({ rowsAt }) => rowsAt !== null),
+      nowMs: atMs,
+      step: (body, storedBytes) => {
+        this.#chunkBytes += storedBytes;
+        return this.#step([{ body }]);
+      },
+    });
+    if (chunks?.lacking) world.log.warn("backup.lacks-objects", { objects: chunks.lacking });
     const manifest: Manifest = {
       ...this.#o.circumstances(),
       format: 1,
@@ -122,6 +138,7 @@ class Backup {
       layout: this.#o.layout,
       partitions: parts.map((part) => told(part, present(now[part.id], "all partitions are there"))),
       files,
+      chunks,
     };
     await this.#step([]);
     // Read again: only what can be read is a backup.
@@ -184,6 +201,7 @@ class Backup {
       const rows = await copy.next(READ_BYTES);
       if (rows.length === 0) break;
       for (const id of await this.#files.addRows(rows, vectorOf)) empty.delete(id);
+      this.#objects?.addRows(rows);
       this.#o.progress.rows += rows.length;
       await this.#step(rows);
     }
@@ -203,6 +221,7 @@ class Backup {
         if (first > have + 1) throw new LogCut();
         if (first > to) break;
         await this.#files.addEntry({ partition, atMs: writtenMsOf(body), body });
+        this.#objects?.addEntry(body);
         this.#o.progress.entries += 1;
         have = last;
       }
@@ -212,7 +231,7 @@ class Backup {
 
   /** Lets clients go first, and ends the backup if the node stops. */
   async #step(read: readonly { readonly body: Uint8Array }[]): Promise<void> {
-    this.#o.progress.storedBytes = this.#files.files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    this.#o.progress.storedBytes = this.#files.files.reduce((sum, { sizeBytes }) => sum + sizeBytes, this.#chunkBytes);
     await this.#pace.after(read.reduce((sum, { body }) => sum + body.length, 0));
     if (this.#o.isOver()) throw new Unavailable("stopping", "this node is shutting down");
   }

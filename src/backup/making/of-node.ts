@@ -4,6 +4,7 @@ import type { Closer } from "../../storage/closing.ts";
 import type { World } from "../../world/world.ts";
 import { askHolders } from "./asking-holders.ts";
 import { Backups, type BackupsView } from "./backups.ts";
+import type { ObjectParts } from "./objects.ts";
 import { onOtherText, optionsOf, type ReplicaParts } from "./of-replica.ts";
 import { ShardBackups } from "./of-shards.ts";
 import type { BackupRun } from "./runs.ts";
@@ -11,6 +12,8 @@ import type { BackupRun } from "./runs.ts";
 export interface NodeParts extends Omit<ReplicaParts, "world"> {
   readonly world: World;
   readonly placement: Placement;
+  readonly chunks: ObjectParts["chunks"];
+  readonly bucketKeys: ReplicaParts["bucketKeys"] & ObjectParts["bucketKeys"];
 }
 
 /** Lets a node make backups. Null in a World without places for them. */
@@ -29,7 +32,7 @@ export class NodeBackups {
 
   constructor(parts: ReplicaParts & NodeParts, closers: Closer[]) {
     this.#parts = parts;
-    this.#everywhere = new Backups(optionsOf(parts));
+    this.#everywhere = new Backups({ ...optionsOf(parts), objects: parts });
     closers.push(() => this.#everywhere.stop());
     this.#everywhere.start();
     // Moments between two backups that differ in this can't be restored, so the second one comes at once.

@@ -8,6 +8,7 @@ import { Archive, type ShardName, timeOfManifest } from "../archive/archive.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
 import { parseBackupKey } from "../archive/sealing.ts";
 import { type Circumstances, makeBackup, type NamedControl, type Progress } from "./backup.ts";
+import type { ObjectParts } from "./objects.ts";
 import { lastOf } from "./schedule.ts";
 
 const KEY_FILE_BYTES_MAX = 1_024;
@@ -59,6 +60,7 @@ export interface RunOptions {
   readonly data: StoredData;
   readonly circumstances: () => Circumstances;
   readonly control: () => NamedControl;
+  readonly objects?: ObjectParts;
 }
 
 /** Makes backups of one replica of this node, one at a time. */

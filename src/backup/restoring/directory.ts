@@ -8,6 +8,7 @@ import { type BoundedCounter, countersWithBounds, reopen } from "./counters.ts";
 import { type MadeData, makeData, type Place, type Wishes } from "./data.ts";
 import { foundWith } from "./founding.ts";
 import { type ClusterPlan, withHomesOf } from "./homes.ts";
+import { type ObjectRecord, objectsIn } from "./objects.ts";
 import type { Plan } from "./plan.ts";
 import type { ShardPlan } from "./survey.ts";
 
@@ -29,6 +30,8 @@ export interface RestoredDirectory extends Omit<MadeData<unknown>, "result"> {
   /** Why parts of the configuration were refused. */
   readonly refused: readonly string[];
   readonly shards: readonly RestoredShard[];
+  /** The records that name chunks. The directory has none of these chunks yet. */
+  readonly objects: readonly ObjectRecord[];
 }
 
 /** Makes a data directory from backups: that of the first node of a new cluster. The caller writes `cluster.json`.
@@ -39,11 +42,13 @@ export async function makeDirectory(
   { withTokens = false, reopens = false, ...wishes }: DirectoryOptions = {},
 ): Promise<RestoredDirectory> {
   let vectors: readonly VersionVector[] = [];
+  let objects: readonly ObjectRecord[] = [];
   const { result, ...made } = await makeData(plan, place, {
     ...wishes,
     finally: async (replica) => {
       if ("shards" in plan) await removeCopies(replica, plan);
       const counters = await countersOf(replica, reopens);
+      if (plan.hasChunks) objects = await objectsIn(replica, place.world);
       vectors = replica.written();
       return counters;
     },
@@ -60,7 +65,7 @@ export async function makeDirectory(
   });
   const sum = (of: "records" | "waiting"): number => shards.reduce((all, shard) => all + shard[of], made[of]);
   const counters = [...(result ?? []), ...shards.flatMap((shard) => shard.counters)];
-  return { ...made, records: sum("records"), waiting: sum("waiting"), counters, refused, shards };
+  return { ...made, records: sum("records"), waiting: sum("waiting"), counters, refused, shards, objects };
 }
 
 /** Makes the folder of one shard in a data directory. */

@@ -6,11 +6,9 @@ import { readableOf } from "../../replication/sealing/bodies.ts";
 import type { Archive } from "../archive/archive.ts";
 import { decodeLog, encodeLog, type LoggedEntry } from "../archive/contents.ts";
 import { lackingText } from "../archive/shards.ts";
+import { type Ask, type ObjectRecord, offerChunks } from "./objects.ts";
 import { type Receiver, replay } from "./replaying.ts";
 import { Survey } from "./survey.ts";
-
-/** Sends a request to a node of the living cluster. Rejects if the node refuses it. */
-export type Ask = (method: string, path: string, body?: Uint8Array) => Promise<Response>;
 
 export interface Offered {
   /** Changes that only the backups had. */
@@ -19,6 +17,8 @@ export interface Offered {
   readonly waiting: number;
   /** Why shards were left out. Absent without homes. */
   readonly leftOut?: readonly string[];
+  /** Objects whose chunks neither the cluster nor the archive has. Absent if no backup has chunks. */
+  readonly lacking?: readonly ObjectRecord[];
 }
 
 /** Gives a living cluster all changes that it lacks and that the log in the backups has. A shard that takes none holds up no other. */
@@ -28,7 +28,9 @@ export async function offer(archive: Archive, ask: Ask): Promise<Offered> {
     offerOne(survey.archiveOf(shard), receiverOf(shard, survey.newest.cluster.saltProof, ask));
   let { taken, waiting } = await offerTo(EVERYWHERE);
   const shards = allShards(survey.newest);
-  if (shards.length === 0) return { taken, waiting };
+  const hasChunks = (await survey.archiveOf(EVERYWHERE).manifests()).some(({ chunks }) => chunks);
+  const objects = hasChunks && { lacking: await offerChunks(archive, ask) };
+  if (shards.length === 0) return { taken, waiting, ...objects };
   const missing = survey.lacking(shards);
   const leftOut = missing.length === 0 ? [] : [lackingText(missing)];
   for (const shard of shards.filter((one) => !missing.includes(one)))
@@ -39,7 +41,7 @@ export async function offer(archive: Archive, ask: Ask): Promise<Offered> {
       if (!(error instanceof Error)) throw error;
       leftOut.push(`shard ${shard.name}: ${error.message}`);
     }
-  return { taken, waiting, leftOut };
+  return { taken, waiting, leftOut, ...objects };
 }
 
 function receiverOf({ number }: Shard, proof: string, ask: Ask): Receiver {

@@ -8,9 +8,13 @@ import type { Archive } from "../archive/archive.ts";
 import { type Chain, chainFor } from "../archive/chain.ts";
 import { decodeControl } from "../archive/contents.ts";
 
+export type Source = Pick<Archive, "get" | "getChunk" | "chunkName">;
+
 /** What a restore reads, found before anything is written. */
 export interface Plan {
-  readonly archive: Pick<Archive, "get">;
+  readonly archive: Source;
+  /** True if some backup has chunks of objects. */
+  readonly hasChunks?: boolean;
   readonly chain: Chain;
   /** Entries that were written later are left out; Infinity: none. */
   readonly atMs: number;
@@ -29,18 +33,15 @@ export interface Plan {
 export type DatedPlan = Plan & { readonly newestMs: number };
 
 /** Throws InputError if these backups can't be restored as of that time. @param atMs Infinity: with everything that is in the backups */
-export async function planRestore(archive: Pick<Archive, "get" | "manifests">, atMs: number): Promise<DatedPlan> {
+export async function planRestore(archive: Source & Pick<Archive, "manifests">, atMs: number): Promise<DatedPlan> {
   const manifests = await archive.manifests();
   const plan = await planOf(archive, chainFor(manifests, atMs), atMs);
-  return { ...plan, newestMs: present(manifests.at(-1), "a chain is of backups").atMs };
+  const hasChunks = manifests.some(({ chunks }) => chunks);
+  return { ...plan, hasChunks, newestMs: present(manifests.at(-1), "a chain is of backups").atMs };
 }
 
 /** Like `planRestore`, for files that are known already. */
-export async function planOf(
-  archive: Pick<Archive, "get">,
-  chain: Chain,
-  atMs = Number.POSITIVE_INFINITY,
-): Promise<Plan> {
+export async function planOf(archive: Source, chain: Chain, atMs = Number.POSITIVE_INFINITY): Promise<Plan> {
   const then = decodeControl(await archive.get(chain.control));
   const now = decodeControl(await archive.get(chain.newestControl));
   const [state, newest] = [stateIn(then.state), stateIn(now.state)];

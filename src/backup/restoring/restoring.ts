@@ -16,7 +16,8 @@ import {
   type RestoredShard,
 } from "./directory.ts";
 import { type Choice, type ClusterPlan, planCluster, planShards } from "./homes.ts";
-import { type Ask, type Offered, offer } from "./offering.ts";
+import { type Ask, bringChunks, nodeAt, type ObjectRecord } from "./objects.ts";
+import { type Offered, offer } from "./offering.ts";
 import { type Plan, planOf } from "./plan.ts";
 import { type StartNode, startPrivately } from "./private-node.ts";
 import { type ShardPlan, Survey } from "./survey.ts";
@@ -31,6 +32,8 @@ export interface Scope {
 export interface Past {
   /** Nodes whose clocks were marked as suspect when they wrote to the bucket: the times of these writes may be wrong. */
   readonly suspects: readonly string[];
+  /** Those of these records that name chunks. */
+  readonly objects: readonly ObjectRecord[];
   /** Returns the lines of an export of these records, in the order of their keys. */
   lines(): AsyncGenerator<string>;
   stop(): Promise<void>;
@@ -65,8 +68,20 @@ export class Restoring {
     return makeShard(plan, { config, world: this.#world }, reopens);
   }
 
-  directory(plan: ClusterPlan, config: Config, options: DirectoryOptions): Promise<RestoredDirectory> {
-    return makeDirectory(plan, { config, world: this.#world }, options);
+  /** `lacking` has the objects of which the archive has a chunk missing or damaged. They hold up nothing else. */
+  async directory(
+    plan: ClusterPlan,
+    config: Config,
+    options: DirectoryOptions,
+  ): Promise<RestoredDirectory & { readonly lacking: readonly ObjectRecord[] }> {
+    const made = await makeDirectory(plan, { config, world: this.#world }, options);
+    const blobs = this.#world.disk.openBlobs(config.node.dataDir);
+    return { ...made, lacking: await bringChunks(plan.archive, made.objects, blobs) };
+  }
+
+  /** Gives the living cluster the chunks of these records, before they are written. Returns those that would lack some. */
+  chunks(archive: Archive, objects: readonly ObjectRecord[], ask: Ask): Promise<ObjectRecord[]> {
+    return bringChunks(archive, objects, nodeAt(ask));
   }
 
   offer(archive: Archive, ask: Ask): Promise<Offered> {
@@ -92,10 +107,11 @@ export class Restoring {
       const entry = decodeEntry(body);
       if (entry.bucket === bucket && entry.stamp.suspect) suspects.add(nodeOfActor(entry.actor));
     };
-    await makeDirectory(onlyKeyOf(plan, bucket), { config, world }, { only: { bucket, prefix }, onEntry });
+    const made = await makeDirectory(onlyKeyOf(plan, bucket), { config, world }, { only: { bucket, prefix }, onEntry });
     const node = await startPrivately(config, world, this.#start);
     return {
       suspects: [...suspects].sort(),
+      objects: made.objects.filter((one) => one.bucket === bucket && one.key.startsWith(prefix)),
       lines: () => linesOf(node.ask(`/v1/export?${new URLSearchParams({ bucket, prefix })}`)),
       stop: () => node.stop(),
     };
@@ -122,9 +138,9 @@ function onlyKeyOf(plan: Plan, bucket: string): Plan {
   const own = [...plan.newest.bucketKeys].filter(([name]) => name === bucket);
   const keys = JSON.parse(plan.bucketKeys ?? "[]") as readonly { readonly bucket: string }[];
   const known = keys.map((key) => (key.bucket === bucket ? key : { ...key, wrapped: null }));
-  const { archive, chain, atMs, salt, state } = plan;
+  const { archive, chain, atMs, salt, state, hasChunks = false } = plan;
   return {
-    ...{ archive, chain, atMs, salt, state },
+    ...{ archive, chain, atMs, salt, state, hasChunks },
     // The node that shows the records has them in its own store, also those of a shard.
     layout: { ...plan.layout, leafBits: LAYOUT.leafBits },
     newest: { ...plan.newest, bucketKeys: new Map(own) },

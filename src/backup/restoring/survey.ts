@@ -11,7 +11,7 @@ import { inTurns } from "../archive/in-turns.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
 import { newestConfigured } from "../archive/newest.ts";
 import { isNewer, lackingText } from "../archive/shards.ts";
-import { type DatedPlan, planRestore, stateIn } from "./plan.ts";
+import { type DatedPlan, planRestore, type Source, stateIn } from "./plan.ts";
 
 /** What a restore reads for one replica. */
 export interface ShardPlan extends DatedPlan {
@@ -92,9 +92,15 @@ export class Survey {
     return shards.filter(({ number }) => !there.has(number));
   }
 
-  archiveOf(shard: Shard): Pick<Archive, "get" | "manifests"> {
+  archiveOf(shard: Shard): Source & Pick<Archive, "manifests"> {
     if (shard.number !== EVERYWHERE.number) return this.#archive.ofShard(shard);
-    return { get: (file) => this.#archive.get(file), manifests: async () => [...this.#manifests] };
+    const archive = this.#archive;
+    return {
+      get: (file) => archive.get(file),
+      getChunk: (name) => archive.getChunk(name),
+      chunkName: (hash) => archive.chunkName(hash),
+      manifests: async () => [...this.#manifests],
+    };
   }
 
   /** The plans for the replicas in which the bucket lived. Throws InputError unless they have all its records of that time. */

@@ -72,6 +72,11 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
     description: "For a bucket in a home: lists the keys of the shards that answer, and names the others in `missing`.",
   }),
   prefix: z.string().openapi({ description: "Only keys that begin with this text." }),
+  chunk: z.string().openapi({
+    description:
+      "The body is the chunk of an object with this SHA-256. With an empty body, the node looks for the chunk.",
+  }),
+  wantedAfter: z.string().openapi({ description: "Lists records after this `bucket/key` that lack chunks." }),
   proof: z.string().openapi({
     description:
       "`saltProof` in the configuration of the cluster that the changes belong to. Another cluster refuses them.",

@@ -61,5 +61,10 @@ export const offered = z
       .array(z.string())
       .optional()
       .openapi({ description: "with `shard`: the vector of each partition, in base64" }),
+    isHeld: z.boolean().optional().openapi({ description: "with `chunk`: whether the node has it now" }),
+    wanted: z
+      .array(z.object({ bucket: z.string(), key: z.string(), bodies: z.array(z.unknown()) }))
+      .optional()
+      .openapi({ description: "with `wantedAfter`: the next records whose chunks the node may lack" }),
   })
   .openapi("Offered");

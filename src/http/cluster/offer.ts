@@ -9,11 +9,22 @@ import { ProblemError } from "../call/problem.ts";
 export const OFFER_TYPE = "application/octet-stream";
 
 /** `POST /cluster/offer`: takes log entries from a backup of this cluster in the same way as those of other nodes. So what was deleted or
- *  changed since then stays so. With `shard`, the entries are for the shard with that number, and the answer has its vectors. */
+ *  changed since then stays so. With `shard`, the entries are for the shard with that number, and the answer has its vectors. With
+ *  `chunk` or `wantedAfter`, the call is about the chunks of objects instead. */
 export async function takeOffer(api: Api, call: Call): Promise<Response> {
   const query = parseQuery(call.search);
-  checkParameters(query, ["proof", "shard"]);
+  checkParameters(query, ["proof", "shard", "chunk", "wantedAfter"]);
   checkType(call, [OFFER_TYPE]);
+  const limit = { bytes: api.config.limits.bodyBytes, slug: "body-too-large", setting: "limits.body_bytes" } as const;
+  const [chunk, after] = [query.get("chunk"), query.get("wantedAfter")];
+  // A chunk is named by its content, so it needs no proof: a bucket may be restored into another cluster.
+  if (api.chunks && (chunk ?? after) !== undefined) {
+    api.replica.owners.mustServe();
+    api.chunks.begin();
+    const { returning } = api.chunks;
+    if (chunk === undefined) return jsonResponse(api, call, { gaps: [], wanted: await returning.wanted(after ?? "") });
+    return jsonResponse(api, call, { gaps: [], isHeld: await returning.take(chunk, await readBody(call, limit)) });
+  }
   const { id, name, saltProof } = stateOf(api).cluster;
   if (query.get("proof") !== saltProof)
     throw new ProblemError("wrong-cluster", `these changes are of another cluster, not of ${name} (${id})`, {
@@ -23,8 +34,7 @@ export async function takeOffer(api: Api, call: Call): Promise<Response> {
   if (shard !== undefined && shard !== String(api.shard.number))
     throw new ProblemError("no-such-home", `no home of ${name} has a shard with the number ${shard}`, { status: 404 });
   api.replica.owners.mustServe();
-  const bytes = api.config.limits.bodyBytes;
-  const body = await readBody(call, { bytes, slug: "body-too-large", setting: "limits.body_bytes" });
+  const body = await readBody(call, limit);
   const entries = decodeLog(body).map((entry) => api.bucketKeys.openEntry(entry.body));
   if (entries.length > 0) noteAct(api, call, "offer", { entries: entries.length });
   const { gaps } = await api.replica.receive(entries);

@@ -1,11 +1,11 @@
 import { InputError, present } from "../../kernel/assert.ts";
-import type { Store } from "../../storage/store.ts";
+import type { Store, StoredRow } from "../../storage/store.ts";
 import { StoreFailedError } from "../../storage/store.ts";
 import type { World } from "../../world/world.ts";
 import type { Replica } from "../replica.ts";
 import { isPassing } from "../terms/passing.ts";
 import { Unavailable } from "../terms/unavailable.ts";
-import { isSealed, kindOfEntry, open } from "./bodies.ts";
+import { isSealed, kindOfEntry, kindOfRow, open } from "./bodies.ts";
 import { type Among, KeyQuestions, type KeyState, type KeyStateOf } from "./key-questions.ts";
 import { Keyring } from "./keyring.ts";
 import { hasOldValues, type OldValues, sealOldRows } from "./old-values.ts";
@@ -79,6 +79,14 @@ export class BucketKeys {
     const opened = open(this.#keyring, kind, body);
     if (opened) return opened;
     throw noKey(kind.bucket, "a change in the backup can't be opened without the right one");
+  }
+
+  /** Like `openEntry`, for the body of a row. */
+  openRow(row: StoredRow): Uint8Array {
+    const kind = isSealed(row.body) && kindOfRow(row);
+    const opened = kind ? open(this.#keyring, kind, row.body) : row.body;
+    if (opened) return opened;
+    throw noKey(row.bucket, "a record can't be opened without the right one");
   }
 
   serve(replica: Host, plane: Agreement): void {

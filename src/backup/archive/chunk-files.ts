@@ -1,0 +1,54 @@
+import { fromUtf8, utf8 } from "../../kernel/bytes.ts";
+import type { Archive } from "./archive.ts";
+import { inTurns } from "./in-turns.ts";
+import type { BackupFile, Manifest } from "./manifest.ts";
+
+// Which chunks of objects the backups need (docs/backup.md, Format).
+
+const DAY_MS = 86_400_000;
+/** A chunk that no backup lists stays so long after it was stored: its backup may be under way. */
+export const CHUNK_STAYS_MS: number = 7 * DAY_MS;
+/** A backup relies on a chunk that is younger than this, so it goes on where an interrupted one has ended. The backup then has the
+ *  difference to `CHUNK_STAYS_MS` to store its manifest. */
+export const CHUNK_YOUNG_MS: number = 3 * DAY_MS;
+/** The size from which on a list goes on in another file. */
+const LIST_CHARS = 4 * 2 ** 20;
+
+/** All files of a backup but its chunks. */
+export function filesOf({ files, chunks }: Manifest): readonly BackupFile[] {
+  return chunks ? [...files, ...chunks.files] : files;
+}
+
+export async function putLines(
+  archive: Archive,
+  kind: "held" | "wanted",
+  lines: Iterable<string>,
+): Promise<BackupFile[]> {
+  const texts = [""];
+  for (const line of lines) {
+    if ((texts.at(-1) as string).length >= LIST_CHARS) texts.push("");
+    texts[texts.length - 1] += `${line}\n`;
+  }
+  return inTurns(texts.filter(Boolean), (text) => archive.put(kind, utf8(text)));
+}
+
+/** Calls `take` with each line of the lists of one kind. Many backups name the same list, which is read once. */
+export async function eachLine(
+  archive: Archive,
+  kind: "held" | "wanted",
+  files: readonly BackupFile[],
+  take: (line: string) => void,
+): Promise<void> {
+  const lists = new Map(files.filter((file) => file.kind === kind).map((file) => [file.name, file]));
+  await inTurns([...lists.values()], async (file) => {
+    const lines = fromUtf8(await archive.get(file)).split("\n");
+    for (const line of lines.slice(0, -1)) take(line);
+  });
+}
+
+/** The paths of the chunks that these lists name. */
+export async function heldBy(archive: Archive, files: readonly BackupFile[]): Promise<Set<string>> {
+  const paths = new Set<string>();
+  await eachLine(archive, "held", files, (name) => paths.add(archive.pathOfChunk(name)));
+  return paths;
+}

@@ -1,0 +1,84 @@
+import { type Body, piecesIn, unpackPieces } from "../../chunks/body.ts";
+import { survey } from "../../chunks/survey.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
+import type { Replica } from "../../replication/replica.ts";
+import type { World } from "../../world/world.ts";
+import { inTurns } from "../archive/in-turns.ts";
+import type { Source } from "./plan.ts";
+
+/** Sends a request to a node of the living cluster. Rejects if the node refuses it. */
+export type Ask = (method: string, path: string, body?: Uint8Array) => Promise<Response>;
+
+/** A record that names chunks. */
+export interface ObjectRecord {
+  readonly bucket: string;
+  readonly key: string;
+  readonly bodies: readonly Body[];
+}
+
+/** Where restored chunks go. */
+export interface ChunkPlace {
+  has(name: string): Promise<boolean>;
+  put(name: string, bytes: Uint8Array): Promise<unknown>;
+}
+
+export async function objectsIn(replica: Replica, world: World): Promise<ObjectRecord[]> {
+  const objects: ObjectRecord[] = [];
+  for await (const { key, bodies } of survey({ replica, world, isStopped: () => false }))
+    objects.push({ ...key, bodies });
+  return objects;
+}
+
+/** Gives a place the chunks of these records that it lacks. Returns the records of which the archive has a chunk missing or damaged. */
+export async function bringChunks(
+  archive: Source,
+  objects: readonly ObjectRecord[],
+  to: ChunkPlace,
+): Promise<ObjectRecord[]> {
+  const read = (name: string): Promise<Uint8Array | null> =>
+    archive.getChunk(archive.chunkName(name)).catch((error: unknown) => {
+      if (error instanceof InputError) return null;
+      throw error;
+    });
+  const bring = async (name: string): Promise<boolean> => {
+    if (await to.has(name)) return true;
+    const bytes = await read(name);
+    if (bytes) await to.put(name, bytes);
+    return bytes !== null;
+  };
+  const isWhole = async (body: Body): Promise<boolean> => {
+    const names = piecesIn(body).map(({ name }) => name);
+    const lists = body.isListed ? await inTurns(names, read) : [];
+    if (!lists.every((list) => list !== null)) return false;
+    const listed = unpackPieces(concatBytes(lists)).map(({ name }) => name);
+    return !(await inTurns([...new Set([...names, ...listed])], bring)).includes(false);
+  };
+  const lacking = await inTurns(objects, async (object) => {
+    let isLacking = false;
+    for (const body of object.bodies) if (!(await isWhole(body))) isLacking = true;
+    return isLacking ? [object] : [];
+  });
+  return lacking.flat();
+}
+
+/** A node of the living cluster. It keeps these chunks until the records that name them have come. */
+export function nodeAt(ask: Ask): ChunkPlace {
+  const put = async (name: string, bytes: Uint8Array): Promise<boolean> =>
+    ((await (await ask("POST", `/cluster/offer?chunk=${name}`, bytes)).json()) as { isHeld: boolean }).isHeld;
+  return { has: (name) => put(name, EMPTY_BYTES), put };
+}
+
+/** Gives the living cluster the chunks that its records name and that the asked node lacks. A lost node may have sent a record, and not
+ *  its chunks. Returns the records that still lack some. */
+export async function offerChunks(archive: Source, ask: Ask): Promise<ObjectRecord[]> {
+  const lacking: ObjectRecord[] = [];
+  for (let after = ""; ; ) {
+    const answer = await ask("POST", `/cluster/offer?${new URLSearchParams({ wantedAfter: after })}`, EMPTY_BYTES);
+    const { wanted } = (await answer.json()) as { readonly wanted: readonly ObjectRecord[] };
+    const last = wanted.at(-1);
+    if (!last) return lacking;
+    lacking.push(...(await bringChunks(archive, wanted, nodeAt(ask))));
+    after = `${last.bucket}/${last.key}`;
+  }
+}

@@ -1,0 +1,67 @@
+import { InputError } from "../kernel/assert.ts";
+import type { ReplicaApi } from "../replication/api.ts";
+import { BLOB_NAME } from "../storage/blobs/blob-store.ts";
+import type { Timer, World } from "../world/world.ts";
+import { type Body, bodiesIn } from "./body.ts";
+import type { Gatherer } from "./gatherer.ts";
+import type { Pins, Shelf } from "./shelf.ts";
+import { ChunkMissing, type Supply } from "./supply.ts";
+
+/** A restore sends all chunks first, and then the records. Its chunks stay pinned for so long after the last one. */
+const PINNED_MS = 3_600_000;
+const WANTED_AT_ONCE = 100;
+
+type Wanted = { bucket: string; key: string; bodies: Pick<Body, "size" | "pieces" | "isListed">[] };
+
+export interface ReturningParts {
+  readonly replica: Pick<ReplicaApi, "read">;
+  readonly world: Pick<World, "timers">;
+  readonly shelf: Shelf;
+  readonly supply: Supply;
+  readonly gatherer: Gatherer;
+}
+
+/** Takes chunks that come back from a backup. */
+export class Returning {
+  readonly #parts: ReturningParts;
+  #pinned: { readonly pins: Pins; readonly timer: Timer } | null = null;
+
+  constructor(parts: ReturningParts) {
+    this.#parts = parts;
+  }
+
+  /** True if this node holds the chunk now. Without bytes, it looks on its disk and asks the other nodes. Rejects with Unavailable. */
+  async take(name: string, bytes: Uint8Array): Promise<boolean> {
+    const { shelf, supply, world } = this.#parts;
+    if (bytes.length > 0 ? shelf.nameOf(bytes) !== name : !BLOB_NAME.test(name))
+      throw new InputError("bad-parameter", "`chunk` is the SHA-256 of the chunk's bytes, in hex");
+    this.#pinned?.timer.cancel();
+    const pins = this.#pinned?.pins ?? shelf.pins();
+    this.#pinned = { pins, timer: world.timers.after(PINNED_MS, () => this.stop()) };
+    try {
+      await (bytes.length > 0 ? shelf.put(pins, name, bytes) : supply.keep(pins, [name]));
+      return true;
+    } catch (error) {
+      if (error instanceof ChunkMissing) return false;
+      throw error;
+    }
+  }
+
+  /** Some records whose chunks may be missing here, in the order of `bucket/key`. The keys of encrypted objects are left out. */
+  wanted(after: string): Promise<Wanted[]> {
+    const { gatherer, replica } = this.#parts;
+    const next = [...gatherer.waiting].filter(([id]) => id > after).sort(([a], [b]) => (a < b ? -1 : 1));
+    return Promise.all(
+      next.slice(0, WANTED_AT_ONCE).map(async ([, { bucket, key }]) => {
+        const { row } = await replica.read({ bucket, key });
+        return { bucket, key, bodies: bodiesIn(row).map(({ size, pieces, isListed }) => ({ size, pieces, isListed })) };
+      }),
+    );
+  }
+
+  stop(): void {
+    this.#pinned?.timer.cancel();
+    this.#pinned?.pins.release();
+    this.#pinned = null;
+  }
+}
