@@ -19,6 +19,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(): Promise<Report> }>
   documents: () => import("./documents.ts"),
   homes: () => import("./homes.ts"),
   gateways: () => import("./gateways.ts"),
+  objects: () => import("./objects.ts"),
   large: () => import("./large.ts"),
 };
 

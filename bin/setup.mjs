@@ -25,6 +25,9 @@ import { compile, nodeHeaders, npmCommand, SQLITE_VERSION, unpackPrebuild } from
 const FOR_TESTS = [
   "@automerge/automerge-repo",
   "@automerge/automerge-repo-network-websocket",
+  "@aws-sdk/client-s3",
+  "@aws-sdk/lib-storage",
+  "@aws-sdk/s3-request-presigner",
   "@biomejs/biome",
   "@hocuspocus/provider",
   "aws4fetch",

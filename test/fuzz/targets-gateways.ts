@@ -2,13 +2,20 @@ import { packetBytesOf, withArmor } from "../../src/gateways/hkp/armor.ts";
 import { encodeCertificate } from "../../src/gateways/hkp/certificate.ts";
 import { listingOf } from "../../src/gateways/hkp/listing.ts";
 import { termsOf } from "../../src/gateways/hkp/search.ts";
+import { readForm } from "../../src/gateways/s3/form-data.ts";
+import { unframed } from "../../src/gateways/s3/framing.ts";
+import { requestOf } from "../../src/gateways/s3/request.ts";
+import { claimOf } from "../../src/gateways/s3/signature.ts";
+import { parseXml, xmlOf } from "../../src/gateways/s3/xml.ts";
 import { replyTo, type Zone } from "../../src/gateways/services/dns-names.ts";
 import { datagramBytesOf, encodeName, encodeReply, readQuestion } from "../../src/gateways/services/dns-wire.ts";
 import { type Instance, instanceIn, keyOf, opsToStore } from "../../src/gateways/services/instance.ts";
 import { registrationOf } from "../../src/gateways/services/registration.ts";
+import { cutTarget } from "../../src/http/call/call.ts";
 import { parseToStore } from "../../src/http/call/json.ts";
+import { ProblemError, problemOf } from "../../src/http/call/problem.ts";
 import { InputError } from "../../src/kernel/assert.ts";
-import { concatBytes, equalBytes, fromHex, utf8 } from "../../src/kernel/bytes.ts";
+import { concatBytes, equalBytes, fromHex, fromUtf8, toHex, utf8 } from "../../src/kernel/bytes.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import { Owner, VERSION_6 } from "../gateways/owner.ts";
 import { vetted } from "../gateways/vetted.ts";
@@ -90,6 +97,101 @@ async function parseQuestion(input: Uint8Array): Promise<boolean> {
   return question.fault === null;
 }
 
+function refused(error: unknown): null {
+  if (error instanceof InputError || error instanceof ProblemError) return null;
+  throw error;
+}
+
+const DOCUMENTS = [
+  '<?xml version="1.0"?><Delete xmlns="x"><Object><Key>a&amp;&#xD7FF;&#252;</Key></Object><Quiet/></Delete>',
+  "<s3:Delete><!-- a --><Object><Key><![CDATA[<&>]]></Key></Object></s3:Delete>",
+];
+
+function parseDocument(input: Uint8Array): boolean {
+  const keysIn = (text: string): string[] =>
+    parseXml(text, "Delete")
+      .all("Object")
+      .map((one) => one.textOf("Key") ?? "");
+  const keys = unlessRefused(() => keysIn(fromUtf8(input)));
+  if (!keys) return false;
+  const again = keysIn(fromUtf8(utf8(xmlOf("Delete", { Object: keys.map((Key) => ({ Key })) }))));
+  claim(JSON.stringify(again) === JSON.stringify(keys), "has keys that change in an answer");
+  return true;
+}
+
+async function* inSteps(input: Uint8Array, stepBytes: number): AsyncGenerator<Uint8Array> {
+  for (let at = 0; at < input.length; at += stepBytes) yield input.subarray(at, at + stepBytes);
+}
+
+/** A stream must give the same, wherever the network cuts it. */
+async function readsAlike(
+  input: Uint8Array,
+  read: (source: AsyncGenerator<Uint8Array>) => Promise<string>,
+): Promise<boolean> {
+  const whole = await read(inSteps(input, input.length)).catch(refused);
+  const cut = await read(inSteps(input, 7 + (input.length >> 6))).catch(refused);
+  claim(whole === cut, "depends on how it arrives");
+  return whole !== null;
+}
+
+async function hexOf(source: AsyncIterable<Uint8Array>): Promise<string> {
+  let hex = "";
+  for await (const bytes of source) hex += toHex(bytes);
+  return hex;
+}
+
+const FRAMED = [
+  "5\r\nhello\r\n0\r\nx-amz-checksum-crc32:NhCmhg==\r\n\r\n",
+  "2;chunk-signature=ab\r\n\r\n\r\na;chunk-signature=cd\r\n0123456789\r\n0;chunk-signature=ef\r\n\r\n",
+];
+
+function parseFramed(input: Uint8Array): Promise<boolean> {
+  return readsAlike(input, async (source) => {
+    const trailers = new Map<string, string>();
+    return (await hexOf(unframed(source, input.length % 2 === 0 ? null : () => {}, trailers))) + [...trailers].join();
+  });
+}
+
+const FORM = ['name="key"\r\n\r\nk', 'name="file"; filename="f"\r\n\r\n\r\n--a']
+  .map((part) => `--b\r\nContent-Disposition: form-data; ${part}\r\n`)
+  .join("")
+  .concat("--b--\r\n");
+
+function parseForm(input: Uint8Array): Promise<boolean> {
+  return readsAlike(input, async (source) => {
+    const { fields, fileName, file } = await readForm(source, "multipart/form-data; boundary=b");
+    return [...fields, fileName, await hexOf(file)].join();
+  });
+}
+
+/** A target, a date and an authorization, each in a line. */
+const CREDENTIAL = "Credential=id/20300101/eu/s3/aws4_request";
+const SIGNED = [
+  `/box/a%20b?uploads\n20300101T000000Z\nAWS4-HMAC-SHA256 ${CREDENTIAL}, SignedHeaders=host;x-amz-date, Signature=00`,
+  `/box/k?X-Amz-${CREDENTIAL}&X-Amz-Date=20300101T000000Z&X-Amz-Expires=60&X-Amz-SignedHeaders=host&X-Amz-Signature=00`,
+  "/box?acl\nTue, 01 Jan 2030 00:00:00 GMT\nAWS id:AAAA",
+  "/box/k?AWSAccessKeyId=id&Expires=1900000000&Signature=AAAA&x-amz-meta-a=%C3%BC",
+];
+
+/** No input has the secret, so the best that one can reach is a wrong signature. */
+function parseSigned(input: Uint8Array): boolean {
+  const [target = "", date, authorization] = Buffer.from(input).toString("latin1").split("\n");
+  const headers = new Map(
+    Object.entries({ "x-amz-date": date, authorization }).filter(([, value]) => value !== undefined),
+  );
+  const call = { method: "GET", authority: "host", source: { headers }, ...cutTarget(target, 0, target.length) };
+  try {
+    const claimed = claimOf(cryptography, requestOf(call as never));
+    claimed?.checkTime(Date.UTC(2030, 0));
+    claimed?.verify("secret");
+    claim(claimed === null, "passes for signed");
+    return false;
+  } catch (error) {
+    refused(error);
+    return problemOf(error)?.problem.type === "SignatureDoesNotMatch";
+  }
+}
+
 export const GATEWAY_TARGETS: readonly Target[] = [
   { name: "openpgp-certificate", seeds: certificates, parse: parseCertificate, isAsync: true, inputsInTest: 1_000 },
   {
@@ -98,4 +200,8 @@ export const GATEWAY_TARGETS: readonly Target[] = [
     parse: parseRegistration,
   },
   { name: "dns-question", seeds: () => QUESTIONS, parse: parseQuestion, isAsync: true },
+  { name: "s3-xml", seeds: () => DOCUMENTS.map(utf8), parse: parseDocument, inputsInTest: 1_000 },
+  { name: "s3-framing", seeds: () => FRAMED.map(utf8), parse: parseFramed, isAsync: true, inputsInTest: 500 },
+  { name: "s3-form", seeds: () => [utf8(FORM)], parse: parseForm, isAsync: true, inputsInTest: 500 },
+  { name: "s3-signature", seeds: () => SIGNED.map(utf8), parse: parseSigned, inputsInTest: 500 },
 ];

@@ -9,6 +9,7 @@ import { admit } from "./callers.ts";
 import { handlerOf, nameOfCall } from "./calls.ts";
 import { refusalOf, s3Error } from "./errors.ts";
 import { emptyAnswer, type Kit, OWNER } from "./exchange.ts";
+import { isForm, postForm } from "./forms.ts";
 import { Holdings, type S3Parts } from "./holdings.ts";
 import { KeyHomes } from "./key-homes.ts";
 import { isoTime } from "./layout.ts";
@@ -55,6 +56,7 @@ export class ObjectStore implements Gateway {
     const { cryptography } = this.#parts.world;
     const { holdings, buckets } = this.#kit;
     const signed = requestOf(call);
+    if (isForm(signed)) return postForm(this.#kit, signed);
     const check = admit(this.#parts, call, claimOf(cryptography, signed));
     const request = withHoisted(signed);
     const { bucket, key } = request;

@@ -128,7 +128,8 @@ async function* bodyOf(
     throw s3Error("XAmzContentSHA256Mismatch", "the body doesn't fit its x-amz-content-sha256");
 }
 
-async function* rawBody({ call }: S3Request): AsyncGenerator<Uint8Array> {
+export async function* rawBody({ call, file }: S3Request): AsyncGenerator<Uint8Array> {
+  if (file) return yield* file;
   if (call.body) return yield call.body;
   const reader = call.source?.body?.getReader();
   while (reader) {

@@ -14,6 +14,8 @@ export interface S3Request {
   readonly query: ReadonlyMap<string, string>;
   /** By names in lower case. Each character of a value is one byte. */
   readonly headers: ReadonlyMap<string, string>;
+  /** The file of a form, which stands for the body. */
+  readonly file?: AsyncIterable<Uint8Array>;
 }
 
 export function requestOf(call: Call): S3Request {

@@ -38,7 +38,28 @@ export function claimOf(hashing: Hashing, request: S3Request): Claim | null {
   return version4(hashing, request, (name) => named.get(name), false);
 }
 
-export function mustMatch(made: string, shown: string): void {
+/** A form signs its policy, which says when it ends. Null if the form is not signed. */
+export function claimOfForm(hashing: Hashing, fields: ReadonlyMap<string, string>): Claim | null {
+  const credential = fields.get("x-amz-credential");
+  const [accessKey = fields.get("awsaccesskeyid"), ...scope] = credential?.split("/") ?? [];
+  if (accessKey === undefined) return null;
+  const [policy, signature] = [
+    fields.get("policy"),
+    fields.get(credential === undefined ? "signature" : "x-amz-signature"),
+  ];
+  if (policy === undefined || signature === undefined || (credential !== undefined && scope.length !== 4))
+    throw s3Error("InvalidArgument", "a signed form needs a policy, a whole credential and a signature");
+  const verify = (secret: string): null => {
+    mustMatch(
+      credential === undefined ? signVersion2(hashing, secret, utf8(policy)) : signerOf(hashing, secret, scope)(policy),
+      signature,
+    );
+    return null;
+  };
+  return { accessKey, checkTime: () => {}, verify };
+}
+
+function mustMatch(made: string, shown: string): void {
   if (!equalMacs(utf8(made), utf8(shown)))
     throw s3Error(
       "SignatureDoesNotMatch",
@@ -47,12 +68,12 @@ export function mustMatch(made: string, shown: string): void {
 }
 
 /** @param scope day, region, service and `aws4_request`. Any region will do, because clients make one up */
-export function signerOf(hashing: Hashing, secret: string, scope: readonly string[]): (text: string) => string {
+function signerOf(hashing: Hashing, secret: string, scope: readonly string[]): (text: string) => string {
   const key = scope.reduce((before, part) => hmac(hashing, "sha256", before, utf8(part)), utf8(`AWS4${secret}`));
   return (text) => toHex(hmac(hashing, "sha256", key, utf8(text)));
 }
 
-export function signVersion2(hashing: Hashing, secret: string, text: Uint8Array): string {
+function signVersion2(hashing: Hashing, secret: string, text: Uint8Array): string {
   return toBase64(hmac(hashing, "sha1", utf8(secret), text));
 }
 

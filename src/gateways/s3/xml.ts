@@ -10,6 +10,8 @@ export interface Xml {
 export const DECLARATION = '<?xml version="1.0" encoding="UTF-8"?>\n';
 export const XML_HEADERS: Readonly<Record<string, string>> = { "content-type": "application/xml" };
 const NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/";
+/** S3 gives these documents no namespace. */
+const BARE: readonly string[] = ["Error", "PostResponse"];
 const ENTITIES: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
 const ESCAPES = new Map(Object.entries(ENTITIES).map(([name, character]) => [character, `&${name};`]));
 
@@ -34,7 +36,10 @@ function element(name: string, value: Xml[string]): string {
 
 /** Without the declaration. */
 export function xmlOf(root: string, content: Xml | string): string {
-  return element(root, root === "Error" || typeof content === "string" ? content : { "@xmlns": NAMESPACE, ...content });
+  return element(
+    root,
+    BARE.includes(root) || typeof content === "string" ? content : { "@xmlns": NAMESPACE, ...content },
+  );
 }
 
 export function xmlAnswer(
@@ -98,6 +103,7 @@ function unescaped(text: string): string {
     if (name !== undefined && Object.hasOwn(ENTITIES, name)) return ENTITIES[name] as string;
     const code = decimal === undefined ? Number.parseInt(hex, 16) : Number(decimal);
     if (!(code <= 0x10ffff)) throw malformed("write & as &amp;");
+    if (code >= 0xd800 && code <= 0xdfff) throw malformed("half of a surrogate pair is no character");
     return String.fromCodePoint(code);
   });
 }

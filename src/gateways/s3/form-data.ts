@@ -1,0 +1,67 @@
+import { bodyIncomplete } from "../../http/call/body.ts";
+import { concatBytes, fromUtf8, utf8 } from "../../kernel/bytes.ts";
+import { s3Error } from "./errors.ts";
+
+/** A node reads the fields before it knows who sends them. */
+const FIELDS_BYTES_MAX = 64 * 2 ** 10;
+const LINE_END = utf8("\r\n");
+const HEAD_END = utf8("\r\n\r\n");
+
+export interface Form {
+  /** By names in lower case. */
+  readonly fields: ReadonlyMap<string, string>;
+  readonly fileName: string;
+  readonly file: AsyncIterable<Uint8Array>;
+}
+
+/** Reads `multipart/form-data` up to the field `file`. As in S3, fields after the file don't count. */
+export async function readForm(source: AsyncIterator<Uint8Array>, contentType: string): Promise<Form> {
+  const [, boundary] = /;\s*boundary="?([^";]{1,70})/i.exec(contentType) ?? [];
+  if (boundary === undefined) throw malformed("its Content-Type names no boundary");
+  const border = utf8(`\r\n--${boundary}`);
+  // The first boundary has no line before it.
+  let rest: Uint8Array = LINE_END;
+  async function* upTo(mark: Uint8Array): AsyncGenerator<Uint8Array> {
+    for (;;) {
+      const at = indexOf(rest, mark);
+      const part = rest.subarray(0, at < 0 ? Math.max(0, rest.length - mark.length) : at);
+      rest = rest.subarray(at < 0 ? part.length : at + mark.length);
+      yield part;
+      if (at >= 0) return;
+      const next = await source.next();
+      if (next.done) throw bodyIncomplete();
+      rest = concatBytes([rest, next.value]);
+    }
+  }
+  let bytesLeft = FIELDS_BYTES_MAX;
+  const textUpTo = async (mark: Uint8Array): Promise<string> => {
+    const parts: Uint8Array[] = [];
+    bytesLeft -= mark.length;
+    for await (const part of upTo(mark)) {
+      bytesLeft -= part.length;
+      if (bytesLeft < 0) throw malformed("the fields before the file have more than 64 KiB");
+      parts.push(part);
+    }
+    return fromUtf8(concatBytes(parts));
+  };
+  await textUpTo(border);
+  for (const fields = new Map<string, string>(); ; ) {
+    const head = await textUpTo(HEAD_END);
+    const name = /; *name="([^"]*)"/i.exec(head)?.[1]?.toLowerCase();
+    if (name === undefined || fields.has(name)) throw malformed("each field needs a name of its own");
+    if (name === "file")
+      return { fields, fileName: /; *filename="([^"]*)"/i.exec(head)?.[1] ?? "", file: upTo(border) };
+    fields.set(name, await textUpTo(border));
+  }
+}
+
+function indexOf(bytes: Uint8Array, mark: Uint8Array): number {
+  const first = mark[0] as number;
+  for (let at = bytes.indexOf(first); at >= 0; at = bytes.indexOf(first, at + 1))
+    if (mark.every((byte, i) => bytes[at + i] === byte)) return at;
+  return -1;
+}
+
+function malformed(why: string): Error {
+  return s3Error("MalformedPOSTRequest", `the form can't be read: ${why}`);
+}

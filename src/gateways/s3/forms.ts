@@ -1,0 +1,85 @@
+import { mediaType } from "../../http/call/body.ts";
+import type { WholeAnswer } from "../../world/world.ts";
+import { admit } from "./callers.ts";
+import { s3Error } from "./errors.ts";
+import { type Exchange, emptyAnswer, type Kit } from "./exchange.ts";
+import { readForm } from "./form-data.ts";
+import { checkPolicy, type Sizes } from "./form-policy.ts";
+import { mustBeOffered, STANDARD_HEADERS } from "./metadata.ts";
+import { checkKey } from "./objects.ts";
+import { Payload, rawBody } from "./payload.ts";
+import { asHeader, pathEncode, type S3Request } from "./request.ts";
+import { claimOfForm } from "./signature.ts";
+import { store } from "./writes.ts";
+import { xmlAnswer } from "./xml.ts";
+
+/** The fields that stand for headers of a PUT. */
+const HEADER = /^(?:content-md5|x-amz-(?!content-sha256$)[\w.-]+)$/;
+
+export function isForm({ call, bucket, key, query }: S3Request): boolean {
+  return (
+    call.method === "POST" &&
+    bucket !== "" &&
+    key === "" &&
+    !query.has("delete") &&
+    mediaType(call) === "multipart/form-data"
+  );
+}
+
+/** An upload from a browser's form. The form has a policy, which the owner of a token has signed. */
+export async function postForm(kit: Kit, request: S3Request): Promise<WholeAnswer> {
+  const { call, bucket } = request;
+  const { parts, nowMs } = kit.holdings;
+  const { cryptography } = parts.world;
+  const { fields, fileName, file } = await readForm(rawBody(request), request.headers.get("content-type") ?? "");
+  const key = (fields.get("key") ?? "").replace(/\$\{filename\}/g, () => fileName.split(/[/\\]/).at(-1) ?? "");
+  checkKey(key, parts.api.config.limits.keyBytes);
+  admit(parts, call, claimOfForm(cryptography, fields));
+  call.caller.must("write", bucket);
+  const policy = fields.get("policy");
+  const sizes =
+    policy === undefined ? null : checkPolicy(policy, new Map([...fields, ["bucket", bucket], ["key", key]]), nowMs);
+  const headers = new Map<string, string>();
+  for (const [name, value] of fields) {
+    if (name === "acl" || name === "tagging") headers.set(`x-amz-${name}`, value);
+    else if (HEADER.test(name) || STANDARD_HEADERS.includes(name)) headers.set(name, asHeader(value));
+  }
+  mustBeOffered(headers);
+  await kit.holdings.mustBeReady();
+  const asPut = { ...request, key, headers };
+  const payload = (): Payload => new Payload(cryptography, { ...asPut, file: sized(file, sizes) }, null);
+  const exchange: Exchange = { ...kit, ...asPut, found: await kit.buckets.find(bucket), payload };
+  return answerOf(exchange, fields, await store(exchange, payload()));
+}
+
+async function* sized(file: AsyncIterable<Uint8Array>, sizes: Sizes | null): AsyncGenerator<Uint8Array> {
+  let size = 0;
+  for await (const bytes of file) {
+    size += bytes.length;
+    if (sizes && size > sizes.mostBytes)
+      throw s3Error("EntityTooLarge", `the form's policy allows ${sizes.mostBytes} bytes at most`);
+    yield bytes;
+  }
+  if (sizes && size < sizes.leastBytes)
+    throw s3Error("EntityTooSmall", `the form's policy wants ${sizes.leastBytes} bytes at least`);
+}
+
+function answerOf(
+  { bucket, key }: Exchange,
+  fields: ReadonlyMap<string, string>,
+  stored: Record<string, string>,
+): WholeAnswer {
+  const [next = "", status] = [fields.get("success_action_redirect"), fields.get("success_action_status")];
+  const { etag = "" } = stored;
+  if (/^https?:/.test(next) && URL.canParse(next)) {
+    const url = new URL(next);
+    for (const [name, value] of Object.entries({ bucket, key, etag })) url.searchParams.append(name, value);
+    return emptyAnswer(303, { ...stored, location: url.href });
+  }
+  const location = `/${bucket}/${pathEncode(key)}`;
+  if (status !== "201") return emptyAnswer(status === "200" ? 200 : 204, { ...stored, location });
+  return {
+    ...xmlAnswer("PostResponse", { Location: location, Bucket: bucket, Key: key, ETag: etag }, stored),
+    status: 201,
+  };
+}
