@@ -59,7 +59,11 @@ async function makeKeys(role: string): Promise<Keys> {
   const { token, s3Secret } = (await answer.json()) as { token: string; s3Secret: string };
   const keys = { id: token, secret: s3Secret };
   for (const node of NODES)
-    await until(`${node} knows the token`, async () => (await outcomeOf(clientAt(node, keys).listBuckets({}))) === "done", SLOW.timeout);
+    await until(
+      `${node} knows the token`,
+      async () => (await outcomeOf(clientAt(node, keys).listBuckets({}))) === "done",
+      SLOW.timeout,
+    );
   return keys;
 }
 
