@@ -69,12 +69,17 @@ export class Shelf {
     return toHex(this.#world.sha256(bytes));
   }
 
-  /** Writes the file also if one of that name is there, which may be damaged. Records need the last room of a disk more than chunks. */
+  /** Records need the last room of a disk more than chunks do. */
+  async mustHaveRoom(): Promise<void> {
+    if (roomLevelOf(await this.blobs.room().catch(failed)) !== "ample")
+      throw new Unavailable("disk-full", "this node's disk has too little room for objects: write to another node");
+  }
+
+  /** Writes the file also if one of that name is there, which may be damaged. */
   async put(pins: Pins, name: string, bytes: Uint8Array): Promise<void> {
     pins.add(name);
     await this.#change(name, async () => {
-      if (roomLevelOf(await this.blobs.room()) !== "ample")
-        throw new Unavailable("disk-full", "this node's disk has too little room for objects: write to another node");
+      await this.mustHaveRoom();
       await this.blobs.put(name, bytes);
     });
     this.#damaged.delete(name);

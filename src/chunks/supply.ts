@@ -43,8 +43,11 @@ export class Supply {
     const work = async (): Promise<void> => {
       for (const name of left) {
         try {
-          const refusal = (await this.#shelf.has(pins, name)) ? null : (await this.#fetch(name)).refusal;
-          if (refusal) return void failures.push(refusal);
+          if (await this.#shelf.has(pins, name)) continue;
+          // Otherwise a node with a full disk would fetch the same chunks again and again.
+          await this.#shelf.mustHaveRoom();
+          const { refusal } = await this.#fetch(name);
+          if (refusal) throw refusal;
         } catch (error) {
           if (!(error instanceof Unavailable)) throw error;
           failures.push(error);
