@@ -31,9 +31,10 @@ test("after a failed write only who wrote connects again, and all that was typed
   ann.text.insert(0, "one ");
   await expect.poll(() => [ben, cid].map(({ text }) => String(text)), PATIENT).toEqual(["one ", "one "]);
 
-  node.node.replica.refusal = new Unavailable("overloaded", "too many writes wait for this node's disk");
+  // A reason may name a key. A closing frame has room for 123 bytes of it, and not for as many characters.
+  node.node.replica.refusal = new Unavailable("overloaded", `too many writes wait for: ${"ü".repeat(100)}`);
   ann.text.insert(0, "two ");
-  await expect.poll(() => ann.line.closed, PATIENT).toEqual(["1013 too many writes wait for this node's disk"]);
+  await expect.poll(() => ann.line.closed, PATIENT).toEqual([`1013 too many writes wait for: ${"ü".repeat(47)}`]);
   node.node.replica.refusal = null;
   ben.text.insert(0, "ben ");
   cid.text.insert(0, "cid ");

@@ -119,8 +119,13 @@ function messagesOf(socket: WebSocket): MessageSocket {
     get queuedBytes() {
       return socket.bufferedAmount;
     },
-    close: (code, reason) => socket.close(code, reason.slice(0, 120)),
+    close: (code, reason) => socket.close(code, shortened(reason)),
   };
+}
+
+/** A closing frame has room for 123 bytes of a reason, and the library throws if there are more. */
+function shortened(reason: string): string {
+  return reason.slice(0, new TextEncoder().encodeInto(reason, new Uint8Array(120)).read);
 }
 
 function bytesOf(data: RawData): Uint8Array {
