@@ -7,7 +7,7 @@ import { ProblemError } from "../call/problem.ts";
 import { loadView } from "../cluster/performance.ts";
 import { reportsAt, standingsAt } from "../cluster/shards.ts";
 import { type Answer, callWith } from "./carried.ts";
-import { jsonAnswer, jsonFrom, searchWith } from "./conflicts/asking.ts";
+import { jsonAnswer, jsonFrom, searchWith } from "./json-calls.ts";
 import type { ShardCalls } from "./shard-calls.ts";
 import type { Subject, Way } from "./way.ts";
 

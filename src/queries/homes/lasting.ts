@@ -3,7 +3,7 @@ import { LinkError } from "../../peer/link.ts";
 import { within } from "../../world/within.ts";
 import type { World } from "../../world/world.ts";
 import { type LiveEvent, type LiveQuery, TableMissing } from "../api.ts";
-import { isPassing } from "./search.ts";
+import { isPassingRefusal } from "./search.ts";
 
 /** How long a live result stays as it was while no keeper can answer. Then its reader is told. */
 const KEEPER_WITHIN_MS = 4_000;
@@ -67,7 +67,8 @@ export class Lasting implements LiveQuery {
       const event = await live.next();
       return isAllowed() ? event : null;
     } catch (error) {
-      if (error instanceof TableMissing || error instanceof LinkError || (!isHere && isPassing(error))) return null;
+      if (error instanceof TableMissing || error instanceof LinkError || (!isHere && isPassingRefusal(error)))
+        return null;
       throw error;
     }
   }
@@ -80,7 +81,7 @@ export class Lasting implements LiveQuery {
       try {
         return await find();
       } catch (error) {
-        if (!(isPassing(error) || (error instanceof InputError && error.slug === "no-keeper"))) throw error;
+        if (!(isPassingRefusal(error) || (error instanceof InputError && error.slug === "no-keeper"))) throw error;
         if (error.slug === "table-building") sinceMs = world.clock.monotonicMs();
         if (world.clock.monotonicMs() - sinceMs >= KEEPER_WITHIN_MS) throw error;
       }

@@ -14,7 +14,7 @@ const LEARN_MS = 1_000;
 /** Refusals that the next keeper may not have. If all keepers refuse, the caller gets the one that comes first here. */
 const PASSING = ["table-building", "table-waits", "too-many-queries", "too-many-streams", "catching-up", "no-queries"];
 
-export function isPassing(error: unknown): error is InputError {
+export function isPassingRefusal(error: unknown): error is InputError {
   return error instanceof InputError && PASSING.includes(error.slug);
 }
 
@@ -71,7 +71,7 @@ export class Search {
     const table = error instanceof TableMissing ? plane.state?.tables.get(error.table) : undefined;
     const isNeeded = table !== undefined && this.#mayRead(table.declaration.bucket);
     if (isNeeded) this.#needed.add(table.table);
-    if (isPassing(error)) this.#refusals.set(node, error);
+    if (isPassingRefusal(error)) this.#refusals.set(node, error);
     else if (!isNeeded) throw error;
     else {
       // If the node should keep the table, one of the two nodes has an old state.

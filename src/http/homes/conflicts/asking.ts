@@ -1,15 +1,12 @@
 import { isInside } from "../../../control/homes.ts";
 import type { ControlState } from "../../../control/state.ts";
-import { fromUtf8 } from "../../../kernel/bytes.ts";
 import { allShards, EVERYWHERE, type Shard, shardsOfBucket } from "../../../placement/map.ts";
 import { Unavailable } from "../../../replication/api.ts";
-import { type Api, baseHeaders } from "../../api/api.ts";
-import type { Call } from "../../call/call.ts";
-import { toJson, type View } from "../../call/json.ts";
+import type { View } from "../../call/json.ts";
 import { ProblemError } from "../../call/problem.ts";
-import { JSON_TYPE } from "../../call/values.ts";
-import { type Addressed, type Answer, wholeOf } from "../carried.ts";
-import type { Asking, ShardCalls } from "../shard-calls.ts";
+import type { Addressed } from "../carried.ts";
+import { jsonFrom } from "../json-calls.ts";
+import type { ShardCalls } from "../shard-calls.ts";
 
 /** The replicas in which a call looks for conflicts. */
 export interface Scope {
@@ -41,24 +38,6 @@ export function lackingView({ elsewhere }: Scope, missing: ReadonlySet<string>):
   };
 }
 
-/** The JSON that one replica answers. Throws the replica's problem as if it were this node's. */
-export async function jsonFrom<T>(calls: ShardCalls, shard: Shard, asked: Addressed, asking?: Asking): Promise<T> {
-  const answer = await calls.ask(shard, asked, asking);
-  await mustBeAnswered(answer);
-  return JSON.parse(await textOf(answer)) as T;
-}
-
-export async function mustBeAnswered(answer: Answer): Promise<void> {
-  if (answer.status < 400) return;
-  const { type, title: _, status, detail, instance: __, ...members } = JSON.parse(await textOf(answer));
-  throw new ProblemError(type, detail, { status, members });
-}
-
-async function textOf(answer: Answer): Promise<string> {
-  const { body } = await wholeOf(answer);
-  return typeof body === "string" ? body : fromUtf8(body ?? new Uint8Array(0));
-}
-
 /** True for the errors of a replica that can't answer now. */
 export function isAway(error: unknown): boolean {
   return error instanceof Unavailable || (error instanceof ProblemError && (error.status ?? 0) >= 503);
@@ -81,16 +60,4 @@ export async function askAll<T>(
     }
   });
   return (await Promise.all(answers)).flat();
-}
-
-export function jsonAnswer(api: Api, call: Call, view: View): Answer {
-  return { status: 200, headers: { ...baseHeaders(api, call), "content-type": JSON_TYPE }, body: toJson(view) };
-}
-
-/** The query with these parameters set, or left out if they are undefined. */
-export function searchWith(query: ReadonlyMap<string, string>, changes: Record<string, string | undefined>): string {
-  const all = [...new Map([...query, ...Object.entries(changes)])];
-  return all
-    .flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`]))
-    .join("&");
 }

@@ -5,8 +5,8 @@ import type { Push } from "../../api/event-queue.ts";
 import { RawJson } from "../../call/json.ts";
 import { linesOf, OF_NODE } from "../../call/lines.ts";
 import { type Addressed, responseOf } from "../carried.ts";
+import { mustBeAnswered } from "../json-calls.ts";
 import type { ShardCalls } from "../shard-calls.ts";
-import { mustBeAnswered } from "./asking.ts";
 
 /** The pause before a replica whose stream has ended is asked again. */
 const AGAIN_MS = 1_000;

@@ -8,8 +8,9 @@ import { toJson } from "../../call/json.ts";
 import { conflictsPage, pagingOf, summaryView } from "../../conflicts/conflicts.ts";
 import { PAGE_BYTES } from "../../records/listing.ts";
 import { type Answer, callWith } from "../carried.ts";
+import { jsonAnswer, searchWith } from "../json-calls.ts";
 import type { ShardCalls } from "../shard-calls.ts";
-import { askAll, jsonAnswer, type Scope, searchWith } from "./asking.ts";
+import { askAll, type Scope } from "./asking.ts";
 
 export const PAGE_OF_SHARD = "conflicts-page";
 /** How often the replicas are asked for one page. Each time they are asked for twice as much, in case few of them have conflicts. */

@@ -6,9 +6,9 @@ import { integerOf, parseQuery } from "../../call/call.ts";
 import { RawJson, type View } from "../../call/json.ts";
 import { linesOf, OF_NODE } from "../../call/lines.ts";
 import { type Addressed, type Answer, callWith, responseOf } from "../carried.ts";
+import { jsonAnswer, mustBeAnswered } from "../json-calls.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Way } from "../way.ts";
-import { jsonAnswer, mustBeAnswered } from "./asking.ts";
 
 const NDJSON = "application/x-ndjson";
 const POLICY = { bytes: 4_096, slug: "body-too-large", setting: "of this call" } as const;

@@ -24,10 +24,11 @@ import {
 import { findConflict, type OpenConflict } from "../../conflicts/open-conflict.ts";
 import { type Rule, ruleOf, settleByRule } from "../../conflicts/settling.ts";
 import { type Addressed, type Answer, callWith } from "../carried.ts";
+import { jsonAnswer, jsonFrom } from "../json-calls.ts";
 import { sendWhole } from "../keys.ts";
 import { type ShardCalls, withBody } from "../shard-calls.ts";
 import type { Subject, Way } from "../way.ts";
-import { askAll, isAway, jsonAnswer, jsonFrom, lackingView, type Scope, scopeOf } from "./asking.ts";
+import { askAll, isAway, lackingView, type Scope, scopeOf } from "./asking.ts";
 import { MergedEvents } from "./events.ts";
 import { mergedPage, PAGE_OF_SHARD, pageOfShard } from "./pages.ts";
 import { simulating } from "./simulating.ts";

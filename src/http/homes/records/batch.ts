@@ -24,7 +24,7 @@ import { sessionOf } from "../../records/session.ts";
 import { type Addressed, type Answer, callWith } from "../carried.ts";
 import { sendWhole } from "../keys.ts";
 import type { ShardCalls } from "../shard-calls.ts";
-import { askPart, asRefusal, isPassing, type PartCall, type Refusal, seenFrom, unsettledText } from "./parts.ts";
+import { askPart, asRefusal, isWorthRepeating, type PartCall, type Refusal, seenFrom, unsettledText } from "./parts.ts";
 import { joinSpreads, spreadSchema } from "./receipts.ts";
 
 // `POST /v1/batch` in a cluster with homes: each replica gets its items.
@@ -85,7 +85,7 @@ export async function batchInHomes(calls: ShardCalls, asked: Addressed): Promise
   // All replicas have refused for one reason, such as a bad parameter: that is the answer, as it is without homes.
   if (refusals.length === done.length && new Set(refusals.map(({ slug }) => slug)).size === 1) throw refusals[0];
   // A read that hasn't met its session or its level is asked again as a whole, maybe at another node.
-  const unmet = refusals.find((refusal) => !isPassing(refusal));
+  const unmet = refusals.find((refusal) => !isWorthRepeating(refusal));
   if (unmet && batch.items.every(({ action }) => action === "get")) throw unmet;
   const answers = done.flatMap(({ said }) => (said instanceof Error ? [] : [said]));
   const headers = batchHeaders(api, call, batch);

@@ -19,7 +19,7 @@ import { checkImport, type Importer, ImportRun, importWith, mustHaveRoom, parseL
 import { Tally } from "../../records/import-tally.ts";
 import { callWith } from "../carried.ts";
 import type { ShardCalls } from "../shard-calls.ts";
-import { hasMoved, isPassing, saidIn, stateNow, unlessMoved } from "./parts.ts";
+import { hasMoved, isWorthRepeating, saidIn, stateNow, unlessMoved } from "./parts.ts";
 
 // `POST /v1/import` in a cluster with homes: lines are gathered by replica, and sent in parts.
 
@@ -230,7 +230,7 @@ class Gathering implements Importer {
     if (!(failure instanceof InputError || failure instanceof Unavailable))
       return failure ?? new Error("an import stopped without a reason");
     if (failure.slug === "disk-low" && tally.written === 0) return failure;
-    if (isPassing(failure) || !(failure instanceof ProblemError)) return tally.stoppedBy(failure);
+    if (isWorthRepeating(failure) || !(failure instanceof ProblemError)) return tally.stoppedBy(failure);
     const { slug, status, members } = failure;
     const more = { members: { ...members, ...tally.summary() }, ...(status !== null && { status }) };
     return new ProblemError(slug, tally.stoppedBy(failure).message, more);

@@ -75,7 +75,7 @@ export function asRefusal(error: unknown): Refusal {
 }
 
 /** True if the same call may succeed a moment later. */
-export function isPassing(refusal: Refusal): boolean {
+export function isWorthRepeating(refusal: Refusal): boolean {
   return problemOf(refusal)?.problem.status === 503;
 }
 
@@ -101,7 +101,7 @@ export async function fromEach<Said>(shards: readonly Shard[], ask: (shard: Shar
 export function noteMissing(missing: Map<string, Refusal>, { name }: Shard): (error: unknown) => null {
   return (error) => {
     const refusal = asRefusal(error);
-    if (refusal instanceof Moved || !isPassing(refusal)) throw refusal;
+    if (refusal instanceof Moved || !isWorthRepeating(refusal)) throw refusal;
     missing.set(name, refusal);
     return null;
   };
