@@ -44,7 +44,7 @@ const WORKERS = {
  *  the call. They lie here compressed: Brotli makes a quarter less of them than the package's gzip.
  *  What only some nodes need is loaded by `await import("…")` and becomes a file of its own without a line anywhere.
  *  The console and the example applications are built by bin/pages.mjs into dist/pages, which is installed beside this.
- *  Static files of ours are no business of this script: they lie in assets/, which is installed as it is (src/package.ts). */
+ *  Static files of ours lie in assets/, and are compressed in the same way (src/package.ts). */
 const PACKAGE_FILES = [
   {
     file: "@automerge/automerge/dist/mjs/wasm_bindgen_output/nodejs/automerge_wasm_bg.wasm",
@@ -76,6 +76,8 @@ const bundles = [...pages, await bundleProgram()];
 for (const [name, source] of Object.entries(BROWSER_EXPORTS)) bundles.push(await bundleForBrowsers(name, source));
 for (const { file } of PACKAGE_FILES)
   writeFileSync(join(out, basename(file)), compress(readFileSync(join(root, "node_modules", file))));
+for (const name of readdirSync(join(root, "assets")))
+  writeFileSync(join(out, `${name}.br`), compress(readFileSync(join(root, "assets", name))));
 addSqlite();
 addTypes();
 writeBuildId(out);

@@ -3,6 +3,7 @@
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { brotliCompressSync } from "node:zlib";
 import { build } from "rolldown";
 
 const root = join(dirname(fileURLToPath(import.meta.url)), "..");
@@ -69,6 +70,10 @@ for (const { file, script, ...words } of EXAMPLES) {
 
 function write(folder, { output }, files) {
   mkdirSync(join(out, folder), { recursive: true });
-  for (const { fileName, code } of output) writeFileSync(join(out, folder, fileName), code);
+  for (const { fileName, code } of output) {
+    // The examples are large, and only dev mode reads them (src/package.ts).
+    if (folder === "examples") writeFileSync(join(out, folder, `${fileName}.br`), brotliCompressSync(code));
+    else writeFileSync(join(out, folder, fileName), code);
+  }
   for (const file of files) cpSync(from(file), join(out, folder, file.slice(file.lastIndexOf("/") + 1)));
 }

@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
+import { brotliDecompressSync } from "node:zlib";
 
 // Finds files that lie beside the code, both in a checkout and in the installed package. The code itself may be in src/,
 // dist/src/ or dist/package/.
@@ -17,14 +18,22 @@ export const VERSION: string = [
   ...(existsSync(buildId) ? [readFileSync(buildId, "utf8")] : []),
 ].join("+");
 
-/** Path of a file or folder in `assets/`. */
-export function assetPath(name: string): string {
-  return join(dirname(manifest), "assets", name);
+/** Ends the name of a file that Brotli has compressed, which makes a sixth less of it than the package's gzip. */
+const PACKED = ".br";
+
+/** A file of `assets/`. The installed package has it beside its code (bin/bundle.mjs). */
+export function readAsset(name: string): Buffer {
+  const packed = join(import.meta.dirname, name + PACKED);
+  return read(existsSync(packed) ? packed : join(dirname(manifest), "assets", name));
+}
+
+function read(path: string): Buffer {
+  return path.endsWith(PACKED) ? brotliDecompressSync(readFileSync(path)) : readFileSync(path);
 }
 
 /** The pages of a folder as bin/pages.mjs built them, by `folder/name`. Empty in a checkout without a build. */
 export function readPages(folder: "console" | "examples"): [string, Uint8Array][] {
   const path = join(dirname(manifest), "dist/pages", folder);
   const names = existsSync(path) ? readdirSync(path) : [];
-  return names.map((name) => [`${folder}/${name}`, readFileSync(join(path, name))]);
+  return names.map((name) => [`${folder}/${basename(name, PACKED)}`, read(join(path, name))]);
 }
