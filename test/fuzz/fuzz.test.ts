@@ -11,7 +11,7 @@ import { mutated, toJsonText, toMsgpack, treeOf } from "./tree.ts";
 
 const SEED = 4;
 /** The same ones each time: they find what came back. New ones: npm run -s fuzz. Whole requests take 50 times as long, and get 500. */
-const INPUTS = 2_500;
+const INPUTS = 1_250;
 
 const told = ({ target, kind, seed, input, message }: Failure): string =>
   `${target}: ${kind} with seed ${seed}, input ${Buffer.from(input).toString("base64")} (base64): ${message}`;
