@@ -15,7 +15,11 @@ import { pause } from "./faults.ts";
 // that the nodes agreed on once they had all writes up to that moment.
 
 const MOMENTS = Number(process.env.E2E_BACKUP_MOMENTS ?? 3);
-const TEST_MS = 240_000 + 10_000 * MOMENTS;
+/** If set, the log reaches back only so far, and nodes must see by themselves that they need backups more often than scheduled. */
+const HISTORY_MS = Number(process.env.E2E_BACKUP_HISTORY_MS ?? 0);
+/** The moments are spread over so many lengths of that log. */
+const HISTORIES = 2;
+const TEST_MS = 240_000 + HISTORIES * HISTORY_MS + 10_000 * MOMENTS;
 /** One of so many moments lies in a cut. */
 const CUT_EVERY = 5;
 const WRITING_MS_MAX = 400;
@@ -27,8 +31,8 @@ const place = join(home, "archive");
 let cluster: RealCluster;
 
 beforeAll(async () => {
-  // Only this test asks for further backups.
-  cluster = await RealCluster.make(NAMES, `[backup]\nto = "${place}"\nevery = "24d"\n`);
+  const log = HISTORY_MS > 0 ? `[replication]\nhistory = "${HISTORY_MS}ms"\n` : "";
+  cluster = await RealCluster.make(NAMES, `${log}[backup]\nto = "${place}"\nevery = "24d"\n`);
   await cluster.startAll();
   await cluster.founded();
 });
@@ -75,7 +79,7 @@ async function nextMoment(isCut: boolean): Promise<{ readonly atMs: number; read
   });
   const meanwhile = async (): Promise<void> => {
     await pause(below(WRITING_MS_MAX));
-    if (isCut || below(3) === 0) await backUp(any(NAMES));
+    if (HISTORY_MS === 0 && (isCut || below(3) === 0)) await backUp(any(NAMES));
     isBusy = false;
   };
   await Promise.all([...clients, meanwhile()]);
@@ -84,6 +88,7 @@ async function nextMoment(isCut: boolean): Promise<{ readonly atMs: number; read
   await cluster.converged();
   // The next write must have a later time.
   await until("the moment is over", async () => Date.now() > atMs, ANSWER_MS);
+  await pause((HISTORIES * HISTORY_MS) / MOMENTS);
   return { atMs, digest: (await cluster.digests())[0]?.digest };
 }
 
@@ -94,6 +99,11 @@ test("random moments are restored with the digests that the nodes had", { timeou
   await write();
   await cluster.converged();
   await backUp(any(NAMES));
+  if (HISTORY_MS > 0) {
+    const metrics = await (await fetch(`${cluster.node("eu").url}/metrics`)).text();
+    const oldestMs = Date.now() - 1_000 * Number(/^starling_log_oldest_age_seconds (.+)$/m.exec(metrics)?.[1]);
+    expect(oldestMs, "the log no longer has the first moment").toBeGreaterThan(moments[0]?.atMs ?? 0);
+  }
   await Promise.all(NAMES.map((name) => cluster.kill(name)));
 
   const none = (): void => {};
