@@ -83,6 +83,8 @@ export class DiskTrouble {
 
   /** Keeps a copy of a node's whole directory, with its Raft log. The result puts that copy back, and is true if it could. */
   copyDirectory(name: string): () => boolean {
+    // A node that was emptied a moment ago has no directory yet.
+    if (!this.#cluster.member(name).node?.disk.raftImage(DATA_DIR)) return () => false;
     const { raft } = this.#cluster.wholeImage(name);
     const images = this.#replicas.all.map((replica) => [replica, replica.image(name)] as const);
     return () => {

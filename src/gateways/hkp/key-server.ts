@@ -96,7 +96,7 @@ export class KeyServer implements Gateway {
     return this.#lookUp(call, lookup);
   }
 
-  /** gpg can send a token only as the password in its server's address. Returns false if the client shows none. */
+  /** A token may come as the password of HTTP's Basic scheme. Returns false if the client shows none. */
   #admit(call: Call): boolean {
     const { access, config } = this.#parts.api;
     const basic = /^Basic +(\S+)$/i.exec(call.headers.get("authorization") ?? "")?.[1];
