@@ -116,7 +116,7 @@ export class KeyServer implements Gateway {
     if (caller.name === ANONYMOUS && !caller.may(verb, BUCKET.certificates))
       throw new ProblemError(
         "unauthorized",
-        "this needs a token: write it into the server's address, as hkp://x:TOKEN@host",
+        "this needs a token, which gpg can't send: use `starling pgp import`, or curl with `Authorization: Bearer …`",
         {
           headers: { "www-authenticate": 'Basic realm="starling"' },
         },
