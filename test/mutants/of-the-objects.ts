@@ -3,7 +3,7 @@
 import type { Finder, Mutant, Patch } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
-const SEEDS: Finder = { tests: "test/objects/seeds.test.ts", named: /no chunk is lost/ };
+const STORIES: Finder = { tests: "test/objects/sweeping.test.ts", named: /chunk/ };
 const [chunks, shelf] = [inFile("src/chunks/chunks.ts"), inFile("src/chunks/shelf.ts")];
 
 /** A deletion spreads to all nodes, as it would if chunks were records. */
@@ -25,11 +25,11 @@ const SPREADS: Patch[] = [
     'else if (verb === "remove") await (this as unknown as BlobStore).remove(about);\nelse if (verb === "get")',
   ],
 ];
-const notWrittenAgain = shelf("", SEEDS, [
+const notWrittenAgain = shelf("", STORIES, [
   "await this.blobs.put(",
   "if (!(await this.blobs.has(name))) await this.blobs.put(",
 ]);
-const spreads = chunks("chunk-deletes-spread", SEEDS, ...SPREADS);
+const spreads = chunks("chunk-deletes-spread", STORIES, ...SPREADS);
 
 export const ofTheObjects: readonly Mutant[] = [
   spreads,
@@ -38,8 +38,8 @@ export const ofTheObjects: readonly Mutant[] = [
     name: "chunk-deletes-spread-and-none-written-again",
     patches: [...spreads.patches, ...notWrittenAgain.patches],
   },
-  shelf("sweeper-ignores-pins", SEEDS, ["if (spared.has(name)) return false;", ""]),
-  inFile("src/chunks/supply.ts")("object-taken-without-its-chunks", SEEDS, [
+  shelf("sweeper-ignores-pins", STORIES, ["if (spared.has(name)) return false;", ""]),
+  inFile("src/chunks/supply.ts")("object-taken-without-its-chunks", STORIES, [
     "await this.keep(pins, await this.namesOf(pins, body));",
     "await this.namesOf(pins, body);",
   ]),
