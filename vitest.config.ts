@@ -20,6 +20,18 @@ const QUICK = [
 /** What starts processes, or guards its own against time and chance: what such a test leaves behind ends with its file. */
 const APART = ["test/e2e/**", "test/sim/**", "test/mutants/**", "test/fuzz/**", "test/stories/**"];
 
+/** Long simulations. They take much longer while CI measures coverage, so they run with the tests above. */
+const LONG = [
+  "test/gossip/goals.test.ts",
+  "test/gateways/services.test.ts",
+  "test/homes/{tables,changes,backups,bucket-settings,moving}.test.ts",
+  "test/homes/planning/members.test.ts",
+  "test/plane/{watchers,campaign,quorum}.test.ts",
+  "test/replication/{copies,lost-sums}.test.ts",
+  "test/control/{machine,autopilot-laws}.test.ts",
+  "test/consensus/{seeds,driver-seeds}.test.ts",
+];
+
 /** What counts how much a node bears. */
 const ALONE = ["test/e2e/flood.test.ts"];
 
@@ -77,13 +89,13 @@ export default defineConfig({
       // One process for many files: loading the same modules again costs more than most of these tests.
       {
         extends: true,
-        test: { name: "parts", include: ["test/**/*.test.ts"], exclude: [...QUICK, ...APART], isolate: false },
+        test: { name: "parts", include: ["test/**/*.test.ts"], exclude: [...QUICK, ...APART, ...LONG], isolate: false },
       },
       {
         extends: true,
         test: {
           name: "rest",
-          include: APART.map((folder) => `${folder}/*.test.ts`),
+          include: [...APART.map((folder) => `${folder}/*.test.ts`), ...LONG],
           exclude: [...QUICK, ...ALONE],
           // Nodes wait for each other more than they work.
           maxWorkers: 3,
@@ -105,7 +117,11 @@ export default defineConfig({
     hookTimeout: 240_000,
     allowOnly: false,
     setupFiles: process.env.HTTP_SHARDS ? ["test/http/in-home/each-file.setup.ts"] : [],
-    coverage: { provider: "v8", include: ["{crdt,gossip,src}/**/*.{ts,tsx}"], reportsDirectory: "dist/coverage" },
+    coverage: {
+      provider: "v8",
+      include: [IS_BUILT ? "dist/{crdt,gossip,src}/**/*.js" : "{crdt,gossip,src}/**/*.{ts,tsx}"],
+      reportsDirectory: "dist/coverage",
+    },
     reporters: ["default", "./test/skipped.reporter.ts"],
   },
 });

@@ -5,12 +5,15 @@ import { relative } from "node:path";
 const [path = ""] = process.argv.slice(2);
 const folders = new Map();
 for (const [file, { lines }] of Object.entries(JSON.parse(readFileSync(path, "utf8")))) {
-  const parts = relative(process.cwd(), file).split("/").slice(0, -1);
+  const parts = relative(process.cwd(), file)
+    .replace(/^dist\//, "")
+    .split("/")
+    .slice(0, -1);
   if (!/^(?:crdt|gossip|src)$/.test(parts[0] ?? "") || lines.total === 0) continue;
   const folder = parts.slice(0, parts[0] === "src" ? 3 : 2).join("/");
   const sum = folders.get(folder) ?? { covered: 0, total: 0 };
   folders.set(folder, { covered: sum.covered + lines.covered, total: sum.total + lines.total });
 }
-console.log("ci: lines that tests ran in their own processes (nodes that end-to-end tests start aren't counted):");
+console.log("ci: lines that tests ran (end-to-end tests and long simulations aren't counted):");
 for (const [folder, { covered, total }] of [...folders].sort(([a], [b]) => (a < b ? -1 : 1)))
   console.log(`ci: ${String(Math.round((100 * covered) / total)).padStart(5)} %  ${folder}`);
