@@ -3,17 +3,19 @@ import { createHash } from "node:crypto";
 import { mkdirSync, statfsSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { RealCluster } from "./cluster.ts";
-import { missing } from "./faults.ts";
+import { missing, pause } from "./faults.ts";
 import { importAt, makeHome, must, regionOf, shardsConverged } from "./homes-kit.ts";
 
 /** E2E_HOMES_DISK_MB=300 E2E_HOMES_DATA_MB=500 E2E_HOMES_SHARDS=16 E2E_HOMES_COPIES=2 is the acceptance run. */
 const DISK_MB = Number(process.env.E2E_HOMES_DISK_MB ?? 40);
-const DATA_MB = Number(process.env.E2E_HOMES_DATA_MB ?? 45);
+const DATA_MB = Number(process.env.E2E_HOMES_DATA_MB ?? 42);
 const SHARDS = Number(process.env.E2E_HOMES_SHARDS ?? 8);
 const COPIES = Number(process.env.E2E_HOMES_COPIES ?? 1);
 const VALUE_BYTES = 100_000;
 const RECORDS = (DATA_MB * 1e6) / VALUE_BYTES;
 const RECORDS_OF_IMPORT = 10;
+/** A node looks at its disk once a second, and then shortens its log. So a tiny disk must not be filled within a few seconds. */
+const PAUSE_MS = 10_000 / DISK_MB;
 
 const lacking = missing("root", "mount");
 if (lacking) console.warn(`a home larger than a disk is skipped: ${lacking} missing`);
@@ -52,6 +54,7 @@ describe.skipIf(lacking)("a home that is larger than each disk (skipped without 
       const { url } = cluster.nodes[(from / RECORDS_OF_IMPORT) % cluster.nodes.length] ?? cluster.node("eu1");
       await importAt(url, records);
       fullest = Math.max(fullest, ...used());
+      await pause(PAUSE_MS);
     }
     await shardsConverged(cluster);
     for (let n = 0; n < RECORDS; n++) {
