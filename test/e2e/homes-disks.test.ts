@@ -7,8 +7,8 @@ import { missing, pause } from "./faults.ts";
 import { importAt, makeHome, must, regionOf, shardsConverged } from "./homes-kit.ts";
 
 /** E2E_HOMES_DISK_MB=300 E2E_HOMES_DATA_MB=500 E2E_HOMES_SHARDS=16 E2E_HOMES_COPIES=2 is the acceptance run. */
-const DISK_MB = Number(process.env.E2E_HOMES_DISK_MB ?? 40);
-const DATA_MB = Number(process.env.E2E_HOMES_DATA_MB ?? 42);
+const DISK_MB = Number(process.env.E2E_HOMES_DISK_MB ?? 64);
+const DATA_MB = Number(process.env.E2E_HOMES_DATA_MB ?? 66);
 const SHARDS = Number(process.env.E2E_HOMES_SHARDS ?? 8);
 const COPIES = Number(process.env.E2E_HOMES_COPIES ?? 1);
 const VALUE_BYTES = 100_000;
