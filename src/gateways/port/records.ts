@@ -1,6 +1,6 @@
 import type { Cell, Row } from "../../../crdt/index.ts";
 import { homeOf } from "../../control/homes.ts";
-import type { Api } from "../../http/api/api.ts";
+import { type Api, livesHere } from "../../http/api/api.ts";
 import type { Call } from "../../http/call/call.ts";
 import { ProblemError } from "../../http/call/problem.ts";
 import { joinSeen } from "../../http/call/tokens.ts";
@@ -33,8 +33,7 @@ export class Records {
   }
 
   livesHere(bucket: string): boolean {
-    const { state } = this.#api.plane;
-    return !(state && homeOf(state, bucket));
+    return livesHere(this.#api, bucket);
   }
 
   /** A gateway that answered from the wrong replica would call existing records missing. */
