@@ -4,6 +4,7 @@ import { contextOf, withExamples } from "./context.ts";
 interface Grant {
   readonly verb: string;
   readonly bucketPrefix: string;
+  readonly keyPattern?: string;
 }
 
 /** `starling role`: manages the roles, which say what clients may do. */
@@ -40,7 +41,13 @@ function listCommand(): Command {
   return withExamples(command, ["all of them", "role ls"]);
 }
 
-function grantText({ verb, bucketPrefix }: Grant): string {
+function grantOf(right: string): Grant {
+  const [, verb = "", bucketPrefix = "", keyPattern] = /^([^:]*)(?::([^/]*)(?:\/(.*))?)?$/s.exec(right) ?? [];
+  return { verb, bucketPrefix, ...(keyPattern !== undefined && { keyPattern }) };
+}
+
+function grantText({ verb, bucketPrefix, keyPattern }: Grant): string {
+  if (keyPattern !== undefined) return `${verb}:${bucketPrefix}/${keyPattern}`;
   return bucketPrefix === "" ? verb : `${verb}:${bucketPrefix}`;
 }
 
@@ -50,16 +57,11 @@ function setCommand(): Command {
     .argument("<role>", "its name")
     .argument(
       "<rights...>",
-      "read, write, resolve, policy, operate or admin; `write:shop` applies only to buckets whose names begin with shop",
+      "read, write, resolve, policy, operate or admin; `write:shop` applies only to buckets whose names begin with shop, `write:shop/cart/{sub}/` to the caller's own keys in bucket shop",
     )
     .action(async (role: string, rights: readonly string[], _options, self: Command) => {
       const { out, client } = contextOf(self);
-      const grants = rights.map((right) => {
-        const colon = right.indexOf(":");
-        return colon < 0
-          ? { verb: right, bucketPrefix: "" }
-          : { verb: right.slice(0, colon), bucketPrefix: right.slice(colon + 1) };
-      });
+      const grants = rights.map(grantOf);
       const answer = await client.json<object>("PUT", `/v1/roles/${encodeURIComponent(role)}`, { grants });
       out.result(answer, () => out.line(`${role} may ${grants.map(grantText).join(", ")}`));
     });

@@ -1,38 +1,95 @@
-import type { z } from "@hono/zod-openapi";
 import { grantSchema } from "../../control/schemas.ts";
 import { InputError } from "../../kernel/assert.ts";
+import { covers, disjoint, type RuleRanges, rangeOf } from "./key-ranges.ts";
 import type { Meter } from "./meter.ts";
 import { ProblemError } from "./problem.ts";
+import { type Grant, includesVerb, type Verb } from "./rules.ts";
 
-export type Grant = z.infer<typeof grantSchema>;
-export type Verb = Grant["verb"];
+export type { Grant, Verb };
 
 /** The author of writes whose client needs no token. */
 export const ANONYMOUS = "anonymous";
 
-/** The caller of a request, and what it may do. */
+/** The caller of a request, and what it may do. `may`, `maySome` and `must` ask about whole buckets and ignore rules on keys, so code
+ *  that doesn't know such rules refuses their holders. */
 export class Principal {
   /** The author of what the caller writes. */
   readonly name: string;
-  /** The caller's rights. Null: it may do everything. */
+  /** The caller's rights, with its claims filled in (`grantsFor`). Null: it may do everything. */
   readonly grants: readonly Grant[] | null;
   /** Counts what the caller asks. Null: it has no limits. */
   readonly meter: Meter | null;
+  /** True if the caller signed in at an issuer. */
+  readonly isPerson: boolean;
+  /** By verb and bucket. Only buckets that a rule on keys names are kept. */
+  #ranges: Map<string, RuleRanges> | undefined;
 
-  constructor(name: string, grants: readonly Grant[] | null, meter: Meter | null = null) {
+  constructor(name: string, grants: readonly Grant[] | null, meter: Meter | null = null, isPerson = false) {
     this.name = name;
     this.grants = grants;
     this.meter = meter;
+    this.isPerson = isPerson;
   }
 
   /** @param bucket "" stands for all buckets */
   may(verb: Verb, bucket: string): boolean {
-    return this.grants?.some((grant) => grant.verb === verb && bucket.startsWith(grant.bucketPrefix)) ?? true;
+    return (
+      this.grants?.some(
+        (grant) => grant.verb === verb && grant.keyPattern === undefined && bucket.startsWith(grant.bucketPrefix),
+      ) ?? true
+    );
   }
 
-  /** True if the caller has this right on at least one bucket. */
+  /** True if the caller has this right on at least one whole bucket. */
   maySome(verb: Verb): boolean {
-    return this.grants?.some((grant) => grant.verb === verb) ?? true;
+    return this.grants?.some((grant) => grant.verb === verb && grant.keyPattern === undefined) ?? true;
+  }
+
+  get hasKeyRules(): boolean {
+    return this.grants?.some(({ keyPattern }) => keyPattern !== undefined) ?? false;
+  }
+
+  /** The keys of a bucket on which the caller has this right. Null: all of them. */
+  keyRanges(verb: Verb, bucket: string): RuleRanges {
+    if (this.may(verb, bucket)) return null;
+    const name = `${verb}:${bucket}`;
+    const known = this.#ranges?.get(name);
+    if (known) return known;
+    const ranges = disjoint(
+      (this.grants ?? []).flatMap(({ verb: given, bucketPrefix, keyPattern }) =>
+        keyPattern !== undefined && bucketPrefix === bucket && includesVerb(given, verb) ? [rangeOf(keyPattern)] : [],
+      ),
+    );
+    if (ranges.length === 0) return ranges;
+    this.#ranges ??= new Map();
+    this.#ranges.set(name, ranges);
+    return ranges;
+  }
+
+  mayRecord(verb: Verb, bucket: string, key: string): boolean {
+    return covers(this.keyRanges(verb, bucket), key);
+  }
+
+  /** True if the caller has this right on at least one key: of this bucket, or else of any bucket. */
+  mayAnyRecord(verb: Verb, bucket?: string): boolean {
+    if (bucket !== undefined) return this.keyRanges(verb, bucket)?.length !== 0;
+    const isRule = (grant: Grant): boolean => grant.keyPattern !== undefined && includesVerb(grant.verb, verb);
+    return this.maySome(verb) || (this.grants ?? []).some(isRule);
+  }
+
+  /** Throws 403 if the caller lacks this right on this key. The refusal is the same for all such keys of a bucket. */
+  mustRecord(verb: Verb, bucket: string, key: string): void {
+    if (!this.mayRecord(verb, bucket, key)) throw this.lacksRecord(verb, bucket);
+  }
+
+  /** Throws 403 unless `mayAnyRecord`. */
+  mustAnyRecord(verb: Verb, bucket?: string): void {
+    if (!this.mayAnyRecord(verb, bucket))
+      throw this.lacks(verb, bucket === undefined ? "any bucket" : `bucket ${bucket}`);
+  }
+
+  lacksRecord(verb: Verb, bucket: string): ProblemError {
+    return this.lacks(verb, this.mayAnyRecord(verb, bucket) ? `this key of bucket ${bucket}` : `bucket ${bucket}`);
   }
 
   /** Throws 403 if the caller lacks this right. The message names the token's owner and the missing right. */
@@ -55,18 +112,31 @@ export const STRANGER: Principal = new Principal(ANONYMOUS, []);
  *  everything. */
 export const GRANTS_HEADER = "starling-grants";
 
-export function grantsText({ grants }: Principal): string | null {
-  return grants?.map(({ verb, bucketPrefix }) => `${verb}:${bucketPrefix}`).join(" ") ?? null;
+/** Stands among the grants of a person. */
+const PERSON = "person";
+
+export function grantsText({ grants, isPerson }: Principal): string | null {
+  const words = grants?.map(
+    ({ verb, bucketPrefix, keyPattern }) =>
+      `${verb}:${bucketPrefix}${keyPattern === undefined ? "" : `/${encodeURIComponent(keyPattern)}`}`,
+  );
+  return words ? [...words, ...(isPerson ? [PERSON] : [])].join(" ") : null;
 }
 
-/** Throws InputError if the text names a right that this version doesn't know. */
-export function grantsFrom(text: string | undefined): Grant[] | null {
-  if (text === undefined) return null;
-  const all = text === "" ? [] : text.split(" ");
-  return all.map((one) => {
-    const [verb, bucketPrefix] = one.split(":");
-    const { data } = grantSchema.safeParse({ verb, bucketPrefix });
-    if (!data) throw new InputError("bad-frame", "another node has named a right that this node doesn't know");
-    return data;
-  });
+/** The caller whose rights another node has named. Throws InputError if the text names a right that this version doesn't know. */
+export function callerFrom(name: string, text: string | null | undefined): Principal {
+  if (text === undefined || text === null) return new Principal(name, null);
+  const words = text === "" ? [] : text.split(" ");
+  return new Principal(name, words.filter((word) => word !== PERSON).map(grantFrom), null, words.includes(PERSON));
+}
+
+function grantFrom(word: string): Grant {
+  const [, verb, bucketPrefix, keys] = /^([^:]*):([^/]*)(?:\/(.*))?$/.exec(word) ?? [];
+  const { data } = grantSchema.safeParse({ verb, bucketPrefix });
+  try {
+    if (data) return keys === undefined ? data : { ...data, keyPattern: decodeURIComponent(keys) };
+  } catch {
+    // refused below
+  }
+  throw new InputError("bad-frame", "another node has named a right that this node doesn't know");
 }

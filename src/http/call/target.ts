@@ -66,3 +66,15 @@ export function keyOf(call: Call, family: string, keyBytes: number): { key: RowK
   if (key === null) throw new InputError("bad-key", `name a key: ${family}/{bucket}/{key}, or ?key64= in base64url`);
   return { key: { bucket, key: checkKey(key, keyBytes) }, query };
 }
+
+export const DOCUMENTS = "/v1/documents";
+export const DOCUMENT_PARTS = ["history", "undo", "events"] as const;
+export type DocumentPart = (typeof DOCUMENT_PARTS)[number] | "document";
+
+/** The last segment may name a part of the document. A slash in the key itself can be written as %2F, and usually is. */
+export function cutDocumentPath({ path, search }: Call): { readonly part: DocumentPart; readonly path: string } {
+  const slash = path.lastIndexOf("/");
+  const part = DOCUMENT_PARTS.find((name) => name === path.slice(slash + 1));
+  const isBehindKey = path.indexOf("/", DOCUMENTS.length + 1) < slash || /(?:^|&)key64=/.test(search);
+  return part && isBehindKey ? { part, path: path.slice(0, slash) } : { part: "document", path };
+}

@@ -6,7 +6,7 @@ import type { Method, Route } from "../api/route.ts";
 import { undoSchema } from "../api/schemas.ts";
 import type { Call, Query } from "../call/call.ts";
 import { ProblemError } from "../call/problem.ts";
-import { keyOf } from "../call/target.ts";
+import { cutDocumentPath, DOCUMENT_PARTS, DOCUMENTS, type DocumentPart, keyOf } from "../call/target.ts";
 import { deleteKey } from "../records/kv-write.ts";
 import { WRITE_PARAMETERS } from "../records/writes.ts";
 import { DOCUMENT_PARAMETERS, getDocument, postUpdate, putDocument } from "./documents.ts";
@@ -14,10 +14,7 @@ import { makeDocumentEvents } from "./events.ts";
 import { TEXT_TYPE, UPDATE_TYPES } from "./forms.ts";
 import { getHistory, HISTORY_PARAMETERS, postUndo } from "./past.ts";
 
-const DOCUMENTS = "/v1/documents";
 const PATH = `${DOCUMENTS}/{bucket}/{key}`;
-const PARTS = ["history", "undo", "events"] as const;
-type PartName = (typeof PARTS)[number] | "document";
 
 type Handler = (call: Call, key: RowKey, query: Query) => Response | Promise<Response>;
 
@@ -37,7 +34,7 @@ export function documentRoutes(api: Api): Route[] {
       await mustBeReadable(api);
       return handle(...rest);
     };
-  const handlers: Readonly<Record<PartName, Partial<Record<string, Handler>>>> = {
+  const handlers: Readonly<Record<DocumentPart, Partial<Record<string, Handler>>>> = {
     document: {
       GET: read(answer(getDocument)),
       POST: answer(postUpdate),
@@ -49,7 +46,7 @@ export function documentRoutes(api: Api): Route[] {
     events: { GET: makeDocumentEvents(api) },
   };
   const handle = (call: Call): Response | Promise<Response> => {
-    const { part, path } = cut(call);
+    const { part, path } = cutDocumentPath(call);
     const { key, query } = keyOf({ ...call, path }, DOCUMENTS, api.config.limits.keyBytes);
     const method = call.method === "HEAD" ? "GET" : call.method;
     const handler = handlers[part][method];
@@ -64,18 +61,10 @@ export function documentRoutes(api: Api): Route[] {
 
 /** The key of the document that a call is about. */
 export function documentKeyOf(api: Api, call: Call): RowKey {
-  return keyOf({ ...call, path: cut(call).path }, DOCUMENTS, api.config.limits.keyBytes).key;
+  return keyOf({ ...call, path: cutDocumentPath(call).path }, DOCUMENTS, api.config.limits.keyBytes).key;
 }
 
-const ESCAPING = `in a key that ends in /${PARTS.join(", /")}, write the slash as %2F`;
-
-/** The last segment may name a part of the document. A slash in the key itself can be written as %2F, and usually is. */
-function cut({ path, search }: Call): { readonly part: PartName; readonly path: string } {
-  const slash = path.lastIndexOf("/");
-  const part = PARTS.find((name) => name === path.slice(slash + 1));
-  const isBehindKey = path.indexOf("/", DOCUMENTS.length + 1) < slash || /(?:^|&)key64=/.test(search);
-  return part && isBehindKey ? { part, path: path.slice(0, slash) } : { part: "document", path };
-}
+const ESCAPING = `in a key that ends in /${DOCUMENT_PARTS.join(", /")}, write the slash as %2F`;
 
 function described(): Omit<Route, "handle">[] {
   const update = z.string().openapi({ format: "binary" });

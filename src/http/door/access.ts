@@ -11,6 +11,7 @@ import type { Call } from "../call/call.ts";
 import { letGo } from "../call/meter.ts";
 import { ANONYMOUS, EVERYBODY, Principal } from "../call/principal.ts";
 import { ProblemError } from "../call/problem.ts";
+import { grantsFor } from "../call/rules.ts";
 import type { HttpDeps } from "../deps.ts";
 import { isOwnPage } from "./guard.ts";
 import { Meters } from "./meters.ts";
@@ -180,7 +181,8 @@ export class Access {
   #holder(known: ApiToken, state: ControlState): Holder {
     const grants = known.roles.flatMap((role) => state.roles.get(role)?.grants ?? []);
     const meter = this.#meters.of(state, known);
-    const principal = new Principal(known.label || known.token, this.asks ? grants : null, meter);
+    const own = this.asks ? grantsFor(grants, { sub: known.label }) : null;
+    const principal = new Principal(known.label || known.token, own, meter);
     return { state, expiresAtMs: known.expiresAtMs, principal };
   }
 

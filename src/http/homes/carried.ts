@@ -5,7 +5,7 @@ import { parseBody } from "../../peer/frames.ts";
 import { LinkError } from "../../peer/link.ts";
 import type { HeaderView, WholeAnswer } from "../../world/world.ts";
 import type { Call } from "../call/call.ts";
-import { grantsFrom, grantsText, Principal } from "../call/principal.ts";
+import { callerFrom, grantsText } from "../call/principal.ts";
 
 // How a call and its answer travel on a channel between two nodes.
 
@@ -68,7 +68,7 @@ export function callOn(channel: Channel, first: Message): Addressed {
     body: first.isLast ? new Uint8Array(first.bytes ?? EMPTY_BYTES) : undefined,
     source: first.isLast ? null : new Request("http://localhost/", stream),
     ...{ authority: "localhost", isSecure: false, connection: null },
-    caller: new Principal(caller, grantsFrom(grants ?? undefined)),
+    caller: callerFrom(caller, grants),
   };
   return { call, route, named };
 }

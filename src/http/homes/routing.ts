@@ -6,7 +6,7 @@ import type { Api } from "../api/api.ts";
 import type { Route } from "../api/route.ts";
 import type { Call } from "../call/call.ts";
 import { checkKey, targetOf } from "../call/target.ts";
-import { KV, kv, OPS, ops } from "../records/kv.ts";
+import { KV, kv, mustReach, OPS, ops } from "../records/kv.ts";
 import { type Addressed, responseOf, wholeOf } from "./carried.ts";
 import { sendWhole } from "./keys.ts";
 import { type Handler, ShardCalls } from "./shard-calls.ts";
@@ -72,7 +72,7 @@ export class Routing {
     const method = call.method === "HEAD" ? "get" : call.method.toLowerCase();
     if (bucket === null) return isOps ? null : this.#onMany({ call, route: `${method} ${KV}`, named: "" }, state);
     if (!homeOf(state, bucket)) return null;
-    call.caller.must(method === "get" ? "read" : "write", bucket);
+    mustReach(call.caller, method === "get" ? "read" : "write", { bucket, key });
     if (key === null)
       return isOps ? null : this.#onMany({ call, route: `${method} ${KV}/{bucket}`, named: bucket }, state);
     const target = { bucket, key: checkKey(key, this.#api.config.limits.keyBytes) };

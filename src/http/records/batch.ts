@@ -222,7 +222,7 @@ function tryRequest(api: Api, call: Call, item: BatchItem, reason: string | unde
   try {
     checkBucket(item.bucket);
     checkKey(item.key, api.config.limits.keyBytes);
-    call.caller.must(item.action === "get" ? "read" : "write", item.bucket);
+    call.caller.mustRecord(item.action === "get" ? "read" : "write", item.bucket, item.key);
     return item.action === "get" ? null : requestOf(api, call, item, reason);
   } catch (error) {
     if (error instanceof InputError) return error; // the error is this item's result

@@ -9,7 +9,16 @@ import { ProblemError } from "../call/problem.ts";
 import { checkBucket } from "../call/target.ts";
 import { Feed, type FeedOptions, isEmpty, type Piece } from "./feed.ts";
 import { ANEW, EVENTS, type Form, LINES } from "./feed-forms.ts";
-import { type FeedPlace, feedToken, isHomeToken, openFeedToken, openHomeToken, type Scope } from "./feed-token.ts";
+import {
+  type FeedPlace,
+  feedToken,
+  hasSameRanges,
+  isHomeToken,
+  openFeedToken,
+  openHomeToken,
+  type Scope,
+  scopeFor,
+} from "./feed-token.ts";
 
 /** Readers that a node serves at once. More would allow more live screens; each reader costs a connection, and each commit is
  *  compared with each reader. */
@@ -31,7 +40,7 @@ export function changesAsked(call: Call): ChangesAsked {
   if (named === undefined) throw new InputError("bad-bucket", "name a bucket: /v1/changes?bucket=NAME");
   const said = call.headers.get("last-event-id") ?? query.get("since") ?? null;
   return {
-    scope: { bucket: checkBucket(named), prefix: query.get("prefix") ?? "" },
+    scope: scopeFor(call.caller, checkBucket(named), query.get("prefix") ?? ""),
     form: (call.headers.get("accept") ?? "").includes(NDJSON) ? LINES : EVENTS,
     since: said === ANEW ? null : said,
   };
@@ -70,7 +79,10 @@ export function makeChanges(api: Api): (call: Call) => Promise<Response> {
 
 function startOf({ tokens }: Api, { scope, since }: ChangesAsked): FeedOptions["from"] {
   if (since === null || since === "now") return since ?? "snapshot";
-  if (!isHomeToken(since)) return openFeedToken(tokens, scope, since);
+  if (!isHomeToken(since)) {
+    const place = openFeedToken(tokens, scope, since);
+    return hasSameRanges(tokens, scope, since) ? place : "snapshot";
+  }
   // The bucket has left that home.
   openHomeToken(tokens, scope, since);
   return "snapshot";
@@ -88,7 +100,7 @@ function makeTexts({ tokens }: Api, { scope, form, since }: ChangesAsked): (piec
     if (!piece.isSnapshot) return tokenOf(piece.before) + piece.text + tokenOf(piece.after);
     const id = isFirst ? null : ANEW;
     isFirst = false;
-    return form.event("snapshot", toJson({ ...scope }), id);
+    return form.event("snapshot", toJson({ bucket: scope.bucket, prefix: scope.prefix }), id);
   };
 }
 

@@ -4,6 +4,8 @@ import { type Reader, utf8, Writer } from "../../kernel/bytes.ts";
 import { fnv1a } from "../../kernel/hashing.ts";
 import { parseActorId } from "../../kernel/ids.ts";
 import type { PartitionSeen, Reached } from "../../replication/api.ts";
+import { type RuleRange, rangesMark, under } from "../call/key-ranges.ts";
+import type { Principal } from "../call/principal.ts";
 import type { Tokens } from "../call/tokens.ts";
 
 // A token of `/v1/changes` says for each partition up to where its changes were sent. A stream needs some more facts to go on.
@@ -19,6 +21,14 @@ const NOBODY = parseActorId("0@zzzzzzzzz.00000000");
 export interface Scope {
   readonly bucket: string;
   readonly prefix: string;
+  /** The keys under the prefix that the reader's rules cover. Absent: all of them. */
+  readonly ranges?: readonly RuleRange[] | undefined;
+}
+
+/** The keys under a prefix that a caller may read. */
+export function scopeFor(caller: Principal, bucket: string, prefix: string): Scope {
+  const ranges = under(caller.keyRanges("read", bucket), prefix);
+  return ranges ? { bucket, prefix, ranges } : { bucket, prefix };
 }
 
 /** The place from which a stream of changes can go on. */
@@ -35,7 +45,13 @@ export function policyMark(mark: string): number {
 
 /** Returns null if the token would be too long. */
 export function feedToken(tokens: Pick<Tokens, "feed">, scope: Scope, { reached, policies }: FeedPlace): string | null {
-  const facts = [scopeMark(scope), reached.endsMs, policies === null ? 0 : 1 + policies, reached.latestMs];
+  const facts = [
+    scopeMark(scope),
+    reached.endsMs,
+    policies === null ? 0 : 1 + policies,
+    reached.latestMs,
+    rangesMark(scope.ranges),
+  ];
   return tokens.feed([
     ...reached.seen.filter(({ vector }) => vector.size > 0),
     ...reached.ahead.map(({ partition, vector }) => ({ partition: AHEAD + partition, vector })),
@@ -62,10 +78,24 @@ export function openFeedToken(tokens: Pick<Tokens, "openFeed">, scope: Scope, te
   return { reached, policies: policies > 0 ? policies - 1 : null };
 }
 
+/** True if the token's reader had rules for the same keys as the scope has. If not, it has records that it must drop, or lacks some.
+ *  Throws InputError `bad-feed` if the text is no token. */
+export function hasSameRanges(tokens: Pick<Tokens, "openFeed" | "openHomeFeed">, scope: Scope, text: string): boolean {
+  const mark = isHomeToken(text)
+    ? marksIn(tokens.openHomeFeed(text.slice(OF_HOME.length))).ranges
+    : tokens
+        .openFeed(text)
+        .find(({ partition }) => partition === FACTS + 4)
+        ?.vector.seq(NOBODY);
+  return (mark ?? 0) === rangesMark(scope.ranges);
+}
+
 // A token of a bucket in a home says where the reader is in each shard (homes/changes/places.ts).
 
 /** Base64url doesn't use this character. */
 const OF_HOME = "~";
+/** Added to the mark of the scope if a mark of ranges follows. */
+const HAS_RANGES = 2 ** 33;
 
 export function isHomeToken(text: string): boolean {
   return text.startsWith(OF_HOME);
@@ -73,15 +103,22 @@ export function isHomeToken(text: string): boolean {
 
 /** Returns null if the token would be too long. */
 export function homeToken(tokens: Pick<Tokens, "homeFeed">, scope: Scope, places: Uint8Array): string | null {
-  const token = tokens.homeFeed(new Writer().uint(scopeMark(scope)).raw(places).finish(), OF_HOME.length);
+  const marks = new Writer().uint(scopeMark(scope) + (scope.ranges ? HAS_RANGES : 0));
+  if (scope.ranges) marks.uint(rangesMark(scope.ranges));
+  const token = tokens.homeFeed(marks.raw(places).finish(), OF_HOME.length);
   return token === null ? null : OF_HOME + token;
 }
 
 /** Returns a reader of the token's places. Throws InputError `bad-feed` if the text is no token of this stream. */
 export function openHomeToken(tokens: Pick<Tokens, "openHomeFeed">, scope: Scope, text: string): Reader {
   const input = tokens.openHomeFeed(text.slice(OF_HOME.length));
-  mustBeOf(scope, input.uint());
+  mustBeOf(scope, marksIn(input).scope);
   return input;
+}
+
+function marksIn(input: Reader): { readonly scope: number; readonly ranges: number } {
+  const first = input.uint();
+  return first < HAS_RANGES ? { scope: first, ranges: 0 } : { scope: first - HAS_RANGES, ranges: input.uint() };
 }
 
 function mustBeOf(scope: Scope, mark: number): void {

@@ -6,6 +6,7 @@ import { isServedBy } from "../api/bucket-home.ts";
 import { HEARTBEAT_MS } from "../api/sse.ts";
 import type { Facts } from "../call/facts.ts";
 import { toJson } from "../call/json.ts";
+import { covers, scanning } from "../call/key-ranges.ts";
 import type { Form } from "./feed-forms.ts";
 import { type FeedPlace, policyMark, type Scope } from "./feed-token.ts";
 import { whyGone } from "./gone.ts";
@@ -62,7 +63,8 @@ export class Feed {
     this.#api = api;
     this.#o = options;
     this.#page = { ...PAGE, maxBytes: Math.min(PAGE.maxBytes, pieceBytes) };
-    const wants = ({ bucket, key }: RowKey): boolean => bucket === scope.bucket && key.startsWith(scope.prefix);
+    const wants = ({ bucket, key }: RowKey): boolean =>
+      bucket === scope.bucket && key.startsWith(scope.prefix) && covers(scope.ranges, key);
     const from = typeof options.from === "string" ? null : options.from;
     this.#changes = api.replica.changes(wants, from?.reached.seen ?? null, from?.reached);
     const stop = api.replica.subscribe((event) => {
@@ -135,8 +137,11 @@ export class Feed {
     this.#policies = this.#policiesNow;
     yield { isSnapshot: true, text: "" };
     for (let after: RowKey | null | undefined; after !== null; ) {
-      const range = { ...this.#o.scope, ...this.#page };
-      const { rows, next } = await this.#api.replica.scan(after ? { ...range, after: after.key } : range);
+      const { bucket, prefix, ranges } = this.#o.scope;
+      const range = { bucket, prefix, ...this.#page };
+      const { rows, next } = await scanning(this.#api.replica, ranges).scan(
+        after ? { ...range, after: after.key } : range,
+      );
       const texts = rows.map((row) => this.#record(row, this.#api.factsOf(row, row)));
       this.#changes.wasClockSet(); // the clock may be right again by the next page
       if (texts.some((text) => text !== "")) yield { text: texts.join("") };
@@ -165,12 +170,14 @@ export class Feed {
 
   /** Sends records again after a change of policy. Only records in conflict may show another value. */
   async *#shownAnew(): AsyncGenerator<Piece, void> {
-    const { bucket, prefix } = this.#o.scope;
+    const { bucket, prefix, ranges } = this.#o.scope;
     const policies = this.#policiesNow;
     const of = { order: "key", bucket, prefix, tags: [], ...this.#page } as const;
     for (let after: OpeningPlace | null | undefined; after !== null; ) {
       const { rows, next } = await this.#api.replica.conflicts({ ...of, ...(after && { after }) });
-      const texts = rows.map((row) => this.#record(row, this.#api.factsOf(row, row)));
+      const texts = rows
+        .filter(({ key }) => covers(ranges, key))
+        .map((row) => this.#record(row, this.#api.factsOf(row, row)));
       if (texts.some((text) => text !== "")) yield { text: texts.join("") };
       after = next;
     }

@@ -1,5 +1,6 @@
-import type { Page, ReadResult, ReplicaApi } from "../../replication/api.ts";
+import type { Page, ReplicaApi } from "../../replication/api.ts";
 import type { KeyRange } from "../../storage/store.ts";
+import { sizeOfRead } from "../call/key-ranges.ts";
 
 /** The greatest character. A folder's name with this character sorts after all keys in the folder. */
 export const LAST = "\u{10FFFF}";
@@ -26,7 +27,7 @@ export async function scanFolder(
     const at = found.rows.findIndex(({ key }) => key.includes(delimiter, range.prefix.length));
     const here = at < 0 ? found.rows : found.rows.slice(0, at);
     rows.push(...here);
-    bytes += here.reduce((sum, row) => sum + sizeOf(row), 0);
+    bytes += here.reduce((sum, row) => sum + sizeOfRead(row), 0);
     const key = found.rows[at]?.key;
     if (key === undefined) {
       if (found.next === null) return { rows, folders, next: null };
@@ -44,12 +45,4 @@ export async function scanFolder(
     step = 1;
   }
   return { rows, folders, next: { bucket: range.bucket, key: after ?? "" } };
-}
-
-function sizeOf({ row }: ReadResult): number {
-  let bytes = 0;
-  for (const { content } of row.cells.values())
-    bytes +=
-      content.kind === "register" ? content.bytes.length : content.kind === "element" ? content.element.length : 16;
-  return bytes;
 }

@@ -32,7 +32,7 @@ export const HOLDS = "/v1/holds";
  *  keeps the amount for good, or gives it back. */
 export async function holds(api: Api, call: Call): Promise<WholeAnswer> {
   const { key: place, query } = keyOf(call, HOLDS, api.config.limits.keyBytes);
-  call.caller.must("write", place.bucket);
+  call.caller.mustRecord("write", place.bucket, place.key);
   checkType(call, ["application/json"]);
   const asked = check(holdSchema, await readJson(call, api.config.limits.bodyBytes), "bad-hold");
   checkParameters(query, asked.op === "take" ? VALUE_PARAMETERS : WRITE_PARAMETERS);
@@ -54,7 +54,7 @@ interface Take {
 async function take(api: Api, call: Call, place: RowKey, { asked, terms }: Take): Promise<WholeAnswer> {
   const { bucket, key, path = [] } = asked.counter;
   const counter = { bucket: checkBucket(bucket), key: checkKey(key, api.config.limits.keyBytes), path };
-  call.caller.must("write", bucket);
+  call.caller.mustRecord("write", bucket, key);
   mustBeTogether(api, "a hold and its counter", [place, counter]);
   const by = integerFrom(asked.by ?? 1, "by");
   const { life } = terms;

@@ -2,6 +2,7 @@ import type { WholeAnswer } from "../../world/world.ts";
 import { type Api, partitionOfKey } from "../api/api.ts";
 import { answerElsewhere, isReadable } from "../api/readable.ts";
 import type { Call } from "../call/call.ts";
+import type { Principal, Verb } from "../call/principal.ts";
 import { ProblemError } from "../call/problem.ts";
 import { checkKey, keyOf, type Target, targetOf } from "../call/target.ts";
 import { deleteKeys } from "./deleting.ts";
@@ -18,11 +19,17 @@ export function kv(api: Api, call: Call): Promise<WholeAnswer> {
   const target = targetOf(call, KV);
   const isRead = call.method === "GET" || call.method === "HEAD";
   const verb = isRead ? "read" : "write";
-  if (target.bucket !== null) call.caller.must(verb, target.bucket);
-  else if (!call.caller.maySome(verb)) throw call.caller.lacks(verb, "any bucket");
+  mustReach(call.caller, verb, target);
   if (!isRead) return writeKey(api, call, target);
   if (isReadable(api)) return readKeys(api, call, target);
   return readElsewhere(api, call, target);
+}
+
+/** Throws 403 unless the caller has this right on the key. A call that names no key keeps to the caller's keys by itself. */
+export function mustReach(caller: Principal, verb: Verb, { bucket, key }: Pick<Target, "bucket" | "key">): void {
+  if (bucket !== null && key !== null) caller.mustRecord(verb, bucket, key);
+  else if (bucket !== null) caller.must(verb, bucket);
+  else if (!caller.maySome(verb)) throw caller.lacks(verb, "any bucket");
 }
 
 async function readElsewhere(api: Api, call: Call, target: Target): Promise<WholeAnswer> {
@@ -66,6 +73,6 @@ function writeKey(api: Api, call: Call, { bucket, key, query }: Target): Promise
 
 export function ops(api: Api, call: Call): Promise<WholeAnswer> {
   const { key, query } = keyOf(call, OPS, api.config.limits.keyBytes);
-  call.caller.must("write", key.bucket);
+  call.caller.mustRecord("write", key.bucket, key.key);
   return postOps(api, call, key, query);
 }

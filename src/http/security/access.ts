@@ -164,8 +164,8 @@ export function listRoles(api: Api, call: Call): Response {
   return jsonResponse(api, call, { version, roles: views });
 }
 
-function grantView({ verb, bucketPrefix }: Grant): View {
-  return { verb, bucketPrefix };
+function grantView({ verb, bucketPrefix, keyPattern }: Grant): View {
+  return { verb, bucketPrefix, keyPattern };
 }
 
 /** `PUT /v1/roles/{id}`: changes a role. All of its holders have the new rights at once. */

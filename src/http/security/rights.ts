@@ -2,11 +2,14 @@ import { CALLS } from "../../config/names.ts";
 import type { Route } from "../api/route.ts";
 import { type Call, parseQuery, percentDecode } from "../call/call.ts";
 import type { Verb } from "../call/principal.ts";
+import { cutDocumentPath, DOCUMENTS, targetOf } from "../call/target.ts";
 
 /** The right that a call needs. `open`: none, not even a token; `known`: any valid token; a verb: that right on the bucket that
  *  the path or `?bucket` names, or on all buckets if none is named; `verb some`: that right on at least one bucket, and the
- *  handler itself keeps to what the caller may do. */
-export type Right = "open" | "known" | Verb | `${Verb} some`;
+ *  handler itself keeps to what the caller may do. Rules on keys count only for the last two. `verb key`: that right on the key that
+ *  the path names; `verb keys`: that right on at least one key (of the bucket, if one is named), and the handler keeps to the caller's
+ *  keys. */
+export type Right = "open" | "known" | Verb | `${Verb} ${"some" | "key" | "keys"}`;
 
 function conflictsAt(path: string): Record<string, Right> {
   return {
@@ -37,27 +40,27 @@ const OWN_RIGHTS: Readonly<Record<string, Right>> = {
   "get /v1/kv": "read some",
   "get /v1/kv/{bucket}": "read",
   "delete /v1/kv/{bucket}": "write",
-  "get /v1/kv/{bucket}/{key}": "read",
-  "put /v1/kv/{bucket}/{key}": "write",
-  "delete /v1/kv/{bucket}/{key}": "write",
-  "patch /v1/kv/{bucket}/{key}": "write",
-  "post /v1/ops/{bucket}/{key}": "write",
-  // To take from a counter, the caller also needs this right on the counter's bucket.
-  "post /v1/holds/{bucket}/{key}": "write",
+  "get /v1/kv/{bucket}/{key}": "read key",
+  "put /v1/kv/{bucket}/{key}": "write key",
+  "delete /v1/kv/{bucket}/{key}": "write key",
+  "patch /v1/kv/{bucket}/{key}": "write key",
+  "post /v1/ops/{bucket}/{key}": "write key",
+  // To take from a counter, the caller also needs this right on the counter.
+  "post /v1/holds/{bucket}/{key}": "write key",
   "post /v1/batch": "known",
   "get /v1/receipts/{id}": "known",
   "post /v1/import": "write some",
   "get /v1/export": "read some",
-  "get /v1/explain/{bucket}/{key}": "read",
-  "get /v1/history/{bucket}/{key}": "read",
-  "get /v1/changes": "read",
-  "get /v1/documents/{bucket}/{key}": "read",
-  "post /v1/documents/{bucket}/{key}": "write",
-  "put /v1/documents/{bucket}/{key}": "write",
-  "delete /v1/documents/{bucket}/{key}": "write",
-  "get /v1/documents/{bucket}/{key}/history": "read",
-  "post /v1/documents/{bucket}/{key}/undo": "write",
-  "get /v1/documents/{bucket}/{key}/events": "read",
+  "get /v1/explain/{bucket}/{key}": "read key",
+  "get /v1/history/{bucket}/{key}": "read key",
+  "get /v1/changes": "read keys",
+  "get /v1/documents/{bucket}/{key}": "read key",
+  "post /v1/documents/{bucket}/{key}": "write key",
+  "put /v1/documents/{bucket}/{key}": "write key",
+  "delete /v1/documents/{bucket}/{key}": "write key",
+  "get /v1/documents/{bucket}/{key}/history": "read key",
+  "post /v1/documents/{bucket}/{key}/undo": "write key",
+  "get /v1/documents/{bucket}/{key}/events": "read key",
 
   // The handlers ask for these rights on the buckets `services` and `locks`.
   "get /v1/services": "read some",
@@ -212,15 +215,24 @@ export const RIGHTS: Readonly<Record<string, Right>> = {
 export function demand(call: Call, route: Pick<Route, "path" | "query">, right: Exclude<Right, "open">): void {
   const { caller } = call;
   if (right === "known" || caller.grants === null) return;
-  const [verb, some] = right.split(" ") as [Verb, string?];
+  const [verb, reach] = right.split(" ") as [Verb, string?];
   const bucket = bucketOf(call, route);
-  if (bucket === null && some) {
+  if (reach === "keys" || reach === "key") {
+    caller.mustAnyRecord(verb, bucket ?? undefined);
+    if (reach === "key" && bucket !== null && !caller.may(verb, bucket))
+      caller.mustRecord(verb, bucket, keyNamedBy(call, route) ?? "");
+  } else if (bucket === null && reach === "some") {
     if (!caller.maySome(verb)) throw caller.lacks(verb, "any bucket");
   } else caller.must(verb, bucket ?? "");
 }
 
+function keyNamedBy(call: Call, { path }: Pick<Route, "path">): string | null {
+  const family = path.slice(0, path.indexOf("/{bucket}"));
+  return targetOf(family === DOCUMENTS ? { ...call, path: cutDocumentPath(call).path } : call, family).key;
+}
+
 /** The bucket that a call names; null if it names none. */
-function bucketOf(call: Call, { path, query }: Pick<Route, "path" | "query">): string | null {
+export function bucketOf(call: Call, { path, query }: Pick<Route, "path" | "query">): string | null {
   const at = path.split("/").indexOf("{bucket}");
   if (at < 0) return query?.includes("bucket") ? (parseQuery(call.search).get("bucket") ?? null) : null;
   return percentDecode(call.path.split("/")[at] ?? "", "bad-bucket");

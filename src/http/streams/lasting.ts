@@ -1,24 +1,25 @@
 import type { Api } from "../api/api.ts";
 import type { Route } from "../api/route.ts";
 import type { Call } from "../call/call.ts";
-import type { Principal } from "../call/principal.ts";
+import { grantsText, type Principal } from "../call/principal.ts";
 import { ProblemError } from "../call/problem.ts";
-import { demand, type Right } from "../security/rights.ts";
+import { bucketOf, demand, type Right } from "../security/rights.ts";
 
 const STREAMS = /^(?:text\/event-stream|application\/x-ndjson)/;
 
-/** Ends a streamed answer when its reader loses the right to read it. */
+/** Ends a streamed answer when its reader loses the right to read it, or when its rules cover other keys than before. */
 export async function whileAllowed(
   api: Api,
   call: Call,
   { route, right }: { readonly route: Route; readonly right: Exclude<Right, "open"> },
   answer: Response | Promise<Response>,
 ): Promise<Response> {
+  const first = call.caller;
   const response = await answer;
   const reader = readerOf(response);
   if (!reader) return response;
   const look = (): void => {
-    if (!isAllowed(api, call, route, right)) void reader.cancel().catch(() => {}); // the stream had ended by itself
+    if (!isAllowed(api, call, route, right) || !readsSameKeys(first, call, route)) void reader.cancel().catch(() => {}); // the stream had ended by itself
   };
   return whileRead(response, reader, () => api.access.watch(look));
 }
@@ -80,4 +81,12 @@ function isAllowed(api: Api, call: Call, route: Route, right: Exclude<Right, "op
     if (error instanceof ProblemError) return false;
     throw error;
   }
+}
+
+function readsSameKeys(first: Principal, call: Call, route: Route): boolean {
+  const now = call.caller;
+  if (now === first || (!first.hasKeyRules && !now.hasKeyRules)) return true;
+  const bucket = bucketOf(call, route);
+  if (bucket === null) return grantsText(first) === grantsText(now);
+  return JSON.stringify(first.keyRanges("read", bucket)) === JSON.stringify(now.keyRanges("read", bucket));
 }

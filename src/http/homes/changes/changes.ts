@@ -7,7 +7,14 @@ import type { Call } from "../../call/call.ts";
 import { ProblemError } from "../../call/problem.ts";
 import { type ChangesAsked, changesAnswer, changesAsked, mustHaveRoom } from "../../records/changes.ts";
 import { ANEW, LINES } from "../../records/feed-forms.ts";
-import { homeToken, isHomeToken, openFeedToken, openHomeToken, type Scope } from "../../records/feed-token.ts";
+import {
+  hasSameRanges,
+  homeToken,
+  isHomeToken,
+  openFeedToken,
+  openHomeToken,
+  type Scope,
+} from "../../records/feed-token.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Subject } from "../way.ts";
 import { MergedFeed } from "./merged-feed.ts";
@@ -68,11 +75,14 @@ class HomeChanges {
     this.#followed += shards;
   }
 
-  /** A token from the time when the bucket lived elsewhere leads to a snapshot. */
+  /** A token from the time when the bucket lived elsewhere, or the reader had other rules, leads to a snapshot. */
   #startOf({ scope, since }: ChangesAsked, home: Readonly<Home>): Parameters<MergedFeed["begin"]>[0] {
     const { tokens } = this.#calls.api;
     if (since === null || since === "now") return since ?? "snapshot";
-    if (isHomeToken(since)) return readPlaces(openHomeToken(tokens, scope, since), home.first) ?? ANEW;
+    if (isHomeToken(since)) {
+      const places = readPlaces(openHomeToken(tokens, scope, since), home.first);
+      return places && hasSameRanges(tokens, scope, since) ? places : ANEW;
+    }
     openFeedToken(tokens, scope, since);
     return ANEW;
   }

@@ -161,7 +161,7 @@ export class MergedFeed implements Texts {
   }
 
   #snapshot(id: typeof ANEW | null): string {
-    return this.#o.form.event("snapshot", toJson({ ...this.#o.scope }), id);
+    return this.#o.form.event("snapshot", toJson({ bucket: this.#o.scope.bucket, prefix: this.#o.scope.prefix }), id);
   }
 
   /** A snapshot replaces all that the reader has, so all shards begin anew if one must. */

@@ -19,7 +19,14 @@ const FEEDS_MAX = 4_000;
 const PIECE_BYTES = 1_024;
 
 const askedSchema = z.object({
-  scope: z.object({ bucket: z.string(), prefix: z.string() }),
+  scope: z.object({
+    bucket: z.string(),
+    prefix: z.string(),
+    ranges: z
+      .array(z.object({ prefix: z.string(), isExact: z.boolean() }))
+      .readonly()
+      .optional(),
+  }),
   isLines: z.boolean(),
   start: startSchema,
   /** About how long a piece may be, and how much the holder may send before the asking node has passed it on. */

@@ -112,7 +112,7 @@ function cut(calls: ShardCalls, call: Call, { items }: Batch, numbers: readonly 
 function isSound({ config }: Api, { caller }: Call, { action, bucket, key }: BatchItem): boolean {
   try {
     checkKey(key, config.limits.keyBytes);
-    return caller.may(action === "get" ? "read" : "write", checkBucket(bucket));
+    return caller.mayRecord(action === "get" ? "read" : "write", checkBucket(bucket), key);
   } catch (error) {
     if (error instanceof InputError) return false; // the replica says why
     throw error;

@@ -215,7 +215,7 @@ class Gathering implements Importer {
     const out = new Writer();
     for (const { number, bytes } of lines) out.uint(number).bytes(bytes);
     // The lines were counted against the caller's limits already.
-    const caller = new Principal(this.#call.caller.name, this.#call.caller.grants);
+    const caller = new Principal(this.#call.caller.name, this.#call.caller.grants, null, this.#call.caller.isPerson);
     const asked = { call: { ...callWith(this.#call, { body: out.finish() }), caller }, route: IMPORT_PART, named: "" };
     const { failure, moved, ...summary } = await saidIn(outcomeSchema, await this.#calls.ask(shard, asked));
     this.tally.add(summary);

@@ -1,0 +1,21 @@
+// The form of key patterns in roles, such as `cart/{sub}/`. From feature level 3 on.
+
+export const PATTERN_CHARS_MAX = 128;
+/** The verbs that a rule on keys may have. */
+export const KEY_VERBS: readonly string[] = ["read", "write", "resolve"];
+
+/** A claim fills a whole segment. Its name may have slashes, because some issuers name claims by URLs. */
+const CLAIM = /(?<=^|\/)\{([^{}\s]+)\}(?=\/|$)/;
+
+/** The pattern's texts at the even places, and between them the names of its claims. */
+export function partsOfPattern(pattern: string): string[] {
+  return pattern.split(CLAIM);
+}
+
+export function claimsOfPattern(pattern: string): string[] {
+  return partsOfPattern(pattern).filter((_, at) => at % 2 === 1);
+}
+
+export function isPattern(pattern: string): boolean {
+  return partsOfPattern(pattern).every((part, at) => at % 2 === 1 || !/[{}]/.test(part));
+}

@@ -1,0 +1,90 @@
+import { utf8 } from "../../kernel/bytes.ts";
+import { fnv1a } from "../../kernel/hashing.ts";
+import type { Page, ReplicaApi } from "../../replication/api.ts";
+import { compareUtf8 } from "../../storage/key-order.ts";
+
+// The keys of one bucket that a caller's rules cover, and scans that look at no other key.
+
+/** One key, or all keys that begin with a text. */
+export interface RuleRange {
+  readonly prefix: string;
+  readonly isExact: boolean;
+}
+
+/** Sorted as keys are, and without overlaps. Null: the whole bucket. */
+export type RuleRanges = readonly RuleRange[] | null;
+
+/** @param pattern with its claims filled in */
+export function rangeOf(pattern: string): RuleRange {
+  return { prefix: pattern, isExact: pattern !== "" && !pattern.endsWith("/") };
+}
+
+export function isIn({ prefix, isExact }: RuleRange, key: string): boolean {
+  return isExact ? key === prefix : key.startsWith(prefix);
+}
+
+export function covers(ranges: RuleRanges | undefined, key: string): boolean {
+  return ranges?.some((range) => isIn(range, key)) ?? true;
+}
+
+export function disjoint(ranges: readonly RuleRange[]): RuleRange[] {
+  const kept: RuleRange[] = [];
+  for (const range of ranges.toSorted((a, b) => compareUtf8(a.prefix, b.prefix))) {
+    const last = kept.at(-1);
+    if (!last || !isIn(last, range.prefix)) kept.push(range);
+  }
+  return kept;
+}
+
+/** The part of the ranges whose keys begin with the prefix. Null if they cover all such keys. */
+export function under(ranges: RuleRanges, prefix: string): RuleRanges {
+  if (ranges === null || ranges.some((range) => !range.isExact && prefix.startsWith(range.prefix))) return null;
+  return ranges.filter((range) => range.prefix.startsWith(prefix));
+}
+
+/** A number for the ranges: 0 for the whole bucket. Other ranges very likely have another number. */
+export function rangesMark(ranges: RuleRanges | undefined): number {
+  return ranges ? 1 + fnv1a(utf8(JSON.stringify(ranges.map(({ prefix }) => prefix)))) : 0;
+}
+
+type Scanner = Pick<ReplicaApi, "scan">;
+
+/** The replica as if it had only the keys in these ranges: no page, and no place at which a page ends, depends on another key. */
+export function scanning(replica: Scanner, ranges: RuleRanges | undefined): Scanner {
+  if (!ranges) return replica;
+  return {
+    async scan(asked) {
+      const own = under(ranges, asked.prefix);
+      if (own === null) return replica.scan(asked);
+      const { bucket, after, limit } = asked;
+      const left = own.filter((range) => after === undefined || !isPassed(range, after));
+      const rows: Page["rows"][number][] = [];
+      let bytes = 0;
+      for (const { prefix, isExact } of left) {
+        const last = rows.at(-1);
+        if (last && (rows.length >= limit || bytes >= asked.maxBytes)) return { rows, next: { bucket, key: last.key } };
+        const bounds = { limit: isExact ? 1 : limit - rows.length, maxBytes: asked.maxBytes - bytes };
+        const from = after?.startsWith(prefix) ? { after } : {};
+        const page = await replica.scan({ bucket, prefix, ...bounds, ...from });
+        const found = isExact ? page.rows.filter(({ key }) => key === prefix) : page.rows;
+        rows.push(...found);
+        if (!isExact && page.next) return { rows, next: page.next };
+        for (const row of found) bytes += sizeOfRead(row);
+      }
+      return { rows, next: null };
+    },
+  };
+}
+
+function isPassed(range: RuleRange, after: string): boolean {
+  return compareUtf8(range.prefix, after) <= 0 && (range.isExact || !after.startsWith(range.prefix));
+}
+
+/** About how many bytes a record's values have. */
+export function sizeOfRead({ row }: Page["rows"][number]): number {
+  let bytes = 0;
+  for (const { content } of row.cells.values())
+    bytes +=
+      content.kind === "register" ? content.bytes.length : content.kind === "element" ? content.element.length : 16;
+  return bytes;
+}
