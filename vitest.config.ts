@@ -35,9 +35,12 @@ const LONG = [
 /** What counts how much a node bears. */
 const ALONE = ["test/e2e/flood.test.ts"];
 
+/** The simulator's seeds after the first ones. CI runs them last, in the time that is left. */
+const SEEDS = ["test/sim/seeds{,-2}.test.ts"];
+
 /** What takes longest begins first, so that no worker waits for another one at the end. */
 const SLOW =
-  /first-seeds|e2e\/(?:package|ledger|booking|secure|damage|damaged-file|cluster-life\S*|faults-torn|console|dev|serf|editors|discovery)\.|sim\/seeds|levels|fuzz/;
+  /first-seeds|e2e\/(?:package|ledger|booking|secure|damage|damaged-file|cluster-life\S*|faults-torn|console|dev|serf|editors|discovery)\.|levels|fuzz/;
 
 class SlowFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -96,13 +99,14 @@ export default defineConfig({
         test: {
           name: "rest",
           include: [...APART.map((folder) => `${folder}/*.test.ts`), ...LONG],
-          exclude: [...QUICK, ...ALONE],
+          exclude: [...QUICK, ...ALONE, ...SEEDS],
           // Nodes wait for each other more than they work.
           maxWorkers: 3,
           sequence: { groupOrder: 1 },
         },
       },
       { extends: true, test: { name: "alone", include: ALONE, maxWorkers: 1, sequence: { groupOrder: 2 } } },
+      { extends: true, test: { name: "seeds", include: SEEDS, sequence: { groupOrder: 3 } } },
     ],
     // More than two workers would share two cores with the nodes that the end-to-end tests start, and their time-outs would
     // measure that.

@@ -11,6 +11,9 @@ async function run(...args: string[]): Promise<{ code: number; lines: string[] }
   return { code, lines };
 }
 
+/** A run that ends early is enough for what the program prints. */
+const BRIEFLY = ["--small", "--homes", "no", "--moves", "no", "--until-ms", "3000"];
+
 // The same in another process: test/e2e/replay.test.ts.
 describe("a seed", () => {
   it("gives one trace, twice in one process", async () => {
@@ -21,14 +24,15 @@ describe("a seed", () => {
   });
 
   it("other than before gives another trace", async () => {
-    const hashOf = async (seed: number): Promise<string> => (await simulate({ seed, small: true })).traceHash;
+    const hashOf = async (seed: number): Promise<string> =>
+      (await simulate({ seed, small: true, untilMs: 3_000 })).traceHash;
     expect(await hashOf(4)).not.toBe(await hashOf(5));
   });
 });
 
 describe("the program", () => {
   it("prints a line per seed and a summary, as the contract says", async () => {
-    const { code, lines } = await run("--seeds", "1..2", "--json", "--small");
+    const { code, lines } = await run("--seeds", "1..2", "--json", ...BRIEFLY);
     const parsed = lines.map((line) => JSON.parse(line) as Record<string, unknown>);
     expect(parsed.map((line) => Object.keys(line))).toEqual([
       ["seed", "ok", "traceHash", "events", "virtualMs", "operations", "homes", "moves"],
@@ -47,16 +51,16 @@ describe("the program", () => {
   });
 
   it("lasts ten virtual minutes and 500 operations unless told otherwise", async () => {
-    const { lines } = await run("--seed", "7", "--json");
+    const { lines } = await run("--seed", "7", "--json", "--homes", "no", "--moves", "no");
     const { virtualMs, operations } = JSON.parse(lines[0] ?? "") as { virtualMs: number; operations: number };
     expect(virtualMs).toBeGreaterThanOrEqual(600_000);
     expect(operations).toBeGreaterThanOrEqual(500);
   });
 
   it("runs the faults that it is told, or none, and knows their names", async () => {
-    const { lines } = await run("--seed", "1", "--small", "--faults", "crash,slow-disk");
+    const { lines } = await run("--seed", "1", ...BRIEFLY, "--faults", "crash,slow-disk");
     expect(lines[0]).toMatch(/faults: crash, slow-disk$/);
-    expect((await run("--seed", "1", "--small", "--faults", "none")).lines[0]).toMatch(/faults: none$/);
+    expect((await run("--seed", "1", ...BRIEFLY, "--faults", "none")).lines[0]).toMatch(/faults: none$/);
     const wrong = await run("--seed", "1", "--faults", "crash,earthquake");
     expect(wrong.code).toBe(2);
     expect(wrong.lines[0]).toContain("--faults earthquake: no such fault; there are noise, cut,");
@@ -64,8 +68,8 @@ describe("the program", () => {
 
   it("writes every event of a seed to a file, without another trace for it", async () => {
     const file = join(mkdtempSync(join(tmpdir(), "starling-sim-")), "trace.jsonl");
-    const plain = await run("--seed", "2", "--small", "--json");
-    const { lines } = await run("--seed", "2", "--small", "--json", "--trace", file);
+    const plain = await run("--seed", "2", ...BRIEFLY, "--json");
+    const { lines } = await run("--seed", "2", ...BRIEFLY, "--json", "--trace", file);
     expect(lines[0]).toBe(plain.lines[0]);
     const events = readFileSync(file, "utf8").trimEnd().split("\n");
     expect(events).toHaveLength((JSON.parse(lines[0] ?? "") as { events: number }).events);

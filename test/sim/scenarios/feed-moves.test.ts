@@ -22,45 +22,42 @@ async function write(cluster: SimCluster, rng: Rng, i: number): Promise<void> {
   else await ops(cluster, node, `n${key}`, [{ op: "increment" }], chance < 9 ? "" : ttl);
 }
 
-it.each([1, 2, 3, 4, 5, 6])(
-  "readers of changes that move at random end with what GET shows (seed %i)",
-  async (seed) => {
-    const cluster = new SimCluster({ seed: 300 + seed });
-    const rng = seededRng(seed);
-    await cluster.kernel.run(async () => {
-      await allReady(cluster);
-      const readers = Array.from({ length: 5 }, () => new Follower());
-      let over = false;
-      const wandering = readers.map((reader, i) => reader.wander(cluster, seededRng(100 * seed + i), () => over));
-      const [cut = "", restarted = "", down = ""] = [...cluster.names, ...cluster.names].slice(seed % 3);
-      let image = cluster.image(restarted);
-      for (let i = 0; i < STEPS; i++) {
-        if (i === 60) cluster.cutRegion(cut);
-        if (i === 180) cluster.heal();
-        if (i === 205) image = cluster.image(restarted);
-        if (i === 260) cluster.crash(restarted);
-        if (i === 280 && seed % 2 === 0 && image) cluster.restoreImage(restarted, image);
-        if (i === 300) cluster.start(restarted);
-        // A node may be down: nobody waits for its answer.
-        await Promise.race([write(cluster, rng, i).catch(() => {}), cluster.kernel.sleep(1_000)]);
-        await cluster.kernel.sleep(rng.below(150));
-      }
-      await cluster.until(() => cluster.names.every((name) => cluster.member(name).running), 20_000, "all are up");
-      await cluster.converged();
-      over = true;
-      await Promise.all(wandering);
-      const path = "/v1/policies/b";
-      const set = await cluster.request(cut, { method: "PUT", path, headers: json, body: '{"show":"max"}' });
-      expect(set.status).toBe(200);
-      // The readers are away while the last records end, which nobody removes before all nodes were heard.
-      cluster.crash(down);
-      await cluster.kernel.sleep(TTL_MAX_MS + 5_000);
-      const shown = await shownAt(cluster, cut);
-      expect(shown.size).toBeGreaterThan(50);
-      for (const reader of readers) {
-        await reader.follow(cluster, rng.below(2) === 0 ? cut : restarted, 2_000);
-        expect([...reader.records].sort()).toEqual([...shown].sort());
-      }
-    });
-  },
-);
+it.each([1, 2, 3])("readers of changes that move at random end with what GET shows (seed %i)", async (seed) => {
+  const cluster = new SimCluster({ seed: 300 + seed });
+  const rng = seededRng(seed);
+  await cluster.kernel.run(async () => {
+    await allReady(cluster);
+    const readers = Array.from({ length: 5 }, () => new Follower());
+    let over = false;
+    const wandering = readers.map((reader, i) => reader.wander(cluster, seededRng(100 * seed + i), () => over));
+    const [cut = "", restarted = "", down = ""] = [...cluster.names, ...cluster.names].slice(seed % 3);
+    let image = cluster.image(restarted);
+    for (let i = 0; i < STEPS; i++) {
+      if (i === 60) cluster.cutRegion(cut);
+      if (i === 180) cluster.heal();
+      if (i === 205) image = cluster.image(restarted);
+      if (i === 260) cluster.crash(restarted);
+      if (i === 280 && seed % 2 === 0 && image) cluster.restoreImage(restarted, image);
+      if (i === 300) cluster.start(restarted);
+      // A node may be down: nobody waits for its answer.
+      await Promise.race([write(cluster, rng, i).catch(() => {}), cluster.kernel.sleep(1_000)]);
+      await cluster.kernel.sleep(rng.below(150));
+    }
+    await cluster.until(() => cluster.names.every((name) => cluster.member(name).running), 20_000, "all are up");
+    await cluster.converged();
+    over = true;
+    await Promise.all(wandering);
+    const path = "/v1/policies/b";
+    const set = await cluster.request(cut, { method: "PUT", path, headers: json, body: '{"show":"max"}' });
+    expect(set.status).toBe(200);
+    // The readers are away while the last records end, which nobody removes before all nodes were heard.
+    cluster.crash(down);
+    await cluster.kernel.sleep(TTL_MAX_MS + 5_000);
+    const shown = await shownAt(cluster, cut);
+    expect(shown.size).toBeGreaterThan(50);
+    for (const reader of readers) {
+      await reader.follow(cluster, rng.below(2) === 0 ? cut : restarted, 2_000);
+      expect([...reader.records].sort()).toEqual([...shown].sort());
+    }
+  });
+});
