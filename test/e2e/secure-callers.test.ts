@@ -154,7 +154,7 @@ test("no route, event streams and live queries included, is open to any of them"
     expect([whose, await told(guarded, as(token))]).toEqual([whose, [unauthorized(UNKNOWN)]]);
   expect(await told(all, as(disk, { origin: EVIL }))).toEqual([FOREIGN]);
   expect(await told(all, { ...as(disk), url: eu.url.replace("https", "http") })).toEqual([HTTPS_ONLY]);
-  const withRight = guarded.filter((route) => RIGHTS[route] !== "known");
+  const withRight = guarded.filter((route) => RIGHTS[route] !== "known" && RIGHTS[route] !== "caller");
   for (const { status, type, detail } of await told(withRight, as(powerless))) {
     expect({ status, type }).toEqual({ status: 403, type: "forbidden" });
     expect(detail).toMatch(/^"till" lacks the right to [a-z]+ on (all buckets|any bucket|bucket b): an administrator /);

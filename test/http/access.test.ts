@@ -80,9 +80,10 @@ describe("where clients must show a token", async () => {
       for (const init of [{}, ...[expired.secret, revoked.secret, strange.secret, forged].map((token) => as(token))])
         expect([route, ...(await ask(init))]).toEqual([route, 401, "unauthorized"]);
       const [status, slug] = await ask(as(powerless.secret));
-      if (right === "known") expect([route, status], slug).not.toEqual([route, 403]);
+      const takesNone = right === "known" || right === "caller";
+      if (takesNone) expect([route, status], slug).not.toEqual([route, 403]);
       else expect([route, status, slug]).toEqual([route, 403, "forbidden"]);
-      if (right !== "known") expect([route, state()]).toEqual([route, before]);
+      if (!takesNone) expect([route, state()]).toEqual([route, before]);
       expect([route, (await ask(as(DISK)))[0]]).not.toEqual([route, 403]);
       node.advance(60_000); // wrong tokens are counted
     }

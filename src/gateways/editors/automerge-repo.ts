@@ -34,8 +34,11 @@ export interface AutomergeRepoOptions {
   /** The names of this node. Clients store under them what they know of the node. */
   readonly peerId: string;
   readonly storageId: string;
+  /** Throws InputError, also for a document that the caller may not read. */
   keyOf(documentId: string): RowKey;
   readonly caller: Caller;
+  /** Of a caller that may write: the keys, or beginnings of keys, on which it may. Absent or null: all. */
+  readonly writes?: readonly { readonly prefix: string; readonly isExact: boolean }[] | null | undefined;
   /** On a lane: the name of the client, which has joined at the node that took its socket. */
   readonly joinedBy?: string;
 }
@@ -46,6 +49,7 @@ interface Visit extends Viewer {
   readonly relay: Relay;
   /** True if the client was told that its edits are refused. It can go on reading. */
   isRefused: boolean;
+  readonly mayWrite: boolean;
 }
 
 /** Serves a client of automerge-repo's WebSocket adapter. One socket carries many documents; each is synced by Automerge's own
@@ -213,8 +217,8 @@ class Connection {
   }
 
   async #exchange(documentId: string, visit: Visit, data: Uint8Array): Promise<void> {
-    const { room } = visit;
-    const { editor, mayWrite } = this.#o.caller;
+    const { room, mayWrite } = visit;
+    const { editor } = this.#o.caller;
     if (mayWrite && !visit.isRefused)
       try {
         await room.exchange(this.#stateId, data, editor, visit);
@@ -258,7 +262,11 @@ class Connection {
     const relay = this.#hub.relay(key, (told) =>
       this.#client.send({ ...ephemeral(told), targetId: this.#client.name }),
     );
-    return Object.assign(viewer, { room, relay, leave: room.join(viewer), isRefused: false });
+    const { caller, writes } = this.#o;
+    const isCovered =
+      writes?.some(({ prefix, isExact }) => (isExact ? key.key === prefix : key.key.startsWith(prefix))) ?? true;
+    const mayWrite = caller.mayWrite && isCovered;
+    return Object.assign(viewer, { room, relay, leave: room.join(viewer), isRefused: false, mayWrite });
   }
 
   #end(documentId: string): void {

@@ -3,6 +3,7 @@ const FINAL: ReadonlyMap<string, number> = new Map([
   ["bad-key", 400],
   ["bad-update", 400],
   ["too-deep", 400],
+  ["forbidden", 403],
   ["wrong-engine", 409],
   ["bucket-type", 409],
   ["bucket-dropping", 409],

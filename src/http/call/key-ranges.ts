@@ -1,3 +1,4 @@
+import { z } from "@hono/zod-openapi";
 import { utf8 } from "../../kernel/bytes.ts";
 import { fnv1a } from "../../kernel/hashing.ts";
 import type { Page, ReplicaApi } from "../../replication/api.ts";
@@ -13,6 +14,10 @@ export interface RuleRange {
 
 /** Sorted as keys are, and without overlaps. Null: the whole bucket. */
 export type RuleRanges = readonly RuleRange[] | null;
+
+export const rangesSchema: z.ZodType<readonly RuleRange[]> = z.array(
+  z.object({ prefix: z.string(), isExact: z.boolean() }),
+);
 
 /** @param pattern with its claims filled in */
 export function rangeOf(pattern: string): RuleRange {
@@ -74,6 +79,18 @@ export function scanning(replica: Scanner, ranges: RuleRanges | undefined): Scan
       return { rows, next: null };
     },
   };
+}
+
+/** Counts the records in these ranges. The store counts only whole buckets, so each record is read. */
+export async function countWithin(replica: Scanner, ranges: RuleRanges, bucket: string): Promise<number> {
+  let records = 0;
+  for (let after: string | null | undefined; after !== null; ) {
+    const asked = { bucket, prefix: "", limit: 500, maxBytes: 2 ** 20, ...(after !== undefined && { after }) };
+    const { rows, next }: Page = await scanning(replica, ranges).scan(asked);
+    records += rows.length;
+    after = next?.key ?? null;
+  }
+  return records;
 }
 
 function isPassed(range: RuleRange, after: string): boolean {

@@ -1,6 +1,6 @@
 import { grantSchema } from "../../control/schemas.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { covers, disjoint, type RuleRanges, rangeOf } from "./key-ranges.ts";
+import { covers, disjoint, type RuleRanges, rangeOf, under } from "./key-ranges.ts";
 import type { Meter } from "./meter.ts";
 import { ProblemError } from "./problem.ts";
 import { type Grant, includesVerb, type Verb } from "./rules.ts";
@@ -49,6 +49,20 @@ export class Principal {
     return this.grants?.some(({ keyPattern }) => keyPattern !== undefined) ?? false;
   }
 
+  /** True if the caller is told of nodes, homes and figures: these tell of everybody's records. */
+  get knowsCluster(): boolean {
+    if (this.isPerson) return this.maySome("operate");
+    return !this.hasKeyRules || (this.grants ?? []).some(({ keyPattern }) => keyPattern === undefined);
+  }
+
+  /** The buckets in which the caller may read some keys by rules, but not all. Sorted. */
+  get ruledBuckets(): string[] {
+    const named = (this.grants ?? []).flatMap(({ bucketPrefix, keyPattern }) =>
+      keyPattern === undefined ? [] : [bucketPrefix],
+    );
+    return [...new Set(named)].filter((bucket) => this.keyRanges("read", bucket)?.length).sort();
+  }
+
   /** The keys of a bucket on which the caller has this right. Null: all of them. */
   keyRanges(verb: Verb, bucket: string): RuleRanges {
     if (this.may(verb, bucket)) return null;
@@ -68,6 +82,11 @@ export class Principal {
 
   mayRecord(verb: Verb, bucket: string, key: string): boolean {
     return covers(this.keyRanges(verb, bucket), key);
+  }
+
+  /** True if the caller has this right on all keys that begin with the prefix. */
+  mayPrefix(verb: Verb, { bucket, prefix }: { readonly bucket: string; readonly prefix: string }): boolean {
+    return under(this.keyRanges(verb, bucket), prefix) === null;
   }
 
   /** True if the caller has this right on at least one key: of this bucket, or else of any bucket. */

@@ -37,7 +37,8 @@ function subscribe(api: Api, call: Call, push: Push): (() => void)[] {
   const tellConflict = (change: ConflictChange): void => {
     // A conflict that only changed stays open. `/v1/conflicts/events` reports such changes too.
     const staysOpen = change.before !== null && change.id !== null;
-    if (!staysOpen && call.caller.may("read", change.bucket)) push("conflict", conflictEventView(change));
+    if (!staysOpen && call.caller.mayRecord("read", change.bucket, change.key))
+      push("conflict", conflictEventView(change));
   };
   const stops = [
     events.subscribe((member, change) => push("member", memberView(member, change))),

@@ -255,16 +255,18 @@ export function operationOf(api: Api, id: string): Tree | null {
 
 /** `DELETE /v1/operations/{id}`: cancels a drain or a deletion. */
 export async function cancelOperation(api: Api, call: Call, id: string): Promise<Response> {
-  const operation = operationOf(api, id);
+  const { knowsCluster } = call.caller;
+  const operation = knowsCluster ? operationOf(api, id) : null;
   if (operation) call.caller.must("operate", "");
   if (operation?.state === "running") return cancelDrain(api, call, id.slice(PREFIX.length));
   const begun = api.deletions.find(id);
-  const deletion = begun && call.caller.may("write", begun.bucket) ? begun : undefined;
+  const deletion = begun && call.caller.mayPrefix("write", begun) ? begun : undefined;
   if (deletion?.state === "running") {
     api.deletions.cancel(id);
     return jsonResponse(api, call, deletionView(api.deletions.find(id) ?? deletion));
   }
-  const isKnown = operation !== null || deletion !== undefined || api.replica.repairProgress()?.id === id;
+  const isKnown =
+    operation !== null || deletion !== undefined || (knowsCluster && api.replica.repairProgress()?.id === id);
   if (!isKnown)
     throw new ProblemError("not-found", "no such operation at this node: see GET /cluster/nodes for drains");
   throw new ProblemError("not-cancellable", "only a drain or a deletion that is under way can be cancelled", {

@@ -32,12 +32,13 @@ export function repairStatus(api: Api, call: Call): Response {
 /** `GET /v1/operations/{id}`: a repair or a deletion at this node, or the drain of any member. */
 export function getOperation(api: Api, call: Call, id: string): Response {
   checkParameters(parseQuery(call.search), []);
-  const drain = operationOf(api, id);
+  const { knowsCluster } = call.caller;
+  const drain = knowsCluster && operationOf(api, id);
   if (drain) return jsonResponse(api, call, drain);
   const deletion = api.deletions.find(id);
-  if (deletion && call.caller.may("read", deletion.bucket)) return jsonResponse(api, call, deletionView(deletion));
+  if (deletion && call.caller.mayPrefix("read", deletion)) return jsonResponse(api, call, deletionView(deletion));
   const progress = progressOf(api);
-  if (progress?.id !== id)
+  if (!knowsCluster || progress?.id !== id)
     throw new ProblemError("not-found", "no such operation at this node: it is forgotten when a new one starts");
   return jsonResponse(api, call, repairView(api, progress));
 }

@@ -19,6 +19,7 @@ import { PAGE_BYTES } from "../records/listing.ts";
 import { conflictView, policyView } from "../records/views.ts";
 import { wholePage } from "../records/whole-page.ts";
 import { findConflict } from "./open-conflict.ts";
+import { conflictsWithin, countsWithin, hasConflictWithin } from "./own-conflicts.ts";
 
 /** The parameters that filter a list of conflicts, or choose the conflicts to settle together. */
 export const CONFLICT_FILTERS = ["bucket", "prefix", "region", "author", "type", "olderThanMs"];
@@ -65,7 +66,8 @@ export async function conflictsPage(api: Api, { caller }: Call, query: Query): P
   const { order, limit, after, cursorAt } = pagingOf(api, query);
   const walk = await walkOf(api, caller, filter.bucket, after);
   if (walk === null) return { rows: [], next: null, cursor: undefined };
-  const found = await api.replica.conflicts({ order, ...filter, limit, maxBytes: PAGE_BYTES, ...walk.range });
+  const asked = { order, ...filter, limit, maxBytes: PAGE_BYTES, ...walk.range };
+  const found = await conflictsWithin(api, caller.keyRanges("read", asked.bucket ?? ""), asked);
   const openedMs = new Map(found.rows.map((row) => [`${row.bucket}/${row.key}`, row.openedMs]));
   const opened = ({ bucket, key }: RowKey): number => openedMs.get(`${bucket}/${key}`) ?? 0;
   const { rows, next: last } = await wholePage(api, found);
@@ -75,7 +77,8 @@ export async function conflictsPage(api: Api, { caller }: Call, query: Query): P
     // A damaged row is listed by its earlier state. It may have been repaired since, and then have no conflict.
     rows: rows
       .filter(
-        ({ row, facts }) => facts.conflict !== null && caller.may("read", row.bucket) && livesHere(api, row.bucket),
+        ({ row, facts }) =>
+          facts.conflict !== null && caller.mayRecord("read", row.bucket, row.key) && livesHere(api, row.bucket),
       )
       .map((one) => ({ ...one, openedMs: opened(one.row) })),
     next,
@@ -92,8 +95,11 @@ async function walkOf(
   after: OpeningPlace | null,
 ): Promise<{ readonly range: Partial<OpeningRange>; readonly following: string | undefined } | null> {
   if (named !== undefined || caller.may("read", "")) return { range: after ? { after } : {}, following: undefined };
-  const groups = await api.replica.conflictCounts();
-  const own = [...new Set(groups.map(({ bucket }) => bucket))].filter((bucket) => caller.may("read", bucket)).sort();
+  const all = new Set((await api.replica.conflictCounts()).map(({ bucket }) => bucket));
+  const own = [...all].filter((bucket) => caller.may("read", bucket));
+  for (const bucket of caller.ruledBuckets)
+    if (all.has(bucket) && (await hasConflictWithin(api, caller.keyRanges("read", bucket), bucket))) own.push(bucket);
+  own.sort();
   const at = own.findIndex((bucket) => bucket >= (after?.bucket ?? ""));
   const bucket = own[at];
   if (bucket === undefined) return null;
@@ -155,9 +161,12 @@ export function summaryView(
 }
 
 export async function groupsOf(api: Api, caller: Principal): ReturnType<Api["replica"]["conflictCounts"]> {
-  return (await api.replica.conflictCounts()).filter(
-    ({ bucket }) => caller.may("read", bucket) && livesHere(api, bucket),
-  );
+  const all = (await api.replica.conflictCounts()).filter(({ bucket }) => livesHere(api, bucket));
+  const groups = all.filter(({ bucket }) => caller.may("read", bucket));
+  for (const bucket of caller.ruledBuckets)
+    if (all.some((group) => group.bucket === bucket))
+      groups.push(...(await countsWithin(api, caller.keyRanges("read", bucket), bucket)));
+  return groups;
 }
 
 export async function countOf(api: Api, caller: Principal): Promise<number> {
@@ -227,7 +236,8 @@ export function makeConflictEvents(api: Api): (call: Call) => Response {
     const { bucket, prefix = "" } = filterOf(api, query);
     if (streams >= MAX_STREAMS) throw tooManyStreams();
     const isWanted = (key: RowKey): boolean =>
-      bucket === undefined ? call.caller.may("read", key.bucket) : key.bucket === bucket && key.key.startsWith(prefix);
+      (bucket === undefined || (key.bucket === bucket && key.key.startsWith(prefix))) &&
+      call.caller.mayRecord("read", key.bucket, key.key);
     const queue = new EventQueue(api.world.timers, (push) => {
       streams += 1;
       const stop = api.replica.subscribe((event) => {

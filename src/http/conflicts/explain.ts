@@ -57,7 +57,8 @@ export async function explainKey(api: Api, call: Call): Promise<Response> {
     })),
     held: heldViews(read.row),
     removedBeforeTheyCame: read.row.stubs.size,
-    vector: vectorView(read.contextVector),
+    // The vector counts the writes to other keys too.
+    vector: call.caller.may("read", key.bucket) ? vectorView(read.contextVector) : undefined,
     deletion: facts ? null : await deletionView(api, key),
     journal: journal.map((record) => journalView(api, record)),
   });

@@ -18,10 +18,11 @@ export interface OpenConflict {
 /** Finds the conflict that an id names, or the present conflict of the same key. Throws `unknown` (also if the caller may not see
  *  the record) and `settled`. */
 export async function findConflict(api: Api, { caller }: Call, id: string): Promise<OpenConflict> {
-  const row = await api.replica.findByHash(keyHashOfConflict(bareId(id)));
+  const found = await api.replica.findByHash(keyHashOfConflict(bareId(id)));
+  const row = found && caller.mayRecord("read", found.bucket, found.key) ? found : undefined;
   let facts = row ? api.factsOf(row, row) : null;
   if (row && facts?.lacksDocument) ({ facts } = await api.wholeOf(row, { read: row, facts }));
-  if (!row || !facts || !caller.may("read", row.bucket) || !livesHere(api, row.bucket))
+  if (!row || !facts || !livesHere(api, row.bucket))
     throw new ProblemError("unknown", "no record here has this conflict's key: it never had, or it was deleted");
   if (facts.conflict === null)
     throw new ProblemError("settled", `the conflict of ${row.bucket}/${row.key} is settled`, {

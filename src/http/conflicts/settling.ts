@@ -26,7 +26,7 @@ export async function resolveConflict(api: Api, call: Call, id: string): Promise
   const reason = whyOf(call, body.reason);
   await mustBeReadable(api);
   const found = await findConflict(api, call, id);
-  call.caller.must("resolve", found.row.bucket);
+  call.caller.mustRecord("resolve", found.row.bucket, found.row.key);
   if (found.id !== id) throw changed(found.id);
   const settling = settle(found.facts.conflicts, await choiceOf(api, found, body));
   const { bucket, key } = found.row;
@@ -127,9 +127,9 @@ export async function settleByRule(
   const left: View[] = [];
   for (const found of open) {
     const { row } = found;
-    const plan = call.caller.may("resolve", row.bucket)
+    const plan = call.caller.mayRecord("resolve", row.bucket, row.key)
       ? await planFor(api, found, take)
-      : call.caller.lacks("resolve", `bucket ${row.bucket}`);
+      : call.caller.lacksRecord("resolve", row.bucket);
     if (plan instanceof Error) left.push(leftView(found, plan));
     else if (isDryRun) settled.push({ ...nameView(found), shown: trialView(api, found, plan).shown ?? null });
     else planned.push({ found, settling: plan });

@@ -69,7 +69,7 @@ function nothingKnown(): ProblemError {
 export async function getSettled(api: Api, call: Call, id: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const found = await findSettled(api, id);
-  if (!found || !call.caller.may("read", found.key.bucket)) throw nothingKnown();
+  if (!found || !call.caller.mayRecord("read", found.key.bucket, found.key.key)) throw nothingKnown();
   const { key, record, entry } = found;
   return jsonResponse(api, call, {
     id,
@@ -113,8 +113,8 @@ export async function undoSettling(api: Api, call: Call, id: string): Promise<Re
   const reason = checkReason(why === undefined ? mark : `${mark}: ${why}`);
   await mustBeReadable(api);
   const settled = (await findSettled(api, id)) ?? (await askOthers(api, id));
-  if (!settled || !call.caller.may("read", settled.key.bucket)) throw nothingKnown();
-  call.caller.must("resolve", settled.key.bucket);
+  if (!settled || !call.caller.mayRecord("read", settled.key.bucket, settled.key.key)) throw nothingKnown();
+  call.caller.mustRecord("resolve", settled.key.bucket, settled.key.key);
   const { key, entry } = settled;
   if (entry.dropped > 0)
     throw new ProblemError("not-kept", `${entry.dropped} of the values that went were too large to be kept whole`);

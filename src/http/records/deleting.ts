@@ -33,7 +33,15 @@ export function scopeOf(call: Call, bucket: string, query: Query): DeletionScope
       "bad-parameter",
       isAll ? "give a prefix, or all: not both" : "name a prefix; the whole bucket goes only with ?all",
     );
+  mustDelete(call, { bucket, prefix });
   return { bucket, prefix };
+}
+
+/** Throws 403 unless the caller may write all keys of the scope. A deletion that left some out would still say that it is done. */
+export function mustDelete({ caller }: Call, scope: DeletionScope): void {
+  caller.mustAnyRecord("write", scope.bucket);
+  if (!caller.mayPrefix("write", scope))
+    throw caller.lacks("write", `all keys with this prefix in bucket ${scope.bucket}`);
 }
 
 function answer(

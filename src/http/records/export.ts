@@ -4,6 +4,7 @@ import type { RowKey } from "../../storage/store.ts";
 import { type Api, baseHeaders, type HeaderMap, noteAct } from "../api/api.ts";
 import { mustBeReadable } from "../api/readable.ts";
 import { type Call, checkParameters, parseQuery } from "../call/call.ts";
+import { scanning } from "../call/key-ranges.ts";
 import { checkBucket } from "../call/target.ts";
 import { documentLine } from "./document-lines.ts";
 import { mustLiveHere } from "./listing.ts";
@@ -24,7 +25,7 @@ export async function exportRecords(api: Api, call: Call): Promise<Response> {
   api.replica.owners.mustServe(named);
   const buckets = named === undefined ? await allBuckets(api, call) : [checkBucket(named)];
   noteAct(api, call, "export", { buckets: buckets.slice(0, 100), prefix });
-  return linesResponse(api, call, pagesOf(api, buckets, prefix));
+  return linesResponse(api, call, pagesOf(api, call, buckets, prefix));
 }
 
 /** Asks for each page only when the client has read the one before. */
@@ -53,16 +54,22 @@ export function linesResponse(
 
 async function allBuckets({ replica }: Api, { caller }: Call): Promise<string[]> {
   const isShown = (bucket: string): boolean =>
-    !bucket.startsWith("$") && !replica.owners.destroyed.has(bucket) && caller.may("read", bucket);
+    !bucket.startsWith("$") && !replica.owners.destroyed.has(bucket) && caller.mayAnyRecord("read", bucket);
   return (await replica.buckets()).map(({ bucket }) => bucket).filter(isShown);
 }
 
-async function* pagesOf(api: Api, buckets: readonly string[], prefix: string): AsyncGenerator<Uint8Array, undefined> {
+async function* pagesOf(
+  api: Api,
+  { caller }: Call,
+  buckets: readonly string[],
+  prefix: string,
+): AsyncGenerator<Uint8Array, undefined> {
   for (const bucket of buckets) {
+    const own = scanning(api.replica, caller.keyRanges("read", bucket));
     let after: RowKey | null | undefined;
     while (after !== null) {
       const range = { bucket, prefix, limit: PAGE_ROWS, maxBytes: PAGE_BYTES };
-      const { rows, next } = await api.replica.scan(after ? { ...range, after: after.key } : range);
+      const { rows, next } = await own.scan(after ? { ...range, after: after.key } : range);
       mustLiveHere(api, bucket);
       let lines = "";
       for (const row of rows) {

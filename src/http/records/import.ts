@@ -85,14 +85,16 @@ export async function importWith(api: Api, call: Call, run: Importer, linesBefor
   return jsonResponse(api, call, run.tally.summary());
 }
 
-/** Throws InputError if the line is no JSON, or names a bucket to which the caller may not write. */
+/** Throws InputError if the line is no JSON, or names a key to which the caller may not write. */
 export function parseLine({ config }: Api, caller: Principal, bytes: Line["bytes"]): unknown {
   const limit = config.limits.lineBytes;
   if (bytes === null)
     throw new InputError("line-too-large", `the line is longer than ${limit} bytes (limits.line_bytes)`);
   const line = parseToStore(textOfLine(bytes));
-  const bucket = isObject(line) ? member(line, "bucket") : null;
-  if (typeof bucket === "string") caller.must("write", bucket);
+  const [bucket, key] = isObject(line) ? [member(line, "bucket"), member(line, "key")] : [];
+  if (typeof bucket !== "string") return line;
+  if (typeof key === "string") caller.mustRecord("write", bucket, key);
+  else caller.mustAnyRecord("write", bucket);
   return line;
 }
 

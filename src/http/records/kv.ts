@@ -28,8 +28,7 @@ export function kv(api: Api, call: Call): Promise<WholeAnswer> {
 /** Throws 403 unless the caller has this right on the key. A call that names no key keeps to the caller's keys by itself. */
 export function mustReach(caller: Principal, verb: Verb, { bucket, key }: Pick<Target, "bucket" | "key">): void {
   if (bucket !== null && key !== null) caller.mustRecord(verb, bucket, key);
-  else if (bucket !== null) caller.must(verb, bucket);
-  else if (!caller.maySome(verb)) throw caller.lacks(verb, "any bucket");
+  else caller.mustAnyRecord(verb, bucket ?? undefined);
 }
 
 async function readElsewhere(api: Api, call: Call, target: Target): Promise<WholeAnswer> {

@@ -1,3 +1,4 @@
+import { compareText } from "../../kernel/bytes.ts";
 import { type Page, type PartitionSeen, Unavailable } from "../../replication/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { WholeAnswer } from "../../world/world.ts";
@@ -5,6 +6,7 @@ import { type Api, addSession, baseHeaders, livesHere } from "../api/api.ts";
 import { type Call, checkParameters, flagOf, integerOf, type Query } from "../call/call.ts";
 import type { Facts } from "../call/facts.ts";
 import { toJson, type View } from "../call/json.ts";
+import { countWithin, type RuleRanges, scanning } from "../call/key-ranges.ts";
 import { JSON_TYPE, shownView, sizeBytes } from "../call/values.ts";
 import { type FolderPage, scanFolder } from "./folders.ts";
 import { besideShown } from "./records.ts";
@@ -18,9 +20,15 @@ const LIST_PARAMETERS = ["prefix", "delimiter", "limit", "cursor", "values", "pa
 /** `GET /v1/kv`. */
 export async function listBuckets(api: Api, call: Call, query: Query): Promise<WholeAnswer> {
   checkParameters(query, []);
-  const buckets = (await api.replica.buckets()).filter(
+  const buckets: { bucket: string; rows: number }[] = (await api.replica.buckets()).filter(
     ({ bucket }) => !bucket.startsWith("$") && call.caller.may("read", bucket),
   );
+  for (const bucket of call.caller.ruledBuckets) {
+    if (!livesHere(api, bucket) || api.replica.owners.destroyed.has(bucket)) continue;
+    const rows = await countWithin(api.replica, call.caller.keyRanges("read", bucket), bucket);
+    if (rows > 0) buckets.push({ bucket, rows });
+  }
+  buckets.sort((a, b) => compareText(a.bucket, b.bucket));
   const view: View = { buckets: buckets.map(({ bucket, rows }) => ({ bucket, records: rows })) };
   return { status: 200, headers: { ...baseHeaders(api, call), "content-type": JSON_TYPE }, body: toJson(view) };
 }
@@ -67,12 +75,18 @@ export function mustLiveHere(api: Api, bucket: string): void {
   if (!livesHere(api, bucket)) throw new Unavailable("moved", `bucket ${bucket} has just moved: try again`);
 }
 
-export async function readKeyPage(api: Api, listing: Omit<Listing, "isPartial">, maxBytes: number): Promise<KeyPage> {
+export async function readKeyPage(
+  api: Api,
+  listing: Omit<Listing, "isPartial">,
+  ranges: RuleRanges,
+  maxBytes: number,
+): Promise<KeyPage> {
   const { bucket, prefix, delimiter, limit, withValues, after } = listing;
   const range = { bucket, prefix, limit, maxBytes };
   const from = after === undefined ? range : { ...range, after };
+  const own = scanning(api.replica, ranges);
   const found: Page & Partial<FolderPage> =
-    delimiter === "" ? await api.replica.scan(from) : await scanFolder(api.replica, from, delimiter);
+    delimiter === "" ? await own.scan(from) : await scanFolder(own, from, delimiter);
   mustLiveHere(api, bucket);
   const { rows, next } = withValues ? await wholePage(api, found) : factsPage(api, found);
   return {
@@ -105,7 +119,7 @@ export function keyPageJson(
 export async function listKeys(api: Api, call: Call, bucket: string, query: Query): Promise<WholeAnswer> {
   const listing = listingOf(api, bucket, query);
   const before = await meetSession(api, call, query, { bucket });
-  const page = await readKeyPage(api, listing, PAGE_BYTES);
+  const page = await readKeyPage(api, listing, call.caller.keyRanges("read", bucket), PAGE_BYTES);
   const headers = { ...baseHeaders(api, call), "content-type": JSON_TYPE, "starling-staleness": api.staleness() };
   addSession(api, headers, before, page.seen);
   return { status: 200, headers, body: keyPageJson(api, listing, page) };

@@ -4,23 +4,24 @@ import { type Call, parseQuery, percentDecode } from "../call/call.ts";
 import type { Verb } from "../call/principal.ts";
 import { cutDocumentPath, DOCUMENTS, targetOf } from "../call/target.ts";
 
-/** The right that a call needs. `open`: none, not even a token; `known`: any valid token; a verb: that right on the bucket that
- *  the path or `?bucket` names, or on all buckets if none is named; `verb some`: that right on at least one bucket, and the
- *  handler itself keeps to what the caller may do. Rules on keys count only for the last two. `verb key`: that right on the key that
- *  the path names; `verb keys`: that right on at least one key (of the bucket, if one is named), and the handler keeps to the caller's
- *  keys. */
-export type Right = "open" | "known" | Verb | `${Verb} ${"some" | "key" | "keys"}`;
+/** The right that a call needs.
+ *  - `open`: none, not even a token. `caller`: any valid token. `known`: a token whose holder is told of the cluster (`knowsCluster`).
+ *  - A verb: that right on the whole bucket that the path or `?bucket` names, or on all buckets if none is named.
+ *  - `verb some`: that right on at least one whole bucket. The handler keeps to what the caller may do.
+ *  - `verb key`: that right on the key that the path names.
+ *  - `verb keys`: that right on at least one key, of the bucket if one is named. The handler keeps to the caller's keys. */
+export type Right = "open" | "caller" | "known" | Verb | `${Verb} ${"some" | "key" | "keys"}`;
 
 function conflictsAt(path: string): Record<string, Right> {
   return {
-    [`get ${path}`]: "read some",
-    [`get ${path}/summary`]: "read some",
-    [`get ${path}/events`]: "read some",
-    [`get ${path}/{id}`]: "read some",
-    [`get ${path}/{id}/settled`]: "read some",
-    [`post ${path}/resolve`]: "resolve some",
-    [`post ${path}/{id}/resolve`]: "resolve some",
-    [`post ${path}/{id}/undo`]: "resolve some",
+    [`get ${path}`]: "read keys",
+    [`get ${path}/summary`]: "read keys",
+    [`get ${path}/events`]: "read keys",
+    [`get ${path}/{id}`]: "read keys",
+    [`get ${path}/{id}/settled`]: "read keys",
+    [`post ${path}/resolve`]: "resolve keys",
+    [`post ${path}/{id}/resolve`]: "resolve keys",
+    [`post ${path}/{id}/undo`]: "resolve keys",
   };
 }
 
@@ -31,15 +32,15 @@ const OWN_RIGHTS: Readonly<Record<string, Right>> = {
   "get /health/ready": "open",
   "get /readyz": "open",
   "get /metrics": "known",
-  "get /openapi.json": "known",
+  "get /openapi.json": "caller",
   // Before a login there is no cookie yet, and at a logout the cookie may be invalid.
-  "get /v1/login": "known",
+  "get /v1/login": "caller",
   "post /v1/login": "open",
   "delete /v1/login": "open",
 
-  "get /v1/kv": "read some",
-  "get /v1/kv/{bucket}": "read",
-  "delete /v1/kv/{bucket}": "write",
+  "get /v1/kv": "read keys",
+  "get /v1/kv/{bucket}": "read keys",
+  "delete /v1/kv/{bucket}": "write keys",
   "get /v1/kv/{bucket}/{key}": "read key",
   "put /v1/kv/{bucket}/{key}": "write key",
   "delete /v1/kv/{bucket}/{key}": "write key",
@@ -47,10 +48,10 @@ const OWN_RIGHTS: Readonly<Record<string, Right>> = {
   "post /v1/ops/{bucket}/{key}": "write key",
   // To take from a counter, the caller also needs this right on the counter.
   "post /v1/holds/{bucket}/{key}": "write key",
-  "post /v1/batch": "known",
-  "get /v1/receipts/{id}": "known",
-  "post /v1/import": "write some",
-  "get /v1/export": "read some",
+  "post /v1/batch": "caller",
+  "get /v1/receipts/{id}": "caller",
+  "post /v1/import": "write keys",
+  "get /v1/export": "read keys",
   "get /v1/explain/{bucket}/{key}": "read key",
   "get /v1/history/{bucket}/{key}": "read key",
   "get /v1/changes": "read keys",
@@ -93,7 +94,7 @@ const OWN_RIGHTS: Readonly<Record<string, Right>> = {
   "get /cluster/upgrade": "known",
   "get /cluster/repair": "known",
   "get /cluster/gossip/seeds": "known",
-  "get /v1/operations/{id}": "known",
+  "get /v1/operations/{id}": "caller",
   "get /v1/partitions": "known",
   "get /v1/partitions/{id}": "known",
 
@@ -137,7 +138,7 @@ const OWN_RIGHTS: Readonly<Record<string, Right>> = {
   "get /v1/dev/network": "operate",
   "put /v1/dev/network": "operate",
   // The operation may be a drain, or a deletion in a bucket.
-  "delete /v1/operations/{id}": "known",
+  "delete /v1/operations/{id}": "caller",
 
   "get /v1/config": "read",
   "get /v1/policies": "read some",
@@ -214,7 +215,11 @@ export const RIGHTS: Readonly<Record<string, Right>> = {
 /** Throws 403 if the caller lacks the right. */
 export function demand(call: Call, route: Pick<Route, "path" | "query">, right: Exclude<Right, "open">): void {
   const { caller } = call;
-  if (right === "known" || caller.grants === null) return;
+  if (right === "caller" || caller.grants === null) return;
+  if (right === "known") {
+    if (!caller.knowsCluster) throw caller.lacks("operate", "the cluster");
+    return;
+  }
   const [verb, reach] = right.split(" ") as [Verb, string?];
   const bucket = bucketOf(call, route);
   if (reach === "keys" || reach === "key") {

@@ -18,10 +18,18 @@ export async function whileAllowed(
   const response = await answer;
   const reader = readerOf(response);
   if (!reader) return response;
+  let isCut = false;
   const look = (): void => {
-    if (!isAllowed(api, call, route, right) || !readsSameKeys(first, call, route)) void reader.cancel().catch(() => {}); // the stream had ended by itself
+    if (isAllowed(api, call, route, right) && readsSameKeys(first, call, route)) return;
+    isCut = true;
+    void reader.cancel().catch(() => {}); // the stream had ended by itself
   };
-  return whileRead(response, reader, () => api.access.watch(look));
+  // An export that just ended would pass for a whole one.
+  const mustBeWhole = (): void => {
+    if (isCut && route.path === "/v1/export")
+      throw new ProblemError("forbidden", "the rights of the export's reader have changed");
+  };
+  return whileRead(response, reader, () => api.access.watch(look), mustBeWhole);
 }
 
 /** Counts a streamed answer against its reader's limit. Throws 429. */
@@ -47,8 +55,9 @@ function readerOf({ body, headers }: Response): Reader | null {
 }
 
 /** @param begin is called when the first piece is read, because a HEAD request, or a client that left at once, reads none and
- *  never ends the stream. Returns the function to call at the end */
-function whileRead(response: Response, reader: Reader, begin: () => () => void): Response {
+ *  never ends the stream. Returns the function to call at the end
+ *  @param atEnd may throw, to let the stream break off instead of ending */
+function whileRead(response: Response, reader: Reader, begin: () => () => void, atEnd?: () => void): Response {
   let end: (() => void) | null = null;
   const body = new ReadableStream<Uint8Array>(
     {
@@ -60,6 +69,7 @@ function whileRead(response: Response, reader: Reader, begin: () => () => void):
         });
         if (!done) return controller.enqueue(value);
         end();
+        atEnd?.();
         controller.close();
       },
       cancel(reason) {

@@ -2,6 +2,7 @@ import { type Home, homeOf } from "../../control/homes.ts";
 import type { Caller } from "../../gateways/editors/hub.ts";
 import { CLOSE } from "../../gateways/editors/queue.ts";
 import { InputError } from "../../kernel/assert.ts";
+import type { RowKey } from "../../storage/store.ts";
 import type { MessageSocket, SocketHandler } from "../../world/world.ts";
 import { type Api, problemAnswer } from "../api/api.ts";
 import { type Call, openWhole, parseQuery } from "../call/call.ts";
@@ -51,7 +52,7 @@ export function makeSockets(
       if (call.path.startsWith(`${Y_WEBSOCKET}/`)) {
         const { key } = keyOf(call, Y_WEBSOCKET, config.limits.keyBytes);
         const rights = new EditorRights(access, key.bucket, call);
-        const caller = rights.of(access.admit(call, token), token);
+        const caller = rights.of(access.admit(call, token), token, key.key);
         const editors = editorsOf(key.bucket, call);
         return (socket) => editors.yWebsocket(key, caller, rights.over(socket));
       }
@@ -62,23 +63,30 @@ export function makeSockets(
         const options = {
           keyOf: hocuspocusKeyOf(config, named),
           // These clients send a token for each document, and any text if no token is needed.
-          authorize: (_: unknown, shown: string) => {
+          authorize: ({ key }: RowKey, shown: string) => {
             const own = shown === "" ? token : shown;
-            return rights.of(access.admit(call, own), own);
+            return rights.of(access.admit(call, own), own, key);
           },
         };
-        const isKnown = !access.asks || (token !== null && access.holderOf(token)?.may("read", named));
+        const isKnown = !access.asks || (token !== null && access.holderOf(token)?.mayAnyRecord("read", named));
         const editors = isKnown ? editorsOf(named, call) : forStranger(() => editorsOf(named, call));
         return (socket) => editors.hocuspocus(options, rights.over(socket));
       }
       const { bucket } = targetOf(call, AUTOMERGE);
       const named = checkBucket(bucket ?? "");
       const rights = new EditorRights(access, named, call);
+      const principal = access.admit(call, token);
+      const keyOfId = automergeKeyOf(config, named);
       const options = {
         peerId: `starling-${api.replica.actor()}`,
         storageId: `starling-${api.replica.node}`,
-        keyOf: automergeKeyOf(config, named),
-        caller: rights.of(access.admit(call, token), token),
+        keyOf: (documentId: string) => {
+          const key = keyOfId(documentId);
+          principal.mustRecord("read", named, key.key);
+          return key;
+        },
+        caller: rights.of(principal, token, null),
+        writes: principal.keyRanges("write", named),
       };
       const editors = editorsOf(named, call);
       return (socket) => editors.automergeRepo(options, rights.over(socket));
@@ -112,8 +120,8 @@ class EditorRights {
   #close: (() => void) | null = null;
   #isOpen = false;
   #isKnown = false;
-  /** The credentials shown so far, and whether each one allowed writing. */
-  readonly #shown = new Map<Credential, boolean>();
+  /** The credentials shown so far, and the keys that each one let read and write when it was first shown. */
+  readonly #shown = new Map<Credential, string>();
 
   constructor(access: Access, bucket: string, { id }: Pick<Call, "id">) {
     this.#access = access;
@@ -121,18 +129,21 @@ class EditorRights {
     this.#requestId = id;
   }
 
-  /** Admits a caller. Throws 403 if the caller may not even read. */
-  of(principal: Principal, shown: Credential | null): Caller {
-    principal.must("read", this.#bucket);
+  /** Admits a caller. Throws 403 if the caller may not even read.
+   *  @param key null if the client names its documents later */
+  of(principal: Principal, shown: Credential | null, key: string | null): Caller {
+    if (key === null) principal.mustAnyRecord("read", this.#bucket);
+    else principal.mustRecord("read", this.#bucket, key);
     this.#meter ??= principal.meter;
     // Some clients send their token only after they have connected.
     if (this.#isOpen) this.#count();
     else this.#meter?.mayOpen();
-    const mayWrite = principal.may("write", this.#bucket);
-    if (this.#access.asks && shown !== null) {
-      if (!this.#shown.has(shown) && this.#shown.size >= TOKENS_MAX)
+    const mayWrite =
+      key === null ? principal.mayAnyRecord("write", this.#bucket) : principal.mayRecord("write", this.#bucket, key);
+    if (this.#access.asks && shown !== null && !this.#shown.has(shown)) {
+      if (this.#shown.size >= TOKENS_MAX)
         throw new InputError("too-many", `one connection shows at most ${TOKENS_MAX} tokens`);
-      this.#shown.set(shown, mayWrite);
+      this.#shown.set(shown, this.#keysOf(principal));
     }
     this.#isKnown = true;
     return { editor: { author: principal.name, requestId: this.#requestId }, mayWrite };
@@ -178,9 +189,13 @@ class EditorRights {
   }
 
   #haveChanged(): boolean {
-    return [...this.#shown].some(([shown, mayWrite]) => {
+    return [...this.#shown].some(([shown, keys]) => {
       const now = this.#access.holderOf(shown);
-      return !now?.may("read", this.#bucket) || now.may("write", this.#bucket) !== mayWrite;
+      return !now || this.#keysOf(now) !== keys;
     });
+  }
+
+  #keysOf(principal: Principal): string {
+    return JSON.stringify([principal.keyRanges("read", this.#bucket), principal.keyRanges("write", this.#bucket)]);
   }
 }

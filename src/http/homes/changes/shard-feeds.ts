@@ -7,6 +7,7 @@ import type { HeldShard } from "../../../placement/holding/held-shard.ts";
 import type { Shard } from "../../../placement/map.ts";
 import { Unavailable } from "../../../replication/api.ts";
 import { mustBeReadable } from "../../api/readable.ts";
+import { rangesSchema } from "../../call/key-ranges.ts";
 import { Feed, type FeedOptions, isEmpty, type Piece } from "../../records/feed.ts";
 import { EVENTS, LINES } from "../../records/feed-forms.ts";
 import type { ShardCalls } from "../shard-calls.ts";
@@ -22,10 +23,7 @@ const askedSchema = z.object({
   scope: z.object({
     bucket: z.string(),
     prefix: z.string(),
-    ranges: z
-      .array(z.object({ prefix: z.string(), isExact: z.boolean() }))
-      .readonly()
-      .optional(),
+    ranges: rangesSchema.optional(),
   }),
   isLines: z.boolean(),
   start: startSchema,

@@ -39,9 +39,9 @@ export function makeHomeEditors(calls: ShardCalls): (home: Readonly<Home>, bucke
       },
       automergeRepo(options, given) {
         const { socket, lanesFor } = taken(given);
-        const { peerId, storageId, caller } = options;
+        const { peerId, storageId, caller, writes } = options;
         const lanesOf = (joinedBy: string): ClientLanes =>
-          lanesFor({ protocol: "automerge-repo", bucket, caller, names: { peerId, storageId, joinedBy } });
+          lanesFor({ protocol: "automerge-repo", bucket, caller, writes, names: { peerId, storageId, joinedBy } });
         splitAutomergeRepo(lanesOf, options, socket);
       },
     };

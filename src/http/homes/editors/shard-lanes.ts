@@ -9,6 +9,7 @@ import type { HeldShard } from "../../../placement/holding/held-shard.ts";
 import type { Shard } from "../../../placement/map.ts";
 import { Unavailable } from "../../../replication/api.ts";
 import type { MessageSocket } from "../../../world/world.ts";
+import { rangesSchema } from "../../call/key-ranges.ts";
 import { automergeKeyOf, hocuspocusKeyOf, untilMoved, whileOpen } from "../../documents/editors.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import { type LaneClient, type LaneEnd, laneHere, laneOn, serveLane } from "./lane-sockets.ts";
@@ -25,6 +26,7 @@ const askedSchema = z.discriminatedUnion("protocol", [
     protocol: z.literal("automerge-repo"),
     bucket: z.string(),
     caller: callerSchema,
+    writes: rangesSchema.nullish(),
     names: z.object({ peerId: z.string(), storageId: z.string(), joinedBy: z.string() }),
   }),
 ]);
@@ -76,7 +78,9 @@ export class ShardLanes {
     const socket = whileOpen(untilMoved(api, bucket, held.shard, lane), () => held.onEnd(gone));
     if (asked.protocol === "y-websocket") serveYWebsocket(hub, { bucket, key: asked.key }, asked.caller, socket);
     else if (asked.protocol === "hocuspocus") serveHocuspocusLane(hub, hocuspocusKeyOf(config, bucket), socket);
-    else
-      serveAutomergeRepo(hub, { ...asked.names, keyOf: automergeKeyOf(config, bucket), caller: asked.caller }, socket);
+    else {
+      const { names, caller, writes } = asked;
+      serveAutomergeRepo(hub, { ...names, keyOf: automergeKeyOf(config, bucket), caller, writes }, socket);
+    }
   }
 }

@@ -5,14 +5,15 @@ import { present } from "../../../kernel/assert.ts";
 import { groupBy } from "../../../kernel/group-by.ts";
 import { parseBody } from "../../../peer/frames.ts";
 import { LinkError } from "../../../peer/link.ts";
-import { allShards, EVERYWHERE, holdersOf, type Shard } from "../../../placement/map.ts";
+import { allShards, EVERYWHERE, holdersOf, type Shard, shardsOfBucket } from "../../../placement/map.ts";
 import type { Placement } from "../../../placement/placement.ts";
 import type { ReplicaApi } from "../../../replication/api.ts";
 import { type Api, jsonResponse } from "../../api/api.ts";
 import { mustBeReadable } from "../../api/readable.ts";
 import { type Call, checkParameters, parseQuery } from "../../call/call.ts";
+import { countWithin } from "../../call/key-ranges.ts";
 import type { ShardCalls } from "../shard-calls.ts";
-import { asRefusal, homesLeftOut, type Refusal, whileUnmoved } from "./parts.ts";
+import { askPart, asRefusal, homesLeftOut, noteMissing, type PartCall, type Refusal, whileUnmoved } from "./parts.ts";
 
 // How many records each bucket has, summed over shards.
 
@@ -119,9 +120,47 @@ export async function bucketsFor(
   });
 }
 
+/** The records of one bucket that the caller's rules cover. */
+export const RULED_COUNT: PartCall<string, number> = {
+  name: "ruled-count",
+  question: z.string(),
+  answer: z.int(),
+  async run(api, { caller }, bucket) {
+    await mustBeReadable(api);
+    if (api.replica.owners.destroyed.has(bucket)) return 0;
+    return countWithin(api.replica, caller.keyRanges("read", bucket), bucket);
+  },
+};
+
+/** `bucketsFor`, and the buckets in which the caller has records by its rules on keys. Only those records count. */
+export async function withRuledBuckets(calls: ShardCalls, call: Call): ReturnType<typeof bucketsFor> {
+  const whole = await bucketsFor(calls, call);
+  const { ruledBuckets } = call.caller;
+  if (ruledBuckets.length === 0) return whole;
+  return whileUnmoved(calls, async (state) => {
+    const [records, missing, leftOut] = [new Map(whole.records), new Map(whole.missing), new Set(whole.leftOut)];
+    for (const bucket of ruledBuckets) {
+      const closed = homesLeftOut(calls, state).find((home) => home === homeOf(state, bucket)?.home);
+      if (closed !== undefined) leftOut.add(closed);
+      const ask = (shard: Shard): Promise<number | null> =>
+        askPart(calls, RULED_COUNT, { shard, call, question: bucket }).catch(noteMissing(missing, shard));
+      const counts = closed === undefined ? await Promise.all(shardsOfBucket(state, bucket).map(ask)) : [];
+      const sum = counts.reduce((all: number, count) => all + (count ?? 0), 0);
+      if (sum > 0) records.set(bucket, sum);
+    }
+    return {
+      records: new Map([...records].sort(([a], [b]) => (a < b ? -1 : 1))),
+      missing,
+      leftOut: [...leftOut].sort(),
+    };
+  });
+}
+
 /** False if the caller can read no bucket of this home. The home's faults must not fail that caller's requests. */
 function mayReadSome(state: ControlState, home: string, caller: Call["caller"]): boolean {
-  const granted = caller.grants?.filter(({ verb }) => verb === "read").map(({ bucketPrefix }) => bucketPrefix);
+  const granted = caller.grants
+    ?.filter(({ verb, keyPattern }) => verb === "read" && keyPattern === undefined)
+    .map(({ bucketPrefix }) => bucketPrefix);
   if (!granted || granted.some((prefix) => homeOf(state, prefix)?.home === home)) return true;
   const pinned = [...state.pins].flatMap(([bucket, pin]) => (pin.home === home ? [bucket] : []));
   return [...(state.homes.get(home)?.buckets ?? []), ...pinned].some((prefix) => caller.may("read", prefix));
@@ -129,9 +168,9 @@ function mayReadSome(state: ControlState, home: string, caller: Call["caller"]):
 
 /** `GET /v1/kv` in a cluster with homes. */
 export async function listBucketsOfHomes(calls: ShardCalls, call: Call): Promise<Response> {
-  if (!call.caller.maySome("read")) throw call.caller.lacks("read", "any bucket");
+  call.caller.mustAnyRecord("read");
   checkParameters(parseQuery(call.search), []);
-  const { records, missing, leftOut } = await bucketsFor(calls, call);
+  const { records, missing, leftOut } = await withRuledBuckets(calls, call);
   return jsonResponse(calls.api, call, {
     buckets: [...records].map(([bucket, count]) => ({ bucket, records: count })),
     missing: missing.size > 0 ? [...missing.keys()].sort() : undefined,

@@ -8,7 +8,7 @@ import { mustBeReadable } from "../../api/readable.ts";
 import { type Call, checkParameters, flagOf, parseQuery } from "../../call/call.ts";
 import { ProblemError } from "../../call/problem.ts";
 import { reasonOf } from "../../call/reason.ts";
-import { deletionView, scopeOf } from "../../records/deleting.ts";
+import { deletionView, mustDelete, scopeOf } from "../../records/deleting.ts";
 import type { Addressed } from "../carried.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import {
@@ -57,7 +57,7 @@ export const DELETION_START: PartCall<DeletionScope, Progress> = {
   question: scope,
   answer: progress,
   async run(api, call, asked) {
-    call.caller.must("write", asked.bucket);
+    mustDelete(call, asked);
     await mustBeReadable(api);
     const reason = reasonOf(call.headers.get("starling-reason"));
     const by = { author: call.caller.name, requestId: call.id, ...(reason !== undefined && { reason }) };
@@ -152,7 +152,7 @@ export class SpreadDeletions {
   /** `GET /v1/operations/{id}`; null if the id names something else. */
   show({ call, named }: Addressed): Promise<Response> | null {
     const spread = this.#known.get(named);
-    if (!spread || !call.caller.may("read", spread.bucket)) return null;
+    if (!spread || !call.caller.mayPrefix("read", spread)) return null;
     checkParameters(parseQuery(call.search), []);
     return this.#ask(spread, call).then(() => jsonResponse(this.#calls.api, call, viewOf(spread)));
   }
@@ -160,7 +160,7 @@ export class SpreadDeletions {
   /** `DELETE /v1/operations/{id}`; null if the id names something else. */
   cancel({ call, named }: Addressed): Promise<Response> | null {
     const spread = this.#known.get(named);
-    if (!spread || !call.caller.may("write", spread.bucket)) return null;
+    if (!spread || !call.caller.mayPrefix("write", spread)) return null;
     const running = spread.parts.filter(({ progress }) => progress.state === "running");
     spread.isCancelled = true;
     return this.#ask(spread, call).then(() => {

@@ -4,12 +4,13 @@ import type { Shard } from "../../../placement/map.ts";
 import { noteAct } from "../../api/api.ts";
 import { mustBeReadable } from "../../api/readable.ts";
 import { type Call, checkParameters, parseQuery } from "../../call/call.ts";
+import { scanning } from "../../call/key-ranges.ts";
 import { checkBucket } from "../../call/target.ts";
 import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../records/export.ts";
 import { mustLiveHere } from "../../records/listing.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Way } from "../way.ts";
-import { bucketsFor } from "./bucket-counts.ts";
+import { withRuledBuckets } from "./bucket-counts.ts";
 import { rangeSchema, stretchSchema } from "./listing.ts";
 import { type Entry, MergedScan, type Scan, type Stretch } from "./merged-scan.ts";
 import {
@@ -35,9 +36,10 @@ export const EXPORT_PAGE: PartCall<z.infer<typeof rangeSchema>, Stretch> = {
   question: rangeSchema,
   answer: stretchSchema,
   async run(api, call, { after, ...range }) {
-    call.caller.must("read", range.bucket);
+    call.caller.mustAnyRecord("read", range.bucket);
+    const own = scanning(api.replica, call.caller.keyRanges("read", range.bucket));
     await mustBeReadable(api);
-    const { rows, next } = await api.replica.scan(after === undefined ? range : { ...range, after });
+    const { rows, next } = await own.scan(after === undefined ? range : { ...range, after });
     mustLiveHere(api, range.bucket);
     const entries: Entry[] = [];
     let bytes = 0;
@@ -72,7 +74,7 @@ async function exportOne(calls: ShardCalls, call: Call, bucket: string, prefix: 
 }
 
 async function exportAll(calls: ShardCalls, call: Call, prefix: string): Promise<Response> {
-  const { records, missing, leftOut } = await bucketsFor(calls, call);
+  const { records, missing, leftOut } = await withRuledBuckets(calls, call);
   if (missing.size > 0) throw shardsMissing(missing, ", or export the other buckets by name");
   const buckets = [...records.keys()].filter((bucket) => !calls.api.replica.owners.destroyed.has(bucket));
   return answer(calls, call, { buckets, prefix, leftOut });

@@ -49,10 +49,10 @@ export const KEY_PAGE: PartCall<z.infer<typeof question>, z.infer<typeof answer>
   question,
   answer,
   async run(api, call, { maxBytes, after, ...listing }) {
-    call.caller.must("read", listing.bucket);
+    const ranges = call.caller.keyRanges("read", listing.bucket);
     await mustBeReadable(api);
     await meetSession(api, call, parseQuery(call.search), listing);
-    const { folders = [], items, next, seen } = await readKeyPage(api, { ...listing, after }, maxBytes);
+    const { folders = [], items, next, seen } = await readKeyPage(api, { ...listing, after }, ranges, maxBytes);
     const entries = [
       ...folders.map((name): Entry => [name, null]),
       ...items.map(({ key, view }): Entry => [key, toJson(view)]),

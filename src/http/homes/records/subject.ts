@@ -1,7 +1,7 @@
 import { listBuckets } from "../../buckets/list.ts";
 import type { Subject } from "../way.ts";
 import { BATCH_PART, batchInHomes } from "./batch.ts";
-import { bucketsFor, listBucketsOfHomes, serveBucketCounts } from "./bucket-counts.ts";
+import { bucketsFor, listBucketsOfHomes, RULED_COUNT, serveBucketCounts } from "./bucket-counts.ts";
 import { DELETION_PROGRESS, DELETION_START, DELETION_TRIAL, SpreadDeletions } from "./deleting.ts";
 import { EXPORT_PAGE, exportOfHomes } from "./export.ts";
 import { IMPORT_PART, importInHomes, importPart } from "./import.ts";
@@ -29,6 +29,7 @@ export const RECORDS: Subject = {
   },
   handlers: (api) => ({
     ...handlerOf(api, KEY_PAGE),
+    ...handlerOf(api, RULED_COUNT),
     ...handlerOf(api, BATCH_PART),
     ...handlerOf(api, EXPORT_PAGE),
     ...handlerOf(api, DELETION_TRIAL),
