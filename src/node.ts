@@ -45,6 +45,7 @@ import { Settler } from "./replication/settling/settler.ts";
 import { Owners } from "./replication/terms/owners.ts";
 import { type Closer, closeAll } from "./storage/closing.ts";
 import { tellOf, watchElectionTimes } from "./telling.ts";
+import { Issuers } from "./users/issuers.ts";
 import { type ShapedNetwork, shapeWorld } from "./world/shaping.ts";
 import { within } from "./world/within.ts";
 import type { Address, LineFiles, World } from "./world/world.ts";
@@ -266,7 +267,9 @@ function openApi(
   );
   const { told, lastHour } = conditions;
   const others = { told, lastHour, ...forwarding.asOthers() };
-  const deps: HttpDeps = { ...depsOf({ ...parts, others }), services: (name) => gateways.services.list(name) };
+  const issuers = new Issuers(parts.plane, world, replica);
+  closers.push(async () => issuers.stop());
+  const deps: HttpDeps = { ...depsOf({ ...parts, others }), issuers, services: (name) => gateways.services.list(name) };
   const app: App = makeApp(deps);
   const gateways: Gateways = new Gateways(app.api, world, chunks);
   closers.push(async () => conditions.stop());
@@ -292,7 +295,7 @@ interface HttpParts extends Pick<HttpDeps, "documents" | "hub" | "queries" | "ba
 }
 
 /** What the HTTP API needs from the node's parts. */
-function depsOf({ members, extras, shaped, keeper, gossip, ...parts }: HttpParts): HttpDeps {
+function depsOf({ members, extras, shaped, keeper, gossip, ...parts }: HttpParts): Omit<HttpDeps, "issuers"> {
   return {
     ...parts,
     members: () => members.views(),

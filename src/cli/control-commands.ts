@@ -4,6 +4,7 @@ import { bucketCommand } from "./bucket-command.ts";
 import { statusCommand } from "./cluster-commands.ts";
 import { contextOf, withExamples } from "./context.ts";
 import { formatBytes } from "./format.ts";
+import { issuerCommand } from "./issuer-command.ts";
 import { initCommand, joinCommand } from "./join-commands.ts";
 import { decommissionCommand, drainCommand, leaveCommand, removeCommand } from "./leaving-commands.ts";
 import { limitsCommand } from "./limits-command.ts";
@@ -32,6 +33,7 @@ export function controlCommands(recover: Recover, version: string): Command[] {
     bucketCommand(),
     tokenCommand(),
     roleCommand(),
+    issuerCommand(),
     securityCommand(),
     limitsCommand(),
     auditCommand(),

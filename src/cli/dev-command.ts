@@ -4,6 +4,7 @@ import { prettyLine } from "../observability/log-line.ts";
 import { contextOf, outputOf, withExamples } from "./context.ts";
 import type { DevCluster, DevListener } from "./dev-cluster.ts";
 import { checkNotRunning, removeDevData, startDevCluster } from "./dev-cluster.ts";
+import { nameDevIssuer, startDevIssuer } from "./dev-issuer.ts";
 import { changeRules, type NetworkRules, withCuts } from "./dev-network.ts";
 import { ensurePlan, readPlan } from "./dev-plan.ts";
 import { CliError, EXIT } from "./exit.ts";
@@ -87,15 +88,26 @@ async function runDev(options: DevOptions, main: string, out: Output): Promise<v
   const stopping = stopRequest();
   const startedMs = Date.now();
   if (!out.json) out.line(`starting eu, us and ap with their data in ${options.data} …`);
-  const cluster = await startDevCluster(plan, main, listenerOf(out), stopping.signal);
+  const noSignIn = (error: Error): null => {
+    out.note(`nobody can sign in with the trial issuer: ${error.message}`);
+    return null;
+  };
+  // Before the nodes: they ask for its keys when they start.
+  const trial = await startDevIssuer(plan).catch(noSignIn);
+  const cluster = await startDevCluster(plan, main, listenerOf(out), stopping.signal).catch(async (error: unknown) => {
+    await trial?.close();
+    throw error;
+  });
   try {
+    const issuer = trial && (await nameDevIssuer(plan, trial.issuer.url).then(() => trial.issuer.url, noSignIn));
     const urls = plan.nodes.map(({ url }) => url);
     if (delays) await changeRules(urls, (rules) => ({ ...rules, delayMs: delays }));
-    tellReady(out, cluster, Date.now() - startedMs);
+    tellReady(out, cluster, issuer, Date.now() - startedMs);
     await Promise.race([stopping.requested, allGone(cluster)]);
   } finally {
     if (!out.json) out.line("\nstopping …");
     const killed = await cluster.stop();
+    await trial?.close();
     for (const id of killed) out.note(`${id} did not stop within 10 s and was killed`);
     if (!out.json) out.line("stopped; the data is kept");
   }
@@ -125,8 +137,9 @@ async function allGone(cluster: DevCluster): Promise<void> {
   throw new CliError(EXIT.failed, "all three nodes have ended");
 }
 
-function tellReady(out: Output, { plan }: DevCluster, tookMs: number): void {
-  out.result({ ready: true, tookMs, nodes: plan.nodes.map(({ id, url }) => ({ id, region: id, url })) }, () => {
+function tellReady(out: Output, { plan }: DevCluster, issuer: string | null, tookMs: number): void {
+  const nodes = plan.nodes.map(({ id, url }) => ({ id, region: id, url }));
+  out.result({ ready: true, tookMs, nodes, issuer }, () => {
     out.table(
       ["region", "address", "gossip", "peer", "log"],
       plan.nodes.map((node) => [
@@ -140,10 +153,11 @@ function tellReady(out: Output, { plan }: DevCluster, tookMs: number): void {
     const base = plan.nodes[0]?.url ?? "";
     const us = plan.nodes[1]?.url ?? "";
     const flag = base.endsWith(":7001") ? "" : ` --node ${base}`;
+    const signIn = issuer && `To sign in: ${issuer}/token?name=ada   for trials only: it takes any name\n`;
     out.line(`ready in ${formatSpan(tookMs)}.
 To touch: ${out.color.green(`${base}/examples/`)}   a text and a shop in two regions, and a button that cuts them apart
 To operate: ${out.color.green(`${base}/console/`)}   nodes, conflicts, policies, records
-In another terminal:
+${signIn ?? ""}In another terminal:
   npx starling tour${flag}
   curl -X PUT -d 'hello from eu' ${base}/v1/kv/demo/greeting
   curl ${us}/v1/kv/demo/greeting

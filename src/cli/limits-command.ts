@@ -46,7 +46,10 @@ function listCommand(): Command {
 function setCommand(): Command {
   const command = new Command("set")
     .description("limit each client that has this role or label, at each node; what you leave out has no limit")
-    .argument("<who>", "a role, the label of a token, or `anonymous`: each address whose clients show no token")
+    .argument(
+      "<who>",
+      "a role, the label of a token, a person (shop:ada), each person of an issuer ('shop:*'), or `anonymous`: each address whose clients show no token",
+    )
     .option("--reads <rate>", "read requests: 100/s")
     .option("--writes <rate>", "write requests; a batch counts as one: 100/s")
     .option("--bytes <rate>", "data that the client sends: 10MiB/s")

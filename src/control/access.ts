@@ -1,4 +1,5 @@
 import type { CommandOf } from "./commands.ts";
+import { keptApart, setIssuer } from "./issuer-commands.ts";
 import { refuse } from "./refusals.ts";
 import { MAX, TOKEN_LIFE_MS_MAX } from "./schemas.ts";
 import { dropped, put, putOfMany } from "./settings.ts";
@@ -28,6 +29,8 @@ function setRole(state: ControlState, { role, grants }: CommandOf<"set-role">): 
   if (grants !== null) return { ...state, roles: put(state.roles, role, { role, grants }, MAX.roles, "roles") };
   const holder = sorted(state.apiTokens).find(({ roles }) => roles.includes(role));
   if (holder) refuse("role-in-use", `token ${holder.token} has role ${role}: revoke it first`);
+  const issuer = sorted(state.issuers).find(({ roles }) => roles.includes(role));
+  if (issuer) refuse("role-in-use", `issuer ${issuer.issuer} has role ${role}: give it another one first`);
   return { ...state, roles: dropped(state.roles, role, "no-such-role", `there is no role ${role}`) };
 }
 
@@ -67,7 +70,8 @@ export const ACCESS_COMMANDS = {
   "set-limits": setLimits,
   "token-create": tokenCreate,
   "token-revoke": tokenRevoke,
-  "set-role": setRole,
+  "set-role": (state: ControlState, command: CommandOf<"set-role">) => keptApart(setRole(state, command)),
+  "set-issuer": setIssuer,
   "api-token-create": apiTokenCreate,
   "api-token-revoke": apiTokenRevoke,
   "set-security": setSecurity,

@@ -137,6 +137,7 @@ export function versionFor(state: ControlState, command: Command): number {
   if (command.kind === "set-security") return state.security?.version ?? 0;
   if (command.kind === "set-text") return presentText(state, command.name)?.version ?? 0;
   if (command.kind === "set-table") return state.tables.get(command.table)?.version ?? 0;
+  if (command.kind === "set-issuer") return state.issuers.get(command.issuer)?.version ?? 0;
   if (command.kind === "set-home") return state.homes.get(command.home)?.version ?? 0;
   return state.version;
 }

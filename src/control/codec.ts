@@ -7,6 +7,7 @@ import { RECENT_MAX } from "./apply.ts";
 import { type Command, commandSchema } from "./commands.ts";
 import { DROPS_BYTES_MAX, DROPS_MAX, dropSchema, ENDED_DROPS_MAX, endedDropSchema } from "./drops.ts";
 import { HOMES_BYTES_MAX, HOMES_MAX, homeSchema, shardingSchema } from "./homes.ts";
+import { agreedIssuerSchema, ISSUERS_MAX } from "./issuers.ts";
 import {
   ENDED_MOVES_MAX,
   endedMoveSchema,
@@ -119,6 +120,8 @@ const stateSchema = z.strictObject({
   joinTokens: z.array(joinTokenSchema).max(MAX.joinTokens),
   roles: z.array(accessRoleSchema).max(MAX.roles),
   apiTokens: z.array(apiTokenSchema).max(MANY_MAX),
+  /** Left out if there are none: nodes of level 2 don't know it. */
+  issuers: z.array(agreedIssuerSchema).min(1).max(ISSUERS_MAX).exactOptional(),
   keys: z.array(keyReferenceSchema).max(MAX.keys),
   /** Left out if there are none: states of feature level 1 have no such table. */
   bucketKeys: z.array(bucketKeySchema).min(1).max(MAX.bucketKeys).exactOptional(),
@@ -135,7 +138,7 @@ type PlainState = z.infer<typeof stateSchema>;
 
 /** The state with its tables as lists, sorted by key. */
 function plainOf(whole: ControlState): PlainState {
-  const { tables, limits, bucketKeys, endedRuns, texts, homes, pins, moves, ...state } = whole;
+  const { tables, limits, bucketKeys, endedRuns, texts, homes, pins, moves, issuers, ...state } = whole;
   return {
     ...state,
     ...(tables.size > 0 && { tables: sorted(tables) }),
@@ -146,6 +149,7 @@ function plainOf(whole: ControlState): PlainState {
     ...(homes.size > 0 && { homes: sorted(homes) }),
     ...(pins.size > 0 && { pins: sorted(pins) }),
     ...(moves.size > 0 && { moves: sorted(moves) }),
+    ...(issuers.size > 0 && { issuers: sorted(issuers) }),
     members: sorted(state.members),
     removed: { ids: sorted(state.removed.ids), floorMs: state.removed.floorMs },
     buckets: sorted(state.buckets),
@@ -171,6 +175,7 @@ function stateOf(plain: PlainState): ControlState {
     joinTokens: new Map(plain.joinTokens.map((one) => [one.token, one])),
     roles: new Map(plain.roles.map((one) => [one.role, one])),
     apiTokens: new Map(plain.apiTokens.map((one) => [one.token, one])),
+    issuers: new Map(plain.issuers?.map((one) => [one.issuer, one])),
     keys: new Map(plain.keys.map((one) => [one.key, one])),
     bucketKeys: new Map(plain.bucketKeys?.map((one) => [one.bucket, one])),
     limits: new Map(plain.limits?.map((one) => [one.who, one])),

@@ -42,6 +42,7 @@ export function found({ cluster, partitionBits, founders, atMs }: CommandOf<"ini
     joinTokens: new Map(),
     roles: new Map(),
     apiTokens: new Map(),
+    issuers: new Map(),
     keys: new Map(),
     bucketKeys: new Map(),
     limits: new Map(),

@@ -3,6 +3,7 @@ import { InputError } from "../kernel/assert.ts";
 import { compareText } from "../kernel/bytes.ts";
 import type { Drop, EndedDrop } from "./drops.ts";
 import type { Home, Sharding } from "./homes.ts";
+import type { Issuer } from "./issuers.ts";
 import type { EndedMove, Move, Pin } from "./moves.ts";
 import type {
   AccessRole,
@@ -55,9 +56,10 @@ export interface ControlState {
   readonly joinTokens: ReadonlyMap<string, Readonly<JoinToken>>;
   readonly roles: ReadonlyMap<string, Readonly<AccessRole>>;
   readonly apiTokens: ReadonlyMap<string, Readonly<ApiToken>>;
+  readonly issuers: ReadonlyMap<string, Readonly<Issuer>>;
   readonly keys: ReadonlyMap<string, Readonly<KeyReference>>;
   readonly bucketKeys: ReadonlyMap<string, Readonly<BucketKey>>;
-  /** The key is a role, a token's label, or `anonymous`. */
+  /** The key is a role, a token's label, a person, `ISSUER:*`, or `anonymous`. */
   readonly limits: ReadonlyMap<string, Readonly<z.infer<typeof limitsOfSchema>>>;
   readonly texts: ReadonlyMap<string, Readonly<AgreedText>>;
   /** The key is a node: a member, or a former one that is remembered. */

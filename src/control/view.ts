@@ -34,6 +34,7 @@ export function viewOf(state: ControlState): Tree {
     joinTokens: treeOf(state.joinTokens, ({ hash: _, ...shown }) => shown),
     roles: treeOf(state.roles, (role) => ({ ...role })),
     apiTokens: treeOf(state.apiTokens, ({ hash: _, ...shown }) => shown),
+    ...(state.issuers.size > 0 && { issuers: treeOf(state.issuers, (issuer) => ({ ...issuer })) }),
     keys: treeOf(state.keys, ({ fingerprint: _, ...shown }) => shown),
     bucketKeys: treeOf(state.bucketKeys, ({ bucket, wrapped }) => ({
       bucket,

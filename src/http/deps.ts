@@ -13,6 +13,7 @@ import type { PlaneApi } from "../plane/api.ts";
 import type { QueriesApi } from "../queries/api.ts";
 import type { HourView, ReadRequest, ReplicaApi, Told } from "../replication/api.ts";
 import type { BucketKeys } from "../replication/sealing/bucket-keys.ts";
+import type { Issuers } from "../users/issuers.ts";
 import type { ShapedNetwork } from "../world/shaping.ts";
 import type { WholeAnswer, World } from "../world/world.ts";
 
@@ -45,6 +46,8 @@ export interface HttpDeps {
   /** The shards that this node holds, and the ways to all others. Absent in an API over one replica alone. */
   readonly placement?: Placement;
   readonly others: Others;
+  /** Checks the JWTs of persons. */
+  readonly issuers: Pick<Issuers, "verify" | "keys" | "checks">;
   /** The files of objects. Absent in an API over one replica alone. */
   readonly chunks?: Pick<Chunks, "figures" | "begin" | "returning">;
   readonly bucketKeys: Pick<BucketKeys, "wrap" | "mustOpen" | "states" | "openEntry">;

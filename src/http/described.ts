@@ -15,6 +15,7 @@ import { rebalance } from "./placement/rebalance-described.ts";
 import * as queries from "./queries/described.ts";
 import * as data from "./records/described.ts";
 import { security } from "./security/described.ts";
+import { issuersView, issuerView } from "./security/issuers.ts";
 import * as services from "./services/described.ts";
 
 /** What generated clients need to know about a route, besides its parameters. */
@@ -209,6 +210,10 @@ const OWN_OPERATIONS: Readonly<Record<string, Described>> = {
   "get /v1/roles": { id: "listRoles", json: config.roles },
   "put /v1/roles/{id}": { id: "putRole", json: config.roleSet },
   "delete /v1/roles/{id}": { id: "deleteRole" },
+  "get /v1/issuers": { id: "listIssuers", json: issuersView },
+  "get /v1/issuers/{id}": { id: "getIssuer", json: issuerView },
+  "put /v1/issuers/{id}": { id: "putIssuer", json: issuerView },
+  "delete /v1/issuers/{id}": { id: "deleteIssuer" },
   "get /v1/limits": { id: "listLimits", json: config.limits },
   "put /v1/limits/{id}": { id: "putLimits", json: config.limitsSet },
   "delete /v1/limits/{id}": { id: "deleteLimits" },

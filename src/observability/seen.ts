@@ -24,6 +24,18 @@ export interface HomeFigures
   readonly writes: number;
 }
 
+export interface KeysOfIssuer {
+  readonly keys: readonly unknown[];
+  /** Why the last fetch has failed; null if it hasn't. */
+  readonly problem: string | null;
+}
+
+/** What a node knows of the issuers' keys, and how its checks of JWTs have ended. */
+export interface IssuerFigures {
+  readonly keys: ReadonlyMap<string, KeysOfIssuer>;
+  readonly checks: Readonly<Record<string, number>>;
+}
+
 /** What one scrape has found out. */
 export interface Seen {
   readonly node: string;
@@ -49,6 +61,7 @@ export interface Seen {
   readonly requests: RequestFigures;
   /** Undefined if this node lets nobody in by a secret. */
   readonly invitations: { readonly counts: { readonly invited: number; readonly refused: number } } | undefined;
+  readonly issuers?: IssuerFigures | undefined;
   /** Null if no backups are made on schedule. */
   readonly backups: BackupFigures | null;
   /** Null in a cluster without objects. */

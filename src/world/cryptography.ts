@@ -27,11 +27,25 @@ export interface SignedData {
   readonly signature: Uint8Array;
 }
 
+/** A public key as RFC 7517 writes it. */
+export interface Jwk {
+  readonly kty: string;
+  readonly kid?: string;
+}
+
+/** Only algorithms with public keys: with the others, whoever can check a token can make one. */
+export const JWS_ALGORITHMS: readonly string[] = [
+  ...["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"],
+  ...["ES256", "ES384", "ES512", "EdDSA", "Ed25519"],
+];
+
 /** The algorithms that the protocols of other systems prescribe. */
 export interface Cryptography {
   hasher(name: HashName): Hasher;
   /** Resolves to false also if the key is malformed. The event loop goes on meanwhile. */
   verify(signed: SignedData): Promise<boolean>;
+  /** True if the key has signed this token of RFC 7515 with one of JWS_ALGORITHMS. Never rejects because of the token or the key. */
+  verifyJws(token: string, key: Jwk): Promise<boolean>;
 }
 
 export function hashOf(cryptography: Pick<Cryptography, "hasher">, name: HashName, ...parts: Uint8Array[]): Uint8Array {

@@ -89,6 +89,17 @@ const access: fc.Arbitrary<Choice>[] = [
     expiresAtMs,
   }),
   of("api-token-revoke", { token }),
+  of("set-issuer", {
+    issuer: fc.constantFrom("shop", "staff"),
+    trust: orNull(
+      fc.record({
+        url: fc.constantFrom("https://one.test", "https://two.test/"),
+        audiences: fc.constant(["shop"]),
+        roles: fc.array(role, { minLength: 1, maxLength: 2 }),
+        skewMs: fc.constant(60_000),
+      }),
+    ),
+  }),
   of("set-limits", {
     who: role,
     limits: fc.constantFrom(null, { writes: 10 }, { reads: 5, streams: 0, bytes: 1_000 }),

@@ -1,3 +1,4 @@
+import { ISSUERS_MAX } from "../../src/control/issuers.ts";
 import { MAX, TOKEN_LIFE_MS_MAX } from "../../src/control/schemas.ts";
 import { TABLES_MAX } from "../../src/control/tables.ts";
 import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../src/control/texts.ts";
@@ -9,6 +10,11 @@ const longest = { format: "yaml", text: "x".repeat(TEXT_BYTES_MAX) } as const;
 const declaration = { bucket: "b", columns: [], indexes: [] };
 const settings = { type: null, requiresContext: false, quotaBytes: null, historyMs: null };
 const apiToken = { token: "key1", hash: HASH, label: "ci", roles: ["reader"], expiresAtMs: START_MS + DAY_MS };
+
+const trust = { url: "https://one.test", audiences: ["shop"], roles: ["reader"], skewMs: 0 };
+const other = { issuer: "two", trust: { ...trust, url: "https://two.test" } };
+const ownCart = [{ verb: "write" as const, bucketPrefix: "shop", keyPattern: "cart/{sub}/" }];
+const withIssuer = (): Cluster => withRole().ok("set-issuer", { issuer: "one", trust });
 
 export const ofRoles: readonly Case[] = [
   refused("last-voter", "the only voter is demoted", /promote/, () => new Cluster("eu", "us"), "demote", {
@@ -194,6 +200,38 @@ export const ofAccess: readonly Case[] = [
     role: "reader",
     grants: null,
   }),
+  refused("no-such-issuer", "there is no issuer to remove", /one/, three, "set-issuer", { issuer: "one", trust: null }),
+  refused("no-such-role", "an issuer's role isn't there", /reader/, three, "set-issuer", other),
+  refused("issuer-exists", "another issuer has the URL", /one/, withIssuer, "set-issuer", { issuer: "two", trust }),
+  refused("role-in-use", "an issuer has the role", /one/, withIssuer, "set-role", { role: "reader", grants: null }),
+  refused(
+    "issuers-share-records",
+    "a second issuer gets a role that goes by sub alone",
+    /\{iss\}/,
+    () => withIssuer().ok("set-role", { role: "reader", grants: ownCart }),
+    "set-issuer",
+    other,
+  ),
+  refused(
+    "issuers-share-records",
+    "a role of two issuers shall go by sub alone",
+    /shop\/cart/,
+    () => withIssuer().ok("set-issuer", other),
+    "set-role",
+    { role: "reader", grants: ownCart },
+  ),
+  refused(
+    "table-full",
+    "there are as many issuers as there may be",
+    /16 issuers/,
+    () =>
+      filled(withRole(), ISSUERS_MAX, "set-issuer", (i) => ({
+        issuer: `i${i}`,
+        trust: { ...trust, url: `https://${i}.test` },
+      })),
+    "set-issuer",
+    other,
+  ),
   refused("no-such-limits", "somebody has none", /till/, three, "set-limits", { who: "till", limits: null }),
   refused(
     "table-full",

@@ -27,7 +27,7 @@ export class HostileWorld {
       throw new Error("this world has no such thing");
     };
     this.world = {
-      cryptography: { hasher: never, verify: never },
+      cryptography: { hasher: never, verify: never, verifyJws: never },
       clock: { wallMs: () => this.nowMs, monotonicMs: () => this.nowMs },
       timers: {
         after: (delayMs, call) => {

@@ -40,6 +40,7 @@ describe("the API describes itself", () => {
         "no-such-text",
         "no-such-home",
         "no-such-drop",
+        "no-such-issuer",
         "no-such-move",
         "unknown-node",
       ]).toContain(type);
@@ -257,6 +258,9 @@ const CALLS: readonly (readonly [route: string, path: string, init?: RequestInit
   ["put /v1/locks/{id}", "/v1/locks/job?level=node", json({ ttl: "1m", lease: "LEASE" })],
   ["get /v1/locks/{id}", "/v1/locks/job?level=node"],
   ["get /v1/limits", "/v1/limits"],
+  ["put /v1/issuers/{id}", "/v1/issuers/shop", json({ url: "https://a.test", audiences: ["a"], roles: ["reader"] })],
+  ["get /v1/issuers/{id}", "/v1/issuers/shop"],
+  ["get /v1/issuers", "/v1/issuers"],
   ["get /v1/login", "/v1/login"],
   ["post /v1/login", "/v1/login", json({ token: "APISECRET" })],
   ["post /cluster/offer", "/cluster/offer?proof=PROOF", { headers: { "content-type": "application/octet-stream" } }],

@@ -28,7 +28,7 @@ export async function realNode(limits: Partial<Config["limits"]> = {}): Promise<
   };
   const world: World = {
     ...node.world,
-    cryptography: { hasher: nothing, verify: nothing },
+    cryptography: { hasher: nothing, verify: nothing, verifyJws: nothing },
     timers: { after: node.world.timers.after, soon: (call) => void Promise.resolve().then(call) },
     network: {
       bindDatagrams: nowhere,

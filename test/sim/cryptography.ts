@@ -1,4 +1,4 @@
-import { verify } from "node:crypto";
+import { createPublicKey, verify } from "node:crypto";
 import type { Cryptography } from "../../src/world/cryptography.ts";
 import { keyObjectOf, cryptography as real } from "../../src/world/real/cryptography.ts";
 
@@ -11,5 +11,17 @@ export const cryptography: Cryptography = {
     } catch {
       return false; // the key is malformed
     }
+  },
+  /** Knows only the keys of the trial issuer. */
+  async verifyJws(token, key) {
+    if (key.kty !== "OKP") return false;
+    const at = token.lastIndexOf(".");
+    const signature = Buffer.from(token.slice(at + 1), "base64url");
+    return verify(
+      null,
+      Buffer.from(token.slice(0, at)),
+      createPublicKey({ key: { ...key }, format: "jwk" }),
+      signature,
+    );
   },
 };

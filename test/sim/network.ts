@@ -4,6 +4,8 @@ import {
   type Address,
   type DatagramSocket,
   formatAddress,
+  type HttpAnswer,
+  type HttpGet,
   type HttpHandler,
   type HttpLimits,
   type Listener,
@@ -27,8 +29,16 @@ const RECEIVE_BUFFER_BYTES = 212_992;
 /** What a small datagram takes of the receive buffer besides its bytes (Linux's sk_buff). */
 const DATAGRAM_OVERHEAD_BYTES = 768;
 
+/** How long a server of another system takes to answer. */
+const WEB_MS = 30;
+
+/** A server of another system. Null: the asking machine gets no answer. */
+export type WebServer = (path: string, asking: Pick<Machine, "name" | "region">) => HttpAnswer | null;
+
 /** All machines, by address and by name. */
 export class Machines {
+  /** The servers of other systems, by host. */
+  readonly web = new Map<string, WebServer>();
   readonly #byHost = new Map<string, Machine>();
 
   add(machine: Machine): void {
@@ -111,8 +121,14 @@ export class LifeNetwork implements Network {
     return Promise.reject(new Error("there is no DNS in the simulation"));
   }
 
-  httpGet(): Promise<never> {
-    return Promise.reject(new Error("there are no other systems in the simulation"));
+  httpGet({ server, path, timeoutMs }: HttpGet): Promise<HttpAnswer> {
+    const serve = this.#machines.web.get(server.host);
+    if (!serve) return Promise.reject(new Error("there is no such system in the simulation"));
+    return this.#life.promise((resolve, reject) => {
+      const answer = serve(path, this.#machine);
+      const end = (): void => (answer ? resolve(answer) : reject(new Error(`no answer within ${timeoutMs} ms`)));
+      this.#life.later(answer ? WEB_MS : timeoutMs, PHASE_IO, "network", end);
+    });
   }
 
   /** Binding is quick, but never done within the call; so is finding a name. */

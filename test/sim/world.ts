@@ -64,6 +64,8 @@ export class SimKernel {
   readonly #core = new Core();
   readonly #rng: Rng;
   readonly #machines = new Machines();
+  /** The servers of other systems that nodes can ask, by host. */
+  readonly web = this.#machines.web;
   #nonces = 0;
   #secrets = 0;
   readonly #aead = makeAead(() => {

@@ -130,6 +130,8 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/world/world.ts",
   ],
 
+  "src/users": ["src/kernel", "src/control", "type src/plane/api.ts", "src/replication/api.ts", "src/world"],
+
   // How nodes that have one secret find their cluster.
   "src/joining": ["src/kernel", "src/world/world.ts"],
 
@@ -211,8 +213,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     // What may be asked of the control plane, and the state that it answers with.
     "src/plane/api.ts",
     ...["src/placement", "src/peer"],
-    "src/control",
-    "src/joining",
+    ...["src/control", "src/joining", "src/users"],
     "src/observability",
     "src/audit",
     ...["src/backup/archive/contents.ts", "src/backup/archive/in-turns.ts"],
@@ -277,7 +278,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/world/world.ts",
   ],
   "src/node.ts": [
-    ...["src/kernel", "src/chunks"],
+    ...["src/kernel", "src/chunks", "src/users"],
     "src/backup/making",
     "crdt/index.ts",
     "gossip/drivers",

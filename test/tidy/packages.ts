@@ -46,6 +46,11 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     insteadOf: "fastify (15 packages, own timers)",
     where: ["bench"],
   },
+  jose: {
+    why: "Checks the signatures of JWTs; no dependencies",
+    insteadOf: "jsonwebtoken (no JWK, no EdDSA)",
+    where: ["src/world/real/cryptography.ts", "test/users"],
+  },
   lib0: {
     why: "Frames of Yjs' clients; comes with yjs",
     where: ["src/gateways/editors", "test/documents", "test/e2e/secure-callers.test.ts"],
@@ -102,7 +107,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     why: "What comes from outside, as precise types; peer of @hono/zod-openapi",
     insteadOf: "valibot (thinner OpenAPI bridge)",
     where: [
-      ...["src/chunks", "src/gateways/s3", "src/peer/channels.ts"],
+      ...["src/chunks", "src/gateways/s3", "src/peer/channels.ts", "src/users"],
       "src/placement",
       "src/queries/homes",
       "src/peer/frames.ts",

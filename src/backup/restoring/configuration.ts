@@ -2,7 +2,7 @@ import { type ControlState, sorted } from "../../control/state.ts";
 import type { Wish } from "../../plane/api.ts";
 
 export interface ReplayOptions {
-  /** Takes over the tokens of clients. */
+  /** Takes over the tokens of clients, and the issuers of persons' tokens. */
   readonly withTokens: boolean;
   readonly nowMs: number;
   /** The newest configuration in the archive. */
@@ -33,6 +33,8 @@ export function replayOf(state: ControlState, { withTokens, nowMs, newest }: Rep
   for (const { who, ...limits } of sorted(state.limits)) wishes.push({ kind: "set-limits", who, limits, ...said });
   wishes.push({ kind: "set-autopilot", settings: state.autopilot, ...said });
   wishes.push({ kind: "set-placement", minOwners: state.placement.minOwners, ...said });
+  for (const { issuer, version: _, ...trust } of withTokens ? sorted(state.issuers) : [])
+    wishes.push({ kind: "set-issuer", issuer, trust, ...said });
   for (const { token, hash, label, roles, expiresAtMs, by } of withTokens ? sorted(state.apiTokens) : [])
     if (expiresAtMs > nowMs)
       wishes.push({ kind: "api-token-create", token, hash, label, roles, expiresAtMs, ...said, by });

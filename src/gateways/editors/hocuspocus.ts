@@ -175,6 +175,17 @@ function readAddressed(bytes: Uint8Array): Addressed {
   });
 }
 
+/** The token that a message shows; null if it shows none. */
+export function tokenIn(bytes: Uint8Array): string | null {
+  const token = orRefusal(() =>
+    reading(bytes, (input) => {
+      readVarString(input);
+      return readVarUint(input) === TYPE.auth ? readAddressed(bytes).token : "";
+    }),
+  );
+  return token instanceof InputError || token === "" ? null : token;
+}
+
 function nameIn(address: string): string {
   return address.split("\0", 1)[0] ?? "";
 }

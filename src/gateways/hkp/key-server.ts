@@ -38,7 +38,7 @@ export class KeyServer implements Gateway {
     // One signature at a time: the store needs the other threads.
     const turns = new Turns();
     const cryptography: Cryptography = {
-      hasher: (name) => world.cryptography.hasher(name),
+      ...world.cryptography,
       verify: (signed) => turns.run(() => world.cryptography.verify(signed)),
     };
     const pause = (): Promise<void> => new Promise((resolve) => world.timers.soon(resolve));
@@ -83,7 +83,7 @@ export class KeyServer implements Gateway {
 
   async #answer(call: Call): Promise<WholeAnswer> {
     const { method, path } = call;
-    const hasToken = this.#admit(call);
+    const hasToken = await this.#admit(call);
     if (method === "POST" && (path === "/pks/add" || path === "/pks/v2/certs")) {
       this.#must(call, "write");
       return this.#uploads.take(call, !hasToken);
@@ -97,11 +97,12 @@ export class KeyServer implements Gateway {
   }
 
   /** A token may come as the password of HTTP's Basic scheme. Returns false if the client shows none. */
-  #admit(call: Call): boolean {
+  async #admit(call: Call): Promise<boolean> {
     const { access, config } = this.#parts.api;
     const basic = /^Basic +(\S+)$/i.exec(call.headers.get("authorization") ?? "")?.[1];
     const pair = basic === undefined ? null : unlessMalformed(() => new TextDecoder().decode(fromBase64(basic)));
     const shown = pair?.slice(pair.indexOf(":") + 1) ?? access.shownBy(call);
+    await access.check(shown);
     if (shown !== null || !access.asks) return access.admit(call, shown).name !== ANONYMOUS;
     const verbs = { nothing: [], read: ["read"], add: ["read", "write"] } as const;
     const allowed = verbs[config.settings["hkp.without_token"]];

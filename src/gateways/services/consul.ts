@@ -58,6 +58,7 @@ export class Consul implements Protocol {
     const query = new URLSearchParams(call.search);
     const shown = call.headers.get("x-consul-token") || query.get("token") || access.shownBy(call);
     const isRead = call.method === "GET" || call.method === "HEAD";
+    await access.check(shown);
     access.admit(call, shown).must(isRead ? "read" : "write", BUCKET);
     const [, route = call.path.replace(/^\/v1\//, ""), escaped = ""] = NAMED.exec(call.path) ?? [];
     const name = percentDecode(escaped, "bad-path");

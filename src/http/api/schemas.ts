@@ -147,7 +147,7 @@ export const limitsRequestSchema = z.strictObject(limitsSchema.shape).openapi("L
   description:
     "Limits for one caller at one node: reads, writes and sent bytes for each second, and how many streams and connections the caller may have open.",
 });
-export const loginSchema = z.strictObject({ token: z.string().max(200) }).openapi("Login");
+export const loginSchema = z.strictObject({ token: z.string().max(4_000) }).openapi("Login");
 
 const cluster = clusterSchema.shape.name;
 const { id, region, zone, weight } = newMemberSchema.shape;

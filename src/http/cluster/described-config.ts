@@ -35,6 +35,7 @@ export const config = z
         joinTokens: z.record(z.string(), tree),
         roles: z.record(z.string(), tree),
         apiTokens: z.record(z.string(), tree),
+        issuers: z.record(z.string(), tree).optional(),
         limits: z.record(z.string(), tree).optional(),
         texts: z.record(z.string(), tree).optional(),
         keys: z.record(z.string(), tree),

@@ -6,6 +6,7 @@ import { fromHex, ownText, toHex, utf8 } from "../../kernel/bytes.ts";
 import { isLoopbackHost } from "../../kernel/host-port.ts";
 import { equalMacs } from "../../kernel/mac.ts";
 import { Unavailable } from "../../replication/api.ts";
+import { isJwt, JwtRefused } from "../../users/jwt.ts";
 import type { ClientCertificate, Timer } from "../../world/world.ts";
 import type { Call } from "../call/call.ts";
 import { letGo } from "../call/meter.ts";
@@ -15,6 +16,7 @@ import { grantsFor } from "../call/rules.ts";
 import type { HttpDeps } from "../deps.ts";
 import { isOwnPage } from "./guard.ts";
 import { Meters } from "./meters.ts";
+import { Persons } from "./persons.ts";
 
 /** Tokens whose holders are cached, so that the agreed state needn't be searched; the least used are forgotten. */
 const KNOWN_MAX = 4_096;
@@ -38,6 +40,8 @@ const DISK_ID = "disk";
 
 /** The parts of a call that a login needs. Clients of other protocols have no HTTP connection. */
 type Caller = Pick<Call, "from" | "id"> & Partial<Pick<Call, "connection">>;
+
+type Deps = Pick<HttpDeps, "plane" | "world" | "diskTokenHash" | "issuers">;
 
 interface Failures {
   /** Counts distinct wrong tokens: a client that repeats one expired token locks nobody out. */
@@ -64,9 +68,10 @@ export class Access {
   /** True if every client must show a token. */
   readonly asks: boolean;
   readonly #client: Config["client"];
-  readonly #deps: Pick<HttpDeps, "plane" | "world" | "diskTokenHash">;
+  readonly #deps: Deps;
   readonly #known = new LruMap<Credential, Holder>(KNOWN_MAX);
   readonly #meters: Meters;
+  readonly #persons: Persons;
   /** In this configuration callers without a token have no limits. */
   #unlimited: ControlState | null | undefined;
   readonly #failures = new LruMap<string, Failures>(ADDRESSES_MAX);
@@ -76,19 +81,37 @@ export class Access {
   readonly #looks = new Set<() => void>();
   #timer: Timer | null = null;
 
-  constructor(config: Pick<Config, "clients" | "client">, deps: Pick<HttpDeps, "plane" | "world" | "diskTokenHash">) {
+  constructor(config: Pick<Config, "clients" | "client">, deps: Deps) {
     this.asks = config.clients === "tokens";
     this.#client = config.client;
     this.#deps = deps;
     this.#meters = new Meters(this.asks && !isLoopbackHost(config.client.bind.host));
+    this.#persons = new Persons(deps, this.#meters);
+  }
+
+  /** Checks a JWT that this node doesn't know yet, as `admit`, `login` and `holderOf` can't wait for that. Returns null if there is nothing
+   *  to wait for. Never rejects: `admit` and `login` throw the refusal. */
+  check(shown: Credential | null): Promise<void> | null {
+    return this.#isOfPerson(shown) && !this.#persons.holderOf(shown) ? this.#persons.check(shown) : null;
+  }
+
+  /** True if a JWT is shown. Where clients need no token and no issuer is named, it is meant for somebody else, such as a proxy. */
+  #isOfPerson(shown: Credential | null): shown is string & { readonly isJwt: true } {
+    return typeof shown === "string" && isJwt(shown) && this.mayRefuse;
+  }
+
+  /** True if there may be callers whose rights are limited, or end. */
+  get mayRefuse(): boolean {
+    return this.asks || this.#deps.plane.state?.issuers.size !== 0;
   }
 
   /** Finds the caller and counts the request. Throws 401 if clients must show a token, and 429 over a limit. If they needn't, a
-   *  token only says who the author of a write is. */
+   *  token of the cluster only says who the author of a write is; a person has the rights of the person's roles all the same. */
   admit(call: Call, shown: Credential | null = this.shownBy(call)): Principal {
-    const principal = this.asks
-      ? this.login(call, shown)
-      : ((shown === null ? null : this.holderOf(shown)) ?? this.#anybody(call));
+    const principal =
+      this.asks || this.#isOfPerson(shown)
+        ? this.login(call, shown)
+        : ((shown === null ? null : this.holderOf(shown)) ?? this.#anybody(call));
     return this.admitAs(call, principal);
   }
 
@@ -114,6 +137,7 @@ export class Access {
     const { from, id } = call;
     if (shown === null)
       throw this.#refusal(call, "this node asks who you are: send a token as `Authorization: Bearer …`");
+    if (this.#isOfPerson(shown)) return this.#persons.holderOf(shown) ?? this.#refuseJwt(call, shown);
     const isToken = typeof shown === "string";
     if (isToken && !this.#known.has(shown)) this.#mayTry(from);
     const principal = this.holderOf(shown);
@@ -125,17 +149,24 @@ export class Access {
     throw unauthorized("this token is unknown here, expired or revoked: ask an administrator for another", true);
   }
 
+  /** Nobody can guess a JWT, and many persons share an address. So a refused one doesn't count as a wrong token of its address. */
+  #refuseJwt(call: Caller, token: string): never {
+    const why = this.#persons.refusalOf(token);
+    throw why instanceof JwtRefused ? this.#refusal(call, why.message, true) : why;
+  }
+
   /** The refusal of a caller who has no valid token. Throws 429 if this address asks too often. */
-  #refusal({ from, connection = null }: Caller, why: string): ProblemError {
+  #refusal({ from, connection = null }: Caller, why: string, isWrong = false): ProblemError {
     const { plane, world } = this.#deps;
     const asked = { method: "GET", body: undefined, connection };
     this.#meters.ofStranger(plane.state, from)?.admit(asked, world.clock.monotonicMs());
-    return unauthorized(why);
+    return unauthorized(why, isWrong);
   }
 
   /** The holder of a token or certificate. Null if this cluster doesn't know it, or no longer does. */
   holderOf(shown: Credential): Principal | null {
     const { plane, world } = this.#deps;
+    if (typeof shown === "string" && isJwt(shown)) return this.#persons.holderOf(shown);
     const { state } = plane;
     let holder = this.#known.get(shown);
     if (holder?.state !== state) {

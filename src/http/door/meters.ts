@@ -6,6 +6,8 @@ import { ANONYMOUS } from "../call/principal.ts";
 
 /** Callers whose last second is remembered; the least used are forgotten. */
 const METERS_MAX = 4_096;
+/** The same for persons, who are many more. */
+const PERSONS_MAX = 65_536;
 /** Limits for an address whose requests have no token although one is needed. These requests are refused anyway, but each costs
  *  the node as much as a read. */
 const STRANGERS: Limits = { reads: 100, writes: 100 };
@@ -14,6 +16,7 @@ const STRANGERS: Limits = { reads: 100, writes: 100 };
 export class Meters {
   readonly #strangers: Limits | null;
   readonly #known = new LruMap<string, Meter>(METERS_MAX);
+  readonly #persons = new LruMap<string, Meter>(PERSONS_MAX);
 
   /** @param isBounded whether callers without a token have limits even if none were agreed */
   constructor(isBounded: boolean) {
@@ -29,22 +32,31 @@ export class Meters {
     return this.#meter(`token ${name}`, JSON.stringify(name), own ? [own] : ofRoles);
   }
 
+  /** The meter of one person, with all of that person's tokens. Limits for the person's name replace those for `ISSUER:*`, and these
+   *  replace those of the roles. */
+  ofPerson(state: ControlState, person: { name: string; issuer: string; roles: readonly string[] }): Meter | null {
+    const { name, issuer, roles } = person;
+    const own = state.limits.get(name) ?? state.limits.get(`${issuer}:*`);
+    const all = own ? [own] : roles.flatMap((role) => state.limits.get(role) ?? []);
+    return this.#meter(name, JSON.stringify(name), all, this.#persons);
+  }
+
   /** The meter of an address whose requests have no token. */
   ofStranger(state: ControlState | null, from: string): Meter | null {
     const limits = state?.limits.get(ANONYMOUS) ?? this.#strangers;
     return limits && this.#meter(`from ${from}`, `${from || "an address"} without a token`, [limits]);
   }
 
-  #meter(key: string, who: string, all: readonly Limits[]): Meter | null {
+  #meter(key: string, who: string, all: readonly Limits[], meters = this.#known): Meter | null {
     if (all.length === 0) return null;
     const limits = all.reduce(least);
-    const known = this.#known.get(key);
+    const known = meters.get(key);
     if (known) {
       known.limits = limits;
       return known;
     }
     const meter = new Meter(who, limits);
-    this.#known.set(key, meter, 1);
+    meters.set(key, meter, 1);
     return meter;
   }
 }

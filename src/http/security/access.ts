@@ -111,7 +111,7 @@ async function agreeOnToken(
   return { token, label, roles, expiresAt: rfc3339(expiresAtMs), version };
 }
 
-async function haveBuiltIn(api: Api, call: Call, role: string): Promise<void> {
+export async function haveBuiltIn(api: Api, call: Call, role: string): Promise<void> {
   const grants = BUILT_IN.get(role);
   if (!grants || stateOf(api).roles.has(role)) return;
   await agreeBesides(api, call, { kind: "set-role", role, grants: [...grants] });
@@ -210,6 +210,7 @@ export function whoAsks(api: Api, call: Call): Response {
 export async function login(api: Api, call: Call): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const { token } = check(loginSchema, await readSmallJson(call), "bad-login");
+  await api.access.check(token);
   const { name } = api.access.login(call, token);
   return jsonResponse(api, call, { name }, { headers: cookie(call, token) });
 }

@@ -22,6 +22,7 @@ import {
   whoAsks,
 } from "./access.ts";
 import { readAudit } from "./audit.ts";
+import { deleteIssuer, getIssuer, issuerRequestSchema, listIssuers, putIssuer } from "./issuers.ts";
 import { deleteLimits, listLimits, putLimits } from "./limits.ts";
 import { enableSecurity, finalizeSecurity, getAuthority, getSecurity, rotate } from "./security.ts";
 
@@ -82,6 +83,27 @@ function securityRoutes(api: Api): Route[] {
   ];
 }
 
+function issuerRoutes(api: Api): Route[] {
+  const path = "/v1/issuers/{id}";
+  const missing = { 404: "`no-such-issuer`" };
+  return [
+    get("/v1/issuers", "Lists the issuers whose JWTs sign persons in", (call) => listIssuers(api, call)),
+    {
+      ...get(path, "Returns an issuer", (call, id) => getIssuer(api, call, id)),
+      answers: { 200: "the issuer, and its keys at this node", ...missing },
+    },
+    {
+      ...change("put", path, "Accepts the JWTs of an issuer", (call, id) => putIssuer(api, call, id)),
+      body: { [JSON_BODY]: issuerRequestSchema },
+      answers: { 200: "as GET", 404: "`no-such-role`", 409: "`issuer-exists`, `issuers-share-records`" },
+    },
+    {
+      ...change("delete", path, "Removes an issuer", (call, id) => deleteIssuer(api, call, id)),
+      answers: { 204: "its persons are signed out", ...missing },
+    },
+  ];
+}
+
 /** The routes for tokens, roles, limits and logins. */
 export function accessRoutes(api: Api): Route[] {
   const made = { 201: "the secret, shown this once" };
@@ -122,6 +144,7 @@ export function accessRoutes(api: Api): Route[] {
       ...change("delete", role, "Removes a role. No token may have it", (call, id) => deleteRole(api, call, id)),
       answers: { 204: "it is gone", 404: "`no-such-role`", 409: "`role-in-use`, `built-in-role`" },
     },
+    ...issuerRoutes(api),
     ...securityRoutes(api),
     {
       ...get("/v1/audit", "Returns the lines of this node's audit log: who did what", (call) => readAudit(api, call)),

@@ -1,6 +1,8 @@
 import { type Home, homeOf } from "../../control/homes.ts";
+import { tokenIn } from "../../gateways/editors/hocuspocus.ts";
 import type { Caller } from "../../gateways/editors/hub.ts";
 import { CLOSE } from "../../gateways/editors/queue.ts";
+import { afterChecks } from "../../gateways/editors/token-wait.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { MessageSocket, SocketHandler } from "../../world/world.ts";
@@ -49,6 +51,7 @@ export function makeSockets(
         throw new ProblemError("not-found", `WebSockets are at ${[STREAM_SOCKET, ...PATHS].join(", ")}`);
       // A page can't add headers to the request for a WebSocket.
       const token = parseQuery(call.search).get("access_token") ?? access.shownBy(call);
+      await access.check(token);
       if (call.path.startsWith(`${Y_WEBSOCKET}/`)) {
         const { key } = keyOf(call, Y_WEBSOCKET, config.limits.keyBytes);
         const rights = new EditorRights(access, key.bucket, call);
@@ -70,7 +73,11 @@ export function makeSockets(
         };
         const isKnown = !access.asks || (token !== null && access.holderOf(token)?.mayAnyRecord("read", named));
         const editors = isKnown ? editorsOf(named, call) : forStranger(() => editorsOf(named, call));
-        return (socket) => editors.hocuspocus(options, rights.over(socket));
+        return (socket) =>
+          editors.hocuspocus(
+            options,
+            afterChecks(rights.over(socket), (message) => access.check(tokenIn(message))),
+          );
       }
       const { bucket } = targetOf(call, AUTOMERGE);
       const named = checkBucket(bucket ?? "");
@@ -140,7 +147,7 @@ class EditorRights {
     else this.#meter?.mayOpen();
     const mayWrite =
       key === null ? principal.mayAnyRecord("write", this.#bucket) : principal.mayRecord("write", this.#bucket, key);
-    if (this.#access.asks && shown !== null && !this.#shown.has(shown)) {
+    if ((this.#access.asks || principal.isPerson) && shown !== null && !this.#shown.has(shown)) {
       if (this.#shown.size >= TOKENS_MAX)
         throw new InputError("too-many", `one connection shows at most ${TOKENS_MAX} tokens`);
       this.#shown.set(shown, this.#keysOf(principal));
@@ -154,9 +161,10 @@ class EditorRights {
     const look = (): void => {
       looks += 1;
       if (this.#haveChanged()) socket.close(CLOSE.tryAgainLater, "your rights have changed: connect again");
-      else if (!this.#isKnown && looks > 1) socket.close(CLOSE.tryAgainLater, "no token came in time: connect again");
+      else if (this.#access.asks && !this.#isKnown && looks > 1)
+        socket.close(CLOSE.tryAgainLater, "no token came in time: connect again");
     };
-    const stop = this.#access.asks ? this.#access.watch(look) : null;
+    const stop = this.#access.mayRefuse ? this.#access.watch(look) : null;
     return {
       open: ({ onMessage, onClose }) => {
         socket.open({

@@ -1,5 +1,5 @@
 import { createHash, createPublicKey, type KeyObject, verify } from "node:crypto";
-import type { Cryptography } from "../cryptography.ts";
+import { type Cryptography, JWS_ALGORITHMS } from "../cryptography.ts";
 import { CRCS } from "./crc.ts";
 
 /** Reading a key takes longer than checking a signature, and one key's signatures come one after the other. */
@@ -18,4 +18,12 @@ export const cryptography: Cryptography = {
     new Promise<boolean>((resolve) => {
       verify(hash, data, keyObjectOf(key), signature, (error, holds) => resolve(!error && holds));
     }).catch(() => false),
+  async verifyJws(token, key) {
+    // Loaded when needed: most clusters have no issuer.
+    const { compactVerify } = await import("jose/jws/compact/verify");
+    return compactVerify(token, key, { algorithms: [...JWS_ALGORITHMS] }).then(
+      ({ protectedHeader }) => protectedHeader.b64 !== false,
+      () => false,
+    );
+  },
 };

@@ -1,0 +1,50 @@
+import { z } from "zod";
+import { isLoopbackHost } from "../kernel/host-port.ts";
+import { count, MAX, name, text } from "./schemas.ts";
+
+// Issuers: the services of OpenID Connect whose JWTs say who a person is (src/users). The cluster agrees on them from feature level 3 on.
+
+export const ISSUERS_MAX = 16;
+const SKEW_MS_MAX = 600_000;
+
+/** The parts of a URL from which a node may fetch keys. */
+export interface KeysPlace {
+  readonly secure: boolean;
+  readonly server: { readonly host: string; readonly port: number };
+  readonly path: string;
+}
+
+// Not `URL`: what it accepts differs between versions of Node.js, and all nodes must decide alike.
+const WEB_ADDRESS = /^http(s?):\/\/(?:([A-Za-z0-9._-]+)|\[([0-9A-Fa-f:]+)\])(?::(\d{1,5}))?(\/[!"$-~]*)?$/;
+
+/** Null unless this is a URL of https, or of http on this machine: whoever can change keys on their way can be anybody. */
+export function keysPlaceOf(url: string): KeysPlace | null {
+  const [, s, named, v6, digits, path = "/"] = WEB_ADDRESS.exec(url) ?? [];
+  const host = named ?? v6;
+  const secure = s === "s";
+  const port = Number(digits ?? (secure ? 443 : 80));
+  if (host === undefined || port < 1 || port > 65_535) return null;
+  return secure || isLoopbackHost(host) ? { secure, server: { host, port }, path } : null;
+}
+
+const url = text(256).refine(
+  (value) => keysPlaceOf(value) !== null,
+  "must be a URL of https, or of http on this machine",
+);
+
+export const issuerSchema = z.strictObject({
+  /** Exactly what the tokens have as `iss`. */
+  url,
+  /** Where the keys are. Absent: the issuer's discovery document says so. */
+  keysUrl: url.exactOptional(),
+  /** A token's `aud` must name one of them. */
+  audiences: z.array(text(256).min(1)).min(1).max(4),
+  /** The roles of all its persons; with `rolesClaim`, the roles among which that claim chooses. */
+  roles: z.array(name).min(1).max(MAX.rolesOfToken),
+  rolesClaim: text(128).min(1).exactOptional(),
+  /** By how much the issuer's clock and a node's may differ. */
+  skewMs: count.max(SKEW_MS_MAX),
+});
+
+export const agreedIssuerSchema = issuerSchema.extend({ issuer: name, version: count });
+export type Issuer = z.infer<typeof agreedIssuerSchema>;

@@ -1,0 +1,52 @@
+import type { MessageSocket } from "../../world/world.ts";
+import { CLOSE } from "./queue.ts";
+
+/** What may arrive while a token is checked. A client sends little before it is let in. */
+const WAITING_BYTES_MAX = 2 ** 24;
+/** What a waiting message takes besides its bytes. */
+const MESSAGE_BYTES = 256;
+
+/** The same socket, whose messages wait, in their order, while a token in one of them is checked.
+ *  @param check returns null if the message needn't wait. Its promise never rejects */
+export function afterChecks(
+  socket: MessageSocket,
+  check: (message: Uint8Array) => Promise<void> | null,
+): MessageSocket {
+  return {
+    open({ onMessage, onClose }) {
+      const waiting: Uint8Array[] = [];
+      let waitingBytes = 0;
+      let isOpen = true;
+      const drain = async (first: Promise<void>): Promise<void> => {
+        await first;
+        for (let message = waiting[0]; message && isOpen; ) {
+          onMessage(message);
+          waiting.shift();
+          waitingBytes -= MESSAGE_BYTES + message.length;
+          message = waiting[0];
+          if (message) await check(message);
+        }
+      };
+      socket.open({
+        onMessage(message) {
+          const checking = waiting.length === 0 ? check(message) : null;
+          if (waiting.length === 0 && !checking) return onMessage(message);
+          if (waitingBytes > WAITING_BYTES_MAX)
+            return socket.close(CLOSE.tryAgainLater, "too much came while your token was checked: connect again");
+          waiting.push(message);
+          waitingBytes += MESSAGE_BYTES + message.length;
+          if (checking) void drain(checking);
+        },
+        onClose() {
+          isOpen = false;
+          onClose();
+        },
+      });
+    },
+    send: (message) => socket.send(message),
+    get queuedBytes() {
+      return socket.queuedBytes;
+    },
+    close: (code, reason) => socket.close(code, reason),
+  };
+}

@@ -1,0 +1,78 @@
+import { z } from "@hono/zod-openapi";
+import { agreedIssuerSchema, type Issuer, issuerSchema } from "../../control/issuers.ts";
+import { count, name } from "../../control/schemas.ts";
+import { sorted } from "../../control/state.ts";
+import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../api/api.ts";
+import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../api/control.ts";
+import { type Call, checkParameters, parseQuery } from "../call/call.ts";
+import { check } from "../call/check.ts";
+import type { View } from "../call/json.ts";
+import { ProblemError } from "../call/problem.ts";
+import { haveBuiltIn } from "./access.ts";
+
+const SKEW_MS = 60_000;
+
+export const issuerRequestSchema = z
+  .strictObject({ ...issuerSchema.shape, skewMs: issuerSchema.shape.skewMs.exactOptional() })
+  .openapi("IssuerRequest", {
+    description:
+      "`url` is exactly what tokens have as `iss`. Without `keysUrl`, discovery finds the keys. With `rolesClaim`, a person has only those of `roles` that this claim names. `skewMs` is 60000 by default.",
+  });
+
+export const issuerView = z
+  .object({
+    ...agreedIssuerSchema.shape,
+    keys: z
+      .object({
+        ids: z.array(z.string()),
+        fetchedAt: z.string().nullable().openapi({ format: "date-time" }),
+        problem: z.string().nullable().openapi({ description: "Why the last fetch has failed." }),
+      })
+      .openapi({ description: "The issuer's keys, as the node that answers knows them." }),
+  })
+  .openapi("Issuer");
+export const issuersView = z.object({ version: count, issuers: z.array(issuerView) }).openapi("Issuers");
+
+/** `GET /v1/issuers`. */
+export function listIssuers(api: Api, call: Call): Response {
+  checkParameters(parseQuery(call.search), []);
+  const { version, issuers } = stateOf(api);
+  return jsonResponse(api, call, { version, issuers: sorted(issuers).map((issuer) => viewOf(api, issuer)) });
+}
+
+/** `GET /v1/issuers/{id}`. */
+export function getIssuer(api: Api, call: Call, id: string): Response {
+  checkParameters(parseQuery(call.search), []);
+  const issuer = stateOf(api).issuers.get(check(name, id, "bad-issuer"));
+  if (!issuer) throw new ProblemError("no-such-issuer", `there is no issuer ${id}`, { status: 404 });
+  return jsonResponse(api, call, viewOf(api, issuer), { headers: { etag: versionTag(issuer.version) } });
+}
+
+/** `PUT /v1/issuers/{id}`. The answer waits for this node's first fetch of the keys, so that a wrong URL shows at once. */
+export async function putIssuer(api: Api, call: Call, id: string): Promise<Response> {
+  checkWrite(call);
+  const other = elsewhere(api, call);
+  if (other) return other;
+  const issuer = check(name, id, "bad-issuer");
+  const trust = { skewMs: SKEW_MS, ...check(issuerRequestSchema, await readSmallJson(call), "bad-issuer") };
+  for (const role of trust.roles) await haveBuiltIn(api, call, role);
+  const version = await agree(api, call, { kind: "set-issuer", issuer, trust });
+  await api.issuers.keys.get(issuer)?.running;
+  return jsonResponse(api, call, viewOf(api, { ...trust, issuer, version }), {
+    headers: { etag: versionTag(version) },
+  });
+}
+
+export async function deleteIssuer(api: Api, call: Call, id: string): Promise<Response> {
+  checkWrite(call);
+  const other = elsewhere(api, call);
+  if (other) return other;
+  await agree(api, call, { kind: "set-issuer", issuer: check(name, id, "bad-issuer"), trust: null });
+  return new Response(null, { status: 204, headers: baseHeaders(api, call) });
+}
+
+function viewOf({ issuers }: Api, issuer: Issuer): View {
+  const { keys = [], fetchedAtMs = null, problem = null } = issuers.keys.get(issuer.issuer) ?? {};
+  const fetchedAt = fetchedAtMs === null ? null : rfc3339(fetchedAtMs);
+  return { ...issuer, keys: { ids: keys.map(({ kid = "" }) => kid), fetchedAt, problem } };
+}

@@ -1,0 +1,136 @@
+import { z } from "zod";
+import type { Issuer } from "../control/issuers.ts";
+import type { Notebook } from "../replication/api.ts";
+import type { Cryptography, Jwk } from "../world/cryptography.ts";
+import type { Network, Timer, World } from "../world/world.ts";
+import { fetchKeys, jsonIn, usableKeys } from "./discovery.ts";
+
+/** How often a node asks for the keys: tokens of a withdrawn key are accepted for this long. */
+export const REFRESH_MS = 300_000;
+/** The same after a failure. */
+export const RETRY_MS = 30_000;
+/** The least time between two fetches, whatever keys the callers name. A caller with a new key may wait this long. */
+export const PAUSE_MS = 2_000;
+
+export interface UsersWorld extends Pick<World, "clock" | "timers" | "log"> {
+  readonly network: Pick<Network, "httpGet">;
+  readonly cryptography: Pick<Cryptography, "verifyJws">;
+}
+
+const savedSchema = z.object({ from: z.string(), atMs: z.number(), keys: z.array(z.unknown()) });
+
+/** Names where keys come from. Keys of another place are not this issuer's. */
+export function sourceOf({ url, keysUrl = "" }: Issuer): string {
+  return `${url} ${keysUrl}`;
+}
+
+/** The keys of one issuer, as this node knows them. It keeps them while it can't reach the issuer, also through a restart. */
+export class IssuerKeys {
+  readonly source: string;
+  /** A key stays the same object while the issuer publishes it. */
+  keys: readonly Jwk[] = [];
+  /** When the issuer last answered (wall ms); null: never. */
+  fetchedAtMs: number | null = null;
+  /** Why the last fetch failed; null if it didn't. */
+  problem: string | null = null;
+  /** Resolves at the end of the fetch that runs; at once if none does. */
+  running: Promise<void> = Promise.resolve();
+  readonly #issuer: Issuer;
+  readonly #world: UsersWorld;
+  readonly #notebook: Notebook;
+  readonly #ending = new AbortController();
+  /** Callers that wait for the next fetch. A fetch that runs may have missed their key. */
+  #waiting: (() => void)[] = [];
+  #isFetching = false;
+  #isSaved = true;
+  #endedMs = Number.NEGATIVE_INFINITY;
+  #timer: Timer | null = null;
+
+  constructor(issuer: Issuer, world: UsersWorld, notebook: Notebook) {
+    this.source = sourceOf(issuer);
+    this.#issuer = issuer;
+    this.#world = world;
+    this.#notebook = notebook;
+    const saved = savedSchema.safeParse(jsonIn(notebook.remembered.get(this.#name) ?? "")).data;
+    if (saved?.from === this.source) {
+      this.keys = usableKeys(saved.keys);
+      this.fetchedAtMs = saved.atMs;
+    }
+    void this.#fetch();
+  }
+
+  get #name(): string {
+    return `issuer.${this.#issuer.issuer}`;
+  }
+
+  /** Resolves once a fetch has ended that began after this call, or one has failed. All who wait share one fetch. */
+  refresh(): Promise<void> {
+    const leftMs = Math.max(0, this.#endedMs + PAUSE_MS - this.#world.clock.monotonicMs());
+    if (this.#ending.signal.aborted || (this.problem !== null && leftMs > 0)) return Promise.resolve();
+    return new Promise((resolve) => {
+      this.#waiting.push(resolve);
+      if (this.#isFetching || this.#waiting.length > 1) return;
+      if (leftMs > 0) this.#fetchIn(leftMs);
+      else void this.#fetch();
+    });
+  }
+
+  stop(): void {
+    this.#ending.abort();
+    this.#timer?.cancel();
+    this.problem ??= "this node no longer asks the issuer";
+    for (const wake of this.#waiting.splice(0)) wake();
+  }
+
+  #fetchIn(delayMs: number): void {
+    this.#timer?.cancel();
+    this.#timer = this.#world.timers.after(delayMs, () => void this.#fetch());
+  }
+
+  async #fetch(): Promise<void> {
+    const { network, clock } = this.#world;
+    const served = this.#waiting.splice(0);
+    this.#timer?.cancel();
+    this.#isFetching = true;
+    this.running = fetchKeys(network, this.#issuer, this.#ending.signal).then(
+      (keys) => this.#take(keys),
+      (error: unknown) => this.#fail(error instanceof Error ? error.message : String(error)),
+    );
+    await this.running;
+    this.#isFetching = false;
+    this.#endedMs = clock.monotonicMs();
+    if (this.problem !== null) served.push(...this.#waiting.splice(0));
+    for (const wake of served) wake();
+    if (this.#ending.signal.aborted) return;
+    this.#fetchIn(this.#waiting.length > 0 ? PAUSE_MS : this.problem === null ? REFRESH_MS : RETRY_MS);
+  }
+
+  #take(fetched: readonly Jwk[]): void {
+    if (this.#ending.signal.aborted) return;
+    const { log, clock } = this.#world;
+    const { issuer } = this.#issuer;
+    const before = new Map(this.keys.map((key) => [JSON.stringify(key), key]));
+    const keys = fetched.map((key) => before.get(JSON.stringify(key)) ?? key);
+    const isSame = keys.length === this.keys.length && keys.every((key) => this.keys.includes(key));
+    if (!isSame || this.problem !== null) log.info("issuer.keys", { issuer, keys: keys.map(({ kid }) => kid ?? "") });
+    this.keys = keys;
+    this.problem = null;
+    this.fetchedAtMs = clock.wallMs();
+    if (isSame && this.#isSaved) return;
+    const unsaved = (reason: string): void => {
+      this.#isSaved = false;
+      log.warn("issuer.keys-not-saved", { issuer, reason });
+    };
+    this.#isSaved = true;
+    this.#notebook.remember(this.#name, JSON.stringify({ from: this.source, atMs: this.fetchedAtMs, keys })).then(
+      (isKept) => isKept || unsaved("the disk is full"),
+      (error: unknown) => unsaved(String(error)),
+    );
+  }
+
+  #fail(reason: string): void {
+    if (this.#ending.signal.aborted) return;
+    if (this.problem === null) this.#world.log.warn("issuer.unreachable", { issuer: this.#issuer.issuer, reason });
+    this.problem = reason;
+  }
+}

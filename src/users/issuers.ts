@@ -1,0 +1,115 @@
+import type { Issuer } from "../control/issuers.ts";
+import type { PlaneApi } from "../plane/api.ts";
+import { type Notebook, Unavailable } from "../replication/api.ts";
+import type { Jwk } from "../world/cryptography.ts";
+import { IssuerKeys, sourceOf, type UsersWorld } from "./issuer-keys.ts";
+import { FAULTS, issuerOf, type Jwt, type JwtClaims, JwtRefused, mustBeCurrent, readJwt } from "./jwt.ts";
+
+/** A JWT whose signature is right. */
+export interface Verified {
+  readonly claims: JwtClaims;
+  readonly key: Jwk;
+}
+
+const OUTCOMES = ["accepted", "unavailable", ...FAULTS] as const;
+type Outcome = (typeof OUTCOMES)[number];
+
+/** Checks JWTs of the issuers that the cluster has agreed on. A node fetches an issuer's keys as soon as it hears of the issuer, so that it
+ *  has them when its region is cut off. */
+export class Issuers {
+  /** How the checks since the start have ended. */
+  readonly checks = Object.fromEntries(OUTCOMES.map((outcome) => [outcome, 0])) as Record<Outcome, number>;
+  readonly #plane: Pick<PlaneApi, "state" | "onChange">;
+  readonly #world: UsersWorld;
+  readonly #notebook: Notebook;
+  readonly #keys = new Map<string, IssuerKeys>();
+  readonly #unfollow: () => void;
+  #followed: ReadonlyMap<string, Issuer> | undefined;
+  #isStopped = false;
+
+  constructor(plane: Pick<PlaneApi, "state" | "onChange">, world: UsersWorld, notebook: Notebook) {
+    this.#plane = plane;
+    this.#world = world;
+    // An issuer that is removed and named again must not get back keys that it has withdrawn since this node's start.
+    const remembered = new Map([...notebook.remembered].filter(([name]) => name.startsWith("issuer.")));
+    const remember: Notebook["remember"] = (name, value) => {
+      remembered.set(name, value);
+      return notebook.remember(name, value);
+    };
+    this.#notebook = { remembered, remember };
+    this.#unfollow = plane.onChange(() => this.#follow());
+    this.#follow();
+  }
+
+  /** What this node knows of each issuer's keys, by the issuer's name. */
+  get keys(): ReadonlyMap<string, IssuerKeys> {
+    this.#follow();
+    return this.#keys;
+  }
+
+  /** Rejects with JwtRefused; with Unavailable if this node can't tell whether the token is good. */
+  async verify(token: string): Promise<Verified> {
+    try {
+      const verified = await this.#verify(token);
+      this.checks.accepted += 1;
+      return verified;
+    } catch (error) {
+      this.checks[error instanceof JwtRefused ? error.fault : "unavailable"] += 1;
+      throw error;
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#unfollow();
+    for (const keys of this.#keys.values()) keys.stop();
+  }
+
+  async #verify(token: string): Promise<Verified> {
+    const { header, claims } = readJwt(token);
+    const { state } = this.#plane;
+    if (state === null)
+      throw new Unavailable("catching-up", "this node hasn't heard yet who may ask it: try again, or another one");
+    const issuer = issuerOf(claims, state.issuers);
+    mustBeCurrent(claims, issuer, this.#world.clock.wallMs());
+    const known = this.keys.get(issuer.issuer);
+    if (!known) throw new Unavailable("not-serving", "this node stops: ask another one");
+    const key = await this.#signerAmong(known, token, header);
+    if (key) return { claims, key };
+    if (known.problem === null)
+      throw new JwtRefused("key", `issuer ${issuer.issuer} doesn't publish the key of this JWT: get another`);
+    throw new Unavailable(
+      "issuer-unreachable",
+      `this node doesn't know the key of this JWT, and can't ask issuer ${issuer.issuer}: try again, or another node`,
+    );
+  }
+
+  /** The key that has signed the token. The issuer may have a key that this node doesn't know yet, so it is asked before the answer is
+   *  null. Rejects with JwtRefused. */
+  async #signerAmong(known: IssuerKeys, token: string, { kid }: Jwt["header"]): Promise<Jwk | null> {
+    const tried = new Set<Jwk>();
+    for (const wait of [() => {}, () => known.running, () => known.refresh()]) {
+      await wait();
+      for (const key of known.keys.filter((one) => !tried.has(one) && (kid === undefined || one.kid === kid))) {
+        if (await this.#world.cryptography.verifyJws(token, key)) return key;
+        tried.add(key);
+      }
+      if (kid !== undefined && tried.size > 0) throw new JwtRefused("signature", "the signature of this JWT is wrong");
+    }
+    return null;
+  }
+
+  #follow(): void {
+    const issuers = this.#plane.state?.issuers;
+    if (issuers === this.#followed || !issuers || this.#isStopped) return;
+    this.#followed = issuers;
+    for (const [name, keys] of this.#keys) {
+      const issuer = issuers.get(name);
+      if (issuer && sourceOf(issuer) === keys.source) continue;
+      keys.stop();
+      this.#keys.delete(name);
+    }
+    for (const [name, issuer] of issuers)
+      if (!this.#keys.has(name)) this.#keys.set(name, new IssuerKeys(issuer, this.#world, this.#notebook));
+  }
+}

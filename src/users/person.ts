@@ -1,0 +1,33 @@
+import type { Issuer } from "../control/issuers.ts";
+import { toBase64Url, utf8 } from "../kernel/bytes.ts";
+import type { Sha256 } from "../kernel/hashing.ts";
+import type { JwtClaims } from "./jwt.ts";
+
+/** As long as a token's label, so that limits can name a person. */
+const NAME_CHARS_MAX = 64;
+const HASH_BYTES = 16;
+const PLAIN = /^[ -~]+$/;
+
+/** A person's name as author: `ISSUER:sub`. If that is too long or not plain text, it is `ISSUER#…` with a hash at its end. No issuer's
+ *  name has one of these two signs, so two persons never have the same name. */
+export function nameOf({ issuer }: Pick<Issuer, "issuer">, sub: string, sha256: Sha256): string {
+  const name = `${issuer}:${sub}`;
+  if (name.length <= NAME_CHARS_MAX && PLAIN.test(sub)) return name;
+  // As JSON, because UTF-8 makes all lone surrogates equal.
+  const hash = toBase64Url(sha256(utf8(JSON.stringify(sub))).subarray(0, HASH_BYTES));
+  const begin = `${issuer}#${sub.replaceAll(/[^ -~]/g, "")}`;
+  return `${begin.slice(0, NAME_CHARS_MAX - hash.length - 1)}#${hash}`;
+}
+
+/** A person's roles. A claim only chooses among the roles that an administrator has given to the issuer. */
+export function rolesOf({ roles, rolesClaim }: Pick<Issuer, "roles" | "rolesClaim">, claims: JwtClaims): string[] {
+  if (rolesClaim === undefined) return roles;
+  const value = Object.hasOwn(claims, rolesClaim) ? claims[rolesClaim] : rolesClaim.split(".").reduce(memberOf, claims);
+  const named: readonly unknown[] = typeof value === "string" ? value.split(" ") : Array.isArray(value) ? value : [];
+  return roles.filter((role) => named.includes(role));
+}
+
+function memberOf(value: unknown, name: string): unknown {
+  const has = typeof value === "object" && value !== null && Object.hasOwn(value, name);
+  return has ? (value as Record<string, unknown>)[name] : undefined;
+}
