@@ -23,6 +23,8 @@ const EXPORTS = {
 const BROWSER_EXPORTS = {
   crdt: "crdt/index.ts",
   client: "src/client/index.ts",
+  "client/offline": "src/client/offline/index.ts",
+  "client/offline/react": "src/client/offline/react.ts",
   "client/query": "src/client/query.ts",
   "client/react": "src/client/react.ts",
 };

@@ -179,7 +179,7 @@ describe("what a reader relies on", () => {
 
   it("no source file is there that nothing leads to", () => {
     const entries = product.filter(({ path }) =>
-      /^(?:src\/main|crdt\/index|gossip\/index|gossip\/drivers\/pool|src\/client\/(?:index|react)|src\/console\/main)\.tsx?$/.test(
+      /^(?:src\/main|crdt\/index|gossip\/index|gossip\/drivers\/pool|src\/client\/(?:offline\/)?(?:index|react)|src\/console\/main)\.tsx?$/.test(
         path,
       ),
     );

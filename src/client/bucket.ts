@@ -12,6 +12,7 @@ type Change = (at: (key: string, options?: RecordOptions) => object) => unknown;
 export function bucketOf(transport: Transport, bucket: string): unknown {
   const name = encodeURIComponent(bucket);
   return {
+    source: () => ({ bucket, options: transport.options }),
     at: (key: string) => new Record(transport, bucket, key),
     edit: async (change: Change, { ttl, ...options }: WriteOptions = {}) => {
       const items: object[] = [];

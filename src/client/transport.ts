@@ -10,8 +10,9 @@ export interface Options {
   readonly evenIfOlder?: boolean;
   /** The `session` of another client, to continue its session. */
   readonly session?: string | undefined;
-  /** The access token, if the nodes ask for one. */
-  readonly token?: string;
+  /** The access token or JWT, if the nodes ask for one. A function is called for each request, and once more, with `true`, after
+   *  a node has refused its token. */
+  readonly token?: string | ((wasRefused: boolean) => string | undefined | Promise<string | undefined>);
   readonly headers?: Readonly<Record<string, string>>;
   readonly fetch?: typeof fetch;
 }
@@ -81,6 +82,10 @@ export class Transport {
     this.#session = options.session ? options.session.split(", ") : [];
   }
 
+  get options(): Options {
+    return this.#options;
+  }
+
   get session(): string | undefined {
     return this.#session.join(", ") || undefined;
   }
@@ -133,7 +138,20 @@ export class Transport {
     return takesName ? this.write(ask) : this.#send(ask, { isRepeatable: false, isWhole: true });
   }
 
-  async #send(ask: Ask, sending: Sending = {}, round = 0): Promise<Response> {
+  async #send(ask: Ask, sending: Sending = {}): Promise<Response> {
+    const { token } = this.#options;
+    if (typeof token !== "function") return this.#sendAs(token, ask, sending);
+    // A node that refuses a token has written nothing, but one that was asked before it may have.
+    const both = { maybeAt: new Set<string>(), ...sending };
+    return this.#sendAs(await token(false), ask, both).catch(async (error: StarlingError) => {
+      if (error.status !== 401) throw error;
+      return this.#sendAs(await token(true), ask, both);
+    });
+  }
+
+  async #sendAs(token: string | undefined, given: Ask, sending: Sending, round = 0): Promise<Response> {
+    const headers = { ...(token && { authorization: `Bearer ${token}` }), ...this.#options.headers, ...given.headers };
+    const ask = { ...given, headers };
     const { isRepeatable = true, maybeAt = new Set(), isWhole = false } = sending;
     // Each answer stands for those that its request carried: a read that must know all is asked until it carried the last.
     const carriesAll = this.#session.length <= TOKENS_MAX || !ask.path.includes("r=session");
@@ -144,7 +162,7 @@ export class Transport {
     for (const node of this.#inOrder(bucket)) {
       try {
         const answer = await this.#try(node, ask, isWhole);
-        if (!(answer instanceof StarlingError)) return carriesAll ? answer : this.#send(ask, sending);
+        if (!(answer instanceof StarlingError)) return carriesAll ? answer : this.#send(given, sending);
         if (answer.status === 421) this.#awayUntilMs.set(`${node} ${bucket}`, Date.now() + ELSEWHERE_MS);
         if (answer.status !== 421 || !said) said = answer;
         // A node sends a named write on to the next holder, so one that is lost may have taken it.
@@ -161,7 +179,7 @@ export class Transport {
     }
     if (said?.slug === "no-holder" && round < HOLDER_ROUNDS && (isRepeatable || maybeAt.size === 0)) {
       await pause(1_000, ask.signal);
-      return this.#send(ask, { ...sending, maybeAt }, round + 1);
+      return this.#sendAs(token, given, { ...sending, maybeAt }, round + 1);
     }
     if (maybeAt.size > 0) throw new OutcomeUnknownError(said ?? last);
     if (said ?? last instanceof StarlingError) throw said ?? last;
@@ -216,11 +234,9 @@ export class Transport {
   }
 
   #fetch(node: string, ask: Ask, session: readonly string[], signal: AbortSignal): Promise<Response> {
-    const { fetch: own, token } = this.#options;
+    const { fetch: own } = this.#options;
     const { method, path, body, headers, isStream } = ask;
     const all = {
-      ...(token && { authorization: `Bearer ${token}` }),
-      ...this.#options.headers,
       ...headers,
       ...(session.length > 0 && { "starling-session": session.join(", ") }),
     };

@@ -75,7 +75,13 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   preact: { why: "The console: 5 kB of it", insteadOf: "react-dom (60 kB)", where: ["src/console"] },
   react: {
     why: "The application's own, for starlingdb/client/react",
-    where: ["src/client/react.ts", "examples", "test/client", "test/e2e/dashboard.child.ts"],
+    where: [
+      "src/client/react.ts",
+      "src/client/offline/react.ts",
+      "examples",
+      "test/client",
+      "test/e2e/dashboard.child.ts",
+    ],
   },
   "smol-toml": { why: "TOML 1.0, errors with line and column", where: ["src/config/resolve.ts"] },
   sqlite3: {

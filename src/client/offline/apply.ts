@@ -1,0 +1,63 @@
+// Computes what a record shows after operations that no node has taken yet.
+
+import { refused } from "../json.ts";
+import type { Op } from "../recorder.ts";
+import { isTyped, type Typed } from "../typed.ts";
+
+type Fields = Readonly<Record<string, unknown>>;
+
+const TYPES: readonly (readonly [RegExp, string])[] = [
+  [/assign/, "register"],
+  [/able/, "flag"],
+  [/update|Field/, "map"],
+  [/add|remove|clear/, "set"],
+];
+
+/** Returns undefined if no record is left. Throws what every node would refuse as well. Values that the operations don't touch stay
+ *  the same objects.
+ *  @param begun the counters that this request began: a node keeps nothing of such a counter after a reset */
+export function applied(before: Typed | undefined, ops: readonly Op[], begun = new Set<unknown>()): Typed | undefined {
+  return ops.reduce((now, op) => applyOne(now, op, begun), before);
+}
+
+function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknown>): Typed | undefined {
+  if (op === "delete") return undefined;
+  const type = TYPES.find(([names]) => names.test(op))?.[1] ?? "counter";
+  const hasBounds = (now?.min ?? now?.max) !== undefined;
+  if (now && (now.type !== type || (hasBounds && op === "reset") || op === "bound"))
+    throw refused(`this ${now.type} has no ${op}`, "wrong-type");
+  if (type === "map") {
+    const field = args.field as string;
+    const after = op === "update" ? applied(typed(fieldOf(now, field)), args.ops as Op[], begun) : undefined;
+    const fields = Object.entries({ ...(now?.value as Fields), [field]: after }).filter(([, one]) => one !== undefined);
+    return fields.length > 0 ? { type, value: Object.fromEntries(fields) } : undefined;
+  }
+  if (op === "add" || op === "remove") {
+    const [old, named] = [(now?.value ?? []) as unknown[], args.elements as unknown[]];
+    const value = op === "add" ? [...new Set([...old, ...named])] : old.filter((one) => !named.includes(one));
+    return value.length > 0 ? { type, value } : undefined;
+  }
+  if (op === "assign" || op === "bound") return { type, value: 0, ...args };
+  if (op === "enable") return { type, value: true };
+  if (type !== "counter") return undefined;
+  if (op === "reset") return now && !begun.has(now) ? { type, value: 0 } : undefined;
+  if (/take|give/.test(op) && !hasBounds) throw refused("this counter has no bounds", "no-bounds");
+  const by = Number(args.by) * (/take|dec/.test(op) ? -1 : 1);
+  const value = Number(now?.value ?? 0) + by;
+  if (by < 0 ? value < (now?.min ?? value) : value > (now?.max ?? value))
+    throw refused(`${value} is beyond the counter's bounds`, "out-of-bounds");
+  const after = { ...now, type, value };
+  if (!now || begun.has(now)) begun.add(after);
+  return after;
+}
+
+/** Returns a field of a map as it stands there. */
+export function fieldOf(map: unknown, field: string): unknown {
+  const fields = (map as Typed | undefined)?.value ?? {};
+  return Object.hasOwn(fields, field) ? (fields as Fields)[field] : undefined;
+}
+
+/** Registers stand in a map without their type. */
+function typed(field: unknown): Typed | undefined {
+  return field === undefined || isTyped(field) ? field : { type: "register", value: field };
+}

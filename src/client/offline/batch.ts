@@ -1,0 +1,41 @@
+// Which edits travel together, and in which form.
+
+import type { Op } from "../recorder.ts";
+import type { Edit, Part } from "./device.ts";
+
+// A node takes 256 items by default.
+const KEYS_MAX = 200;
+const CHARS_MAX = 2 ** 20;
+
+/** Returns the first edits that saw the same, as many as fit into a batch. */
+export function firstBatch(edits: readonly Edit[]): readonly Edit[] {
+  const isAlone = new Map<string, boolean>();
+  let chars = 0;
+  const end = edits.findIndex(({ parts, seen }, at) => {
+    const text = JSON.stringify(parts);
+    // These operations do something else if they share a request with other edits of their record.
+    const wantsAlone = /"op":"(?:delete|reset|bound)"/.test(text);
+    const meets = parts.some(({ key }) => isAlone.has(key) && (wantsAlone || isAlone.get(key)));
+    for (const { key } of parts) isAlone.set(key, wantsAlone);
+    chars += text.length;
+    return at > 0 && (meets || seen !== edits[0]?.seen || isAlone.size > KEYS_MAX || chars > CHARS_MAX);
+  });
+  return end < 0 ? edits : edits.slice(0, end);
+}
+
+/** Joins the edits of each record into one part: a later operation sees what an earlier one wrote. */
+export function joined(edits: readonly Edit[]): Part[] {
+  const byKey = new Map<string, Part & { readonly ops: Op[] }>();
+  for (const part of edits.flatMap(({ parts }) => parts)) {
+    const ops = byKey.get(part.key)?.ops ?? [];
+    for (const op of part.ops) ops.push(op);
+    byKey.set(part.key, { ...byKey.get(part.key), ...part, ops });
+  }
+  return [...byKey.values()];
+}
+
+/** The name of a batch, which is also its mark. It ends with the name of its last edit, so a mark tells what counted even if the
+ *  disk was too full to note the batch. */
+export function nameOf(edits: readonly Edit[]): string {
+  return `${edits[0]?.name}_${edits.at(-1)?.name}`;
+}

@@ -1,0 +1,74 @@
+// The device of a browser: IndexedDB, a Web Lock and a BroadcastChannel, all under the name of the copy.
+
+import type { Device, Edit, News, Stored } from "./device.ts";
+
+const TABLES = ["copy", "queue"];
+
+export async function openBrowser(name: string): Promise<Device> {
+  const opening = indexedDB.open(name, 1);
+  // A later version must never delete `queue`.
+  opening.onupgradeneeded = () => {
+    opening.result.createObjectStore("copy", { autoIncrement: true });
+    opening.result.createObjectStore("queue", { keyPath: "n", autoIncrement: true });
+  };
+  const database = await resultOf(opening);
+  const channel = new BroadcastChannel(name);
+  const end = new AbortController();
+  const all = <T>(from: IDBTransaction, table: string, range?: IDBKeyRange): Promise<T[]> =>
+    resultOf(from.objectStore(table).getAll(range));
+  // A browser that lacks room deletes the data of sites that haven't asked for this. Some browsers ask the person.
+  navigator.storage.persist().catch(() => {});
+  return {
+    async read() {
+      const reading = database.transaction(TABLES);
+      return Promise.all([all<Stored>(reading, "copy"), all<Edit>(reading, "queue")]);
+    },
+    queued: async (after) => all(database.transaction("queue"), "queue", IDBKeyRange.lowerBound(after, true)),
+    write: (changes) =>
+      new Promise((resolve, reject) => {
+        // By default, the last seconds may be lost when the battery dies.
+        const writing = database.transaction(TABLES, "readwrite", { durability: "strict" });
+        const [first] = changes.map(([table, key, value]) => {
+          const store = writing.objectStore(table);
+          return value ? store.put(value, table === "copy" ? key : undefined) : key ? store.delete(key) : store.clear();
+        });
+        writing.oncomplete = () => resolve(first?.result);
+        writing.onabort = () => reject(writing.error);
+      }),
+    remove: async () => void (await resultOf(indexedDB.deleteDatabase(name))),
+    close() {
+      end.abort();
+      channel.close();
+      database.close();
+    },
+    lock: (lead) => void navigator.locks.request(name, lead),
+    tell: (news) => channel.postMessage(news),
+    listen(hear) {
+      channel.onmessage = ({ data }) => hear(data as News);
+      // An open tab would block the removal of the database, and a newer version of it.
+      database.onversionchange = database.onclose = () => hear({ isClosed: true });
+      for (const event of ["online", "offline", "visibilitychange"]) {
+        const news = { wake: event.endsWith("line") ? "anew" : "now" } as const;
+        const wake = (): void => {
+          channel.postMessage(news);
+          hear(news);
+        };
+        addEventListener(event, wake, { signal: end.signal });
+      }
+    },
+    nowMs: Date.now,
+    after(ms, call) {
+      const timer = setTimeout(call, ms);
+      return () => clearTimeout(timer);
+    },
+    random: Math.random,
+    newName: () => crypto.randomUUID(),
+  };
+}
+
+function resultOf<T>(request: IDBRequest<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    request.onsuccess = () => resolve(request.result);
+    request.onerror = () => reject(request.error);
+  });
+}

@@ -1,0 +1,159 @@
+import { plain, type Typed } from "../typed.ts";
+import { applied, fieldOf } from "./apply.ts";
+import type { Device, Edit, News, Part, Place, Sending, Status, Told } from "./device.ts";
+import type { Shown } from "./types.ts";
+
+// Timers overflow after 24 days.
+const TIMER_MAX_MS = 2 ** 30;
+
+/** What one tab has in memory: the records as the feed told them, the queue, and what both show together. The disk is the truth;
+ *  the tab that changes it tells the others. */
+export class Copy {
+  records = new Map<string, Told>();
+  /** The number of changes on the disk since all blocks were written. */
+  loose = 0;
+  place: Place = { token: "", serial: 0, counted: 0 };
+  sending: Sending = { device: "", answered: 0 };
+  /** All edits in order, refused ones too. */
+  queue: readonly Edit[] = [];
+  link: readonly [status: Status, why?: string | undefined] = ["offline"];
+  isFull = false;
+  /** Counts the changes. */
+  version = 0;
+  readonly listeners = new Set<(news: News) => void>();
+  readonly device: Device;
+  #edits = new Map<string, Edit>();
+  /** By key, the edits that show on top of the record. */
+  #pending = new Map<string, (readonly [Part, number])[]>();
+  readonly #shown = new Map<string, Shown<unknown>>();
+  #nextEndMs = Number.POSITIVE_INFINITY;
+  #stopTimer?: () => void;
+
+  constructor(device: Device) {
+    this.device = device;
+  }
+
+  get isClosed(): boolean {
+    return this.link[0] === "closed";
+  }
+
+  /** The edits that no node has answered. */
+  get unsent(): Edit[] {
+    return this.queue.filter(({ n, refusal }) => !refusal && n > Math.max(this.sending.answered, this.place.counted));
+  }
+
+  async load(): Promise<void> {
+    const [stored, edits] = await this.device.read();
+    this.#forget();
+    this.#edits = new Map([...this.#edits].filter(([, { n }]) => n === Number.POSITIVE_INFINITY));
+    for (const one of stored) {
+      this.#note(one);
+      if (!one.isWhole) this.loose += one.records?.length ?? 0;
+    }
+    this.take({ edits });
+  }
+
+  /** Takes news of this tab or of another one. */
+  take(news: News): void {
+    if (this.isClosed) return;
+    this.#note(news);
+    if (news.isClosed) {
+      this.link = ["closed"];
+      this.#forget();
+      this.#edits.clear();
+    }
+    this.queue = [...this.#edits.values()].sort((a, b) => a.n - b.n || 0);
+    for (const key of this.#pending.keys()) this.#shown.delete(key);
+    this.#pending = new Map();
+    for (const { n, parts, refusal } of this.queue)
+      for (const part of refusal || n <= this.place.counted ? [] : parts) {
+        const earlier = this.#pending.get(part.key) ?? [];
+        earlier.push([part, n]);
+        this.#pending.set(part.key, earlier);
+        this.#shown.delete(part.key);
+      }
+    this.version++;
+    // An error of the application must not end the work of the copy, so each listener runs by itself.
+    for (const listener of this.listeners) void (async () => listener(news))();
+  }
+
+  /** Takes news of this tab, and tells the others. */
+  share(news: News): void {
+    if (!this.isClosed) this.device.tell(news);
+    this.take(news);
+  }
+
+  keys(): string[] {
+    return [...new Set([...this.records.keys(), ...this.#pending.keys()])];
+  }
+
+  /** Returns the record with this device's edits on top. */
+  typed(key: string): Typed | undefined {
+    let now = this.#told(key) as Typed | undefined;
+    for (const [{ ops }] of this.#pending.get(key) ?? [])
+      try {
+        now = applied(now, ops);
+      } catch {} // it no longer fits, and its node will say why
+    return now;
+  }
+
+  /** Returns the same object until the record changes. */
+  shown(key: string): Shown<unknown> {
+    let shown = this.#shown.get(key);
+    if (!shown) {
+      const [told, now] = [this.#told(key), this.typed(key)];
+      // An edit that replaces the value that shows also replaces those beside it.
+      const siblings = (told?.siblings ?? [])
+        .filter(({ path = [] }) => path.reduce<unknown>(fieldOf, told) === path.reduce<unknown>(fieldOf, now))
+        .map(({ path = [], ...one }) => ({ path, value: plain({ type: "register", ...one }, key) }));
+      const isUnsent = this.#pending.get(key)?.some(([, n]) => n > this.sending.answered) ?? false;
+      shown = { value: now && plain(now, key), siblings, isUnsent };
+      this.#shown.set(key, shown);
+    }
+    return shown;
+  }
+
+  #note({ records = [], edits = [], gone = [], place, sending, link }: News): void {
+    for (const record of records) {
+      if (record.type) this.records.set(record.key, record);
+      else this.records.delete(record.key);
+      this.#shown.delete(record.key);
+    }
+    // The news of its author may come after that of its refusal.
+    for (const edit of edits) this.#edits.set(edit.name, { ...this.#edits.get(edit.name), ...edit });
+    for (const { name } of gone) this.#edits.delete(name);
+    this.place = place ?? this.place;
+    this.sending = sending ?? this.sending;
+    this.link = link ?? this.link;
+  }
+
+  #forget(): void {
+    this.records = new Map();
+    this.loose = 0;
+    this.#showAnew();
+  }
+
+  #showAnew(): void {
+    this.#shown.clear();
+    this.#stopTimer?.();
+    this.#nextEndMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** A record with an end vanishes by this device's clock, also without a connection. */
+  #told(key: string): Told | undefined {
+    const told = this.records.get(key);
+    if (!told?.expires) return told;
+    const endMs = Date.parse(told.expires);
+    const leftMs = endMs - this.device.nowMs();
+    if (leftMs <= 0) return undefined;
+    if (endMs < this.#nextEndMs) {
+      this.#nextEndMs = endMs;
+      this.#stopTimer?.();
+      this.#stopTimer = this.device.after(Math.min(leftMs, TIMER_MAX_MS), () => {
+        this.#showAnew();
+        this.take({});
+      });
+    }
+    return told;
+  }
+}

@@ -1,0 +1,121 @@
+// What an offline copy needs of the device on which it runs, and what it stores there. browser.ts provides this in browsers;
+// tests provide it in virtual time.
+
+import type { Op } from "../recorder.ts";
+import type { Typed } from "../typed.ts";
+
+/** The surroundings of one tab. All tabs of a copy share one disk, one lock and one channel. */
+export interface Device {
+  /** Returns all values of both tables as of one moment, each in the order of its keys. */
+  read(): Promise<readonly [copy: readonly Stored[], queue: readonly Edit[]]>;
+  /** Returns the edits whose number is greater than `after`, in order. */
+  queued(after: number): Promise<readonly Edit[]>;
+  /** Writes all changes or none. Resolves, once they are durable, with the key of the first one. */
+  write(changes: readonly Change[]): Promise<unknown>;
+  /** Deletes both tables, and closes the copy in all other tabs. */
+  remove(): Promise<void>;
+  /** Later reads and writes reject. */
+  close(): void;
+  /** Calls `lead` in one tab at a time, until that tab ends or the promise resolves. */
+  lock(lead: () => Promise<void>): void;
+  /** Sends news to the other tabs, in order. */
+  tell(news: News): void;
+  /** Passes on the news of other tabs, and the device's own. */
+  listen(hear: (news: News) => void): void;
+  nowMs(): number;
+  /** Starts a timer. Returns a function that cancels it. */
+  after(ms: number, call: () => void): () => void;
+  /** Returns a number from 0 to 1. */
+  random(): number;
+  /** Returns a random name of letters, digits and `-`, with at most 40 characters. */
+  newName(): string;
+}
+
+/** With a value, a change stores it; without a key, under the table's next number, which is never given twice. An edit gets its
+ *  number as `n`. Without a value, a change deletes the key, or else the whole table. */
+export type Change =
+  | readonly [table: "copy", key?: "state" | undefined, value?: Stored]
+  | readonly [table: "queue", n: number | undefined, value?: Omit<Edit, "n">];
+
+/** The values of the table `copy`: blocks of records, of which later ones replace earlier ones, and the state. */
+export type Stored = Pick<News, "records" | "isWhole" | "place" | "sending">;
+
+/** A record as the feed tells it. Without a type it is gone. */
+export interface Told extends Partial<Typed> {
+  readonly key: string;
+  readonly siblings?: readonly { readonly path?: readonly string[]; readonly value: unknown }[];
+  readonly expires?: string;
+}
+
+/** How far the feed was told. It is stored together with the records. */
+export interface Place {
+  /** Empty before the first time. */
+  readonly token: string;
+  /** Counts the places: a tab that missed one reads the disk again. */
+  readonly serial: number;
+  /** The number of the last edit whose effect the feed has told. */
+  readonly counted: number;
+}
+
+/** How far the queue was sent. */
+export interface Sending {
+  /** The name of this copy at the nodes. */
+  readonly device: string;
+  /** The number of the last edit that was taken or refused. */
+  readonly answered: number;
+  /** The batch that may have arrived: the edits after `answered` up to `to`, and the nodes that may have taken them. */
+  readonly sent?: { readonly to: number; readonly atMs: number; readonly nodes: readonly string[] } | undefined;
+  /** By key, the context of this device's own values. An edit replaces them although its token doesn't cover them yet. */
+  readonly own?: ReadonlyMap<string, string>;
+  /** Names the last batch that was taken. A node takes the next one only after it. */
+  readonly after?: string | undefined;
+}
+
+/** The operations of an edit on one record. */
+export interface Part {
+  readonly key: string;
+  readonly ops: readonly Op[];
+  readonly ttl?: string | undefined;
+}
+
+export interface Edit {
+  /** Its place in the queue, the same for all tabs. Infinity until it is on the disk. */
+  readonly n: number;
+  /** Random: a profile that was restored from a backup would give a number twice. */
+  readonly name: string;
+  readonly parts: readonly Part[];
+  /** The feed's token of what its author saw. */
+  readonly seen: string;
+  readonly atMs: number;
+  readonly refusal?: Refusal;
+}
+
+export interface Refusal {
+  readonly slug: string;
+  readonly detail: string;
+  /** The index of the part that was the reason. */
+  readonly part?: number | undefined;
+  /** The name of a batch that may have counted. If the feed tells it, the edit is no longer refused. */
+  readonly batch?: string;
+}
+
+/** `live`: a node tells changes and takes edits. `offline`: no node does. `sign-in`: the copy needs a valid token of its person.
+ *  `forbidden`: the person may not read these records. `full`: the disk refused the last write. `closed`: the copy was closed. */
+export type Status = "live" | "offline" | "sign-in" | "forbidden" | "full" | "closed";
+
+/** What changed in one step. */
+export interface News {
+  readonly records?: readonly Told[];
+  /** True if the records come from a snapshot. */
+  readonly isWhole?: boolean;
+  readonly place?: Place;
+  readonly sending?: Sending;
+  /** Edits that are new, or were refused. */
+  readonly edits?: readonly Edit[];
+  /** Edits that have left the queue. */
+  readonly gone?: readonly Edit[];
+  readonly link?: readonly [status: Status, why?: string | undefined];
+  /** The leading tab should try at once, and say how the link is. With `anew`, its connection is probably dead. */
+  readonly wake?: "now" | "anew";
+  readonly isClosed?: boolean;
+}

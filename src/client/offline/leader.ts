@@ -1,0 +1,175 @@
+import { StarlingError } from "../errors.ts";
+import type { Copy } from "./copy.ts";
+import type { News, Status, Told } from "./device.ts";
+import type { Ask, Link } from "./link.ts";
+import { makeSave, type Save } from "./saving.ts";
+import { Sender } from "./sender.ts";
+
+// Nodes send a sign of life every 15 s.
+const SILENT_MS = 40_000;
+// How often the queue on the disk is read although no tab told of an edit.
+const LOOK_MS = 5_000;
+// The pause after all nodes were tried doubles from one second up to this.
+const PAUSE_MAX_MS = 30_000;
+
+interface Line {
+  readonly kind: "snapshot" | "record" | "deleted" | "mark" | "token";
+  readonly token: string;
+  readonly data: Told & { readonly values: readonly string[] };
+}
+
+/** The work of the one tab that speaks with the cluster. It follows the feed of one node, and sends the queue to that node once
+ *  the feed has told what it has of this device. */
+export class Leader {
+  readonly #copy: Copy;
+  readonly #link: Link;
+  readonly #save: Save;
+  readonly #sender: Sender;
+  #end = new AbortController();
+  /** The connections that failed since the last one that worked. It chooses the node and the pause. */
+  #failures = 0;
+  #isWoken = false;
+  #wake?: () => void;
+
+  constructor(copy: Copy, link: Link) {
+    this.#copy = copy;
+    this.#link = link;
+    this.#save = makeSave(copy);
+    this.#sender = new Sender(copy, link, this.#save);
+  }
+
+  /** Resolves when the copy is closed. */
+  async run(): Promise<void> {
+    const copy = this.#copy;
+    const { nodes } = this.#link;
+    copy.listeners.add((news) => this.#hear(news));
+    this.#say("offline");
+    if (!copy.sending.device) await this.#save(() => ({ sending: { ...copy.sending, device: copy.device.newName() } }));
+    // What a node says counts for more than another one's silence.
+    let said: StarlingError | undefined;
+    let wasRefused = false;
+    while (!copy.isClosed) {
+      const error = await this.#connect(nodes[this.#failures % nodes.length] as string, wasRefused);
+      if (error instanceof StarlingError) said = error;
+      // The application is asked for a new token before the person is.
+      const isFirst = !wasRefused;
+      wasRefused = said === error && said?.status === 401;
+      if (wasRefused && isFirst) continue;
+      const rounds = ++this.#failures / nodes.length;
+      if (rounds % 1 > 0) continue;
+      if (rounds > 0) await this.#failed(said).catch(() => {}); // the next round reads the disk again
+      said = undefined;
+      await this.#pause(Math.min(PAUSE_MAX_MS, 1_000 * (2 ** rounds - copy.device.random())));
+    }
+  }
+
+  #hear({ wake, edits, isClosed, sending }: News): void {
+    if (wake) this.#copy.device.tell({ link: this.#copy.link });
+    if (wake === "anew" || isClosed) this.#end.abort();
+    if (!(wake || isClosed || (edits?.length && !sending))) return;
+    this.#isWoken = true;
+    this.#wake?.();
+  }
+
+  async #pause(ms: number): Promise<void> {
+    if (!this.#isWoken && !this.#copy.isClosed)
+      await new Promise<void>((resolve) => {
+        const cancel = this.#copy.device.after(ms, resolve);
+        this.#wake = () => resolve(cancel());
+      });
+    this.#isWoken = false;
+  }
+
+  #say(status: Status, why?: string): void {
+    const { link } = this.#copy;
+    if (link[0] !== status || link[1] !== why) this.#copy.share({ link: [status, why] });
+  }
+
+  /** No node worked. */
+  async #failed(said: StarlingError | undefined): Promise<void> {
+    const isForbidden = said?.slug === "forbidden";
+    if (!said) this.#sender.waitAnew();
+    if (said && isForbidden) {
+      await this.#sender.refuseAll({ slug: said.slug, detail: said.message });
+      await this.#keep(new Map(), [], true, "");
+    } else await this.#sender.waiting();
+    this.#say(isForbidden ? "forbidden" : said?.status === 401 ? "sign-in" : "offline", said?.message);
+  }
+
+  /** Works with one node as long as that goes well. Resolves with the reason why it ended. */
+  async #connect(node: string, wasRefused: boolean): Promise<unknown> {
+    const end = new AbortController();
+    this.#end = end;
+    const stop = (error: unknown): void => end.abort(error);
+    let sending: Promise<void> | undefined;
+    try {
+      await this.#follow(await this.#link.to(node, end, wasRefused), end, () => {
+        this.#say("live");
+        sending ??= this.#send(node, end).catch(stop);
+      });
+    } catch (error) {
+      stop(error);
+    }
+    end.abort();
+    this.#wake?.();
+    await sending;
+    return end.signal.reason;
+  }
+
+  async #send(node: string, end: AbortController): Promise<void> {
+    while (!end.signal.aborted) {
+      const { answered } = this.#copy.sending;
+      const isBusy = await this.#sender.step(node, end);
+      if (!isBusy || this.#copy.sending.answered > answered) this.#failures = -1;
+      if (!isBusy && !end.signal.aborted) await this.#pause(LOOK_MS);
+    }
+  }
+
+  async #follow(ask: Ask, end: AbortController, onLive: () => void): Promise<void> {
+    const link = this.#link;
+    const { place, sending } = this.#copy;
+    const since = place.token && { since: place.token };
+    const query = new URLSearchParams({ bucket: link.bucket, prefix: link.prefix, device: sending.device, ...since });
+    const { body } = await link.within(end, ask(`/v1/changes?${query}`)).catch(async (error: StarlingError) => {
+      // The cluster was restored from a backup. The records stay until the new snapshot is whole.
+      if (error.slug === "bad-feed") await this.#keep(new Map(), [], false, "");
+      throw error;
+    });
+    const reader = (body as ReadableStream<Uint8Array>).getReader();
+    const decoder = new TextDecoder();
+    let [records, marks, isWhole, rest] = [new Map<string, Told>(), [] as string[], false, ""];
+    for (;;) {
+      const { done, value } = await link.within(end, reader.read(), SILENT_MS);
+      if (done) return;
+      const lines = (rest + decoder.decode(value, { stream: true })).split("\n");
+      rest = lines.pop() as string;
+      for (const line of lines.filter(Boolean)) {
+        const { kind, token, data } = JSON.parse(line) as Line;
+        if (kind === "snapshot") [records, isWhole] = [new Map(), true];
+        if (kind === "mark") marks.push(...data.values);
+        if (kind === "record" || kind === "deleted") records.set(data.key, data);
+        if (kind !== "token") continue;
+        await this.#keep(records, marks, isWhole, token);
+        [records, marks, isWhole] = [new Map(), [], false];
+        onLive();
+      }
+    }
+  }
+
+  /** Stores in one step what belongs together: the records, the token, and which edits they contain. */
+  #keep(told: Map<string, Told>, marks: readonly string[], isWhole: boolean, token: string): Promise<boolean> {
+    const copy = this.#copy;
+    return this.#save(() => {
+      if (isWhole) for (const key of copy.records.keys()) if (!told.has(key)) told.set(key, { key });
+      const records = [...told.values()].filter((record) => {
+        const old = copy.records.get(record.key);
+        return old ? JSON.stringify(record) !== JSON.stringify(old) : record.type;
+      });
+      const last = copy.queue.findLast(({ name }) => marks.some((mark) => mark.endsWith(name)));
+      // Without a feed, nothing will tell the edits that nodes have taken.
+      const counted = Math.max(copy.place.counted, token ? (last?.n ?? 0) : copy.sending.answered);
+      const gone = copy.queue.filter(({ refusal }) => marks.includes(refusal?.batch as string));
+      return { records, isWhole, gone, place: { token, counted, serial: copy.place.serial + 1 } };
+    });
+  }
+}

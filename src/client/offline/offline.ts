@@ -1,0 +1,213 @@
+// What applications call.
+
+import { StarlingError } from "../errors.ts";
+import { checkReturned, refused, toJson } from "../json.ts";
+import { recorder } from "../recorder.ts";
+import type { Typed } from "../typed.ts";
+import type { NamedBucket } from "../types.ts";
+import { applied } from "./apply.ts";
+import { Copy } from "./copy.ts";
+import type { Device, Edit, News, Part, Status } from "./device.ts";
+import { Leader } from "./leader.ts";
+import { Link } from "./link.ts";
+import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
+
+type Change = (at: (key: string, options?: OfflineEditOptions) => never) => unknown;
+
+/** Opens a copy on any device. Resolves when the disk is read; it waits for no node. */
+export async function openOn<S>(device: Device, bucket: NamedBucket<S>, options: OfflineOptions): Promise<Offline<S>> {
+  const copy = new Copy(device);
+  let isLeading = false;
+  // News waits while the disk is read: else the older state of the disk would replace it.
+  let turn = copy.load();
+  const hear = async (news: News): Promise<void> => {
+    // What an earlier leader said is on the disk, which this one has read.
+    if (isLeading && (news.place ?? news.sending ?? news.link)) return;
+    if (news.place && news.place.serial !== copy.place.serial + 1) await copy.load();
+    else copy.take(news);
+  };
+  const close = (): void => copy.take({ isClosed: true });
+  copy.listeners.add(({ isClosed }) => isClosed && device.close());
+  device.listen((news) => {
+    turn = turn.then(() => hear(news)).catch(close);
+  });
+  await turn;
+  device.lock(async () => {
+    if (copy.isClosed) return;
+    turn = turn.then(() => copy.load()).catch(close);
+    isLeading = true;
+    await turn;
+    await new Leader(copy, new Link(device, bucket.source(), options)).run();
+  });
+  device.tell({ wake: "now" });
+  return new OfflineCopy(copy, options.prefix ?? "") as unknown as Offline<S>;
+}
+
+class OfflineCopy {
+  readonly #copy: Copy;
+  readonly #prefix: string;
+
+  constructor(copy: Copy, prefix: string) {
+    this.#copy = copy;
+    this.#prefix = prefix;
+  }
+
+  get version(): number {
+    return this.#copy.version;
+  }
+
+  get status(): Status {
+    const { isFull, link } = this.#copy;
+    return isFull && /live|offline/.test(link[0]) ? "full" : link[0];
+  }
+
+  get why(): string | undefined {
+    return this.#copy.link[1];
+  }
+
+  get isLoaded(): boolean {
+    return this.#copy.place.token !== "";
+  }
+
+  get unsent(): UnsentEdit[] {
+    return this.#copy.unsent.map(viewOf);
+  }
+
+  get refused(): RefusedEdit[] {
+    return this.#copy.queue.flatMap((edit) => {
+      if (!edit.refusal) return [];
+      const { slug, detail } = edit.refusal;
+      const end = async (parts: readonly Part[]): Promise<void> => {
+        // A second click finds it gone.
+        if (this.#copy.queue.some(({ name }) => name === edit.name)) await this.#write(parts, edit);
+      };
+      return [{ ...viewOf(edit), slug, detail, again: () => end(edit.parts), dismiss: () => end([]) }];
+    });
+  }
+
+  at(key: string): object {
+    const copy = this.#copy;
+    const edit = (change: (value: { set(value: unknown): void }) => unknown, options?: OfflineEditOptions) =>
+      this.edit((at) => change(at(key, options)));
+    return {
+      get shown() {
+        return copy.shown(key);
+      },
+      get now() {
+        return copy.shown(key).value;
+      },
+      get siblings() {
+        return copy.shown(key).siblings;
+      },
+      edit,
+      set: (value: unknown, options?: OfflineEditOptions) => edit((it) => it.set(value), options),
+      delete: () => this.#write([{ key, ops: [{ op: "delete" }] }]),
+    };
+  }
+
+  entries(prefix = ""): unknown[] {
+    const keys = this.#copy.keys().filter((key) => key.startsWith(prefix));
+    const entries = keys.sort().map((key) => [key, this.#copy.shown(key).value]);
+    return entries.filter(([, value]) => value !== undefined);
+  }
+
+  async edit(change: Change): Promise<void> {
+    const parts: Part[] = [];
+    checkReturned(
+      change((key, { ttl } = {}) => {
+        const { ops, edit } = recorder();
+        parts.push({ key, ops, ttl });
+        return edit as never;
+      }),
+    );
+    // Through JSON, so that the values show as nodes will have them, whatever the application does with its objects.
+    await this.#write(JSON.parse(toJson(parts.filter(({ ops }) => ops.length > 0))));
+  }
+
+  arrived(): Promise<void> {
+    const copy = this.#copy;
+    const names = new Set(copy.unsent.map(({ name }) => name));
+    const isMine = ({ name }: Edit): boolean => names.has(name);
+    return new Promise((resolve, reject) => {
+      const look = (): void => {
+        const refusal = copy.queue.find((edit) => edit.refusal && isMine(edit))?.refusal;
+        if (refusal) reject(new StarlingError(refusal.slug, refusal.detail, 0));
+        else if (copy.isClosed) reject(closed());
+        else if (copy.unsent.some(isMine)) return;
+        resolve();
+        copy.listeners.delete(look);
+      };
+      copy.listeners.add(look);
+      look();
+    });
+  }
+
+  onChange(listener: () => void): () => void {
+    const own = (): void => listener();
+    this.#copy.listeners.add(own);
+    return () => void this.#copy.listeners.delete(own);
+  }
+
+  retry(): void {
+    this.#copy.share({ wake: "now" });
+  }
+
+  close(): void {
+    this.#copy.take({ isClosed: true });
+  }
+
+  async remove({ evenIfUnsent = false } = {}): Promise<void> {
+    const copy = this.#copy;
+    if (copy.isClosed) throw closed();
+    // A tab may have ended before it told of its last edit.
+    copy.take({ edits: await copy.device.queued(copy.sending.answered) });
+    if (!evenIfUnsent && copy.unsent.length + this.refused.length > 0)
+      throw new StarlingError("unsent", "this copy has edits that no node has taken", 0);
+    this.close();
+    await copy.device.remove();
+  }
+
+  /** @param old a refused edit, which leaves the queue in the same step */
+  async #write(parts: readonly Part[], old?: Edit): Promise<void> {
+    const copy = this.#copy;
+    if (copy.isClosed) throw closed();
+    const after = new Map<string, Typed | undefined>();
+    for (const { key, ops } of parts) {
+      // The feed's token covers more than the prefix, but the author saw nothing else.
+      if (!key.startsWith(this.#prefix)) throw refused(`${key} is outside this copy's prefix`, "not-seen");
+      after.set(key, applied(after.has(key) ? after.get(key) : copy.typed(key), ops));
+    }
+    const edit = {
+      name: copy.device.newName(),
+      parts,
+      seen: (old ?? { seen: copy.place.token }).seen,
+      atMs: copy.device.nowMs(),
+    };
+    const numbered = (n: unknown): Edit[] => (parts.length > 0 ? [{ ...edit, n: n as number }] : []);
+    const [early, gone] = [numbered(Number.POSITIVE_INFINITY), old ? [old] : []];
+    const changes = [
+      ...early.map(() => ["queue", undefined, edit] as const),
+      ...gone.map(({ n }) => ["queue", n] as const),
+    ];
+    // It shows before it is on the disk, and goes again if the disk refuses it.
+    const written = copy.device.write(changes);
+    copy.take({ edits: early, gone });
+    try {
+      const edits = numbered(await written);
+      copy.isFull = false;
+      copy.share({ edits, gone });
+    } catch (error) {
+      copy.isFull = true;
+      copy.take({ edits: gone, gone: early });
+      throw error;
+    }
+  }
+}
+
+function viewOf({ parts, atMs, refusal }: Edit): UnsentEdit {
+  return { ...(parts[refusal?.part ?? 0] as Part), parts, at: new Date(atMs) };
+}
+
+function closed(): StarlingError {
+  return refused("this copy is closed", "closed");
+}

@@ -1,0 +1,194 @@
+import { StarlingError } from "../errors.ts";
+import { firstBatch, joined, nameOf } from "./batch.ts";
+import type { Copy } from "./copy.ts";
+import type { Edit, Refusal, Sending } from "./device.ts";
+import type { Link } from "./link.ts";
+import type { Save } from "./saving.ts";
+
+// Nodes know the name of a request for a day at least.
+const NAME_LIFE_MS = 20 * 3_600_000;
+// How long the queue waits for a node that is away, while others answer.
+const PATIENCE_MS = 30_000;
+// A batch of 1 MiB needs this on a slow line.
+const ANSWER_MS = 60_000;
+const EDITS_MAX = 1_024;
+const UNKNOWN = { slug: "outcome-unknown", detail: "a node that may have taken this edit has not said so" };
+
+interface Answer {
+  readonly results: readonly { readonly context?: string }[];
+  readonly after?: string;
+  readonly late?: boolean;
+}
+
+/** Sends the queue, one batch at a time, to the node whose feed is live. */
+export class Sender {
+  readonly #copy: Copy;
+  readonly #link: Link;
+  readonly #save: Save;
+  /** Halved after a refusal, until the edit that is the reason goes alone. */
+  #editsMax = EDITS_MAX;
+  /** Since when nodes lack what the device saw, and since when only a node that is away knows what became of a batch. */
+  #sinceMs: { lack?: number; doubt?: number } = {};
+  /** A token that the cluster doesn't know, because it was restored from a backup. */
+  #unknownToken?: string;
+
+  constructor(copy: Copy, link: Link, save: Save) {
+    this.#copy = copy;
+    this.#link = link;
+    this.#save = save;
+  }
+
+  /** Time without any connection doesn't count as waiting for a node. */
+  waitAnew(): void {
+    this.#sinceMs = {};
+  }
+
+  /** Reads the edits that have no answer from the disk, since a tab may have ended before it told of its last one. */
+  async waiting(): Promise<readonly Edit[]> {
+    const copy = this.#copy;
+    const { sent, answered } = copy.sending;
+    const edits = await copy.device.queued(sent ? answered : Math.max(answered, copy.place.counted));
+    const known = new Set(copy.queue.map(({ n }) => n));
+    if (edits.some(({ n }) => !known.has(n))) copy.share({ edits });
+    return edits;
+  }
+
+  /** Moves all edits that wait to the refused ones. */
+  async refuseAll(refusal: Refusal): Promise<void> {
+    const edits = await this.waiting();
+    const sent = edits.filter(({ n }) => n <= (this.#copy.sending.sent?.to ?? 0));
+    await this.#end(sent, { ...UNKNOWN, batch: nameOf(sent) });
+    await this.#end(edits.slice(sent.length), refusal);
+  }
+
+  /** Sends the next batch. Returns false if there is none. Throws if it should go to another node, or later. */
+  async step(node: string, end: AbortController): Promise<boolean> {
+    const copy = this.#copy;
+    const waiting = await this.waiting();
+    const { sent: before, answered } = copy.sending;
+    const { counted } = copy.place;
+    let edits = before ? waiting.filter(({ n }) => n <= before.to) : firstBatch(waiting.slice(0, this.#editsMax));
+    if (!before && edits.length === 0) return false;
+    const nowMs = copy.device.nowMs();
+    const others = before?.nodes.filter((one) => one !== node) ?? [];
+    const isOld = before && Math.abs(nowMs - before.atMs) > NAME_LIFE_MS;
+    if (before && (edits.length === 0 || (isOld && before.to <= counted)))
+      return this.#note({ sent: undefined, answered: before.to });
+    // Nodes have forgotten the name, and this one has no such mark. Only those that were asked know whether it counted.
+    if (isOld && others.length > 0) return this.#doubt(edits, others);
+    const ask = await this.#link.to(node, end);
+    // Noted before it is sent, so that the next tab sends the same edits under the same name.
+    const begin = (): Promise<boolean> => {
+      const sent = {
+        to: (edits.at(-1) as Edit).n,
+        atMs: before && !isOld ? before.atMs : nowMs,
+        nodes: [...others, node],
+      };
+      return this.#save(() => ({
+        sending: { ...copy.sending, answered: before ? answered : Math.max(answered, counted), sent },
+      }));
+    };
+    // Without such a note, only a single edit has the same name in every tab.
+    if (!(await begin()) && !before) {
+      edits = edits.slice(0, 1);
+      await begin();
+    }
+    try {
+      const answer = ask("/v1/batch?atomic", this.#bodyOf(edits), nameOf(edits)).then((response) => response.json());
+      return await this.#taken(edits, (await this.#link.within(end, answer, ANSWER_MS)) as Answer);
+    } catch (error) {
+      return this.#notTaken(edits, others, error as StarlingError);
+    }
+  }
+
+  #bodyOf(edits: readonly Edit[]): string {
+    const { device, own, after } = this.#copy.sending;
+    const { seen } = edits[0] as Edit;
+    const items = joined(edits).map(({ key, ops, ttl }) => ({
+      ...(ops[0]?.op === "delete" ? { action: "delete" } : { action: "ops", ops, ttl }),
+      bucket: this.#link.bucket,
+      key,
+      context: own?.get(key),
+    }));
+    const mark = { device, value: nameOf(edits), after };
+    return JSON.stringify({
+      seen: seen === this.#unknownToken ? "" : seen,
+      mark,
+      late: this.#isOver("lack") || undefined,
+      items,
+    });
+  }
+
+  #taken(edits: readonly Edit[], { results, after, late }: Answer): Promise<boolean> {
+    const { sending, queue } = this.#copy;
+    const keys = new Set(joined(queue).map(({ key }) => key));
+    const own = new Map([...(sending.own ?? [])].filter(([key]) => keys.has(key)));
+    for (const [at, { key }] of joined(edits).entries()) {
+      const context = results[at]?.context;
+      if (context) own.set(key, context);
+    }
+    this.#editsMax = Math.min(EDITS_MAX, 2 * this.#editsMax);
+    // As long as the node lacks something, the next batch would only wait again.
+    if (!late) delete this.#sinceMs.lack;
+    return this.#end(edits, undefined, { own, after });
+  }
+
+  async #notTaken(edits: readonly Edit[], others: readonly string[], error: StarlingError): Promise<boolean> {
+    const { slug, status, message: detail, problem } = error;
+    const { sending, place } = this.#copy;
+    const { seen, parts } = edits[0] as Edit;
+    if (slug === "session-not-met") this.#sinceMs.lack ??= this.#copy.device.nowMs();
+    const isFinal = (status >= 400 && status < 500) || /quota/.test(slug);
+    if (!isFinal || [401, 408, 421, 429].includes(status) || /in-progress|level-not-final/.test(slug)) throw error;
+    // An edit that has seen nothing replaces nothing: the price is a sibling too many.
+    if (/^bad-(?:feed|context|session)/.test(slug) && (seen !== this.#unknownToken || sending.after)) {
+      this.#unknownToken = seen;
+      return this.#note({ own: new Map(), after: undefined });
+    }
+    if ((edits.at(-1) as Edit).n <= place.counted) return this.#end(edits);
+    // This node may refuse what another one has taken: this very batch may have sold the last box there.
+    if (others.length > 0) return this.#doubt(edits, others);
+    if (edits.length > 1) {
+      this.#editsMax = edits.length >> 1;
+      return this.#note({ sent: undefined });
+    }
+    const key = joined(edits)[problem.item as number]?.key;
+    return this.#end(edits, {
+      slug,
+      detail,
+      part: Math.max(
+        0,
+        parts.findIndex((part) => part.key === key),
+      ),
+    });
+  }
+
+  /** Tries to reach the nodes that may have taken the batch. If they stay away, the person has to decide. */
+  async #doubt(edits: readonly Edit[], nodes: readonly string[]): Promise<boolean> {
+    if (this.#isOver("doubt")) return this.#end(edits, { ...UNKNOWN, batch: nameOf(edits) });
+    this.#sinceMs.doubt ??= this.#copy.device.nowMs();
+    const { sent } = this.#copy.sending;
+    await this.#note({ sent: sent && { ...sent, nodes } });
+    throw new StarlingError(UNKNOWN.slug, UNKNOWN.detail, 0);
+  }
+
+  #isOver(what: "lack" | "doubt"): boolean {
+    return this.#copy.device.nowMs() - (this.#sinceMs[what] ?? Number.NaN) >= PATIENCE_MS;
+  }
+
+  /** Notes that these edits have their answer. */
+  async #end(edits: readonly Edit[], refusal?: Refusal, more?: Partial<Sending>): Promise<boolean> {
+    const copy = this.#copy;
+    delete this.#sinceMs.doubt;
+    await this.#save(() => ({
+      sending: { ...copy.sending, ...more, sent: undefined, answered: edits.at(-1)?.n ?? copy.sending.answered },
+      edits: refusal ? edits.filter(({ n }) => n > copy.place.counted).map((edit) => ({ ...edit, refusal })) : [],
+    }));
+    return true;
+  }
+
+  async #note(change: Partial<Sending>): Promise<boolean> {
+    await this.#save(() => ({ sending: { ...this.#copy.sending, ...change } }));
+    return true;
+  }
+}
