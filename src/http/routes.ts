@@ -32,7 +32,6 @@ import { moveRoutes } from "./placement/moves.ts";
 import { rebalanceRoutes } from "./placement/rebalance.ts";
 import { placementRoutes } from "./placement/routes.ts";
 import { queryRoutes } from "./queries/routes.ts";
-import { batch } from "./records/batch.ts";
 import { makeChanges } from "./records/changes.ts";
 import { exportRecords } from "./records/export.ts";
 import { keyHistory } from "./records/history.ts";
@@ -42,6 +41,7 @@ import { kv, ops } from "./records/kv.ts";
 import { SIBLINGS_TYPE } from "./records/kv-read.ts";
 import { MERGE_PATCH_TYPE, OPS_TYPE } from "./records/kv-write.ts";
 import { getReceipt } from "./records/receipts.ts";
+import { batch } from "./records/seen-batch.ts";
 import { VALUE_PARAMETERS, WRITE_PARAMETERS } from "./records/writes.ts";
 import { changeGossipKeys, listGossipKeys } from "./security/gossip-keys.ts";
 import { accessRoutes } from "./security/routes.ts";
@@ -53,6 +53,7 @@ const bytes = z.string().openapi({ format: "binary" });
 const WRITE_HEADERS = [
   "Idempotency-Key",
   "Starling-Context",
+  "Starling-Seen",
   "Starling-Session",
   "Starling-Reason",
   "If-Match",
@@ -240,8 +241,8 @@ function changeRoutes(api: Api): Route[] {
       method: "get",
       path: "/v1/changes",
       summary:
-        "Sends the records of a bucket as they are now, and then each record that changes (SSE or NDJSON): `snapshot`, `record`, `deleted`, `token`. Send such a token as `since` to any node to continue, or `now`",
-      query: ["bucket", "prefix", "since"],
+        "Sends the records of a bucket as they are now, and then each record that changes (SSE or NDJSON): `snapshot`, `record`, `deleted`, `token`, and for a device `mark`. Send such a token as `since` to any node to continue, or `now`",
+      query: ["bucket", "prefix", "since", "device"],
       headers: ["Last-Event-ID"],
       answers: { 200: "events without an end" },
       types: ["text/event-stream", "application/x-ndjson"],

@@ -2,6 +2,7 @@ import { hashKey } from "../../crdt/index.ts";
 import { EVERYWHERE_NAME, type Holders, type Home, type HomeMap, homeOf } from "../control/homes.ts";
 import { sorted } from "../control/state.ts";
 import type { Sha256 } from "../kernel/hashing.ts";
+import { isMarkKey, shardIndexOfMark } from "../kernel/mark-keys.ts";
 import type { RowKey } from "../storage/store.ts";
 
 // Pure: in which shard a key is.
@@ -51,6 +52,7 @@ export function shardOfKey(map: HomeMap, hashing: Hashing, key: RowKey): Shard {
 /** The first four bytes of a key's hash choose its partition, so the fifth chooses its shard. */
 export function shardIn(home: Readonly<Home>, { sha256, salt }: Hashing, { bucket, key }: RowKey): Shard {
   if (home.shards === 1) return shardAt(home, 0);
+  if (isMarkKey(key)) return shardAt(home, shardIndexOfMark(key) % home.shards);
   const { together } = home;
   const hash =
     together === null ? hashKey(sha256, salt, bucket, key) : hashKey(sha256, salt, "", key.split(together, 1)[0] ?? "");

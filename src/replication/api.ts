@@ -68,8 +68,9 @@ export interface ReplicaApi {
 
   /** The row as of the last commit. A damaged row is healed from a peer first; rejects with Unavailable if nobody can. */
   read(key: RowKey): Promise<ReadResult>;
-  /** Rows in key order. */
-  scan(range: KeyRange): Promise<Page>;
+  /** Rows in key order.
+   *  @param withMarks here and below: true if the marks of devices count as records (kernel/mark-keys.ts) */
+  scan(range: KeyRange, withMarks?: boolean): Promise<Page>;
   buckets(): Promise<{ bucket: string; rows: number }[]>;
   /** Who deleted an absent key last, as far as this node remembers. */
   deletion(key: RowKey): Promise<Deletion | undefined>;
@@ -98,7 +99,11 @@ export interface ReplicaApi {
     wants: (key: RowKey) => boolean,
     seen: readonly PartitionSeen[] | null,
     more?: Omit<Reached, "seen">,
+    withMarks?: boolean,
   ): ChangedKeys;
+
+  /** The vectors that this replica had when they covered so many dots; null if its log doesn't lead there. */
+  seenAtDots(dots: number): Promise<PartitionSeen[] | null>;
 
   /** Sends a hint to every peer that can be reached. It may be lost. */
   hint(hint: PeerHint): void;
@@ -115,7 +120,7 @@ export interface ReplicaApi {
   repairProgress(): RepairProgress | null;
 
   /** Calls the listener on every event until the returned function is called. */
-  subscribe(listener: (event: ReplicaEvent) => void): () => void;
+  subscribe(listener: (event: ReplicaEvent) => void, withMarks?: boolean): () => void;
 }
 
 export { type JournalEntry, readJournalRecord } from "./writing/journal.ts";

@@ -21,8 +21,9 @@ export interface Store {
   /** Returns rows sorted by slot (of a leaf or a partition) after the place `after`, as many as `maxBytes` allows, but at least one if
    *  there is any. All parts of a document share a slot, so a page may end within a slot. */
   pageSlots(slots: SlotRange, after: SlotPlace | null, maxBytes: number): Promise<SlotPage>;
-  /** Returns each bucket that has rows, sorted, with the number of its rows. This may count rows, so it is not for hot paths. */
-  buckets(): Promise<{ bucket: string; rows: number }[]>;
+  /** Returns each bucket that has rows, sorted, with the number of its rows, and how many of them are marks of devices, if any
+   *  (kernel/mark-keys.ts). This may count rows, so it is not for hot paths. */
+  buckets(): Promise<{ bucket: string; rows: number; marks?: number }[]>;
   /** Returns rows with a conflict mark after the row `after`, sorted by bucket and key. */
   scanConflicts(range: ConflictRange): Promise<RowRead[]>;
   countConflicts(): Promise<number>;

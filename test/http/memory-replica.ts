@@ -255,10 +255,10 @@ export class MemoryReplica implements ReplicaApi {
     this.#waiting.check([...this.#partitions.keys()]);
   }
 
-  changes(...of: Parameters<ReplicaApi["changes"]>): ChangedKeys {
-    return new ChangedKeys(unlogged(this.#partitions, this.owners, this.#test), ...of);
+  changes(...[wants, seen, more]: Parameters<ReplicaApi["changes"]>): ChangedKeys {
+    return new ChangedKeys(unlogged(this.#partitions, this.owners, this.#test), wants, seen, more);
   }
-
+  readonly seenAtDots = async (): Promise<null> => null;
   hint(): void {}
   noteShownElsewhere(): void {}
   readonly heard: ReplicaApi["heard"] = () => [];

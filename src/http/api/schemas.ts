@@ -66,9 +66,31 @@ const opsItem = z.strictObject({
 });
 const deleteItem = z.strictObject({ action: z.literal("delete"), ...keyed, ...terms });
 const getItem = z.strictObject({ action: z.literal("get"), ...keyed });
+export const DEVICE = /^[\w-]{1,64}$/;
+const seenTerms = {
+  seen: z.string().optional().openapi({
+    description:
+      "A token of /v1/changes, or an empty text if the writer was never told anything. The items replace only values that the writer had been told. It needs ?atomic, and writes of one bucket.",
+  }),
+  mark: z
+    .strictObject({
+      device: z.string().regex(DEVICE, { error: "must be 1 to 64 of A-Z a-z 0-9 _ -" }),
+      value: z.string().min(1).max(128).openapi({ description: "The name of this batch." }),
+      after: z.string().optional().openapi({ description: "From the answer to the device's last batch." }),
+    })
+    .optional()
+    .openapi({ description: "Is written with the items, and told by /v1/changes?device. It needs `seen`." }),
+  late: z.boolean().optional().openapi({
+    description: "The node takes the items even if it lacks some of what the writer saw. That then stays beside them.",
+  }),
+};
 export const batchSchema = z
-  .strictObject({ items: z.array(z.discriminatedUnion("action", [putItem, opsItem, deleteItem, getItem])) })
+  .strictObject({
+    items: z.array(z.discriminatedUnion("action", [putItem, opsItem, deleteItem, getItem])),
+    ...seenTerms,
+  })
   .openapi("Batch");
+export type SeenTerms = Omit<z.infer<typeof batchSchema>, "items">;
 export type BatchItem = z.infer<typeof batchSchema>["items"][number];
 
 const take = z.union([z.enum(["shown", "proposal"]), z.strictObject({ region: z.string().max(64) })]).openapi({

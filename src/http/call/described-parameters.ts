@@ -85,6 +85,10 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
     description:
       "`node` (the default) reads what this node has. `session` waits until this node has everything that the tokens in Starling-Session have seen. Other levels are named as for `w`, and read what so many owners have together.",
   }),
+  device: z.string().openapi({
+    description:
+      "The id of one of the caller's devices. The stream also tells its mark, and each token says that the device is up to date.",
+  }),
   region: z.string().openapi({ description: "Only values that were written in this region." }),
   service: z.string().openapi({ description: "Only instances of this service." }),
   siblings: flag.openapi({ description: "Returns all concurrent values, and not just the one that shows." }),
@@ -135,6 +139,10 @@ export const REQUEST_HEADERS: Readonly<Record<string, z.ZodType>> = {
   "Starling-Context": z.string().openapi({
     description:
       "The token of the answer that you read. The write replaces the values that this answer showed; values that it didn't show stay beside the new one.",
+  }),
+  "Starling-Seen": z.string().openapi({
+    description:
+      "A token of /v1/changes, or `none`. The write replaces only values that the stream had told by then, and those of Starling-Context. A node that lacks some of them answers 504, unless `; late` follows the token.",
   }),
   "Starling-Forward": z.enum(["yes", "no"]).openapi({
     description: "With `no`, a node that isn't the leader answers 307 with the address of the leader.",

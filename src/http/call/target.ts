@@ -1,5 +1,6 @@
 import { InputError } from "../../kernel/assert.ts";
 import { fromBase64Url, fromUtf8, isWellFormed, utf8 } from "../../kernel/bytes.ts";
+import { isMarkKey } from "../../kernel/mark-keys.ts";
 import { remembering } from "../../kernel/remembering.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { type Call, parseQuery, percentDecode, type Query } from "./call.ts";
@@ -44,6 +45,7 @@ export function checkKey(key: string, keyBytes: number): string {
   if (key === "") throw new InputError("bad-key", "a key has at least one byte");
   if (!isWellFormed(key))
     throw new InputError("bad-key", "a key must be valid Unicode: this one holds half a surrogate pair");
+  if (isMarkKey(key)) throw new InputError("bad-key", "keys that begin with U+10FFFF and mark/ are the system's");
   // A UTF-16 unit takes at most three bytes, so most keys need no exact count.
   const bytes = key.length * 3 <= keyBytes ? 0 : utf8(key).length;
   if (bytes > keyBytes)

@@ -122,10 +122,15 @@ export class Tokens {
     return this.#sealFitting(listed);
   }
 
+  /** False for a context that was made while its bucket lived in another home. */
+  isOfThisHome(context: string): boolean {
+    return context.slice(0, context.indexOf(HOME_MARK) + 1) === this.#home;
+  }
+
   /** Reads a context token. Throws InputError `bad-context` for anything that no node of this cluster made for this key. */
   openContext(key: RowKey, whole: string): Context {
-    const text = whole.slice(whole.indexOf(HOME_MARK) + 1);
-    if (this.#home + text !== whole) throw new InputError("bad-context", OTHER_HOME);
+    if (!this.isOfThisHome(whole)) throw new InputError("bad-context", OTHER_HOME);
+    const text = whole.slice(this.#home.length);
     const markAt = text.indexOf(MARK);
     if (markAt >= 0) return { dots: this.#openMarked(key, text.slice(0, markAt), text.slice(markAt + 1)) };
     const input = this.#open("context", contextScope(key), text, MAX_TOKEN_CHARS);
@@ -198,15 +203,21 @@ export class Tokens {
 
   /** Reads a feed token. Ended runs about which this node isn't sure count as unseen: the reader may get some changes twice. */
   openFeed(text: string): PartitionSeen[] {
+    return this.readFeed(text).seen;
+  }
+
+  /** @returns `isSure` is false if ended runs were left out */
+  readFeed(text: string): { readonly seen: PartitionSeen[]; readonly isSure: boolean } {
     const { version, input } = this.#unsealed("feed", "", text, MAX_FEED_CHARS);
     if (version !== VERSION && version !== VERSION_ENDED) throw new InputError("bad-feed", WHAT_TO_DO.feed);
     const whole: RunsBefore[] = [];
     if (version === VERSION_ENDED)
       for (let left = input.count(3); left > 0; left--)
         whole.push({ node: input.text(), beforeMs: input.uint(), edition: input.uint() });
-    const seen = readSeen(input, whole.length === 0 ? null : this.#endedRuns.whole(whole));
+    const ended = whole.length === 0 ? [] : this.#endedRuns.whole(whole);
+    const seen = readSeen(input, ended);
     input.end();
-    return seen;
+    return { seen, isSure: ended !== null };
   }
 
   /** A token for a reader's places in the shards of a home. Null if it is too long with so many characters more. */

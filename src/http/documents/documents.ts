@@ -23,7 +23,14 @@ import { whenDurable } from "../records/durable.ts";
 import { absent, addFacts, addSeen, placeOf } from "../records/kv-read.ts";
 import { writeMadeHere } from "../records/named.ts";
 import { meetSession } from "../records/session.ts";
-import { requestOf, WRITE_PARAMETERS, type WriteTerms, writeHeaders, writeTerms } from "../records/writes.ts";
+import {
+  refuseClaim,
+  requestOf,
+  WRITE_PARAMETERS,
+  type WriteTerms,
+  writeHeaders,
+  writeTerms,
+} from "../records/writes.ts";
 import {
   bodyOf,
   engineOfType,
@@ -202,6 +209,7 @@ function limitOf({ config }: Api): BodyLimit {
 }
 
 export async function termsOf(api: Api, call: Call, key: RowKey, query: Query): Promise<WriteTerms> {
+  refuseClaim(call);
   const terms = await writeTerms(api, call, key, query);
   if (terms.guard)
     throw new InputError(

@@ -15,7 +15,7 @@ export type Answer = WholeAnswer | Response;
 /** The request headers on which an answer about data depends. Tokens and cookies stay at the node that admitted the client. */
 export const CARRIED_HEADERS: readonly string[] = [
   ...["accept", "content-encoding", "content-length", "content-type", "idempotency-key", "if-match", "if-none-match"],
-  ...["last-event-id", "prefer", "starling-context", "starling-reason", "starling-session"],
+  ...["last-event-id", "prefer", "starling-context", "starling-reason", "starling-seen", "starling-session"],
 ];
 
 const callHead = z.object({

@@ -8,7 +8,7 @@ import type { RowKey } from "../../storage/store.ts";
 import { type Api, addSession, baseHeaders, type HeaderMap } from "../api/api.ts";
 import { opsFrom } from "../api/ops.ts";
 import { isReadable, mustBeReadable } from "../api/readable.ts";
-import { type BatchItem, batchSchema } from "../api/schemas.ts";
+import { type BatchItem, batchSchema, type SeenTerms } from "../api/schemas.ts";
 import { checkType, readList } from "../call/body.ts";
 import { type Call, checkParameters, flagOf, parseQuery, type Query } from "../call/call.ts";
 import { check } from "../call/check.ts";
@@ -28,16 +28,9 @@ import { type Awaited, readLevel, usualLevel, writeLevel } from "./levels.ts";
 import { PAGE_BYTES } from "./listing.ts";
 import { meetSession, sessionOf } from "./session.ts";
 import { lifeFrom } from "./ttl.ts";
-import { guardOf, tokensOfWriter } from "./writes.ts";
+import { guardOf, refuseClaim, tokensOfWriter } from "./writes.ts";
 
 type ItemResult = { readonly [name: string]: View | undefined };
-
-/** `POST /v1/batch`: all accepted writes commit in one transaction at this node; a refused item doesn't hold back the others.
- *  With `?atomic` either all writes are accepted, and appear together at every node, or none is. Gets are answered after the
- *  writes, and show one moment. */
-export async function batch(api: Api, call: Call): Promise<Response> {
-  return answerBatch(api, call, await readBatch(api, call));
-}
 
 /** The items of a request, or those of them that belong to one replica. */
 export interface Batch {
@@ -47,17 +40,20 @@ export interface Batch {
   readonly numbers?: readonly number[];
   /** The answer shows no more values once it has this many bytes of them. */
   readonly valueBytes: number;
+  /** Present if the writer follows changes (seen-batch.ts). */
+  readonly terms?: SeenTerms;
 }
 
 export async function readBatch(api: Api, call: Call): Promise<Batch> {
   const query = parseQuery(call.search);
   checkParameters(query, ["atomic", "w", "r", "timeoutMs"]);
   checkType(call, ["application/json"]);
+  refuseClaim(call);
   const { bodyBytes, batchItems } = api.config.limits;
   const tooMany = (): InputError =>
     new InputError("too-many-items", `a batch has at most ${batchItems} items (limits.batch_items)`);
-  const { items } = check(batchSchema, await readList(call, bodyBytes, batchItems, tooMany), "bad-item");
-  return { query, items, valueBytes: PAGE_BYTES };
+  const { items, ...terms } = check(batchSchema, await readList(call, bodyBytes, batchItems, tooMany), "bad-item");
+  return { query, items, valueBytes: PAGE_BYTES, ...(Object.keys(terms).length > 0 && { terms }) };
 }
 
 export interface BatchOutcome {
@@ -96,6 +92,9 @@ function isMinimal(call: Call, items: readonly BatchItem[]): boolean {
   return wantsMinimal(call) && items.some(({ action }) => action === "ops");
 }
 
+/** `POST /v1/batch`: all accepted writes commit in one transaction at this node; a refused item doesn't hold back the others.
+ *  With `?atomic` either all writes are accepted, and appear together at every node, or none is. Gets are answered after the
+ *  writes, and show one moment. */
 export async function answerBatch(api: Api, call: Call, asked: Batch): Promise<Response> {
   const { results, before, seen, waits } = await runBatch(api, call, asked);
   const headers = batchHeaders(api, call, asked);
@@ -111,8 +110,14 @@ export function batchHeaders(api: Api, call: Call, { items }: Batch): HeaderMap 
 }
 
 /** @param late the problem of writes that are not as durable as the request asks */
-export function batchResponse(call: Call, headers: HeaderMap, results: readonly View[], late?: ProblemError): Response {
-  if (!late) return new Response(toJson({ results }), { headers });
+export function batchResponse(
+  call: Call,
+  headers: HeaderMap,
+  results: readonly View[],
+  late?: ProblemError,
+  besides: ItemResult = {},
+): Response {
+  if (!late) return new Response(toJson({ results, ...besides }), { headers });
   // The items' results are still correct.
   const { problem } = present(problemOf(late), "it is an InputError");
   const said = Object.entries({ ...problem, instance: call.id });
@@ -136,7 +141,7 @@ async function meetAll(
 }
 
 /** The durability to wait for, by the bucket that is written to. */
-function awaitedBy(api: Api, query: Query, items: readonly BatchItem[]): ReadonlyMap<string, Awaited> {
+export function awaitedBy(api: Api, query: Query, items: readonly BatchItem[]): ReadonlyMap<string, Awaited> {
   const written = new Set(items.filter(({ action }) => action !== "get").map(({ bucket }) => bucket));
   // The parameter is checked even if nothing is written.
   if (written.size === 0 && query.has("w")) writeLevel(api, query, "");
@@ -144,7 +149,7 @@ function awaitedBy(api: Api, query: Query, items: readonly BatchItem[]): Readonl
 }
 
 /** Waits until all writes are as durable as the request asks, or until its time is over. */
-async function untilDurable(
+export async function untilDurable(
   api: Api,
   awaited: ReadonlyMap<string, Awaited>,
   items: readonly BatchItem[],
@@ -201,7 +206,7 @@ async function writeTogether(api: Api, call: Call, { items }: Batch, tried: read
 }
 
 /** Throws internal errors as they are: clients get no details of them. */
-function refusedWhole(items: readonly BatchItem[], at: number, refusal: Error): ProblemError {
+export function refusedWhole(items: readonly BatchItem[], at: number, refusal: Error): ProblemError {
   const known = problemOf(refusal);
   if (!known) throw refusal;
   const { type, title: _, status, detail, ...members } = known.problem;
@@ -218,7 +223,12 @@ function isRequest(request: WriteRequest | Error | null): request is WriteReques
 }
 
 /** Null for a get. */
-function tryRequest(api: Api, call: Call, item: BatchItem, reason: string | undefined): WriteRequest | Error | null {
+export function tryRequest(
+  api: Api,
+  call: Call,
+  item: BatchItem,
+  reason: string | undefined,
+): WriteRequest | Error | null {
   try {
     checkBucket(item.bucket);
     checkKey(item.key, api.config.limits.keyBytes);

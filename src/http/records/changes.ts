@@ -16,9 +16,11 @@ import {
   isHomeToken,
   openFeedToken,
   openHomeToken,
+  openSight,
   type Scope,
   scopeFor,
 } from "./feed-token.ts";
+import { marksOf } from "./marks.ts";
 
 /** Readers that a node serves at once. More would allow more live screens; each reader costs a connection, and each commit is
  *  compared with each reader. */
@@ -33,17 +35,20 @@ export interface ChangesAsked {
   readonly since: string | null;
 }
 
-export function changesAsked(call: Call): ChangesAsked {
+export function changesAsked(api: Api, call: Call): ChangesAsked {
   const query = parseQuery(call.search);
-  checkParameters(query, ["bucket", "prefix", "since"]);
+  checkParameters(query, ["bucket", "prefix", "since", "device"]);
   const named = query.get("bucket");
   if (named === undefined) throw new InputError("bad-bucket", "name a bucket: /v1/changes?bucket=NAME");
   const said = call.headers.get("last-event-id") ?? query.get("since") ?? null;
-  return {
-    scope: scopeFor(call.caller, checkBucket(named), query.get("prefix") ?? ""),
-    form: (call.headers.get("accept") ?? "").includes(NDJSON) ? LINES : EVENTS,
-    since: said === ANEW ? null : said,
-  };
+  const scope = scopeFor(call.caller, checkBucket(named), query.get("prefix") ?? "");
+  const form = (call.headers.get("accept") ?? "").includes(NDJSON) ? LINES : EVENTS;
+  const since = said === ANEW ? null : said;
+  const isPartial = since !== null && (since === "now" || openSight(api.tokens, since).prefixChars < 0);
+  const device = query.get("device");
+  if (device === undefined) return { scope: { ...scope, isPartial }, form, since };
+  if (since === "now") throw new InputError("bad-feed", "a device is told all records first: leave out since=now");
+  return { scope: { ...scope, marks: marksOf(api, call, device) }, form, since: isPartial ? null : since };
 }
 
 /** Throws 503 if so many readers leave no room for another one. */
@@ -58,7 +63,7 @@ export function mustHaveRoom(readers: number): void {
 export function makeChanges(api: Api): (call: Call) => Promise<Response> {
   let readers = 0;
   return async (call) => {
-    const asked = changesAsked(call);
+    const asked = changesAsked(api, call);
     api.replica.owners.mustServe(asked.scope.bucket);
     const from = startOf(api, asked);
     await mustBeReadable(api);
@@ -97,7 +102,8 @@ function makeTexts({ tokens }: Api, { scope, form, since }: ChangesAsked): (piec
   };
   return (piece) => {
     if (isEmpty(piece)) return form.heartbeat;
-    if (!piece.isSnapshot) return tokenOf(piece.before) + piece.text + tokenOf(piece.after);
+    // A device keeps nothing before its token, so it needs no place in between. Each token that it gets says that it is up to date.
+    if (!piece.isSnapshot) return tokenOf(scope.marks ? undefined : piece.before) + piece.text + tokenOf(piece.after);
     const id = isFirst ? null : ANEW;
     isFirst = false;
     return form.event("snapshot", toJson({ bucket: scope.bucket, prefix: scope.prefix }), id);

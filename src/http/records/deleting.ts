@@ -7,7 +7,7 @@ import { type Call, checkParameters, flagOf, type Query } from "../call/call.ts"
 import { toJson, type View } from "../call/json.ts";
 import { reasonOf } from "../call/reason.ts";
 import { JSON_TYPE } from "../call/values.ts";
-import { refuseIdempotencyKey } from "./writes.ts";
+import { refuseClaim, refuseIdempotencyKey } from "./writes.ts";
 
 /** `DELETE /v1/kv/{bucket}?prefix=` or `?all`: answers 202 with the place where progress is shown. With `?dryRun` it only counts
  *  the records. */
@@ -26,6 +26,7 @@ export async function deleteKeys(api: Api, call: Call, bucket: string, query: Qu
 export function scopeOf(call: Call, bucket: string, query: Query): DeletionScope {
   checkParameters(query, ["prefix", "all", "dryRun"]);
   refuseIdempotencyKey(call);
+  refuseClaim(call);
   const prefix = query.get("prefix") ?? "";
   const isAll = flagOf(query, "all");
   if (isAll === (prefix !== ""))

@@ -156,6 +156,11 @@ export const batchResults = z
         problem: itemProblem.optional(),
       }),
     ),
+    after: z.string().optional().openapi({ description: "For `mark.after` in the device's next batch." }),
+    late: z
+      .literal(true)
+      .optional()
+      .openapi({ description: "Some of what the writer saw may stay beside its writes." }),
   })
   .openapi("BatchResults", { description: "One result for each item, in the order of the items." });
 

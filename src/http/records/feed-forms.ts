@@ -2,8 +2,9 @@
 
 /** `snapshot`: the records that follow replace all that the reader had of this bucket and prefix. `record`: a record as it is
  *  now. `deleted`: a record is gone, with what is known about that. `token`: with all that was sent before, the reader has the
- *  records as they were at one moment, and another stream can go on from there. */
-type Kind = "snapshot" | "record" | "deleted" | "token";
+ *  records as they were at one moment, and another stream can go on from there. `mark`: names of the reader's own
+ *  batches that have counted. */
+type Kind = "snapshot" | "record" | "deleted" | "token" | "mark";
 
 export interface Form {
   /** Writes one event.

@@ -4,6 +4,7 @@ import { type Reader, utf8, Writer } from "../../kernel/bytes.ts";
 import { fnv1a } from "../../kernel/hashing.ts";
 import { parseActorId } from "../../kernel/ids.ts";
 import type { PartitionSeen, Reached } from "../../replication/api.ts";
+import type { RowKey } from "../../storage/store.ts";
 import { type RuleRange, rangesMark, under } from "../call/key-ranges.ts";
 import type { Principal } from "../call/principal.ts";
 import type { Tokens } from "../call/tokens.ts";
@@ -23,6 +24,10 @@ export interface Scope {
   readonly prefix: string;
   /** The keys under the prefix that the reader's rules cover. Absent: all of them. */
   readonly ranges?: readonly RuleRange[] | undefined;
+  /** The reader is a device, and is told its marks too: the first part of their keys. */
+  readonly marks?: string | undefined;
+  /** The reader began with `since=now`, so it was never told the records that haven't changed since. */
+  readonly isPartial?: boolean | undefined;
 }
 
 /** The keys under a prefix that a caller may read. */
@@ -51,6 +56,7 @@ export function feedToken(tokens: Pick<Tokens, "feed">, scope: Scope, { reached,
     policies === null ? 0 : 1 + policies,
     reached.latestMs,
     rangesMark(scope.ranges),
+    toldMark(scope),
   ];
   return tokens.feed([
     ...reached.seen.filter(({ vector }) => vector.size > 0),
@@ -90,7 +96,39 @@ export function hasSameRanges(tokens: Pick<Tokens, "openFeed" | "openHomeFeed">,
   return (mark ?? 0) === rangesMark(scope.ranges);
 }
 
-// A token of a bucket in a home says where the reader is in each shard (homes/changes/places.ts).
+/** 0 for a reader that lacks records. Else it says how long the prefix is, so that a writer need not name it. */
+function toldMark({ prefix, isPartial }: Scope): number {
+  return isPartial ? 0 : 1 + prefix.length;
+}
+
+/** What a token says about the records that its reader was told. */
+export interface Sight {
+  readonly scope: number;
+  readonly ranges: number;
+  /** The length of the prefix. -1 if the reader was not told all records, or if an earlier version made the token. */
+  readonly prefixChars: number;
+  readonly place: { readonly seen: readonly PartitionSeen[]; readonly isSure: boolean } | { readonly inShards: Reader };
+}
+
+/** Throws InputError `bad-feed` if the text is no token. */
+export function openSight(tokens: Pick<Tokens, "readFeed" | "openHomeFeed">, text: string): Sight {
+  if (isHomeToken(text)) {
+    const inShards = tokens.openHomeFeed(text.slice(OF_HOME.length));
+    const { told, ...marks } = marksIn(inShards);
+    return { ...marks, prefixChars: told - 1, place: { inShards } };
+  }
+  const { seen: all, isSure } = tokens.readFeed(text);
+  const fact = (i: number): number => all.find(({ partition }) => partition === FACTS + i)?.vector.seq(NOBODY) ?? 0;
+  const seen = all.filter(({ partition }) => partition < AHEAD);
+  return { scope: fact(0), ranges: fact(4), prefixChars: fact(5) - 1, place: { seen, isSure } };
+}
+
+/** Was the token's reader told all records of a prefix under which this key lies? */
+export function isUnder({ scope, prefixChars }: Sight, { bucket, key }: RowKey): boolean {
+  return prefixChars >= 0 && scope === scopeMark({ bucket, prefix: key.slice(0, prefixChars) });
+}
+
+// A token of a bucket in a home says where the reader is in each shard (home-places.ts).
 
 /** Base64url doesn't use this character. */
 const OF_HOME = "~";
@@ -105,7 +143,7 @@ export function isHomeToken(text: string): boolean {
 export function homeToken(tokens: Pick<Tokens, "homeFeed">, scope: Scope, places: Uint8Array): string | null {
   const marks = new Writer().uint(scopeMark(scope) + (scope.ranges ? HAS_RANGES : 0));
   if (scope.ranges) marks.uint(rangesMark(scope.ranges));
-  const token = tokens.homeFeed(marks.raw(places).finish(), OF_HOME.length);
+  const token = tokens.homeFeed(marks.uint(toldMark(scope)).raw(places).finish(), OF_HOME.length);
   return token === null ? null : OF_HOME + token;
 }
 
@@ -116,9 +154,10 @@ export function openHomeToken(tokens: Pick<Tokens, "openHomeFeed">, scope: Scope
   return input;
 }
 
-function marksIn(input: Reader): { readonly scope: number; readonly ranges: number } {
+function marksIn(input: Reader): { readonly scope: number; readonly ranges: number; readonly told: number } {
   const first = input.uint();
-  return first < HAS_RANGES ? { scope: first, ranges: 0 } : { scope: first - HAS_RANGES, ranges: input.uint() };
+  const ranges = first < HAS_RANGES ? 0 : input.uint();
+  return { scope: first % HAS_RANGES, ranges, told: input.uint() };
 }
 
 function mustBeOf(scope: Scope, mark: number): void {

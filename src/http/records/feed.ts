@@ -1,3 +1,4 @@
+import { isMarkKey } from "../../kernel/mark-keys.ts";
 import type { ChangedKeys, Reached, ReadResult } from "../../replication/api.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
 import type { Timer } from "../../world/world.ts";
@@ -10,9 +11,12 @@ import { covers, scanning } from "../call/key-ranges.ts";
 import type { Form } from "./feed-forms.ts";
 import { type FeedPlace, policyMark, type Scope } from "./feed-token.ts";
 import { whyGone } from "./gone.ts";
+import { namesIn } from "./marks.ts";
 import { recordLine } from "./records.ts";
 
 const PAGE = { limit: 200, maxBytes: 2 ** 20 };
+/** More than a device has: one mark for each shard that its bucket has lived in. */
+const MARKS = { limit: 1_000, maxBytes: 2 ** 20 };
 /** If a reader comes from a node that had more changes, this node waits so long for them. Nodes that can reach each other need
  *  less. More: behind a network partition readers wait longer for news; less: more readers get an earlier value for a moment. */
 const ARRIVAL_MS = 500;
@@ -63,17 +67,19 @@ export class Feed {
     this.#api = api;
     this.#o = options;
     this.#page = { ...PAGE, maxBytes: Math.min(PAGE.maxBytes, pieceBytes) };
+    const { marks } = scope;
     const wants = ({ bucket, key }: RowKey): boolean =>
-      bucket === scope.bucket && key.startsWith(scope.prefix) && covers(scope.ranges, key);
+      bucket === scope.bucket &&
+      (marks && isMarkKey(key) ? key.startsWith(marks) : key.startsWith(scope.prefix) && covers(scope.ranges, key));
     const from = typeof options.from === "string" ? null : options.from;
-    this.#changes = api.replica.changes(wants, from?.reached.seen ?? null, from?.reached);
+    this.#changes = api.replica.changes(wants, from?.reached.seen ?? null, from?.reached, Boolean(marks));
     const stop = api.replica.subscribe((event) => {
       if (event.kind !== "committed") return;
       // While the clock was wrong, this reader may have been told that the record still exists.
       if (event.isKnown && !this.#changes.wasClockSet()) return;
       this.#changes.noteCommit(event.key);
       if (this.#changes.isWaiting) this.#rouse();
-    });
+    }, Boolean(marks));
     this.#policies = from ? from.policies : this.#policiesNow;
     this.#stops = [stop, api.plane.onChange(() => this.#follow())];
     this.#pieces = this.#tell();
@@ -147,8 +153,20 @@ export class Feed {
       if (texts.some((text) => text !== "")) yield { text: texts.join("") };
       after = next;
     }
+    yield* this.#marks();
     // If records changed meanwhile, the pages don't show one moment: then the token comes after those changes.
     if (!this.#hasNews) yield { text: "", after: this.#place() };
+  }
+
+  async *#marks(): AsyncGenerator<Piece, void> {
+    const { bucket, marks: prefix } = this.#o.scope;
+    if (!prefix) return;
+    const { rows } = await this.#api.replica.scan({ bucket, prefix, ...MARKS }, true);
+    if (rows.length > 0) yield { text: rows.map((read) => this.#mark(read)).join("") };
+  }
+
+  #mark({ row }: ReadResult): string {
+    return row.cells.size === 0 ? "" : this.#o.form.event("mark", toJson({ values: namesIn(row) }), null);
   }
 
   #record(key: RowKey, facts: Facts | null): string {
@@ -209,6 +227,10 @@ export class Feed {
         text = "";
       }
       const read = await this.#api.replica.read(key);
+      if (isMarkKey(key.key)) {
+        text += this.#mark(read);
+        continue;
+      }
       const facts = this.#api.factsOf(key, read);
       text += facts ? this.#record(key, facts) : await this.#gone(key, read);
     }

@@ -10,6 +10,7 @@ import type { Facts } from "../call/facts.ts";
 import { reasonOf } from "../call/reason.ts";
 import { durableAtOnce } from "./durable.ts";
 import { type Awaited, writeLevel } from "./levels.ts";
+import { claimIn, meetClaim } from "./seen.ts";
 import { sessionOf } from "./session.ts";
 import { lifeFrom } from "./ttl.ts";
 
@@ -28,6 +29,8 @@ export interface WriteTerms {
   /** What the session had seen before this write. */
   readonly before: readonly PartitionSeen[];
   readonly awaited: Awaited;
+  /** The header `Starling-Seen`. Until `withClaimMet` has read it, the writer counts as having seen nothing. */
+  readonly claim?: string;
 }
 
 /** Reads the headers and parameters of a write. The write doesn't wait for what its session has seen, because behind a network
@@ -38,12 +41,33 @@ export function writeTerms(api: Api, call: Call, key: RowKey, query: Query): Wri
   const context = headers.get("starling-context");
   const guard = guardOf(api, key, headers.get("if-match"), headers.get("if-none-match"));
   const reason = reasonOf(headers.get("starling-reason"));
-  const seen: WriteTerms["seen"] = context === null ? "blind" : api.tokens.openContext(key, context);
+  const claim = headers.get("starling-seen");
+  const seen: WriteTerms["seen"] =
+    claim !== null ? { dots: [] } : context === null ? "blind" : api.tokens.openContext(key, context);
   const ttl = query.get("ttl");
   const life = ttl === undefined ? null : lifeFrom(api, ttl);
   const terms = { author: call.caller.name, requestId: call.id, seen, awaited, before: sessionOf(api, call) };
-  if (!life && reason === undefined && !guard) return terms;
-  return { ...life, ...(reason !== undefined && { reason }), ...(guard && { guard }), ...terms };
+  if (!life && reason === undefined && !guard && claim === null) return terms;
+  const more = { ...(reason !== undefined && { reason }), ...(guard && { guard }), ...(claim !== null && { claim }) };
+  return { ...life, ...more, ...terms };
+}
+
+/** The terms of a writer that follows changes, once this node has what it saw. */
+export async function withClaimMet(api: Api, call: Call, key: RowKey, all: WriteTerms): Promise<WriteTerms> {
+  const { claim, ...terms } = all;
+  if (claim === undefined) return all;
+  const target = { ...key, context: call.headers.get("starling-context") ?? undefined };
+  const [seen = terms.seen] = (await meetClaim(api, call.caller, claimIn(claim), [target])).seen;
+  return { ...terms, seen };
+}
+
+/** Refuses `Starling-Seen` where it has no effect. If it were ignored, the write might replace what its writer never saw. */
+export function refuseClaim({ headers }: Call): void {
+  if (headers.has("starling-seen"))
+    throw new InputError(
+      "seen-not-offered",
+      "this call takes no Starling-Seen: writes of a key and operations do, and a batch names the token in `seen`",
+    );
 }
 
 /** Refuses a request with an Idempotency-Key. Its sender relies on the key: if the key were ignored, an increment might count

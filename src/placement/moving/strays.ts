@@ -43,7 +43,7 @@ export class Strays {
       const first = owners.all.find(({ id }) => id === self || isAlive(id as NodeId));
       if (this.#isStopped || first?.id !== self || !readiness.check(true).ready) continue;
       const buckets = await here.replica
-        .buckets()
+        .buckets(true)
         .catch((error: unknown) => (isPassing(error) ? [] : Promise.reject(error)));
       for (const { bucket } of buckets)
         try {

@@ -1,4 +1,5 @@
 import { compareText } from "../../kernel/bytes.ts";
+import { isMarkKey } from "../../kernel/mark-keys.ts";
 import type { Store } from "../../storage/store.ts";
 import { isBeside } from "../rows/beside.ts";
 import type { WorkingRow } from "../writing/batch.ts";
@@ -14,6 +15,8 @@ interface Parts {
 export class BucketCounts {
   readonly #parts: Parts;
   #counts: Map<string, number> | null = null;
+  /** How many of a bucket's rows are marks of devices. */
+  #marks = new Map<string, number>();
   #counting: Promise<void> | null = null;
 
   constructor(parts: Parts) {
@@ -21,7 +24,7 @@ export class BucketCounts {
   }
 
   /** Returns the buckets that have records, sorted by name. */
-  async all(): Promise<{ bucket: string; rows: number }[]> {
+  async all(withMarks = false): Promise<{ bucket: string; rows: number }[]> {
     while (!this.#counts) {
       this.#counting ??= this.#count().finally(() => {
         this.#counting = null;
@@ -29,13 +32,15 @@ export class BucketCounts {
       await this.#counting;
     }
     return [...this.#counts]
-      .map(([bucket, rows]) => ({ bucket, rows }))
+      .map(([bucket, rows]) => ({ bucket, rows: rows - (withMarks ? 0 : (this.#marks.get(bucket) ?? 0)) }))
+      .filter(({ rows }) => rows > 0)
       .sort((a, b) => compareText(a.bucket, b.bucket));
   }
 
   #count(): Promise<void> {
     return this.#parts.alone(async () => {
       const found = await this.#parts.store.buckets();
+      this.#marks = new Map(found.flatMap(({ bucket, marks }) => (marks ? [[bucket, marks]] : [])));
       this.#counts = new Map(found.filter((one) => !isBeside(one)).map(({ bucket, rows }) => [bucket, rows]));
     });
   }
@@ -46,9 +51,8 @@ export class BucketCounts {
     for (const { place, beforeBytes, committedBytes } of rows) {
       const change = Number(committedBytes > 0) - Number(beforeBytes > 0);
       if (change === 0) continue;
-      const count = (this.#counts.get(place.bucket) ?? 0) + change;
-      if (count > 0) this.#counts.set(place.bucket, count);
-      else this.#counts.delete(place.bucket);
+      addTo(this.#counts, place.bucket, change);
+      if (isMarkKey(place.key)) addTo(this.#marks, place.bucket, change);
     }
   }
 
@@ -56,4 +60,10 @@ export class BucketCounts {
   forget(): void {
     this.#counts = null;
   }
+}
+
+function addTo(counts: Map<string, number>, bucket: string, change: number): void {
+  const count = (counts.get(bucket) ?? 0) + change;
+  if (count > 0) counts.set(bucket, count);
+  else counts.delete(bucket);
 }

@@ -16,6 +16,7 @@ import type { Deletion, Page, ReadResult } from "../terms/records.ts";
 import { Unavailable } from "../terms/unavailable.ts";
 import type { BatchContext } from "../writing/batch.ts";
 import type { Pipeline } from "../writing/pipeline.ts";
+import { scanWithoutMarks } from "./without-marks.ts";
 
 export interface ReadingOptions extends BatchContext {
   readonly world: World;
@@ -159,12 +160,14 @@ export class Reading {
     });
   }
 
-  async scan(range: KeyRange): Promise<Page> {
+  async scan(range: KeyRange, withMarks = false): Promise<Page> {
+    const { store } = this.#o;
     this.#o.owners.mustServe(range.bucket);
     const from = range.after === undefined ? undefined : { bucket: range.bucket, key: range.after };
-    return this.#page(range, from, keyOf, (after, bounds) =>
-      this.#o.store.scanKeys({ ...range, ...bounds, ...(after && { after: after.key }) }),
-    );
+    return this.#page(range, from, keyOf, (after, bounds) => {
+      const rest = { ...range, ...bounds, ...(after && { after: after.key }) };
+      return withMarks ? store.scanKeys(rest) : scanWithoutMarks(store, rest);
+    });
   }
 
   conflicts(range: OpeningRange): Promise<Page<OpeningPlace>> {

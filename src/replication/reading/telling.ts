@@ -3,6 +3,7 @@ import { firstEndOf, type Row } from "../../../crdt/index.ts";
 import { LruMap } from "../../kernel/bounded-map.ts";
 import type { NodeId } from "../../kernel/ids.ts";
 import { nodeOfActor } from "../../kernel/ids.ts";
+import { isMarkKey } from "../../kernel/mark-keys.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { World } from "../../world/world.ts";
 import type { Lives } from "../ends/lives.ts";
@@ -47,6 +48,8 @@ export class Telling {
   readonly #node: NodeId;
   readonly #lives: () => Lives;
   readonly #listeners = new Set<(event: ReplicaEvent) => void>();
+  /** The listeners that also hear of the marks of devices. */
+  readonly #ofMarks = new Set<(event: ReplicaEvent) => void>();
   readonly #clock: Pick<World["clock"], "monotonicMs">;
   readonly #over = new LruMap<string, true>(OVER_MAX);
   /** The time that reads go by, minus the monotonic time, as of the last look. */
@@ -58,13 +61,18 @@ export class Telling {
     this.#clock = clock;
   }
 
-  subscribe(listener: (event: ReplicaEvent) => void): () => void {
+  subscribe(listener: (event: ReplicaEvent) => void, withMarks = false): () => void {
     this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
+    if (withMarks) this.#ofMarks.add(listener);
+    return () => {
+      this.#listeners.delete(listener);
+      this.#ofMarks.delete(listener);
+    };
   }
 
   emit(event: ReplicaEvent): void {
-    for (const listener of this.#listeners) listener(event);
+    const isMark = event.kind === "committed" && isMarkKey(event.key.key);
+    for (const listener of isMark ? this.#ofMarks : this.#listeners) listener(event);
   }
 
   committed({ log, rows, conflicts, edits }: Published): void {

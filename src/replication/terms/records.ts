@@ -17,8 +17,13 @@ import type { RowKey } from "../../storage/store.ts";
 export interface WriteRequest extends RowKey {
   readonly ops: readonly (Op | BackOp)[];
   /** What the writer had seen, and so what this write replaces. "blind": what this node shows. Dots: exactly those that the client saw.
-   *  A vector: all values of the row that it covers (for rows with more dots than a context can list). */
-  readonly seen: "blind" | { readonly dots: readonly Dot[] } | { readonly vector: VersionVector };
+   *  A vector: all values of the row that it covers (for rows with more dots than a context can list, and for readers of changes).
+   *  Both: what either names. */
+  readonly seen:
+    | "blind"
+    | { readonly dots: readonly Dot[] }
+    | { readonly vector: VersionVector }
+    | { readonly dots: readonly Dot[]; readonly vector: VersionVector };
   readonly author: string;
   readonly reason?: string;
   readonly requestId?: string;
@@ -70,6 +75,8 @@ export interface WriteResult {
   /** The dots that the entry took (a pure removal takes one, too). If the request had counted before, the dots of all its copies, those
    *  of the first copy last. Empty if nothing changed. */
   readonly dots: readonly Dot[];
+  /** The dots that the write removed. Of a request that had counted before, a long list isn't known any more: it is empty then. */
+  readonly removed?: readonly Dot[];
   /** True if the request had counted before, so that nothing was written now. */
   readonly isRepeated: boolean;
   readonly stamp: Stamp | null;

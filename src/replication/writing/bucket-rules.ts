@@ -1,6 +1,7 @@
 import type { BackOp, Content, Op } from "../../../crdt/index.ts";
 import { slotTypeOf, slotTypeOfOp } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
+import { isMarkKey } from "../../kernel/mark-keys.ts";
 import { isHoldType } from "../holds/hold.ts";
 import type { BucketRule } from "../terms/bucket-rules.ts";
 import type { WriteRequest } from "../terms/records.ts";
@@ -13,7 +14,8 @@ const BRINGS: ReadonlySet<string> = new Set(["assign", "increment", "bound", "en
 export function checkBucketRule(request: WriteRequest, rule: BucketRule, usedBytes: number): void {
   const { bucket, ops, settles, endsHolds } = request;
   const bringing = ops.filter((op) => "back" in op || ("slot" in op && BRINGS.has(op.slot.op)));
-  if (bringing.length === 0) return;
+  // The items that come with a mark decide.
+  if (bringing.length === 0 || isMarkKey(request.key)) return;
   if (rule.isDropping)
     throw new InputError(
       "bucket-dropping",

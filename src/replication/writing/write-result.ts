@@ -19,6 +19,7 @@ export function resultOf({ place, entry, row, digest, vector }: Accepted, lives:
     digest: shown.row === row ? digest : undefined,
     partition: place.partition,
     dots,
+    removed: written?.removes ?? repeated?.copies.flatMap(({ removed }) => removed) ?? [],
     isRepeated: repeated !== null,
     stamp: written?.stamp ?? null,
     vector,

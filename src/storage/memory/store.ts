@@ -1,6 +1,7 @@
 import { assert, type InternalError } from "../../kernel/assert.ts";
 import { copyBytes } from "../../kernel/bytes.ts";
 import type { ActorId } from "../../kernel/ids.ts";
+import { isMarkKey } from "../../kernel/mark-keys.ts";
 import { checkCommit, type HighWater, nameOfKey } from "../check-commit.ts";
 import { compareRowKeys, compareSlots, compareUtf8 } from "../key-order.ts";
 import type {
@@ -245,11 +246,16 @@ export class MemoryStore implements Store {
     return this.#bySlot.list().slice(start, end);
   }
 
-  async buckets(): Promise<{ bucket: string; rows: number }[]> {
+  async buckets(): ReturnType<Store["buckets"]> {
     this.#throwIfClosed();
-    const rows = new Map<string, number>();
-    for (const { bucket } of this.#byKey.list()) rows.set(bucket, (rows.get(bucket) ?? 0) + 1);
-    return [...rows].map(([bucket, count]) => ({ bucket, rows: count }));
+    const all = new Map<string, { bucket: string; rows: number; marks?: number }>();
+    for (const { bucket, key } of this.#byKey.list()) {
+      const counts = all.get(bucket) ?? { bucket, rows: 0 };
+      all.set(bucket, counts);
+      counts.rows += 1;
+      if (isMarkKey(key)) counts.marks = (counts.marks ?? 0) + 1;
+    }
+    return [...all.values()];
   }
 
   async scanConflicts({ bucket, after, limit, maxBytes }: ConflictRange): Promise<RowRead[]> {

@@ -15,10 +15,10 @@ import {
   openHomeToken,
   type Scope,
 } from "../../records/feed-token.ts";
+import { formsOf, type Resumed, readPlaces, type Told, tellerMark } from "../../records/home-places.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Subject } from "../way.ts";
 import { MergedFeed } from "./merged-feed.ts";
-import { formsOf, type Resumed, readPlaces, type Told, tellerMark } from "./places.ts";
 import { type ShardFeed, ShardFeeds } from "./shard-feeds.ts";
 
 /** Shards that the readers of one node follow together. Each may take a channel, and a link must have some left for other calls. */
@@ -111,7 +111,7 @@ export const CHANGES: Subject = {
     const changes = new HomeChanges(calls);
     return {
       "get /v1/changes": (_, { call }, state) => {
-        const asked = changesAsked(call);
+        const asked = changesAsked(calls.api, call);
         const home = homeOf(state, asked.scope.bucket);
         return home && changes.answer(call, asked, home);
       },

@@ -6,7 +6,7 @@ import { problemOf } from "../../call/problem.ts";
 import type { Texts } from "../../records/changes.ts";
 import { ANEW, type Form } from "../../records/feed-forms.ts";
 import type { Scope } from "../../records/feed-token.ts";
-import { type Resumed, type Told, tellerMark } from "./places.ts";
+import { type Resumed, type Told, tellerMark } from "../../records/home-places.ts";
 import type { ShardFeed, ShardPiece } from "./shard-feeds.ts";
 
 /** While one shard is in the middle of a group, the others wait this long at most. More: a shard whose records never rest delays the
@@ -138,7 +138,7 @@ export class MergedFeed implements Texts {
     // Without a text, a holder only says where it has begun: the stream may know that already.
     if (before && (text !== "" || !part.told)) part.told = { place: before, teller: part.told?.teller ?? teller };
     // Records that were read by a clock that was set must not come before a token that says so.
-    if (before && text !== "") this.#text += this.#token();
+    if (before && text !== "" && !this.#o.scope.marks) this.#text += this.#token();
     this.#text += text;
     part.hasSent ||= text !== "";
     if (after) {

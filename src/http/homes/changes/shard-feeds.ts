@@ -10,8 +10,16 @@ import { mustBeReadable } from "../../api/readable.ts";
 import { rangesSchema } from "../../call/key-ranges.ts";
 import { Feed, type FeedOptions, isEmpty, type Piece } from "../../records/feed.ts";
 import { EVENTS, LINES } from "../../records/feed-forms.ts";
+import {
+  fromFull,
+  fromShort,
+  placeSchema,
+  type ShardPlace,
+  type Start,
+  shardPlaceOf,
+  startSchema,
+} from "../../records/home-places.ts";
 import type { ShardCalls } from "../shard-calls.ts";
-import { fromFull, fromShort, placeSchema, type ShardPlace, type Start, shardPlaceOf, startSchema } from "./places.ts";
 
 const KIND = "changes";
 /** Feeds that a holder serves of one shard, for the readers of all nodes. Each commit is compared with each feed. */
@@ -24,6 +32,7 @@ const askedSchema = z.object({
     bucket: z.string(),
     prefix: z.string(),
     ranges: rangesSchema.optional(),
+    marks: z.string().optional(),
   }),
   isLines: z.boolean(),
   start: startSchema,

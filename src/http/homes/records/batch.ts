@@ -10,16 +10,9 @@ import type { ProblemError } from "../../call/problem.ts";
 import { checkBucket, checkKey } from "../../call/target.ts";
 import { joinSeen } from "../../call/tokens.ts";
 import { mustBeTogether } from "../../records/apart.ts";
-import {
-  answerBatch,
-  type Batch,
-  batchHeaders,
-  batchResponse,
-  problemResult,
-  readBatch,
-  runBatch,
-} from "../../records/batch.ts";
+import { type Batch, batchHeaders, batchResponse, problemResult, readBatch, runBatch } from "../../records/batch.ts";
 import { notMetAt, spreadOf } from "../../records/durable.ts";
+import { answerAny, checkSeenBatch } from "../../records/seen-batch.ts";
 import { sessionOf } from "../../records/session.ts";
 import { type Addressed, type Answer, callWith } from "../carried.ts";
 import { sendWhole } from "../keys.ts";
@@ -75,8 +68,9 @@ export async function batchInHomes(calls: ShardCalls, asked: Addressed): Promise
   const { api } = calls;
   const { call } = asked;
   const batch = await readBatch(api, call);
+  if (batch.terms) checkSeenBatch(batch, batch.terms);
   const parts = cut(calls, call, batch, [...batch.items.keys()]);
-  if (parts.every(({ shard }) => shard === EVERYWHERE)) return answerBatch(api, call, batch);
+  if (parts.every(({ shard }) => shard === EVERYWHERE)) return answerAny(api, call, batch);
   for (const { shard } of parts) calls.mustBeAllowed(shard, call);
   if (flagOf(batch.query, "atomic")) return sendAtomic(calls, asked, batch);
   const before = sessionOf(api, call);
@@ -119,13 +113,17 @@ function isSound({ config }: Api, { caller }: Call, { action, bucket, key }: Bat
   }
 }
 
-function sendAtomic(calls: ShardCalls, asked: Addressed, { items }: Batch): Promise<Answer> {
+function sendAtomic(calls: ShardCalls, asked: Addressed, { items, terms }: Batch): Promise<Answer> {
   const keys = items.filter((item) => isSound(calls.api, asked.call, item));
   const find = (): Shard => {
     mustBeTogether(calls.api, "the keys of an atomic batch", keys);
     return calls.placement.shardOf(present(keys[0], "an item is in a home"));
   };
-  return sendWhole(calls, { ...asked, call: callWith(asked.call, { body: JSON.stringify({ items }) }) }, find);
+  return sendWhole(
+    calls,
+    { ...asked, call: callWith(asked.call, { body: JSON.stringify({ ...terms, items }) }) },
+    find,
+  );
 }
 
 /** @param mayCutAgain true if items whose bucket has just moved may go to their new shards */

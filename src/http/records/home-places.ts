@@ -1,10 +1,10 @@
 import { z } from "@hono/zod-openapi";
-import { equalBytes, Reader, utf8, Writer } from "../../../kernel/bytes.ts";
-import { fnv1a, type Sha256 } from "../../../kernel/hashing.ts";
-import { bytes, count } from "../../../peer/frames.ts";
-import { dotsIn, type PartitionSeen } from "../../../replication/api.ts";
-import { readSeen, writeSeen } from "../../call/seen-bytes.ts";
-import type { FeedPlace } from "../../records/feed-token.ts";
+import { equalBytes, Reader, utf8, Writer } from "../../kernel/bytes.ts";
+import { fnv1a, type Sha256 } from "../../kernel/hashing.ts";
+import { bytes, count } from "../../peer/frames.ts";
+import { dotsIn, type PartitionSeen } from "../../replication/api.ts";
+import { readSeen, writeSeen } from "../call/seen-bytes.ts";
+import type { FeedPlace } from "./feed-token.ts";
 
 // Pure: where a reader of changes is in each shard, and how one token holds all these places.
 //

@@ -1,0 +1,55 @@
+import type { Row } from "../../../crdt/index.ts";
+import { decodeElement, encodeElement, hashKey } from "../../../crdt/index.ts";
+import { needsLevel } from "../../control/state.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { toBase64Url } from "../../kernel/bytes.ts";
+import { markKey, marksOfDevice } from "../../kernel/mark-keys.ts";
+import type { WriteRequest } from "../../replication/api.ts";
+import type { Api } from "../api/api.ts";
+import { DEVICE } from "../api/schemas.ts";
+import type { Call } from "../call/call.ts";
+import { elementFrom } from "../call/values.ts";
+import { SEEN_LEVEL } from "./seen.ts";
+
+// The mark of a device names its last batch. It is written with that batch and told with its changes, so it says what counted long after
+// nodes have forgotten the batch's Idempotency-Key. It is a set: names that two nodes wrote at once stand together, without a conflict.
+
+/** A device that was silent for longer has lost its mark. More: marks of devices that are gone stay longer. */
+const LIFE_MS = 400 * 86_400_000;
+const HASH_BYTES = 16;
+
+/** The first part of the keys of a device's marks. Each caller has devices of its own. */
+export function marksOf({ world, config, plane }: Api, { caller }: Call, device: string): string {
+  if (!DEVICE.test(device)) throw new InputError("bad-device", "a device's id is 1 to 64 of A-Z a-z 0-9 _ -");
+  needsLevel(plane.state, SEEN_LEVEL, "the marks of devices");
+  return marksOfDevice(
+    toBase64Url(hashKey(world.sha256, config.cluster.salt, device, caller.name).slice(0, HASH_BYTES)),
+  );
+}
+
+/** The mark has this name already, so its batch has counted. */
+export class HasCounted extends InputError {
+  constructor() {
+    super("has-counted", "this batch has counted before");
+  }
+}
+
+/** The write of a mark. It throws HasCounted where only the mark remembers the batch. */
+export function markRequest(api: Api, call: Call, bucket: string, marks: string, name: string): WriteRequest {
+  return {
+    ...{ bucket, key: markKey(marks, api.shard.index) },
+    ...{ seen: "blind", author: call.caller.name, requestId: call.id, life: { ttlMs: LIFE_MS } },
+    ops: [
+      { path: [], slot: { op: "clear" } },
+      { path: [], slot: { op: "add", elements: [encodeElement(elementFrom(name))] } },
+    ],
+    guard: (row) => {
+      if (namesIn(row).includes(name)) throw new HasCounted();
+    },
+  };
+}
+
+export function namesIn({ cells }: Row): string[] {
+  const all = [...cells.values()].flatMap(({ content }) => (content.kind === "element" ? [content.element] : []));
+  return [...new Set(all.map((element) => String(decodeElement(element))))];
+}

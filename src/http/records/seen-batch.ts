@@ -1,0 +1,126 @@
+import { InputError, present } from "../../kernel/assert.ts";
+import type { PartitionSeen, WriteRequest, WriteResult } from "../../replication/api.ts";
+import { RefusedItem } from "../../replication/api.ts";
+import { type Api, addSession, baseHeaders, type HeaderMap } from "../api/api.ts";
+import { mustBeReadable } from "../api/readable.ts";
+import type { SeenTerms } from "../api/schemas.ts";
+import { type Call, flagOf } from "../call/call.ts";
+import type { View } from "../call/json.ts";
+import { reasonOf } from "../call/reason.ts";
+import { JSON_TYPE } from "../call/values.ts";
+import { wroteOf } from "../call/wrote.ts";
+import {
+  answerBatch,
+  awaitedBy,
+  type Batch,
+  batchResponse,
+  readBatch,
+  refusedWhole,
+  tryRequest,
+  untilDurable,
+} from "./batch.ts";
+import { durableText, notMet } from "./durable.ts";
+import { HasCounted, markRequest, marksOf } from "./marks.ts";
+import { meetClaim, ownDots, type Seen, vectorOf, withoutUndone } from "./seen.ts";
+import { sessionOf } from "./session.ts";
+
+// `POST /v1/batch?atomic` with `seen`: the edits of a device, which follows changes. So the answer shows no values.
+
+export async function batch(api: Api, call: Call): Promise<Response> {
+  return answerAny(api, call, await readBatch(api, call));
+}
+
+export function answerAny(api: Api, call: Call, asked: Batch): Promise<Response> {
+  return asked.terms ? answerSeenBatch(api, call, asked, asked.terms) : answerBatch(api, call, asked);
+}
+
+/** Throws InputError unless these are writes of one bucket that count together, one for each key. */
+export function checkSeenBatch({ query, items }: Batch, { seen }: SeenTerms): void {
+  const refusal = (rule: string): InputError => new InputError("bad-item", `a batch with seen, mark or late ${rule}`);
+  if (seen === undefined) throw refusal('names a token of changes in seen, or "" if its writer saw nothing');
+  if (!flagOf(query, "atomic")) throw refusal("needs ?atomic");
+  if (new Set(items.map(({ bucket }) => bucket)).size !== 1) throw refusal("writes to one bucket");
+  if (items.some(({ action }) => action === "get")) throw refusal("has no gets");
+  // The second item would not have seen the first one.
+  if (new Set(items.map(({ key }) => key)).size < items.length)
+    throw refusal("has each key once: put the operations of one record into one item");
+}
+
+async function answerSeenBatch(api: Api, call: Call, asked: Batch, terms: SeenTerms): Promise<Response> {
+  checkSeenBatch(asked, terms);
+  const { query, items } = asked;
+  const awaited = awaitedBy(api, query, items);
+  const before = sessionOf(api, call);
+  const blind = requestsOf(api, call, asked);
+  const { bucket } = present(items[0], "the batch has an item");
+  const marks = terms.mark && marksOf(api, call, terms.mark.device);
+  const mark = marks && terms.mark ? markRequest(api, call, bucket, marks, terms.mark.value) : null;
+  const after = terms.mark?.after === undefined ? [] : api.tokens.openReceipt(terms.mark.after).wrote;
+  // A node with old data would not find the mark of a batch that has counted.
+  await mustBeReadable(api);
+  const claim = { token: terms.seen ?? "", isLate: terms.late ?? false, after };
+  const met = await meetClaim(api, call.caller, claim, items, (at, error) => refusedWhole(items, at, error));
+  const seenAt = (at: number): Seen => present(met.seen[at], "each item has one");
+  const requests = blind.map((request, at) => ({ ...request, ops: withoutUndone(request.ops), seen: seenAt(at) }));
+  const { results, last } = await write(api, call, asked, { requests, mark, marks: marks ?? "" });
+  const waits = await untilDurable(api, awaited, items, results);
+  const views = results.map((result, at): View => {
+    const own = result.dots.length === 0 ? [] : ownDots(result, seenAt(at));
+    const context = own.length === 0 ? null : api.tokens.contextOfDots(present(items[at], "it has a result"), own);
+    return { status: 204, context: context ?? undefined, durable: durableText(api, [wroteOf(result)]) };
+  });
+  const headers: HeaderMap = { ...baseHeaders(api, call), "content-type": JSON_TYPE };
+  addSession(api, headers, before, results);
+  const [late] = waits.filter(({ isMet }) => !isMet).map(({ level, wrote }) => notMet(api, level, wrote));
+  const more = { after: (last && api.tokens.receipt([last], 0)) ?? undefined, late: met.isLate || undefined };
+  return batchResponse(call, headers, views, late, more);
+}
+
+function requestsOf(api: Api, call: Call, { items }: Batch): WriteRequest[] {
+  const reason = reasonOf(call.headers.get("starling-reason"));
+  return items.map((item, at) => {
+    const { context: _, ...bare } = { context: undefined, ...item };
+    const request = present(tryRequest(api, call, bare, reason), "the batch has no gets");
+    if (request instanceof Error) throw refusedWhole(items, at, request);
+    return request;
+  });
+}
+
+interface Writes {
+  readonly requests: readonly WriteRequest[];
+  readonly mark: WriteRequest | null;
+  /** The first part of the mark's key. */
+  readonly marks: string;
+}
+
+interface Written {
+  /** One for each item. */
+  readonly results: readonly WriteResult[];
+  /** The write of the mark. A node that has it has the whole batch. */
+  readonly last: PartitionSeen | null;
+}
+
+async function write(api: Api, call: Call, { items }: Batch, { requests, mark, marks }: Writes): Promise<Written> {
+  // The mark comes first: a batch that has counted must not be told that one of its items is refused.
+  const all = mark ? [mark, ...requests] : requests;
+  // A repetition is the same request, also if a move has brought it to another shard.
+  const names = api.idempotency.marksOf(call, call.caller.name, mark ? [{ ...mark, key: marks }, ...requests] : all);
+  const named = names ? all.map((one, at) => ({ ...one, mark: present(names[at], "each has one") })) : all;
+  const outcomes = await api.replica.writeAll(named, true);
+  const [first] = outcomes;
+  if (first instanceof RefusedItem) {
+    if (mark && first.refusal instanceof HasCounted) return asCounted(api, mark, requests.length);
+    throw mark && first.at === 0 ? first.refusal : refusedWhole(items, first.at - (mark ? 1 : 0), first.refusal);
+  }
+  if (first instanceof Error) throw first;
+  const results = outcomes.filter((one): one is WriteResult => !(one instanceof Error));
+  return mark && first ? { results: results.slice(1), last: wroteOf(first) } : { results, last: null };
+}
+
+/** What the items wrote is no longer known, so each has a result without dots. It is as durable as the mark is. */
+async function asCounted(api: Api, mark: WriteRequest, items: number): Promise<Written> {
+  const { row, keyHash, digest, partition } = await api.replica.read(mark);
+  const vector = vectorOf([...row.cells.values()].map(({ dot }) => dot));
+  const result = { row, keyHash, digest, partition, vector, dots: [], isRepeated: true, stamp: null };
+  return { results: Array.from({ length: items }, () => result), last: { partition, vector } };
+}

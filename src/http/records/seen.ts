@@ -1,0 +1,175 @@
+import { type BackOp, type Dot, dotKey, type Op, VersionVector } from "../../../crdt/index.ts";
+import { needsLevel } from "../../control/state.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { PartitionSeen, WriteResult } from "../../replication/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { type Api, partitionOfKey } from "../api/api.ts";
+import { covers, rangesMark } from "../call/key-ranges.ts";
+import type { Principal } from "../call/principal.ts";
+import { ProblemError } from "../call/problem.ts";
+import { joinSeen } from "../call/tokens.ts";
+import { isUnder, openSight, type Sight, scopeFor } from "./feed-token.ts";
+import { fromFull, fromShort, readPlaces } from "./home-places.ts";
+
+// Writes of a client that follows changes. Its token says what it had been told, so one token is the context of all its records, also of
+// those that didn't exist. Where a node is in doubt, a value counts as unseen: it then stays beside the new one.
+
+/** From this feature level on, all members know the marks of devices, and their tokens say what a reader was told. */
+export const SEEN_LEVEL = 3;
+
+/** How long a write waits for what its writer saw. Nodes that can reach each other need less. */
+const ARRIVAL_MS = 1_000;
+
+/** What a writer says about the records that it knew. */
+export interface Claim {
+  /** A token of changes; "" if the writer was never told anything. */
+  readonly token: string;
+  /** The writer has waited long enough: the node takes the write with what it has. */
+  readonly isLate: boolean;
+  /** Earlier writes of the same writer, which must be here first. */
+  readonly after?: readonly PartitionSeen[];
+}
+
+export interface Target extends RowKey {
+  /** Names the writer's own values that the token doesn't cover yet. */
+  readonly context?: string | undefined;
+}
+
+export interface Seen {
+  readonly dots: readonly Dot[];
+  readonly vector: VersionVector;
+}
+
+export interface Met {
+  /** One for each target. */
+  readonly seen: readonly Seen[];
+  /** True if the node can't replace all that the writer saw. */
+  readonly isLate: boolean;
+}
+
+/** Finds out what the writer saw of records of one bucket, and waits until this node has it: a node can't replace what it lacks. Throws
+ *  504 `session-not-met`, or what `refusal` makes of an error that concerns one target. */
+export async function meetClaim(
+  api: Api,
+  caller: Principal,
+  { token, isLate, after = [] }: Claim,
+  targets: readonly Target[],
+  refusal: (at: number, error: InputError) => Error = (_, error) => error,
+): Promise<Met> {
+  needsLevel(api.plane.state, SEEN_LEVEL, "writes that name a token of changes");
+  const sight = token === "" ? null : openSight(api.tokens, token);
+  const told = sight ? await toldBy(api, sight) : { seen: [], doubt: null };
+  const vectors = new Map(told.seen.map(({ partition, vector }) => [partition, vector]));
+  const needed = [...after];
+  let isNarrowed = false;
+  const seen = targets.map((target, at): Seen => {
+    try {
+      const partition = partitionOfKey(api, target);
+      const wasTold = sight !== null && wasToldOf(caller, sight, target);
+      isNarrowed ||= sight !== null && !wasTold;
+      const one = withContext(api, target, (wasTold && vectors.get(partition)) || new VersionVector());
+      needed.push({ partition, vector: one.vector }, { partition, vector: vectorOf(one.dots) });
+      return one;
+    } catch (error) {
+      throw error instanceof InputError ? refusal(at, error) : error;
+    }
+  });
+  const lacking = await api.replica.waitFor(joinSeen(needed), isLate ? 0 : ARRIVAL_MS);
+  const isBehind = lacking.length > 0 || told.doubt === "here";
+  if (isBehind && !isLate) throw notHere();
+  return { seen, isLate: isBehind || isNarrowed || told.doubt !== null };
+}
+
+function notHere(): ProblemError {
+  return new ProblemError(
+    "session-not-met",
+    "this node lacks some of what the writer saw, so nothing was written: ask again, or ask another node. With `late` the node takes the write, and what it lacks stays beside it",
+  );
+}
+
+interface Told {
+  readonly seen: readonly PartitionSeen[];
+  /** The token stands for more. `here`: another node may know for what. `everywhere`: no node does. */
+  readonly doubt: "here" | "everywhere" | null;
+}
+
+/** Leaves out what a token only has from an earlier node (`ahead`): its reader may have been told the record without that since. */
+async function toldBy({ shard, replica, world }: Api, { place }: Sight): Promise<Told> {
+  const isInHome = shard.number !== 0;
+  if ("seen" in place && !isInHome) return { seen: place.seen, doubt: place.isSure ? null : "here" };
+  const inShards = isInHome && "inShards" in place ? readPlaces(place.inShards, shard.number - shard.index) : null;
+  const start = inShards?.[shard.index]?.start;
+  // The bucket has moved, and its values have other dots now.
+  if (typeof start !== "object") return { seen: [], doubt: "everywhere" };
+  if ("vectors" in start) return { seen: fromFull(start).reached.seen, doubt: null };
+  const seen = await replica.seenAtDots(start.dots);
+  return seen && fromShort(world.sha256, start, seen) ? { seen, doubt: null } : { seen: [], doubt: "here" };
+}
+
+const OTHER_SCOPE = "this token of changes is of another bucket or prefix, so its reader was never told this key";
+const BEGAN_NOW =
+  "this token of changes doesn't say that its reader was told all records: begin a stream without since, and send a token of that one";
+
+/** A token covers whole partitions, but its reader was told only of the keys under its prefix that its rules covered then. */
+function wasToldOf(caller: Principal, sight: Sight, target: RowKey): boolean {
+  if (!isUnder(sight, target)) throw new InputError("not-seen", sight.prefixChars < 0 ? BEGAN_NOW : OTHER_SCOPE);
+  if (sight.ranges === 0) return true;
+  const { ranges } = scopeFor(caller, target.bucket, target.key.slice(0, sight.prefixChars));
+  return sight.ranges === rangesMark(ranges) && covers(ranges, target.key);
+}
+
+/** A context from before a move names nothing here. Its writer can't read the record again, so it isn't refused. */
+function withContext({ tokens }: Api, target: Target, vector: VersionVector): Seen {
+  if (target.context === undefined || !tokens.isOfThisHome(target.context)) return { dots: [], vector };
+  const context = tokens.openContext(target, target.context);
+  if ("dots" in context) return { dots: context.dots, vector };
+  context.vector.join(vector);
+  return { dots: [], vector: context.vector };
+}
+
+export function vectorOf(dots: readonly Dot[]): VersionVector {
+  const vector = new VersionVector();
+  for (const { actor, seq } of dots) if (vector.seq(actor) < seq) vector.rise(actor, seq);
+  return vector;
+}
+
+/** The dots that a writer knows after its write, besides those of its token: its own values, or else its removal. A node keeps one sum
+ *  for all its clients, so a sum that has taken in what the writer never saw is not the writer's own. */
+export function ownDots({ row, dots, removed = [] }: WriteResult, seen: Seen): readonly Dot[] {
+  if (row.cells.size === 0) return dots;
+  const [written, known] = [new Set(dots.map(dotKey)), new Set(seen.dots.map(dotKey))];
+  const sawAll = removed.length > 0 && removed.every((dot) => known.has(dotKey(dot)) || seen.vector.covers(dot));
+  const own = [...row.cells].filter(([key, { content }]) => {
+    if (!written.has(key)) return known.has(key);
+    if (content.kind === "counter") return sawAll || content.base === 0;
+    if (content.kind === "share") return sawAll || content.name === null;
+    return sawAll || content.kind !== "past";
+  });
+  return own.map(([, { dot }]) => dot);
+}
+
+/** Leaves out increments that a later operation resets or removes. Each would first take in the sum of its node, and so the later
+ *  operation would also remove what others counted there unseen. */
+export function withoutUndone<T extends Op | BackOp>(ops: readonly T[]): readonly T[] {
+  const undone = new Set<string>();
+  const isKept = (op: T): boolean => {
+    const { path } = op;
+    const kind = "slot" in op ? op.slot.op : "removeAll" in op ? "removeAll" : "back";
+    if (kind === "removeAll" || kind === "reset") undone.add(JSON.stringify(path));
+    return (
+      kind !== "increment" ||
+      !Array.from({ length: path.length + 1 }, (_, depth) => JSON.stringify(path.slice(0, depth))).some((at) =>
+        undone.has(at),
+      )
+    );
+  };
+  return ops.toReversed().filter(isKept).reverse();
+}
+
+/** Reads the header `Starling-Seen`: a token or `none`, and perhaps `; late`. */
+export function claimIn(header: string): Claim {
+  const [, token, late] = /^([^\s;]+)\s*(;\s*late)?$/.exec(header) ?? [];
+  if (token === undefined)
+    throw new InputError("bad-feed", "Starling-Seen is a token of /v1/changes or `none`, perhaps followed by `; late`");
+  return { token: token === "none" ? "" : token, isLate: late !== undefined };
+}

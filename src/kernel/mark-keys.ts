@@ -1,0 +1,24 @@
+// A device's mark says which of its batches counted (http/records/marks.ts). It is a record of the bucket that the device edits, so it is
+// moved, encrypted and backed up with that bucket. No client can name its key, and lists, counts and listeners leave it out.
+
+export const MARK_KEYS = "\u{10FFFF}mark/";
+/** Sorts after each mark, and before each other key that follows them. */
+export const PAST_MARKS: string = `${MARK_KEYS}\u{10FFFF}`;
+
+export function isMarkKey(key: string): boolean {
+  return key.startsWith(MARK_KEYS);
+}
+
+/** The first part of the keys of one device's marks. */
+export function marksOfDevice(deviceHash: string): string {
+  return `${MARK_KEYS}${deviceHash}/`;
+}
+
+/** A transaction lies in one shard, so a device has a mark in each shard to which it has written. */
+export function markKey(ofDevice: string, shardIndex: number): string {
+  return `${ofDevice}${shardIndex}`;
+}
+
+export function shardIndexOfMark(key: string): number {
+  return Number(/\/(\d{1,5})$/.exec(key)?.[1] ?? 0);
+}
