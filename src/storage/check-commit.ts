@@ -1,4 +1,4 @@
-import { assert } from "../kernel/assert.ts";
+import { assert, InternalError } from "../kernel/assert.ts";
 import { isWellFormed } from "../kernel/bytes.ts";
 import type { Commit } from "./store.ts";
 
@@ -13,22 +13,24 @@ export interface HighWater {
 /** Checks a commit before anything is written. Throws InternalError if the caller has broken the contract of `commit`. Returns the
  *  highest numbers after this commit. */
 export function checkCommit(commit: Commit, before: HighWater): HighWater {
+  // No functions make the messages: they would be allocated for each row and each record.
   for (const row of commit.rows) {
     checkKey(row);
-    assert(isU32(row.slot), () => `slot ${row.slot} is not an unsigned 32-bit integer`);
+    assert(isU32(row.slot), "a row's slot is an unsigned 32-bit integer");
   }
   let lastPos = before.lastPos;
   for (const record of commit.log) {
-    assert(isCount(record.pos) && record.pos > lastPos, () => `log position ${record.pos} comes after ${lastPos}`);
+    if (!isCount(record.pos) || record.pos <= lastPos)
+      throw new InternalError(`log position ${record.pos} comes after ${lastPos}`);
     assert(isCount(record.first) && isCount(record.last), "a log record's seqs are safe integers");
-    assert(record.first <= record.last, () => `log record ${record.pos} ends before it begins`);
-    assert(isU32(record.slot) && isCount(record.partition), () => `log record ${record.pos} has an impossible place`);
-    assert(Number.isFinite(record.atMs), () => `log record ${record.pos} has no time`);
+    assert(record.first <= record.last, "a log record doesn't end before it begins");
+    assert(isU32(record.slot) && isCount(record.partition), "a log record has a possible place");
+    assert(Number.isFinite(record.atMs), "a log record has a time");
     assert(
       record.digestDelta.length === DELTA_BYTES && record.inventoryDelta.length === DELTA_BYTES,
-      () => `log record ${record.pos}: deltas are ${DELTA_BYTES} bytes`,
+      "a log record's deltas have 16 bytes",
     );
-    assert(Math.abs(record.recordDelta) <= 1, () => `log record ${record.pos} changes one record at most`);
+    assert(Math.abs(record.recordDelta) <= 1, "a log record changes one record at most");
     lastPos = record.pos;
   }
   for (const { partition, seq } of [...commit.vectors, ...commit.floors])
