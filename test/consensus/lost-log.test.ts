@@ -71,11 +71,14 @@ describe("a heartbeat that knows of more than our log has", () => {
     raft.propose([{ kind: "command", data: textBytes("x") }]);
     carryOut();
     // It has 3 entries now, and says so to whatever it is sent; what it once acknowledged stays as it was counted.
+    raft.step({ ...reply, index: 6, accepted: false, hint: { index: 3, term: 2 } });
     for (let i = 0; i < 5; i++) {
       for (const message of carryOut())
         if (message.type === "append")
           raft.step({ ...reply, index: message.prevIndex, accepted: false, hint: { index: 3, term: 2 } });
       raft.step({ ...reply, index: 5, accepted: false, hint: { index: 3, term: 2 } });
+      // The leader tries again only after a heartbeat, or the two would send each other messages as fast as they can.
+      expect(carryOut()).toEqual([]);
       raft.step({ ...head, type: "heartbeat-reply", term: 3, read: 0 });
       raft.tick();
     }

@@ -95,8 +95,9 @@ export class Progress {
   /** Notes that the member lacks entry `rejected`, and that its log can agree with the leader's only up to `hint`. Returns false
    *  for an outdated answer. */
   refused(rejected: number, hint: number): boolean {
+    // A member whose log went back or contradicts what it has acknowledged would refuse each next message at once, without end.
+    if (rejected <= this.match) return false;
     if (this.state === "replicate") {
-      if (rejected <= this.match) return false;
       this.next = this.match + 1;
       return true;
     }
