@@ -14,6 +14,8 @@ const THINK_MS = 1_200;
 const APART_MS = 500;
 
 interface Shown {
+  /** The name of the request that showed this. */
+  readonly use: string;
   readonly elements: readonly string[];
   readonly sentMs: number;
   /** The node whose copy it was. */
@@ -23,7 +25,7 @@ interface Shown {
 interface Cart {
   readonly key: string;
   /** Elements that were gone though somebody had used the cart right before, and when. */
-  readonly early: { readonly element: string; readonly text: string }[];
+  readonly early: { readonly element: string; readonly use: string; readonly text: string }[];
   /** What it showed when it was given half an hour, by the name of that request. */
   readonly promised: Map<string, readonly string[]>;
 }
@@ -63,11 +65,11 @@ export class Carts implements Customer {
       const wasBehind = this.#behind(cart, node);
       const added = await this.#add(cart, node, `${name}.${i}`, isLast ? LONG : `${BRIEF_S}s`);
       if (!isHome || added === null) continue;
-      const { elements, by }: Omit<Shown, "sentMs"> = added;
+      const { use, elements, by }: Omit<Shown, "sentMs"> = added;
       const isReady = ![...wasBehind, ...this.#behind(cart, node)].includes(by);
-      if (isLast && isReady) cart.promised.set(`${name}.${i}`, elements);
+      if (isLast && isReady) cart.promised.set(use, elements);
       if (last !== null && last.by === by && isReady) this.#compare(cart, last, elements);
-      last = isReady ? { elements, sentMs, by } : null;
+      last = isReady ? { use, elements, sentMs, by } : null;
     }
   }
 
@@ -82,7 +84,8 @@ export class Carts implements Customer {
     const { nowMs } = this.#asker.cluster.kernel;
     if (!this.#hasSoundClocks || nowMs - before.sentMs > 1_000 * BRIEF_S - APART_MS) return;
     const text = `${key} was used at ${Math.round(before.sentMs)} ms, and at ${Math.round(nowMs)} ms`;
-    for (const element of before.elements) if (!elements.includes(element)) early.push({ element, text });
+    for (const element of before.elements)
+      if (!elements.includes(element)) early.push({ element, use: before.use, text });
   }
 
   async #add({ key }: Cart, node: string, name: string, ttl: string): Promise<Omit<Shown, "sentMs"> | null> {
@@ -94,14 +97,19 @@ export class Carts implements Customer {
     };
     const answer = await this.#asker.once(node, ask);
     if (answer?.status !== 200) return null;
-    return { elements: JSON.parse(answer.text) as string[], by: answer.headers.get("starling-node") ?? node };
+    return {
+      use: name,
+      elements: JSON.parse(answer.text) as string[],
+      by: answer.headers.get("starling-node") ?? node,
+    };
   }
 
   async check(violations: Violations): Promise<void> {
     // Behind a cut that is longer than the logs reach back, others may have removed what was prolonged there.
     if (!this.#isLongHistory) return;
-    for (const { element, text } of this.#carts.flatMap(({ early }) => early))
-      if (!this.#asker.replicas.isLost(element))
+    // A use that no disk has any more has prolonged nothing.
+    for (const { element, use, text } of this.#carts.flatMap(({ early }) => early))
+      if (!this.#asker.replicas.isLost(element) && !this.#asker.replicas.isLost(use))
         violations.add("what was prolonged stays", `${text} lacked ${element}`);
     for (const { key, promised } of this.#carts) {
       const shown = await this.#asker.cluster.getJsonIfAny(pick(this.#asker.nodes, this.#asker.rng), recordPath(key));

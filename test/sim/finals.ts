@@ -24,12 +24,14 @@ export class Finals {
     this.#keys = keys;
   }
 
-  /** Of one moment: what has ended may be removed in between. Nodes that don't hold a shard must show the same as its holders. */
+  /** Of one moment: what has ended may be removed in between, and a node's regular work passes through its queue of writes. Nodes that
+   *  don't hold a shard must show the same as its holders. */
   async of(replica: SimReplica): Promise<FinalNode[]> {
     const names = this.#replicas.servingIn(replica.shard.home);
     for (let triesLeft = TRIES; ; triesLeft--) {
       const finals = await Promise.all(names.map((name) => this.#at(replica, name)));
-      if (triesLeft === 0 || new Set(finals.map(({ digest }) => digest)).size === 1) return finals;
+      const isAtRest = finals.every(({ digest, queuedWrites }) => digest === finals[0]?.digest && queuedWrites === 0);
+      if (triesLeft === 0 || isAtRest) return finals;
       await this.#cluster.kernel.sleep(1_000);
     }
   }

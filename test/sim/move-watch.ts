@@ -22,6 +22,8 @@ export class MoveWatch {
   readonly #violations: Violations;
   readonly #nowMs: () => number;
   #version = 0;
+  /** The version of the last switch. If Raft loses the end of a move with a voter's disk, the move is back in the phase after it. */
+  #switchedAt = 0;
   /** The writes that were lost before the move began, and before the bucket closed. */
   #lost = { atBegin: new Set<Written>(), atClosing: new Set<Written>() };
   /** How often each disk had gone back when the bucket closed. */
@@ -52,7 +54,7 @@ export class MoveWatch {
     if (move.since !== before?.since) this.#lost.atBegin = this.#lostNow();
     if (move.phaseSince !== before?.phaseSince) {
       if (move.phase === "closing") this.#noteClosing();
-      if (move.phase === "clearing") this.#switch(state, move);
+      if (move.phase === "clearing" && move.phaseSince !== this.#switchedAt) this.#switch(state, move);
     }
     this.onMove(move);
   }
@@ -67,7 +69,8 @@ export class MoveWatch {
     this.#setbacks = new Map(disks.map((disk) => [disk, disk.setbacks]));
   }
 
-  #switch(state: ControlState, { from, to }: Move): void {
+  #switch(state: ControlState, { from, to, phaseSince }: Move): void {
+    this.#switchedAt = phaseSince;
     // Cells alone don't say that two nodes took one request of the tally. The tally's sum is judged in the end.
     for (const key of this.#replicas.keysOf(BUCKET).filter(({ key }) => key !== TALLY.key))
       this.#compare(state, key, this.#replicas.in(from, key), this.#replicas.in(to, key));
