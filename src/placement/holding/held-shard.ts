@@ -25,6 +25,7 @@ import { folderOf, layoutOfShard, markOf, SHARD_NOTE, WHOLE_NOTE } from "./folde
 import { keysOf } from "./keys.ts";
 import { OtherHolders } from "./other-holders.ts";
 import { ShardLoad } from "./shard-load.ts";
+import { SoleHolder } from "./sole-holder.ts";
 
 /** A node has many shards, so each compares less often. Pushes don't wait for comparisons. */
 const SYNC_SLOWER = 5;
@@ -35,7 +36,7 @@ export interface ShardParts extends Pick<ReplicaOptions, "gossipedAddress" | "go
   readonly config: Config;
   readonly world: World;
   readonly everywhere: Replica;
-  readonly plane: Pick<PlaneApi, "state" | "onChange" | "propose" | "read">;
+  readonly plane: Pick<PlaneApi, "state" | "onChange" | "propose" | "preview" | "read">;
   readonly policies: Policies;
   readonly engines: Engines | undefined;
   /** Does gossip report this node as alive? */
@@ -70,6 +71,8 @@ export class HeldShard {
   readonly documents: Documents;
   readonly hub: Hub;
   readonly others: OtherHolders;
+  /** False if the folder was made when the shard was opened this time. */
+  readonly wasThere: boolean;
   readonly load: ShardLoad = new ShardLoad();
   /** Run in reverse order when the shard closes. */
   readonly closers: Closer[];
@@ -81,7 +84,6 @@ export class HeldShard {
   /** When the newest backup of this shard was made, as far as this node has looked. */
   backedUpMs: number | null = null;
   #isWhole: boolean;
-  #isSealed = false;
   #isEnded = false;
   #followed: ControlState | null = null;
 
@@ -113,6 +115,9 @@ export class HeldShard {
     this.closers = closers;
     this.#isWhole = replica.remembered.get(WHOLE_NOTE) === "yes";
     this.others = new OtherHolders(replica, parts.isAlive);
+    this.wasThere = replica.remembered.has(SHARD_NOTE);
+    const sole = new SoleHolder({ plane, shard, owners: replica.owners, follow: (state) => this.follow(state) });
+    if (this.wasThere) replica.owners.mayBeMore = () => sole.isInDoubt();
     const settler = new Settler({ replica, policies, world });
     closers.push(() => settler.stop());
     ({ documents: this.documents, hub: this.hub } = openEditing({ config, world, replica, plane, engines }, closers));
@@ -177,16 +182,16 @@ export class HeldShard {
     if (this.role === "left") this.#end();
   }
 
-  /** Takes no more writes, so that what the shard has now is all that it must hand over. */
+  /** Takes no more writes and no more entries of peers, so that what the shard has now is all that it must hand over. */
   seal(): void {
-    this.#isSealed = true;
+    this.replica.owners.isSealed = true;
     this.#serveOrNot();
   }
 
   #serveOrNot(): void {
     const { name } = this.shard;
     const { owners } = this.replica;
-    if (this.#isSealed) owners.notServing = `this node no longer holds shard ${name}: ask again`;
+    if (owners.isSealed) owners.notServing = `this node no longer holds shard ${name}: ask again`;
     else if (this.role === "coming" || !this.#isWhole) owners.notServing = `this node is still copying shard ${name}`;
     else owners.notServing = null;
   }

@@ -18,6 +18,8 @@ export class OtherHolders {
   #isHandingOver = false;
   /** The owners that were found to have a mark. */
   #handedTo: { readonly mark: Mark; readonly owners: Replica["owners"]["all"] } | null = null;
+  /** True if the last try to hand over found that the holders need entries which the log here no longer has. */
+  needCopy = false;
 
   constructor(replica: Replica, isAlive: (node: NodeId) => boolean) {
     this.#replica = replica;
@@ -53,6 +55,7 @@ export class OtherHolders {
       .catch(ignorePassing)
       .then((isMet) => {
         this.#isHandingOver = false;
+        this.needCopy = !isMet && durability.needsToBeCopied();
         if (isMet) this.#handedTo = asked;
       });
     return false;

@@ -1,8 +1,9 @@
+import type { Step } from "../../control/holder-commands.ts";
 import { isInside } from "../../control/homes.ts";
 import type { ControlState } from "../../control/state.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { NodeId } from "../../kernel/ids.ts";
-import { OutcomeUnknown } from "../../plane/api.ts";
+import { OutcomeUnknown, type Wish } from "../../plane/api.ts";
 import { Looks } from "../../plane/looks.ts";
 import type { ConflictChange } from "../../replication/api.ts";
 import { closeAll } from "../../storage/closing.ts";
@@ -20,6 +21,7 @@ const LOOK_MS = 2_000;
 const AGREE_TIMEOUT_MS = 2_000;
 /** Errors of a store that end when the disk has room again. */
 const NO_ROOM = new Set(["disk-full"]);
+const ONLY_HERE = "its folder has writes that all holders have lost";
 
 /** The shards of this node. It opens those that the table gives it, reports when it has come or can go, and erases those that it has
  *  left. A cluster without homes costs it nothing. */
@@ -154,11 +156,10 @@ export class Shards {
     for (const tenure of [...this.#tenures.values()]) dues.push([tenure, await this.#dueOf(tenure)]);
     this.waits.clear();
     for (const [name, why] of problems) this.waits.set(name, why);
-    for (const [{ held }, due] of dues)
-      if (due.kind !== "nothing")
-        this.waits.set(held.shard.name, due.kind === "waits" ? due.why : "the cluster has to agree");
+    for (const [{ held }, due] of dues) if (due.kind !== "nothing") this.waits.set(held.shard.name, whyOf(due));
     if (this.#isStopped) return;
     await this.#report(dues).catch(withoutLeader);
+    for (const [{ held }, { kind }] of dues) if (kind === "return") await this.#return(held).catch(withoutLeader);
     await this.#erase(dues.filter(([, { kind }]) => kind === "erase").map(([tenure]) => tenure));
   }
 
@@ -235,6 +236,16 @@ export class Shards {
     await plane.propose({ kind: "holder-report", member, opened, done, ...said }, AGREE_TIMEOUT_MS);
   }
 
+  /** The steward later lets the holder go that is one too many. It would cancel the coming of a member that drains. */
+  async #return({ shard }: HeldShard): Promise<void> {
+    const { plane, config } = this.#parts;
+    const node = config.node.id;
+    const steps: Step[] = [{ step: "come", shard: shard.number, node, instead: null }];
+    const wish: Wish = { kind: "change-holders", steps, by: node, reason: ONLY_HERE, ifVersion: null };
+    const isStaying = ["active", "maintenance"].includes(plane.state?.members.get(node)?.state ?? "");
+    if (isStaying && plane.preview(wish).ok) await plane.propose(wish, AGREE_TIMEOUT_MS);
+  }
+
   /** Erases only by a state that the leader confirms. By an old state, two former holders could hand over to each other, and both erase. */
   async #erase(tenures: readonly Tenure[]): Promise<void> {
     const { plane, world, config } = this.#parts;
@@ -256,6 +267,11 @@ export class Shards {
     this.#portions.shards = this.#tenures.size;
     return held.close();
   }
+}
+
+function whyOf(due: Due): string {
+  if (due.kind === "return") return `it must become a holder again, because ${ONLY_HERE}`;
+  return due.kind === "waits" ? due.why : "the cluster has to agree";
 }
 
 /** The next look asks again. */

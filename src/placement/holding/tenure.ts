@@ -9,6 +9,8 @@ export type Due =
   | { readonly kind: "opened" }
   /** Tell the cluster that this node has come, or can go. */
   | { readonly kind: "done"; readonly since: number }
+  /** Ask the cluster to let this node come again. */
+  | { readonly kind: "return" }
   | { readonly kind: "erase" };
 
 const waits = (why: string): Due => ({ kind: "waits", why });
@@ -20,6 +22,7 @@ export class Tenure {
   /** What the other holders must have, and for which step. */
   #mark: { readonly step: number | "left"; readonly vectors: ReturnType<HeldShard["replica"]["written"]> } | null =
     null;
+  #hasBegunCheck = false;
 
   constructor(held: HeldShard) {
     this.held = held;
@@ -33,12 +36,25 @@ export class Tenure {
     if (!this.held.isReady) others.hurry();
     if (role === "coming" && change) {
       if (!replica.readiness.isCaughtUpWithMost()) return waits("copying from more than half of the holders");
+      if (!this.#isSound()) return waits("checking and healing what it had copied before");
       return (await this.held.noteWhole()) ? { kind: "done", since: change.since } : waits("the disk is full");
     }
     if (!this.held.isWhole) return this.#afterLoss();
     if (unopened?.includes(replica.node)) return { kind: "opened" };
     if (role === "going" && change) return this.#handOver(change.since) ?? { kind: "done", since: change.since };
     return this.held.isReady ? { kind: "nothing" } : waits("catching up with the other holders");
+  }
+
+  /** A crash may have damaged what an earlier run has copied. Once this node has come, the holder that could heal it may go. */
+  #isSound(): boolean {
+    const { replica, wasThere } = this.held;
+    if (wasThere) {
+      const check = (this.#hasBegunCheck && replica.repairProgress()) || replica.repair();
+      const isThrough = check.partitionsDone === check.partitionsTotal;
+      this.#hasBegunCheck = isThrough || check.state === "running";
+      if (!isThrough) return false;
+    }
+    return replica.status().partitions.every(({ damagedLeaves }) => damagedLeaves === 0);
   }
 
   /** The table names this node, and its folder is new: the disk was emptied. Records that are not copied yet would look deleted. */
@@ -57,7 +73,7 @@ export class Tenure {
       if (step === "left") {
         if (this.held.busy > 0) return waits("answering its last requests");
         this.held.seal();
-        if (replica.status().queueDepth > 0) return waits("committing its last writes");
+        if (!replica.isIdle) return waits("committing its last writes");
       }
       this.#mark = { step, vectors: replica.written() };
     }
@@ -69,8 +85,10 @@ export class Tenure {
     return replica.owners.notServing !== null || replica.hasHandedOn();
   }
 
-  /** A holder that was given up may come back with acknowledged writes that no other node has. */
+  /** A holder that was given up may come back with acknowledged writes that no other node has. If its log no longer has them, it
+   *  must be a holder again: nodes copy rows only from holders. */
   #afterLeaving(): Due {
-    return this.#handOver("left") ?? { kind: "erase" };
+    const due = this.#handOver("left");
+    return due && this.held.others.needCopy ? { kind: "return" } : (due ?? { kind: "erase" });
   }
 }

@@ -78,32 +78,42 @@ export class Sharing {
     });
     options.peers.door.answerTo("take-share", (body, { node }) => this.#take(body, parseNodeId(node)));
     options.pipeline.runs.others = () => (options.owners.notServing === null ? options.peers.outgoing : null);
+    options.pipeline.runs.mayBeMore = () => options.owners.mayBeMore();
     options.peers.door.answerTo("share", (body) => this.#give(body));
   }
 
   /** Like `Pipeline.write`. A request that is refused because others hold the rest is tried again with what they give. */
   async write(requests: readonly WriteRequest[], isAtomic = false): Promise<(Accepted | Error)[]> {
+    const { wasLevel } = this.#o.pipeline.runs;
     const results = await this.#o.pipeline.write(requests, isAtomic);
     for (const [at, request] of requests.entries()) this.#lookAhead(request, results[at]);
     if (!shortageIn(results)) return results;
-    if (isAtomic) return this.#insist(requests, true, results);
+    if (isAtomic) return this.#insist(requests, true, results, wasLevel);
     return Promise.all(
       results.map(async (result, at) => {
         if (!(result instanceof OutOfBounds)) return result;
-        const [again] = await this.#insist([present(requests[at], "a result is of a request")], false, [result]);
+        const [again] = await this.#insist(
+          [present(requests[at], "a result is of a request")],
+          false,
+          [result],
+          wasLevel,
+        );
         return again ?? result;
       }),
     );
   }
 
+  /** @param wasLevel false if the shares of earlier runs may still have been out of use when the requests were refused */
   async #insist(
     requests: readonly WriteRequest[],
     isAtomic: boolean,
     refused: readonly (Accepted | Error)[],
+    wasLevel: boolean,
   ): Promise<(Accepted | Error)[]> {
     const { clock } = this.#o.world;
     const untilMs = clock.monotonicMs() + FIND_MS;
-    let results = [...refused];
+    const { runs } = this.#o.pipeline;
+    let [results, hadOwn] = [[...refused], wasLevel];
     for (let short = shortageIn(results); short; short = shortageIn(results)) {
       const { bucket, key } = present(requests[short.at], "one of them was refused");
       const { path, side, lacking, held } = short.refusal;
@@ -111,7 +121,9 @@ export class Sharing {
       const hasFound =
         clock.monotonicMs() < untilMs &&
         ((await this.#frees(counter, waitingIn(held.filter(this.#isOwn), side))) ||
-          (await this.#find(counter, side, lacking, held)));
+          (await this.#find(counter, side, lacking, held)) ||
+          (!hadOwn && runs.wasLevel));
+      hadOwn = runs.wasLevel;
       // A named request may have counted at the node that was asked. If so, its entry has arrived meanwhile.
       if (hasFound || requests.some(({ mark }) => mark)) results = await this.#o.pipeline.write(requests, isAtomic);
       if (!hasFound) return results.map((result) => explained(result, this.#isOwn, this.#whyNot));

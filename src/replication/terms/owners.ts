@@ -45,6 +45,10 @@ export class Owners {
   notServing: string | null = null;
   /** True if this node has held the replica and no longer does. It hands over what it has, and fetches nothing more. */
   isLeft = false;
+  /** True once this node is about to erase the replica. A peer would count its acknowledgement as one more disk. */
+  isSealed = false;
+  /** Could there be other owners, though this node knows of none? */
+  mayBeMore: () => boolean = () => false;
   /** Throws if a write belongs to another replica. Null while the cluster has no homes. */
   fence: ((request: WriteRequest) => void) | null = null;
   /** Buckets of which this replica has a copy that a move fills or deletes. Lists of buckets, conflicts and changes leave them out. */
@@ -98,6 +102,11 @@ export class Owners {
     this.homes.mustBeKnown();
     if (bucket !== undefined && this.destroyed.has(bucket))
       throw new Unavailable("key-destroyed", `the key of bucket ${bucket} was destroyed: nobody can read it any more`);
+  }
+
+  /** Throws Unavailable if this replica takes nothing more from peers. */
+  mustTakeEntries(): void {
+    if (this.isSealed) throw new Unavailable("not-serving", "this node no longer holds the shard");
   }
 
   /** Throws Unavailable if this replica may not take the write now. The one writer asks this for each write, also for the node's own. */

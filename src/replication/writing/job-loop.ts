@@ -70,6 +70,11 @@ export class JobLoop {
     return this.#queue.length;
   }
 
+  /** True if no job waits, is planned or is being committed. */
+  get isIdle(): boolean {
+    return !this.#running;
+  }
+
   push(job: Job): void {
     if (this.#failed !== null) {
       reject(job, new Unavailable("storage-failed", `this node stopped writing: ${this.#failed}`));

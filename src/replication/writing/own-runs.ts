@@ -32,6 +32,8 @@ export class OwnRuns {
   #isLevel = false;
   /** Returns null while the other owners aren't known yet. */
   others: () => readonly Shower[] | null = () => null;
+  /** Could an owner that this node doesn't know of have more of its earlier runs? */
+  mayBeMore: () => boolean = () => false;
 
   constructor(node: NodeId, partitions: readonly Partition[], settings: ReadonlyMap<string, string>) {
     this.#node = node;
@@ -55,7 +57,13 @@ export class OwnRuns {
 
   /** Has each other owner shown what it knows of this node's earlier runs, and is all of that here? */
   isLevel(): boolean {
+    if (!this.#isLevel && this.mayBeMore()) return false;
     this.#isLevel ||= this.others()?.every(({ shownAtStart }) => shownAtStart?.every(this.#hasOwnOf) ?? false) ?? false;
+    return this.#isLevel;
+  }
+
+  /** True once `isLevel` has said so. */
+  get wasLevel(): boolean {
     return this.#isLevel;
   }
 
