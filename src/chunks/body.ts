@@ -36,12 +36,19 @@ export interface Body {
   readonly key?: string | undefined;
 }
 
+/** What `fromBase64` takes. zod's own check passes more, such as `QR==`. */
+const base64 = z
+  .string()
+  .refine((text) => text.length % 4 === 0 && /^[A-Za-z0-9+/]*(?:[AQgw]==|[AEIMQUYcgkosw048]=)?$/.test(text));
+/** 32 bytes. */
+export const keySchema: z.ZodType<string> = base64.regex(/^[^=]{43}=$/);
+
 export const bodySchema: z.ZodType<Body> = z.object({
   size: z.int().min(0),
-  data: z.base64().optional(),
-  pieces: z.base64().optional(),
+  data: base64.optional(),
+  pieces: base64.optional(),
   isListed: z.boolean().optional(),
-  key: z.base64().length(44).optional(),
+  key: keySchema.optional(),
 });
 const withBody = z.object({ body: bodySchema });
 

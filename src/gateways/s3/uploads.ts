@@ -1,6 +1,6 @@
 import { z } from "zod";
 import type { Row } from "../../../crdt/index.ts";
-import { MANIFEST_TYPE, manifestIn } from "../../chunks/body.ts";
+import { keySchema, MANIFEST_TYPE, manifestIn } from "../../chunks/body.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { REMOVE_ALL, type Writer } from "../port/records.ts";
 import { s3Error } from "./errors.ts";
@@ -40,7 +40,7 @@ const uploadSchema: z.ZodType<Upload> = z.object({
   key: z.string(),
   atMs: timeMs,
   headers: headersSchema,
-  sealedBy: z.base64().length(44).optional(),
+  sealedBy: keySchema.optional(),
   checksum: z.enum(CHECKSUMS).optional(),
 });
 
