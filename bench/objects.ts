@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { Agent, type IncomingMessage, request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
 import { AwsV4Signer } from "aws4fetch";
 import { CHUNK_BYTES, MANIFEST_TYPE } from "../src/chunks/body.ts";
 import { flag } from "./flags.ts";
@@ -15,7 +16,7 @@ import { type BenchNode, importAll, withNodes } from "./nodes.ts";
 // Question: how fast are small and large objects, does an upload delay other writes, does it survive kill -9 in little memory, and how
 // long does the listing of a large bucket take?
 // Peer: MinIO with one drive, if `minio` is on the PATH.
-// Run: npm run -s bench -- objects [--upload-mb 10000] [--objects 1000000]   (Linux; needs that much free disk)
+// Run: npm run -s bench -- objects [--upload-mb 10000] [--objects 1000000] [--only=small|listing|minio|large]   (Linux; needs that much free disk)
 
 const IS_QUICK = process.argv.includes("--quick");
 const PART_MIB = 16;
@@ -26,7 +27,10 @@ const FOLDERS = 100;
 const PORT = somePort(24_000);
 const [OURS, PEER] = [`http://127.0.0.1:${PORT}`, `http://127.0.0.1:${PORT + 1}`];
 const KEYS = { accessKeyId: "bench", secretAccessKey: "bench-secret" };
-const agent = new Agent({ keepAlive: true });
+const CONNECTIONS = 32;
+const agent = new Agent({ keepAlive: true, maxSockets: CONNECTIONS });
+const isWanted = (part: string): boolean =>
+  process.argv.every((one) => !one.startsWith("--only=") || one.endsWith(part));
 
 type Send = (body?: Uint8Array | string) => Promise<IncomingMessage>;
 
@@ -75,26 +79,29 @@ async function paced(
 async function smallObjects(name: string, url: string): Promise<Figure[]> {
   const [figures, body, count] = [[] as Figure[], randomBytes(1_024), 1_000 * SECONDS];
   for (const method of ["PUT", "GET"]) {
-    const all = await Promise.all(Array.from({ length: 2 * count }, (_, n) => signed(method, `${url}/box/small/${n}`)));
+    const all = await Promise.all(Array.from({ length: 3 * count }, (_, n) => signed(method, `${url}/box/small/${n}`)));
     const send = (n: number): Promise<IncomingMessage> => (all[n] as Send)(method === "PUT" ? body : undefined);
     const left = all.slice(0, count).keys();
     const startedMs = performance.now();
     await Promise.all(
-      Array.from({ length: 32 }, async () => {
+      Array.from({ length: CONNECTIONS }, async () => {
         for (const n of left) await textOf(await send(n));
       }),
     );
     figures.push({
-      name: `${name}: ${method} of 1 KiB, 32 at a time`,
+      name: `${name}: ${method} of 1 KiB, ${CONNECTIONS} at a time`,
       value: (1_000 * count) / (performance.now() - startedMs),
       unit: "req/s",
     });
-    const ms = await paced(
-      1_000,
-      (n) => n === count,
-      (n) => send(count + n),
-    );
-    const note = `p50 ${median(ms).toFixed(1)} ms, p99 ${percentile(ms, 0.99).toFixed(1)} ms`;
+    const round = (from: number): Promise<number[]> =>
+      paced(
+        1_000,
+        (n) => n === count,
+        (n) => send(from + n),
+      );
+    // V8 still compiles during the first round.
+    const [early, ms] = [await round(count), await round(2 * count)];
+    const note = `p50 ${median(ms).toFixed(1)} ms, p99 ${percentile(ms, 0.99).toFixed(1)} ms; longest of the round before ${Math.max(...early).toFixed(0)} ms`;
     figures.push({
       name: `${name}: ${method} at 1,000 a second, longest`,
       value: Math.max(...ms),
@@ -124,6 +131,11 @@ async function sendParts(upload: string, from: number, to: number): Promise<numb
   return (1_000 * PART_MIB * (to - from + 1)) / (performance.now() - startedMs);
 }
 
+/** In a thread of its own, so that sending doesn't delay the client whose latencies are measured. */
+async function sendPartsApart(...task: Parameters<typeof sendParts>): Promise<number> {
+  return (await once(new Worker(new URL(import.meta.url), { workerData: task }), "message"))[0];
+}
+
 async function partsIn(upload: string): Promise<string[]> {
   const parts: string[] = [];
   for (let page = "<IsTruncated>true"; page.includes("<IsTruncated>true"); ) {
@@ -149,11 +161,11 @@ async function largeObject(node: BenchNode): Promise<Figure[]> {
     Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${node.pid}/status`, "utf8"))?.[1]) * 0.001024;
   const write = (n: number): Promise<IncomingMessage> =>
     sender("PUT", `${node.url}/v1/kv/bench/k${n % 1_000}`, { "content-type": "text/plain" })("x".repeat(100));
-  await paced(1_000, (n) => n === 1_000, write);
+  await paced(1_000, (n) => n === 1_000 * SECONDS, write);
   const alone = percentile(await paced(200, (n) => n === 200 * SECONDS, write), 0.99);
   const [upload, half] = [await beginUpload(`${OURS}/box/large`), PARTS >> 1];
   let up = 0;
-  const sending = sendParts(upload, 1, half).then((speed) => {
+  const sending = sendPartsApart(upload, 1, half).then((speed) => {
     up = speed;
   });
   const [beside] = await Promise.all([paced(200, () => up > 0, write).then((ms) => percentile(ms, 0.99)), sending]);
@@ -260,9 +272,10 @@ function withBox<T>(measure: (node: BenchNode) => Promise<T>): Promise<T> {
 export async function run(): Promise<Report> {
   const peer = spawnSync("minio", ["--version"], { encoding: "utf8" }).stdout?.split("\n")[0];
   const figures = [
-    ...(await withBox(async (node) => [...(await smallObjects("Starling", OURS)), await listing(node)])),
-    ...(peer ? await ofMinio() : []),
-    ...(await withBox(largeObject)),
+    ...(isWanted("small") ? await withBox(() => smallObjects("Starling", OURS)) : []),
+    ...(isWanted("listing") ? [await withBox(listing)] : []),
+    ...(peer && isWanted("minio") ? await ofMinio() : []),
+    ...(isWanted("large") ? await withBox(largeObject) : []),
   ];
   agent.destroy();
   return {
@@ -274,3 +287,5 @@ export async function run(): Promise<Report> {
     figures,
   };
 }
+
+if (!isMainThread) parentPort?.postMessage(await sendParts(...(workerData as Parameters<typeof sendParts>)));

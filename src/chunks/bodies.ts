@@ -1,6 +1,6 @@
 import { concatBytes, EMPTY_BYTES, fromBase64, toBase64 } from "../kernel/bytes.ts";
 import { Unavailable } from "../replication/api.ts";
-import type { World } from "../world/world.ts";
+import type { Timers, World } from "../world/world.ts";
 import { type Body, CHUNK_BYTES, type Piece, packPieces } from "./body.ts";
 import type { Neighbours } from "./neighbours.ts";
 import type { Pins, Shelf } from "./shelf.ts";
@@ -12,6 +12,8 @@ const INLINE_BYTES_MAX = 4_096;
 const LIST_BYTES_MAX = 16 * 2 ** 10;
 /** A neighbour that takes longer for a chunk is left to fetch the rest later. */
 const PASS_ON_MS = 2_000;
+/** An upload lets the event loop turn after so many bytes. Otherwise it would hash 2 MiB in each turn, and a small write needs several. */
+const TURN_BYTES = 64 * 2 ** 10;
 
 export interface Writing {
   /** Seals the chunks. */
@@ -22,12 +24,12 @@ export interface Writing {
 
 /** Cuts streams of bytes into chunks, and puts them together again, with a few chunks in memory. */
 export class Bodies {
-  readonly #world: Pick<World, "aead">;
+  readonly #world: Pick<World, "aead" | "timers">;
   readonly #shelf: Shelf;
   readonly #supply: Supply;
   readonly #neighbours: Neighbours;
 
-  constructor(world: Pick<World, "aead">, shelf: Shelf, supply: Supply, neighbours: Neighbours) {
+  constructor(world: Pick<World, "aead" | "timers">, shelf: Shelf, supply: Supply, neighbours: Neighbours) {
     this.#world = world;
     this.#shelf = shelf;
     this.#supply = supply;
@@ -43,7 +45,7 @@ export class Bodies {
       await this.#shelf.put(pins, name, stored);
       if (neighbour && !(await this.#neighbours.ask(neighbour, "put/", stored, PASS_ON_MS))) neighbour = undefined;
     };
-    for await (const bytes of inChunks(source)) {
+    for await (const bytes of inChunks(source, this.#world.timers)) {
       if (mayInline && pieces.length === 0 && bytes.length <= INLINE_BYTES_MAX)
         return { size: bytes.length, data: toBase64(bytes) };
       const stored = key === undefined ? bytes : this.#world.aead.seal(fromBase64(key), bytes, EMPTY_BYTES);
@@ -112,17 +114,22 @@ function awaitedLater<T>(work: Promise<T>): Promise<T> {
 }
 
 /** Only the last chunk may be short, and it comes after the source has ended without an error. */
-async function* inChunks(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* inChunks(source: AsyncIterable<Uint8Array>, timers: Timers): AsyncGenerator<Uint8Array> {
   let parts: Uint8Array[] = [];
-  let size = 0;
+  let [size, turnBytes] = [0, 0];
   for await (let bytes of source) {
+    turnBytes += bytes.length;
     while (size + bytes.length >= CHUNK_BYTES) {
       const room = CHUNK_BYTES - size;
+      // A buffer that is used again would be slower: without new ones, V8 frees the network's buffers by full collections only.
       yield concatBytes([...parts, bytes.subarray(0, room)]);
       [parts, size, bytes] = [[], 0, bytes.subarray(room)];
     }
     parts.push(bytes);
     size += bytes.length;
+    if (turnBytes < TURN_BYTES) continue;
+    turnBytes = 0;
+    await new Promise<void>((resume) => timers.soon(resume));
   }
   if (size > 0) yield concatBytes(parts);
 }

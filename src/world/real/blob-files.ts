@@ -3,6 +3,7 @@ import { dirname, join } from "node:path";
 import { assert } from "../../kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../kernel/bytes.ts";
 import { BLOB_NAME, BlobError, type BlobStore } from "../../storage/blobs/blob-store.ts";
+import { Turns } from "../../storage/turns.ts";
 import { directoryTarget, syncFolder } from "./archives/directory.ts";
 
 /** 4,096 folders: a terabyte has 250 files in each. A second level would cost each of the first 65,536 blobs a folder of its own. */
@@ -10,6 +11,8 @@ const FOLDER_DIGITS = 3;
 const NOTE = "note";
 /** No write takes so long, so an unfinished file of this age was left by a crash. */
 const LEFT_MS = 3_600_000;
+/** A write holds a thread of Node's pool while it waits for the disk. The pool has four, and SQLite needs one to commit and one to read. */
+const WRITES_AT_ONCE = 2;
 
 /** Blobs in a folder, which is made with the first one. */
 export function blobFiles(root: string): BlobStore {
@@ -21,20 +24,24 @@ export function blobFiles(root: string): BlobStore {
   };
   const makeFolder = async (folder: string): Promise<void> => {
     await mkdir(join(root, folder), { recursive: true, mode: 0o700 });
-    await Promise.all([syncFolder(root), syncFolder(dirname(root))]);
+    await syncFolder(root);
+    await syncFolder(dirname(root));
   };
+  const put: BlobStore["put"] = async (name, bytes) => {
+    const folder = dirname(pathOf(name));
+    if (!folders.has(folder)) folders.set(folder, makeFolder(folder));
+    try {
+      await folders.get(folder);
+      await files.put(pathOf(name), bytes);
+    } catch (error) {
+      folders.delete(folder);
+      failed(error);
+    }
+  };
+  const lanes = Array.from({ length: WRITES_AT_ONCE }, () => new Turns());
+  let writes = 0;
   return {
-    async put(name, bytes) {
-      const folder = dirname(pathOf(name));
-      if (!folders.has(folder)) folders.set(folder, makeFolder(folder));
-      try {
-        await folders.get(folder);
-        await files.put(pathOf(name), bytes);
-      } catch (error) {
-        folders.delete(folder);
-        failed(error);
-      }
-    },
+    put: (name, bytes) => (lanes[writes++ % WRITES_AT_ONCE] as Turns).run(() => put(name, bytes)),
     get: (name) => files.get(pathOf(name)).catch(failed),
     has: (name) => stat(join(root, pathOf(name))).then(() => true, ifAbsent(false)),
     remove: (name) => files.remove(pathOf(name)).catch(failed),
