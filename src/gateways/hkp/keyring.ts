@@ -61,8 +61,9 @@ export class Keyring {
 
   async #shown(fingerprint: string, names: ShownNames): Promise<Certificate | null> {
     if (!/^[0-9a-f]{40,64}$/.test(fingerprint)) return null;
-    const certificate = certificateIn(this.#parts.cryptography, await this.#rowOf(fingerprint));
-    if (!certificate.has(PRIMARY) || (await this.#has(BUCKET.forgotten, fingerprint))) return null;
+    const [row, isForgotten] = await Promise.all([this.#rowOf(fingerprint), this.#has(BUCKET.forgotten, fingerprint)]);
+    const certificate = certificateIn(this.#parts.cryptography, row);
+    if (!certificate.has(PRIMARY) || isForgotten) return null;
     for (const [name, { packet }] of names === "confirmed" ? certificate : []) {
       if (packet.tag !== TAG.userId && packet.tag !== TAG.photo) continue;
       const address = packet.tag === TAG.userId ? addressIn(nameIn(packet)) : null;
