@@ -196,12 +196,13 @@ export interface ClientCertificate {
 
 /** `body` is the whole body, which the handler may keep. It is given if it is there already, as most bodies come with their headers:
  *  reading it from the request would cost a copy and a wait. If it is absent, the handler reads the request's own body.
- *  `target` is the path and query as they came, where the request's URL may have lost dots. */
+ *  `target` is the path and query as they came, where the request's URL may have lost dots. For `parts`, see `takesParts`. */
 export type HttpHandler = (
   request: Request,
   body?: Uint8Array,
   by?: Connection,
   target?: string,
+  parts?: AsyncGenerator<Uint8Array>,
 ) => Response | Promise<Response>;
 
 /** A request that came in one piece, as plain data. */
@@ -309,6 +310,8 @@ export interface HttpLimits {
   readonly messageBytes?: number;
   /** True if a path may have `.` or `..` between slashes, as keys of S3 do. */
   readonly takesAnyPath?: boolean;
+  /** True if the handler reads a body from `parts` where it is given them, and ends them. `100 Continue` then goes out with the first read. */
+  readonly takesParts?: boolean;
 }
 
 export interface Disk {

@@ -124,6 +124,18 @@ export async function presignPut(at: Access, Bucket: string, Key: string): Promi
   return (await python(at, `import boto3, os; print(${client}.${call})`)).trim();
 }
 
+/** A form for keys in `form/`, and files of 10 to 100,000 bytes. */
+export async function presignForm(
+  at: Access,
+  bucket: string,
+): Promise<{ url: string; fields: Record<string, string> }> {
+  const config = 'botocore.config.Config(signature_version="s3v4")';
+  const client = `boto3.client("s3", endpoint_url=os.environ["ENDPOINT"], config=${config})`;
+  const conditions = '[["content-length-range", 10, 100000], ["starts-with", "$Content-Type", "text/"]]';
+  const call = `generate_presigned_post("${bucket}", "form/\${filename}", Conditions=${conditions})`;
+  return JSON.parse(await python(at, `import boto3, botocore.config, json, os; print(json.dumps(${client}.${call}))`));
+}
+
 export const PROGRAMS: readonly Program[] = [
   {
     name: "aws CLI",

@@ -1,5 +1,7 @@
 import { createHash, randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { request } from "node:http";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import {
@@ -17,7 +19,19 @@ import { freePorts, json, RealCluster, until } from "./cluster.ts";
 import { missing } from "./faults.ts";
 import { regionOf } from "./homes-kit.ts";
 import { type Balancer, openBalancer } from "./s3-balancer.ts";
-import { type Access, aws, filesIn, NEEDS, PROGRAMS, presignPut, restic, s3cmd, sdk, writeIn } from "./s3-programs.ts";
+import {
+  type Access,
+  aws,
+  filesIn,
+  NEEDS,
+  PROGRAMS,
+  presignForm,
+  presignPut,
+  restic,
+  s3cmd,
+  sdk,
+  writeIn,
+} from "./s3-programs.ts";
 import { introduce } from "./secured.ts";
 
 // S3's clients against two nodes in one region and one in each of two others, with tokens. Later tests read what earlier ones wrote.
@@ -27,6 +41,7 @@ const lacking = missing(...NEEDS);
 if (lacking) console.warn(`the clients of S3 are skipped: ${lacking} missing`);
 
 const NODES = ["eu1", "eu2", "us1", "ap1"];
+const PAGE = "https://page.example";
 const SLOW = { timeout: 60_000 };
 const ODD_NAMES = ["a b+c.txt", "100%/x%2Fy", "ü/日本語 😀", "q?a=1&b#c", "<'\">", "deep/er/~!$(*),;=@"];
 const records = new Map(PROGRAMS.map(({ name }) => [name, new ClientRecord({ of: "S3", name, isOfGateway: true })]));
@@ -83,7 +98,11 @@ describe.skipIf(lacking)("S3 (skipped without the aws CLI, boto3, restic, rclone
     cluster = await RealCluster.make(NODES, { regionOf, secured: false, extra: '[security]\nclients = "tokens"' });
     ports = await freePorts(NODES.length);
     for (const { url, dataDir } of cluster.nodes) introduce(url, { dataDir, ca: join(cluster.dir, "no-authority") });
-    await Promise.all(NODES.map((node, i) => cluster.start(node, { STARLING_S3_BIND: `127.0.0.1:${ports[i]}` })));
+    await Promise.all(
+      NODES.map((node, i) =>
+        cluster.start(node, { STARLING_CLIENT_ALLOWED_ORIGINS: PAGE, STARLING_S3_BIND: `127.0.0.1:${ports[i]}` }),
+      ),
+    );
     await cluster.founded();
     writer = await makeKeys("writer");
     balancer = await openBalancer(ports.slice(0, 2));
@@ -162,6 +181,61 @@ describe.skipIf(lacking)("S3 (skipped without the aws CLI, boto3, restic, rclone
     recordOf("JavaScript SDK").lacks("a presigned PUT with the checksum of an empty body");
     recordOf("s3cmd").works("`signurl`");
     recordOf("boto3").works("presigned PUT");
+  });
+
+  test("a form that is signed by version 4 takes what its policy allows, and its page can read the answer", async () => {
+    const { url, fields } = await presignForm(at("eu1"), "box");
+    expect(fields["x-amz-algorithm"]).toBe("AWS4-HMAC-SHA256");
+    const post = (more: Record<string, string>, text = "a".repeat(100_000), to = url): Promise<Response> => {
+      const body = new FormData();
+      for (const [name, value] of Object.entries({ ...fields, "Content-Type": "text/plain", ...more }))
+        body.set(name, value);
+      body.set("file", new Blob([text]), "ü.txt");
+      return fetch(to, { method: "POST", body, headers: { origin: PAGE } });
+    };
+    const { status, headers } = await post({});
+    expect([status, headers.get("location"), headers.get("access-control-expose-headers")]).toEqual([
+      204,
+      `${url}/form/%C3%BC.txt`,
+      "etag, location, x-amz-request-id",
+    ]);
+    const refused = await Promise.all([
+      post({ policy: btoa(atob(fields.policy ?? "").replace("100000", "900000")) }),
+      post({ key: "elsewhere" }),
+      post({ "Content-Type": "image/png" }),
+      post({ "x-amz-meta-more": "1" }),
+      post({}, "a".repeat(10), url.replace("box", "restic")),
+      post({}, "b".repeat(100_001)),
+      post({}, "b"),
+    ]);
+    expect(await Promise.all(refused.map(async (answer) => /<Code>(\w+)/.exec(await answer.text())?.[1]))).toEqual([
+      "SignatureDoesNotMatch",
+      ...Array(4).fill("AccessDenied"),
+      "EntityTooLarge",
+      "EntityTooSmall",
+    ]);
+    expect(await textAt("eu2", "form/ü.txt")).toBe("a".repeat(100_000));
+    recordOf("boto3").works("presigned forms");
+  });
+
+  test("a client is told to continue only if it may upload", async () => {
+    const statusesOf = async (url: string): Promise<number[]> => {
+      const statuses: number[] = [];
+      const sent = request(url, {
+        method: "PUT",
+        agent: false,
+        headers: { expect: "100-continue", "content-length": 1 },
+      });
+      sent.on("information", ({ statusCode }) => statuses.push(statusCode)).on("continue", () => sent.end("a"));
+      const [{ statusCode }] = await once(sent, "response");
+      sent.destroy();
+      return [...statuses, statusCode];
+    };
+    const url = await getSignedUrl(
+      sdk(at("eu1"), "WHEN_REQUIRED"),
+      new PutObjectCommand({ Bucket: "box", Key: "late" }),
+    );
+    expect([await statusesOf(url), await statusesOf(url.replace("late", "other"))]).toEqual([[100, 200], [403]]);
   });
 
   test("a request needs the secret of a token that counts, and that token's rights", async () => {

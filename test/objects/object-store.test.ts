@@ -292,6 +292,7 @@ it("bad requests get the code that names their cause, and change nothing", () =>
     const table: [string, string, string?, Record<string, string>?][] = [
       ["400 BadDigest", "PUT /box/k", "a", { "content-md5": `${"A".repeat(22)}==` }],
       ["400 BadDigest", "PUT /box/k", "1\r\na\r\n0\r\nx-amz-checksum-crc32:AAAAAA==\r\n\r\n", framed],
+      ["400 MalformedTrailerError", "PUT /box/k", "1\r\na\r\n0\r\n\r\n", framed],
       ["400 IncompleteBody", "PUT /box/k", "5\r\na", framed],
       ["400 XAmzContentSHA256Mismatch", "PUT /box/k", "a", { "x-amz-content-sha256": "0".repeat(64) }],
       ["400 EntityTooLarge", "PUT /box/k", "", { ...framed, "x-amz-decoded-content-length": String(5 * 2 ** 30 + 1) }],
@@ -316,6 +317,39 @@ it("bad requests get the code that names their cause, and change nothing", () =>
       await eu.versions("/box"),
       (await sendJson(c, "eu", "POST", "/v1/buckets/box/move", { to: "near" })).status,
     ]).toEqual([[], 409]);
+  }));
+
+it("a delete on a condition fails at a delete marker, which a put on a condition takes for no object", () =>
+  withBox(15, async ([eu]) => {
+    await eu.setVersioning("/box", "Enabled");
+    await eu.ask("PUT /box/k", "a");
+    const remove = (key: string): Promise<string> =>
+      eu.tries(`DELETE /box/${key}`, undefined, { "if-match": md5("a") });
+    expect([await remove("k"), await remove("k"), await remove("other")]).toEqual([
+      "204",
+      "412 PreconditionFailed",
+      "204",
+    ]);
+    expect(await eu.tries("PUT /box/k", "b", { "if-none-match": "*" })).toBe("200");
+  }));
+
+it("a manifest with wrong base64 from a client of the HTTP API is no object, and stops no node and no sweep", () =>
+  withBox(16, async ([eu, us], c) => {
+    const headers = { "content-type": "application/vnd.starling.manifest" };
+    for (const field of ["pieces", "data"]) {
+      const manifest = {
+        layout: 1,
+        id: "a",
+        atMs: 0,
+        order: 0,
+        etag: "a",
+        headers: {},
+        body: { size: 1, [field]: "QR==" },
+      };
+      await c.request("eu", { method: "PUT", path: `/v1/kv/box/${field}`, headers, body: JSON.stringify(manifest) });
+    }
+    await settled(c);
+    expect([await us.chunks.sweep(), await eu.versions("/box")]).toEqual([{ chunks: 0, unnamed: 0, removed: 0 }, []]);
   }));
 
 it("the list of a body with many chunks is a chunk itself, and sweeps keep all that it names", () =>

@@ -9,8 +9,8 @@ import { clientLimits } from "../../http/listener.ts";
 import { fromUtf8 } from "../../kernel/bytes.ts";
 import {
   type Address,
-  type Connection,
   formatAddress,
+  type HttpHandler,
   type HttpLimits,
   type Listener,
   type WholeAnswer,
@@ -21,10 +21,12 @@ import {
 export interface Protocol {
   /** Names the gateway in logs and figures. */
   readonly name: string;
-  /** Finds the caller and checks its rights. Rejects with the errors of the HTTP API. */
-  answer(call: Call): Promise<WholeAnswer | Response>;
+  /** Finds the caller and checks its rights. Rejects with the errors of the HTTP API. @param parts as in HttpHandler */
+  answer(call: Call, parts?: AsyncIterable<Uint8Array>): Promise<WholeAnswer | Response>;
   /** Writes an error as the protocol's clients expect it. */
   refusal(problem: Problem, call: Call): WholeAnswer;
+  /** The headers that pages of other origins may read, if not those of the HTTP API. */
+  readonly exposed?: RegExp;
   /** Changes the limits of the client port for this port. */
   readonly limits?: PropertyDescriptorMap & ThisType<HttpLimits>;
 }
@@ -34,26 +36,28 @@ export async function openPort(api: Api, world: World, bind: Address, protocol: 
   const { config } = api;
   // Derived and not copied, because a reload changes settings in place.
   const client: Config["client"] = Object.create(config.client, { bind: { value: bind } });
-  const origins = new Origins({ client, dev: config.dev });
+  const origins = new Origins({ client, dev: config.dev }, protocol.exposed);
   const guard = makeGuard({ client }, origins, { takesForms: true });
   const idPrefix = `${protocol.name}-${world.rng.u32().toString(16)}`;
   let calls = 0;
-  const answer = async (call: Call): Promise<WholeAnswer | Response> => {
+  const answer = async (call: Call, parts?: AsyncIterable<Uint8Array>): Promise<WholeAnswer | Response> => {
     try {
       guard(call);
-      return origins.preflight(call) ?? (await protocol.answer(call));
+      return origins.preflight(call) ?? (await protocol.answer(call, parts));
     } catch (error) {
       const { body, headers } = problemAnswer(api, call, error);
       const own = protocol.refusal(JSON.parse(typeof body === "string" ? body : fromUtf8(body as Uint8Array)), call);
       return { ...own, headers: { ...headers, ...own.headers } };
     }
   };
-  const handle = async (request: Request, body?: Uint8Array, by?: Connection, target?: string): Promise<Response> => {
+  const handle: HttpHandler = async (request, body, by, target, parts) => {
     const startedMs = world.clock.monotonicMs();
     const way = wayOf(client.proxies, request.headers, by);
     const opened = openCall(request, `${idPrefix}-${(++calls).toString(36)}`, body, way);
-    const call = target?.startsWith("/") ? { ...opened, ...cutTarget(target, 0, target.length) } : opened;
-    const answered = await answer(call);
+    const call = target?.startsWith("/") ? Object.assign(opened, cutTarget(target, 0, target.length)) : opened;
+    const answered = await answer(call, parts);
+    // Then the server drops what is left of the body, and can keep the connection.
+    void parts?.return(undefined);
     const response = isWhole(answered) ? toResponse(answered) : answered;
     api.requests.note(protocol.name, call.method, response.status, (world.clock.monotonicMs() - startedMs) / 1000);
     return origins.response(call, call.method === "HEAD" ? new Response(null, response) : response);

@@ -47,12 +47,18 @@ export async function readForm(source: AsyncIterator<Uint8Array>, contentType: s
   await textUpTo(border);
   for (const fields = new Map<string, string>(); ; ) {
     const head = await textUpTo(HEAD_END);
-    const name = /; *name="([^"]*)"/i.exec(head)?.[1]?.toLowerCase();
+    const name = parameterIn(head, "name")?.toLowerCase();
     if (name === undefined || fields.has(name)) throw malformed("each field needs a name of its own");
-    if (name === "file")
-      return { fields, fileName: /; *filename="([^"]*)"/i.exec(head)?.[1] ?? "", file: upTo(border) };
+    if (name === "file") return { fields, fileName: parameterIn(head, "filename") ?? "", file: upTo(border) };
     fields.set(name, await textUpTo(border));
   }
+}
+
+/** Browsers put a value in quotes, and .NET doesn't. */
+function parameterIn(head: string, wanted: string): string | undefined {
+  for (const [, name = "", quoted, bare] of head.matchAll(/; *([\w*-]+)=(?:"([^"]*)"|([^";\s]+))/g))
+    if (name.toLowerCase() === wanted) return quoted ?? bare;
+  return undefined;
 }
 
 function indexOf(bytes: Uint8Array, mark: Uint8Array): number {

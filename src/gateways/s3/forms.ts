@@ -65,7 +65,7 @@ async function* sized(file: AsyncIterable<Uint8Array>, sizes: Sizes | null): Asy
 }
 
 function answerOf(
-  { bucket, key }: Exchange,
+  { call, bucket, key }: Exchange,
   fields: ReadonlyMap<string, string>,
   stored: Record<string, string>,
 ): WholeAnswer {
@@ -76,10 +76,10 @@ function answerOf(
     for (const [name, value] of Object.entries({ bucket, key, etag })) url.searchParams.append(name, value);
     return emptyAnswer(303, { ...stored, location: url.href });
   }
-  const location = `/${bucket}/${pathEncode(key)}`;
+  const location = `${call.isSecure ? "https" : "http"}://${call.authority}/${bucket}/${pathEncode(key)}`;
   if (status !== "201") return emptyAnswer(status === "200" ? 200 : 204, { ...stored, location });
   return {
-    ...xmlAnswer("PostResponse", { Location: location, Bucket: bucket, Key: key, ETag: etag }, stored),
+    ...xmlAnswer("PostResponse", { Location: location, Bucket: bucket, Key: key, ETag: etag }, { ...stored, location }),
     status: 201,
   };
 }

@@ -1,12 +1,14 @@
 import { bodyIncomplete } from "../../http/call/body.ts";
 import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
 import { s3Error } from "./errors.ts";
+import { bytesOfHeader } from "./request.ts";
 import type { PieceCheck } from "./signature.ts";
 
 const LINE_BYTES_MAX = 1_024;
 /** A signed piece is held in memory until its signature is checked. Clients send 64 KiB to 1 MiB. */
 const SIGNED_BYTES_MAX = 16 * 2 ** 20;
 const TRAILERS_MAX = 16;
+const TRAILER_SIGNATURE = "x-amz-trailer-signature";
 const LINE_FEED = 10;
 
 /** Takes the framing `aws-chunked` off a body: pieces that begin with their size and maybe a signature, an empty piece, then trailers. */
@@ -26,7 +28,7 @@ export async function* unframed(
       const parts: Uint8Array[] = [];
       for await (const part of input.take(size)) parts.push(part);
       const piece = concatBytes(parts);
-      check(piece, signature);
+      check("PAYLOAD", piece, signature);
       yield piece;
     } else yield* input.take(size);
     if (size > 0 && (await input.line()) !== "") throw badFraming();
@@ -36,6 +38,9 @@ export async function* unframed(
     const colon = line.indexOf(":");
     if (colon > 0) trailers.set(line.slice(0, colon).toLowerCase(), line.slice(colon + 1).trim());
   }
+  if (!check || trailers.size === 0) return;
+  const lines = [...trailers].flatMap(([name, value]) => (name === TRAILER_SIGNATURE ? [] : [`${name}:${value}\n`]));
+  check("TRAILER", bytesOfHeader(lines.join("")), trailers.get(TRAILER_SIGNATURE) ?? "");
 }
 
 function badFraming(): Error {

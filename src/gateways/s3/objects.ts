@@ -88,8 +88,8 @@ export class Objects {
     const { put, version, versioning, conditions } = order;
     const atMs = this.#holdings.nowMs;
     const meant = version === undefined ? versions[0] : findVersion(versions, version);
-    const object = meant?.isMarker && version === undefined ? undefined : meant;
-    // As in S3, a delete of what isn't there succeeds on any condition.
+    // A put takes a delete marker for no object. A delete compares its conditions with the marker, and succeeds if the key has no version.
+    const object = put && meant?.isMarker ? undefined : meant;
     if (conditions && (put || object)) mustHold(conditions, object);
     if (version !== undefined) {
       const removal = meant && { ops: REMOVE_ALL, seen: { dots: meant.cells.map(({ dot }) => dot) } };

@@ -1,4 +1,4 @@
-import { arrived, bodyIncomplete } from "../../http/call/body.ts";
+import { bodyIncomplete } from "../../http/call/body.ts";
 import { concatBytes, EMPTY_BYTES, fromUtf8, toBase64, toHex } from "../../kernel/bytes.ts";
 import type { Cryptography, Hasher } from "../../world/cryptography.ts";
 import { s3Error } from "./errors.ts";
@@ -78,6 +78,8 @@ export class Payload extends Summed {
       throw s3Error("BadDigest", "the body doesn't fit its Content-MD5");
     const name = `x-amz-checksum-${this.checksum?.name}`;
     const sent = this.#trailers.get(name) ?? headers.get(name);
+    if (sent === undefined && headers.get("x-amz-trailer") === name)
+      throw s3Error("MalformedTrailerError", `the body lacks the trailer ${name}, which x-amz-trailer announces`);
     if (sent === undefined || sent === this.checksum?.value) return;
     const hint = query.has(name)
       ? ': the URL was presigned with the checksum of an empty body; set requestChecksumCalculation to "WHEN_REQUIRED"'
@@ -128,13 +130,12 @@ async function* bodyOf(
     throw s3Error("XAmzContentSHA256Mismatch", "the body doesn't fit its x-amz-content-sha256");
 }
 
-export async function* rawBody({ call, file }: S3Request): AsyncGenerator<Uint8Array> {
+export async function* rawBody({ call, file, parts }: S3Request): AsyncGenerator<Uint8Array> {
   if (file) return yield* file;
   if (call.body) return yield call.body;
-  const reader = call.source?.body?.getReader();
-  while (reader) {
-    const { done, value } = await arrived(reader.read());
-    if (done) return;
-    yield value;
+  try {
+    yield* parts ?? call.source?.body?.values({ preventCancel: true }) ?? [];
+  } catch {
+    throw bodyIncomplete();
   }
 }

@@ -14,11 +14,13 @@ export interface S3Request {
   readonly query: ReadonlyMap<string, string>;
   /** By names in lower case. Each character of a value is one byte. */
   readonly headers: ReadonlyMap<string, string>;
+  /** The body, if it is not to be read from the call. */
+  readonly parts?: AsyncIterable<Uint8Array> | undefined;
   /** The file of a form, which stands for the body. */
   readonly file?: AsyncIterable<Uint8Array>;
 }
 
-export function requestOf(call: Call): S3Request {
+export function requestOf(call: Call, parts?: AsyncIterable<Uint8Array>): S3Request {
   const path = percentDecode(call.path, "InvalidURI");
   const slash = path.indexOf("/", 1);
   const pairs = call.search
@@ -32,7 +34,7 @@ export function requestOf(call: Call): S3Request {
   call.source?.headers.forEach((value, name) => void headers.set(name, value));
   if (!headers.has("host")) headers.set("host", call.authority);
   const [bucket, key] = slash < 0 ? [path.slice(1), ""] : [path.slice(1, slash), path.slice(slash + 1)];
-  return { call, bucket, key, pairs, query: new Map(pairs), headers };
+  return { call, bucket, key, pairs, query: new Map(pairs), headers, parts };
 }
 
 /** Presigned URLs carry headers of S3 as parameters. */

@@ -11,8 +11,8 @@ const ALGORITHM = "AWS4-HMAC-SHA256";
 const SKEW_MS = 15 * 60_000;
 const WEEK_SECONDS = 7 * 86_400;
 
-/** Checks the next piece of a body that comes in signed pieces. */
-export type PieceCheck = (bytes: Uint8Array, signature: string) => void;
+/** Checks the next piece of a body that comes in signed pieces. Its trailers are the last piece. */
+export type PieceCheck = (kind: "PAYLOAD" | "TRAILER", bytes: Uint8Array, signature: string) => void;
 
 /** What a request says about its sender. */
 export interface Claim {
@@ -134,8 +134,9 @@ function version4(
     if (!equalMacs(utf8(made), utf8(signature)))
       mustMatch(madeFor(pathEncode(decodeURIComponent(call.path))), signature);
     let before = signature;
-    return (bytes, shown) => {
-      before = sign([`${ALGORITHM}-PAYLOAD`, ...head, before, sha(EMPTY_BYTES), sha(bytes)].join("\n"));
+    return (kind, bytes, shown) => {
+      const hashes = kind === "PAYLOAD" ? [sha(EMPTY_BYTES), sha(bytes)] : [sha(bytes)];
+      before = sign([`${ALGORITHM}-${kind}`, ...head, before, ...hashes].join("\n"));
       mustMatch(before, shown);
     };
   };

@@ -18,10 +18,15 @@ const EXPOSED = /^(?:starling-.*|etag|location|preference-applied|retry-after)$/
 export class Origins {
   readonly #client: Config["client"];
   readonly #dev: boolean;
+  readonly #exposed: RegExp;
 
-  constructor({ client, dev = false }: Pick<Config, "client"> & Partial<Pick<Config, "dev">>) {
+  constructor(
+    { client, dev = false }: Pick<Config, "client"> & Partial<Pick<Config, "dev">>,
+    exposed: RegExp = EXPOSED,
+  ) {
     this.#client = client;
     this.#dev = dev;
+    this.#exposed = exposed;
   }
 
   /** True if origins are listed. If none are, a node that listens beyond loopback lets pages of any origin send reads. */
@@ -53,7 +58,7 @@ export class Origins {
   answer({ headers }: Call, answer: WholeAnswer): WholeAnswer {
     const origin = headers.get("origin");
     if (origin === null || !this.allow(origin)) return answer;
-    const names = Object.keys(answer.headers);
+    const names = Object.keys(answer.headers).filter((name) => this.#exposed.test(name));
     return { ...answer, headers: { ...answer.headers, ...readable(origin, names, answer.headers.vary) } };
   }
 
@@ -61,17 +66,17 @@ export class Origins {
     const origin = headers.get("origin");
     if (origin === null || !this.allow(origin)) return response;
     const all = response.headers;
-    const added = readable(origin, [...all.keys()], all.get("vary") ?? undefined);
+    const names = [...all.keys()].filter((name) => this.#exposed.test(name));
+    const added = readable(origin, names, all.get("vary") ?? undefined);
     for (const [name, value] of Object.entries(added)) all.set(name, value);
     return response;
   }
 }
 
-function readable(origin: string, names: readonly string[], vary?: string): Record<string, string> {
-  const exposed = names.filter((name) => EXPOSED.test(name)).join(", ");
+function readable(origin: string, exposed: readonly string[], vary?: string): Record<string, string> {
   return {
     "access-control-allow-origin": origin,
-    "access-control-expose-headers": exposed,
+    "access-control-expose-headers": exposed.join(", "),
     vary: vary === undefined ? "origin" : `${vary}, origin`,
   };
 }
