@@ -1,5 +1,8 @@
 import { Command } from "commander";
-import { contextOf, withExamples } from "./context.ts";
+import { type Context, contextOf, withExamples } from "./context.ts";
+import { CliError, EXIT } from "./exit.ts";
+import { type Case, casesIn, claimsOf, showVerdict, type Verdict } from "./role-cases.ts";
+import { writeHeaders } from "./write-options.ts";
 
 interface Grant {
   readonly verb: string;
@@ -10,9 +13,12 @@ interface Grant {
 /** `starling role`: manages the roles, which say what clients may do. */
 export function roleCommand(): Command {
   return new Command("role")
-    .description("roles: what clients with a token may do")
+    .description("roles: what clients may do")
     .addCommand(listCommand())
     .addCommand(setCommand())
+    .addCommand(tryCommand())
+    .addCommand(historyCommand())
+    .addCommand(revertCommand())
     .addCommand(removeCommand());
 }
 
@@ -51,21 +57,185 @@ function grantText({ verb, bucketPrefix, keyPattern }: Grant): string {
   return bucketPrefix === "" ? verb : `${verb}:${bucketPrefix}`;
 }
 
+const pathOf = (role: string): string => `/v1/roles/${encodeURIComponent(role)}`;
+
+interface SetOptions {
+  readonly ifVersion?: string;
+  readonly reason?: string;
+  readonly dryRun?: boolean;
+  readonly expect?: string;
+}
+
+function withSetOptions(command: Command): Command {
+  return command
+    .option("--expect <file>", "refuse the change unless these cases hold; a line is `ada write shop/cart/bob/x deny`")
+    .option("--dry-run", "only say what would change")
+    .option("--reason <text>", "the reason for the change, which is stored with it");
+}
+
 function setCommand(): Command {
-  const command = new Command("set")
-    .description("create or change a role; this also changes the rights of the tokens that have it")
+  const command = withSetOptions(new Command("set"))
+    .description("create or change a role; this also changes the rights of all who have it")
     .argument("<role>", "its name")
     .argument(
       "<rights...>",
       "read, write, resolve, policy, operate or admin; `write:shop` applies only to buckets whose names begin with shop, `write:shop/cart/{sub}/` to the caller's own keys in bucket shop",
     )
-    .action(async (role: string, rights: readonly string[], _options, self: Command) => {
+    .option("--if-version <version>", "only if the role still has this version (0: there is none)")
+    .action((role: string, rights: readonly string[], options: SetOptions, self: Command) =>
+      setRole(contextOf(self), role, rights.map(grantOf), options),
+    );
+  return withExamples(
+    command,
+    ["reads all, writes to shop and shop-eu", "role set till read write:shop"],
+    ["each person has a cart", "role set customer read:shop/product/ 'write:shop/cart/{sub}/'"],
+    ["tested, and not applied", "role set customer 'write:shop/cart/{sub}/' --expect cases.txt --dry-run"],
+  );
+}
+
+async function setRole(
+  { out, client }: Context,
+  role: string,
+  grants: readonly Grant[],
+  options: SetOptions,
+): Promise<void> {
+  const { ifVersion, reason, dryRun, expect } = options;
+  const cases = expect === undefined ? undefined : casesIn(expect);
+  // The change carries the cases too, but a trial can show why they fail.
+  if (cases) await mustHold({ out, client }, role, { grants, cases });
+  const headers = {
+    ...writeHeaders({ ...(reason !== undefined && { reason }) }),
+    ...(ifVersion !== undefined && { "if-match": `"${ifVersion}"` }),
+  };
+  type Changed = { readonly version: number; readonly added?: readonly string[]; readonly removed?: readonly string[] };
+  const path = `${pathOf(role)}${dryRun ? "?dryRun" : ""}`;
+  const answer = await client.json<Changed>("PUT", path, { grants, cases }, { headers });
+  out.result(answer, () => {
+    if (cases) out.line(`all ${cases.length} cases hold`);
+    if (!dryRun) return out.line(`${role} may ${grants.map(grantText).join(", ")} (version ${answer.version})`);
+    const list = (rights: readonly string[] = []): string => rights.join(", ") || "nothing";
+    out.line(`${role} would gain ${list(answer.added)} and lose ${list(answer.removed)}; it stays as it is`);
+  });
+}
+
+interface Trial {
+  readonly grants: readonly Grant[] | undefined;
+  readonly cases: readonly Case[];
+}
+
+function tried({ client }: Context, role: string, trial: Trial): Promise<{ readonly cases: readonly Verdict[] }> {
+  return client.json("POST", `${pathOf(role)}/try`, trial);
+}
+
+async function mustHold(context: Context, role: string, trial: Trial): Promise<void> {
+  const failed = (await tried(context, role, trial)).cases.filter(({ passed }) => !passed);
+  if (failed.length === 0) return;
+  context.out.result({ role, failed }, () => {
+    for (const verdict of failed) showVerdict(context.out, verdict);
+  });
+  throw new CliError(EXIT.failed, `${failed.length} of ${trial.cases.length} cases fail: role ${role} stays as it is`);
+}
+
+interface TryOptions {
+  readonly as?: string;
+  readonly claim?: readonly string[];
+  readonly with?: readonly string[];
+  readonly expect?: string;
+}
+
+function tryCommand(): Command {
+  const more = (value: string, before: readonly string[] = []): string[] => [...before, value];
+  const command = new Command("try")
+    .description("say whether a role allows something, and why; exits with 1 if it doesn't")
+    .argument("<role>", "its name")
+    .argument("[verb]", "read, write, resolve, policy, operate or admin")
+    .argument("[record]", "bucket/key, or a whole bucket; by default all buckets")
+    .option("--as <sub>", "the caller: the claim sub of a person, or the label of a token")
+    .option("--claim <name=value>", "another claim; a name that is given again makes a list", more)
+    .option("--with <right>", "try this right instead of the role's own; can be given again", more)
+    .option("--expect <file>", "try these cases instead of one; a line is `ada write shop/cart/bob/x deny`")
+    .action(
+      async (
+        role: string,
+        verb: string | undefined,
+        record: string | undefined,
+        options: TryOptions,
+        self: Command,
+      ) => {
+        const context = contextOf(self);
+        const { as, claim = [], expect } = options;
+        const grants = options.with?.map(grantOf);
+        if (verb === undefined && expect !== undefined) {
+          const cases = casesIn(expect);
+          await mustHold(context, role, { grants, cases });
+          return context.out.result({ role, failed: [] }, () => context.out.line(`all ${cases.length} cases hold`));
+        }
+        if (verb === undefined || expect !== undefined)
+          throw new CliError(EXIT.usage, "name a verb and a record, or a file of cases with --expect");
+        const one = { ...(as !== undefined && { as }), claims: claimsOf(claim), verb, record: record ?? "" };
+        for (const verdict of (await tried(context, role, { grants, cases: [one] })).cases) {
+          context.out.result(verdict, () => showVerdict(context.out, verdict));
+          if (verdict.decision === "deny") throw new CliError(EXIT.failed, `no right of ${role} allows it`);
+        }
+      },
+    );
+  return withExamples(
+    command,
+    ["another person's cart", "role try customer --as ada write shop/cart/bob/x"],
+    [
+      "a rule that is not set yet",
+      "role try customer --with 'read:shop/team/{groups}/' --claim groups=red read shop/team/red/plan",
+    ],
+  );
+}
+
+interface History {
+  readonly history: readonly {
+    readonly version: number;
+    readonly grants: readonly Grant[];
+    readonly by: string | null;
+    readonly reason: string | null;
+    readonly at: string | null;
+  }[];
+}
+
+function historyCommand(): Command {
+  const command = new Command("history")
+    .description("list the last versions of a role: who set them, and why")
+    .argument("<role>", "its name")
+    .action(async (role: string, _options, self: Command) => {
       const { out, client } = contextOf(self);
-      const grants = rights.map(grantOf);
-      const answer = await client.json<object>("PUT", `/v1/roles/${encodeURIComponent(role)}`, { grants });
-      out.result(answer, () => out.line(`${role} may ${grants.map(grantText).join(", ")}`));
+      const answer = await client.get<History>(`${pathOf(role)}/history`);
+      const rows = answer.history.map(({ version, at, by, reason, grants }) => [
+        String(version),
+        at ?? "",
+        by ?? "",
+        reason ?? "",
+        grants.map(grantText).join(" "),
+      ]);
+      out.result(answer, () => out.table(["version", "at", "by", "reason", "rights"], rows));
     });
-  return withExamples(command, ["reads all, writes to shop and shop-eu", "role set till read write:shop"]);
+  return withExamples(command, ["newest first", "role history customer"]);
+}
+
+function revertCommand(): Command {
+  const command = withSetOptions(new Command("revert"))
+    .description("give a role the rights of an earlier version; this makes a new version")
+    .argument("<role>", "its name")
+    .argument("[version]", "by default the one before the present one")
+    .action(async (role: string, wanted: string | undefined, options: SetOptions, self: Command) => {
+      const context = contextOf(self);
+      const [now, ...past] = (await context.client.get<History>(`${pathOf(role)}/history`)).history;
+      const old = past.find(({ version }) => wanted === undefined || String(version) === wanted);
+      if (!now || !old)
+        throw new CliError(
+          EXIT.notFound,
+          `no such earlier version of ${role} is kept: see \`starling role history ${role}\``,
+        );
+      const ifVersion = String(now.version);
+      await setRole(context, role, old.grants, { reason: `back to version ${old.version}`, ...options, ifVersion });
+    });
+  return withExamples(command, ["undo the last change", "role revert customer"]);
 }
 
 function removeCommand(): Command {
@@ -74,7 +244,7 @@ function removeCommand(): Command {
     .argument("<role>", "its name")
     .action(async (role: string, _options, self: Command) => {
       const { out, client } = contextOf(self);
-      await client.send("DELETE", `/v1/roles/${encodeURIComponent(role)}`);
+      await client.send("DELETE", pathOf(role));
       out.result({ role, removed: true }, () => out.line(`there is no role ${role} any more`));
     });
   return withExamples(command, ["by its name", "role rm till"]);

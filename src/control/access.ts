@@ -1,7 +1,8 @@
+import { utf8 } from "../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
 import { keptApart, setIssuer } from "./issuer-commands.ts";
 import { refuse } from "./refusals.ts";
-import { MAX, TOKEN_LIFE_MS_MAX } from "./schemas.ts";
+import { type AccessRole, MAX, TOKEN_LIFE_MS_MAX } from "./schemas.ts";
 import { dropped, put, putOfMany } from "./settings.ts";
 import { type ControlState, sorted } from "./state.ts";
 
@@ -25,8 +26,29 @@ function tokenRevoke(state: ControlState, { token }: CommandOf<"token-revoke">):
   return { ...state, joinTokens: dropped(state.joinTokens, token, "no-such-token", `there is no join token ${token}`) };
 }
 
-function setRole(state: ControlState, { role, grants }: CommandOf<"set-role">): ControlState {
-  if (grants !== null) return { ...state, roles: put(state.roles, role, { role, grants }, MAX.roles, "roles") };
+/** The feature level from which on roles have versions. */
+export const ROLE_VERSIONS_LEVEL = 3;
+
+/** 0 if there is no such role, and 1 if it was set before roles had versions. */
+export function versionOfRole(role: Pick<AccessRole, "set"> | undefined): number {
+  return role ? (role.set?.version ?? 1) : 0;
+}
+
+/** The role's earlier versions once it has been replaced. */
+function historyAfter({ role: _, history = [], ...last }: AccessRole): NonNullable<AccessRole["history"]> {
+  const kept = [last, ...history].slice(0, MAX.roleHistory);
+  while (kept.length > 1 && utf8(JSON.stringify(kept)).length > MAX.roleHistoryBytes) kept.pop();
+  return kept;
+}
+
+function setRole(state: ControlState, command: CommandOf<"set-role">, version: number): ControlState {
+  const { role, grants, by, reason, atMs } = command;
+  if (grants !== null) {
+    const old = state.roles.get(role);
+    const versions = { set: { version, by, reason, atMs }, ...(old && { history: historyAfter(old) }) };
+    const next = { role, grants, ...(state.featureLevel >= ROLE_VERSIONS_LEVEL && versions) };
+    return { ...state, roles: put(state.roles, role, next, MAX.roles, "roles") };
+  }
   const holder = sorted(state.apiTokens).find(({ roles }) => roles.includes(role));
   if (holder) refuse("role-in-use", `token ${holder.token} has role ${role}: revoke it first`);
   const issuer = sorted(state.issuers).find(({ roles }) => roles.includes(role));
@@ -70,7 +92,8 @@ export const ACCESS_COMMANDS = {
   "set-limits": setLimits,
   "token-create": tokenCreate,
   "token-revoke": tokenRevoke,
-  "set-role": (state: ControlState, command: CommandOf<"set-role">) => keptApart(setRole(state, command)),
+  "set-role": (state: ControlState, command: CommandOf<"set-role">, version: number) =>
+    keptApart(setRole(state, command, version)),
   "set-issuer": setIssuer,
   "api-token-create": apiTokenCreate,
   "api-token-revoke": apiTokenRevoke,

@@ -1,5 +1,5 @@
 import { assert } from "../kernel/assert.ts";
-import { ACCESS_COMMANDS } from "./access.ts";
+import { ACCESS_COMMANDS, ROLE_VERSIONS_LEVEL, versionOfRole } from "./access.ts";
 import type { Command, CommandOf, Kind } from "./commands.ts";
 import { dropBucket, endDrop } from "./drop-commands.ts";
 import { endRuns } from "./ended-runs.ts";
@@ -137,6 +137,9 @@ export function versionFor(state: ControlState, command: Command): number {
   if (command.kind === "set-security") return state.security?.version ?? 0;
   if (command.kind === "set-text") return presentText(state, command.name)?.version ?? 0;
   if (command.kind === "set-table") return state.tables.get(command.table)?.version ?? 0;
+  // The version of the whole state is taken too: it is the only one that a role has at lower levels.
+  if (command.kind === "set-role" && state.featureLevel >= ROLE_VERSIONS_LEVEL && command.ifVersion !== state.version)
+    return versionOfRole(state.roles.get(command.role));
   if (command.kind === "set-issuer") return state.issuers.get(command.issuer)?.version ?? 0;
   if (command.kind === "set-home") return state.homes.get(command.home)?.version ?? 0;
   return state.version;

@@ -52,11 +52,16 @@ import { agreedTextSchema, TEXTS_BYTES_MAX, TEXTS_MAX } from "./texts.ts";
 // such a field, its state would differ from that of nodes which understand it. A new field therefore needs a higher feature
 // level. A node that meets a level above its own stops applying (`unknown-level`) until it is upgraded.
 
-/** The longest text takes half of this, if each of its characters is escaped. Commands about many shards may take all of it, all others
- *  less than 4 KiB. */
+/** The longest text takes half of this, if each of its characters is escaped. Commands about many shards may take all of it, those about roles
+ *  10 KiB, all others less than 4 KiB. */
 export const COMMAND_BYTES_MAX = 131_072;
 export const STATE_BYTES_MAX: number =
-  7 * 2 ** 20 + TEXTS_BYTES_MAX + HOMES_BYTES_MAX + MOVES_BYTES_MAX + DROPS_BYTES_MAX;
+  7 * 2 ** 20 +
+  MAX.roles * (10_240 + MAX.roleHistoryBytes) +
+  TEXTS_BYTES_MAX +
+  HOMES_BYTES_MAX +
+  MOVES_BYTES_MAX +
+  DROPS_BYTES_MAX;
 /** Limit for the state together with the recent commands. */
 export const SNAPSHOT_BYTES_MAX: number = STATE_BYTES_MAX + 2 ** 20;
 

@@ -32,7 +32,7 @@ export function viewOf(state: ControlState): Tree {
     policies: treeOf(state.policies, (policy) => ({ ...policy })),
     tables: treeOf(state.tables, (table) => ({ ...table }) as unknown as Tree),
     joinTokens: treeOf(state.joinTokens, ({ hash: _, ...shown }) => shown),
-    roles: treeOf(state.roles, (role) => ({ ...role })),
+    roles: treeOf(state.roles, ({ role, grants }) => ({ role, grants })),
     apiTokens: treeOf(state.apiTokens, ({ hash: _, ...shown }) => shown),
     ...(state.issuers.size > 0 && { issuers: treeOf(state.issuers, (issuer) => ({ ...issuer })) }),
     keys: treeOf(state.keys, ({ fingerprint: _, ...shown }) => shown),

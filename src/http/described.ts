@@ -210,6 +210,8 @@ const OWN_OPERATIONS: Readonly<Record<string, Described>> = {
   "get /v1/roles": { id: "listRoles", json: config.roles },
   "put /v1/roles/{id}": { id: "putRole", json: config.roleSet },
   "delete /v1/roles/{id}": { id: "deleteRole" },
+  "get /v1/roles/{id}/history": { id: "getRoleHistory", json: config.roleHistory },
+  "post /v1/roles/{id}/try": { id: "tryRole", json: config.roleTried },
   "get /v1/issuers": { id: "listIssuers", json: issuersView },
   "get /v1/issuers/{id}": { id: "getIssuer", json: issuerView },
   "put /v1/issuers/{id}": { id: "putIssuer", json: issuerView },

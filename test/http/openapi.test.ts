@@ -249,6 +249,8 @@ const CALLS: readonly (readonly [route: string, path: string, init?: RequestInit
   ["post /cluster/nodes/{id}/remove", "/cluster/nodes/us-1/remove?evenAlive", json({ cluster: "test" })],
   ["put /v1/roles/{id}", "/v1/roles/till", json({ grants: [{ verb: "write", bucketPrefix: "shop" }] })],
   ["get /v1/roles", "/v1/roles"],
+  ["get /v1/roles/{id}/history", "/v1/roles/till/history"],
+  ["post /v1/roles/{id}/try", "/v1/roles/till/try", json({ cases: [{ as: "a", verb: "read", record: "b/k" }] })],
   ["post /v1/tokens", "/v1/tokens", json({ roles: ["till", "reader"], label: "ci" })],
   ["post /v1/tokens/{id}/renew", "/v1/tokens/APITOKEN/renew"],
   ["get /v1/tokens", "/v1/tokens"],

@@ -1,7 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import { MAX_DEPTH } from "../../../crdt/index.ts";
 import {
-  accessRoleSchema,
   apiTokenSchema,
   clusterSchema,
   featureLevel,
@@ -162,9 +161,6 @@ export const apiTokenRequestSchema = z
 export const renewSchema = z
   .strictObject({ ttlMs: lifeMs })
   .openapi("Renew", { description: "By default, the new token is valid for as long as the old one was." });
-export const roleRequestSchema = z.strictObject({ grants: accessRoleSchema.shape.grants }).openapi("Role", {
-  description: "Each grant allows one kind of request on all buckets whose names begin with a text.",
-});
 export const limitsRequestSchema = z.strictObject(limitsSchema.shape).openapi("Limits", {
   description:
     "Limits for one caller at one node: reads, writes and sent bytes for each second, and how many streams and connections the caller may have open.",

@@ -8,6 +8,7 @@ import {
   limitsOfSchema,
   policySchema,
 } from "../../control/schemas.ts";
+import { verdictSchema } from "../security/rule-trials.ts";
 
 const count = z.int().min(0);
 const time = z.string().openapi({ format: "date-time" });
@@ -175,9 +176,21 @@ export const apiTokens = z
   .openapi("Tokens");
 const { role, grants } = accessRoleSchema.shape;
 export const roles = z
-  .object({ version: count, roles: z.array(z.object({ role, builtIn: z.boolean(), grants })) })
+  .object({ version: count, roles: z.array(z.object({ role, builtIn: z.boolean(), version: count, grants })) })
   .openapi("Roles");
-export const roleSet = z.object({ role, grants, version: count }).openapi("RoleSet");
+const rights = z.array(z.string());
+export const roleSet = z
+  .object({ role, grants, added: rights, removed: rights, dryRun: z.literal(true).optional(), version: count })
+  .openapi("RoleSet", { description: "After a dry run, `version` is the one that the role still has." });
+const roleVersion = z.object({
+  version: count,
+  grants,
+  by: z.string().nullable(),
+  reason: z.string().nullable(),
+  at: time.nullable(),
+});
+export const roleHistory = z.object({ role, history: z.array(roleVersion) }).openapi("RoleHistory");
+export const roleTried = z.object({ role: z.string(), cases: z.array(verdictSchema) }).openapi("RoleTried");
 export const limits = z
   .object({ version: count, limits: z.array(z.object(limitsOfSchema.shape)) })
   .openapi("LimitsOfAll");

@@ -1,4 +1,4 @@
-import { type ApiToken, name, tokenId } from "../../control/schemas.ts";
+import { type ApiToken, tokenId } from "../../control/schemas.ts";
 import { sorted } from "../../control/state.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { toBase64Url, toHex, utf8 } from "../../kernel/bytes.ts";
@@ -13,31 +13,19 @@ import {
   stateOf,
   wishOf,
 } from "../api/control.ts";
-import { apiTokenRequestSchema, loginSchema, renewSchema, roleRequestSchema } from "../api/schemas.ts";
+import { apiTokenRequestSchema, loginSchema, renewSchema } from "../api/schemas.ts";
 import { type Call, checkParameters, parseQuery } from "../call/call.ts";
 import { check } from "../call/check.ts";
 import type { View } from "../call/json.ts";
-import type { Grant, Verb } from "../call/principal.ts";
 import { ProblemError } from "../call/problem.ts";
 import { COOKIE, textOfCertificate } from "../door/access.ts";
+import { BUILT_IN, grantView } from "./roles.ts";
 import { s3SecretOf } from "./s3-secret.ts";
 
 const ID_BYTES = 8;
 const SECRET_BYTES = 32;
 const LIFE_MS = 30 * 86_400_000;
 const CERTIFICATE_LIFE_MS = 365 * 86_400_000;
-
-const everywhere = (...verbs: Verb[]): Grant[] => verbs.map((verb) => ({ verb, bucketPrefix: "" }));
-
-/** Roles that exist without being created and can't be changed. They are written to the agreed state when a token first uses
- *  them. */
-const BUILT_IN: ReadonlyMap<string, readonly Grant[]> = new Map([
-  ["reader", everywhere("read")],
-  // A write with the context of a read can settle a conflict, so writers need this right, too.
-  ["writer", everywhere("read", "write", "resolve")],
-  ["operator", everywhere("read", "resolve", "policy", "operate")],
-  ["admin", everywhere("read", "write", "resolve", "policy", "operate", "admin")],
-]);
 
 // ---- tokens
 
@@ -148,52 +136,6 @@ export async function revokeApiToken(api: Api, call: Call, id: string): Promise<
   if (other) return other;
   await agree(api, call, { kind: "api-token-revoke", token: check(tokenId, id, "bad-token-id") });
   return new Response(null, { status: 204, headers: baseHeaders(api, call) });
-}
-
-// ---- roles
-
-/** `GET /v1/roles`. */
-export function listRoles(api: Api, call: Call): Response {
-  checkParameters(parseQuery(call.search), []);
-  const { version, roles } = stateOf(api);
-  const own = sorted(roles).filter(({ role }) => !BUILT_IN.has(role));
-  const all = [...[...BUILT_IN].map(([role, grants]) => ({ role, grants })), ...own];
-  const views = all.map(
-    ({ role, grants }): View => ({ role, builtIn: BUILT_IN.has(role), grants: grants.map(grantView) }),
-  );
-  return jsonResponse(api, call, { version, roles: views });
-}
-
-function grantView({ verb, bucketPrefix, keyPattern }: Grant): View {
-  return { verb, bucketPrefix, keyPattern };
-}
-
-/** `PUT /v1/roles/{id}`: changes a role. All of its holders have the new rights at once. */
-export async function putRole(api: Api, call: Call, id: string): Promise<Response> {
-  checkWrite(call);
-  const other = elsewhere(api, call);
-  if (other) return other;
-  const role = ownRole(id);
-  const { grants } = check(roleRequestSchema, await readSmallJson(call), "bad-role");
-  const version = await agree(api, call, { kind: "set-role", role, grants });
-  return jsonResponse(api, call, { role, grants: grants.map(grantView), version });
-}
-
-export async function deleteRole(api: Api, call: Call, id: string): Promise<Response> {
-  checkWrite(call);
-  const other = elsewhere(api, call);
-  if (other) return other;
-  await agree(api, call, { kind: "set-role", role: ownRole(id), grants: null });
-  return new Response(null, { status: 204, headers: baseHeaders(api, call) });
-}
-
-function ownRole(id: string): string {
-  const role = check(name, id, "bad-role");
-  if (BUILT_IN.has(role))
-    throw new ProblemError("built-in-role", `${role} is built in and stays as it is: choose another name`, {
-      status: 409,
-    });
-  return role;
 }
 
 // ---- browsers

@@ -206,6 +206,8 @@ const OWN_RIGHTS: Readonly<Record<string, Right>> = {
   "get /v1/roles": "admin",
   "put /v1/roles/{id}": "admin",
   "delete /v1/roles/{id}": "admin",
+  "get /v1/roles/{id}/history": "admin",
+  "post /v1/roles/{id}/try": "admin",
 };
 
 /** The right for every route, also for those that have a name of other systems. */

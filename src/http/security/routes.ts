@@ -6,24 +6,21 @@ import {
   loginSchema,
   ofClusterSchema,
   renewSchema,
-  roleRequestSchema,
   rotateSchema,
 } from "../api/schemas.ts";
-import {
-  createApiToken,
-  deleteRole,
-  listApiTokens,
-  listRoles,
-  login,
-  logout,
-  putRole,
-  renewApiToken,
-  revokeApiToken,
-  whoAsks,
-} from "./access.ts";
+import { createApiToken, listApiTokens, login, logout, renewApiToken, revokeApiToken, whoAsks } from "./access.ts";
 import { readAudit } from "./audit.ts";
 import { deleteIssuer, getIssuer, issuerRequestSchema, listIssuers, putIssuer } from "./issuers.ts";
 import { deleteLimits, listLimits, putLimits } from "./limits.ts";
+import {
+  deleteRole,
+  listRoles,
+  putRole,
+  roleHistory,
+  roleRequestSchema,
+  trialRequestSchema,
+  tryRole,
+} from "./roles.ts";
 import { enableSecurity, finalizeSecurity, getAuthority, getSecurity, rotate } from "./security.ts";
 
 const JSON_BODY = "application/json";
@@ -108,7 +105,6 @@ function issuerRoutes(api: Api): Route[] {
 export function accessRoutes(api: Api): Route[] {
   const made = { 201: "the secret, shown this once" };
   const tokens = "/v1/tokens";
-  const role = "/v1/roles/{id}";
   return [
     get(tokens, "Lists the tokens of clients, without their secrets", (call) => listApiTokens(api, call)),
     {
@@ -130,20 +126,7 @@ export function accessRoutes(api: Api): Route[] {
       ...change("delete", `${tokens}/{id}`, "Revokes a token", (call, id) => revokeApiToken(api, call, id)),
       answers: { 204: "nobody gets in with it any more", 404: "`no-such-token`" },
     },
-    get("/v1/roles", "Lists roles, with what they allow", (call) => listRoles(api, call)),
-    {
-      ...change(
-        "put",
-        role,
-        "Sets what a role allows. This also changes the rights of tokens that have the role",
-        (call, id) => putRole(api, call, id),
-      ),
-      body: { [JSON_BODY]: roleRequestSchema },
-    },
-    {
-      ...change("delete", role, "Removes a role. No token may have it", (call, id) => deleteRole(api, call, id)),
-      answers: { 204: "it is gone", 404: "`no-such-role`", 409: "`role-in-use`, `built-in-role`" },
-    },
+    ...roleRoutes(api),
     ...issuerRoutes(api),
     ...securityRoutes(api),
     {
@@ -175,6 +158,43 @@ export function accessRoutes(api: Api): Route[] {
       ...get("/v1/login", "Removes the cookie", (call) => logout(api, call)),
       method: "delete",
       answers: { 204: "it is gone" },
+    },
+  ];
+}
+
+function roleRoutes(api: Api): Route[] {
+  const role = "/v1/roles/{id}";
+  const sets = change(
+    "put",
+    role,
+    "Sets what a role allows. This also changes the rights of all who have the role",
+    (call, id) => putRole(api, call, id),
+  );
+  return [
+    get("/v1/roles", "Lists roles, with what they allow", (call) => listRoles(api, call)),
+    {
+      ...sets,
+      query: ["timeoutMs", "dryRun"],
+      body: { [JSON_BODY]: roleRequestSchema },
+      answers: { ...sets.answers, 409: "`cases-failed`, with the verdicts that `failed`; `built-in-role`" },
+    },
+    {
+      ...change("delete", role, "Removes a role. No token may have it", (call, id) => deleteRole(api, call, id)),
+      answers: { 204: "it is gone", 404: "`no-such-role`", 409: "`role-in-use`, `built-in-role`" },
+    },
+    {
+      ...get(`${role}/history`, "Lists the last versions of a role, the newest first", (call, id) =>
+        roleHistory(api, call, id),
+      ),
+      answers: { 200: "each version with who set it, when and why", 404: "`no-such-role`" },
+    },
+    {
+      method: "post",
+      path: `${role}/try`,
+      summary: "Decides cases by a role's grants or by proposed ones, and says why. Changes nothing",
+      body: { [JSON_BODY]: trialRequestSchema },
+      answers: { 200: "a verdict for each case", 404: "`no-such-role`" },
+      handle: (call, id) => tryRole(api, call, id),
     },
   ];
 }

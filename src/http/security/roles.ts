@@ -1,0 +1,151 @@
+import { z } from "@hono/zod-openapi";
+import { versionOfRole } from "../../control/access.ts";
+import { apply } from "../../control/apply.ts";
+import { type Command, levelNeeded } from "../../control/commands.ts";
+import { type AccessRole, accessRoleSchema, name } from "../../control/schemas.ts";
+import { sorted } from "../../control/state.ts";
+import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../api/api.ts";
+import { type Ask, agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag, wishOf } from "../api/control.ts";
+import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts";
+import { check } from "../call/check.ts";
+import type { View } from "../call/json.ts";
+import { ProblemError } from "../call/problem.ts";
+import { type Grant, grantText, type Verb } from "../call/rules.ts";
+import { casesSchema, verdictOf } from "./rule-trials.ts";
+
+/** Room for all cases of a trial. */
+const BODY_BYTES = 2 ** 18;
+
+const { grants } = accessRoleSchema.shape;
+export const roleRequestSchema = z.strictObject({ grants, cases: casesSchema.exactOptional() }).openapi("Role", {
+  description:
+    "A grant allows one kind of request on all buckets whose names begin with `bucketPrefix`. With a `keyPattern`, such as `cart/{sub}/`, " +
+    "it allows it on those keys of the bucket with exactly this name. The role stays as it is unless each case gets the decision that it expects.",
+});
+export const trialRequestSchema = z
+  .strictObject({ grants: grants.exactOptional(), cases: casesSchema })
+  .openapi("RoleTrial", { description: "With `grants`, these decide instead of the role's own." });
+
+const everywhere = (...verbs: Verb[]): Grant[] => verbs.map((verb) => ({ verb, bucketPrefix: "" }));
+
+/** Roles that exist without being created and can't be changed. They are written to the agreed state when a token first uses
+ *  them. */
+export const BUILT_IN: ReadonlyMap<string, readonly Grant[]> = new Map([
+  ["reader", everywhere("read")],
+  // A write with the context of a read can settle a conflict, so writers need this right, too.
+  ["writer", everywhere("read", "write", "resolve")],
+  ["operator", everywhere("read", "resolve", "policy", "operate")],
+  ["admin", everywhere("read", "write", "resolve", "policy", "operate", "admin")],
+]);
+
+/** `GET /v1/roles`. */
+export function listRoles(api: Api, call: Call): Response {
+  checkParameters(parseQuery(call.search), []);
+  const { version, roles } = stateOf(api);
+  const own = sorted(roles).filter(({ role }) => !BUILT_IN.has(role));
+  const all = [...[...BUILT_IN.keys()].map((role) => roleNamed(api, role)), ...own];
+  return jsonResponse(api, call, { version, roles: all.map(roleView) });
+}
+
+function roleView(one: AccessRole): View {
+  const { role, grants } = one;
+  return { role, builtIn: BUILT_IN.has(role), version: versionOfRole(one), grants: grants.map(grantView) };
+}
+
+export function grantView({ verb, bucketPrefix, keyPattern }: Grant): View {
+  return { verb, bucketPrefix, keyPattern };
+}
+
+/** Throws 404. */
+function roleNamed(api: Api, id: string): AccessRole {
+  const role = check(name, id, "bad-role");
+  const builtIn = BUILT_IN.get(role);
+  const found = builtIn ? { role, grants: [...builtIn] } : stateOf(api).roles.get(role);
+  if (!found) throw new ProblemError("no-such-role", `there is no role ${role}`, { status: 404 });
+  return found;
+}
+
+/** `GET /v1/roles/{id}/history`: the present version, then the earlier ones that are kept. */
+export function roleHistory(api: Api, call: Call, id: string): Response {
+  checkParameters(parseQuery(call.search), []);
+  const found = roleNamed(api, id);
+  const history = [found, ...(found.history ?? [])].map(
+    (one): View => ({
+      version: versionOfRole(one),
+      grants: one.grants.map(grantView),
+      by: one.set?.by ?? null,
+      reason: one.set?.reason ?? null,
+      at: one.set ? rfc3339(one.set.atMs) : null,
+    }),
+  );
+  const headers = { etag: versionTag(versionOfRole(found)) };
+  return jsonResponse(api, call, { role: found.role, history }, { headers });
+}
+
+/** `POST /v1/roles/{id}/try`: decides cases and says why. Changes nothing, and reads no record. */
+export async function tryRole(api: Api, call: Call, id: string): Promise<Response> {
+  checkParameters(parseQuery(call.search), []);
+  const asked = check(trialRequestSchema, await readSmallJson(call, BODY_BYTES), "bad-trial");
+  const tried = asked.grants ?? roleNamed(api, id).grants;
+  return jsonResponse(api, call, { role: id, cases: asked.cases.map((one) => verdictOf(tried, one)) });
+}
+
+/** `PUT /v1/roles/{id}`: changes a role. All of its holders have the new rights at once. */
+export async function putRole(api: Api, call: Call, id: string): Promise<Response> {
+  const query = parseQuery(call.search);
+  checkParameters(query, ["timeoutMs", "dryRun"]);
+  const isDryRun = flagOf(query, "dryRun");
+  const other = elsewhere(api, call);
+  if (other) return other;
+  const role = ownRole(id);
+  const { grants, cases = [] } = check(roleRequestSchema, await readSmallJson(call, BODY_BYTES), "bad-role");
+  if (cases.some(({ expect }) => expect === undefined))
+    throw new ProblemError("bad-role", "each case must say what it expects: allow or deny", { status: 400 });
+  const failed = cases.map((one) => verdictOf(grants, one)).filter(({ passed }) => !passed);
+  if (failed.length > 0)
+    throw new ProblemError(
+      "cases-failed",
+      `${failed.length} of ${cases.length} cases fail: role ${role} stays as it is`,
+      {
+        status: 409,
+        members: { failed },
+      },
+    );
+  const ask = { kind: "set-role", role, grants } as const;
+  const [before, after] = [(stateOf(api).roles.get(role)?.grants ?? []).map(grantText), grants.map(grantText)];
+  const view = {
+    ...{ role, grants: grants.map(grantView) },
+    added: after.filter((right) => !before.includes(right)),
+    removed: before.filter((right) => !after.includes(right)),
+  };
+  if (isDryRun) return jsonResponse(api, call, { ...view, dryRun: true, version: rehearsed(api, call, role, ask) });
+  const version = await agree(api, call, ask);
+  return jsonResponse(api, call, { ...view, version }, { headers: { etag: versionTag(version) } });
+}
+
+/** Throws the refusal that the change would get in this node's state. Returns the role's present version. */
+function rehearsed(api: Api, call: Call, role: string, ask: Ask): number {
+  const state = stateOf(api);
+  const wish = wishOf(api, call, ask);
+  const command = { ...wish, id: "dry-run-", basis: state.version, level: levelNeeded(wish), atMs: 0 } as Command;
+  const { result } = apply({ state, recent: { entries: [], floor: 0 } }, state.version + 1, command);
+  if (!result.ok) throw new ProblemError(result.slug, result.message, { status: result.status });
+  return versionOfRole(state.roles.get(role));
+}
+
+export async function deleteRole(api: Api, call: Call, id: string): Promise<Response> {
+  checkWrite(call);
+  const other = elsewhere(api, call);
+  if (other) return other;
+  await agree(api, call, { kind: "set-role", role: ownRole(id), grants: null });
+  return new Response(null, { status: 204, headers: baseHeaders(api, call) });
+}
+
+function ownRole(id: string): string {
+  const role = check(name, id, "bad-role");
+  if (BUILT_IN.has(role))
+    throw new ProblemError("built-in-role", `${role} is built in and stays as it is: choose another name`, {
+      status: 409,
+    });
+  return role;
+}
