@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
-import { readForm } from "../../src/gateways/s3/form-data.ts";
-import { Payload } from "../../src/gateways/s3/payload.ts";
-import { requestOf } from "../../src/gateways/s3/request.ts";
-import { claimOf } from "../../src/gateways/s3/signature.ts";
+import { Payload } from "../../src/gateways/s3/calls/payload.ts";
+import { readForm } from "../../src/gateways/s3/wire/form-data.ts";
+import { requestOf } from "../../src/gateways/s3/wire/request.ts";
+import { claimOf } from "../../src/gateways/s3/wire/signature.ts";
 import { openCall } from "../../src/http/call/call.ts";
 import { problemOf } from "../../src/http/call/problem.ts";
 import { cryptography } from "../../src/world/real/cryptography.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { CHUNK_BYTES } from "../../src/chunks/body.ts";
-import { VERSIONS_MAX } from "../../src/gateways/s3/objects.ts";
+import { VERSIONS_MAX } from "../../src/gateways/s3/records/objects.ts";
 import { present } from "../../src/kernel/assert.ts";
 import { type Settings, withPorts } from "../gateways/ports.ts";
 import type { SimCluster, SimClusterOptions } from "../sim/cluster.ts";

@@ -32,22 +32,32 @@ export const GATEWAY_ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/config/units.ts",
     "type src/http/deps.ts",
   ],
-  "src/gateways/s3": [
+  "src/gateways/s3/wire": ["src/kernel", "src/world", "src/http/call", "src/storage/key-order.ts"],
+  "src/gateways/s3/records": [
     ...OF_GATEWAYS,
     ...CALLS,
+    "src/gateways/s3/wire",
     "src/chunks",
     "src/conflicts/preference.ts",
     "type src/control/state.ts",
+  ],
+  "src/gateways/s3/calls": [
+    ...OF_GATEWAYS,
+    ...CALLS,
+    "src/gateways/s3/wire",
+    "src/gateways/s3/records",
+    "src/chunks",
     "src/http/security/s3-secret.ts",
     "src/storage/key-order.ts",
   ],
+  "src/gateways/s3/object-store.ts": [...OF_GATEWAYS, ...CALLS, "src/gateways/s3"],
   "src/gateways/gateways.ts": [
     ...OF_GATEWAYS,
     ...CALLS,
     "type src/chunks",
     "src/gateways/hkp",
     "src/gateways/services",
-    "src/gateways/s3",
+    "src/gateways/s3/object-store.ts",
   ],
 
   // The bytes of objects, which the gateway for S3 doesn't store by itself.

@@ -1,16 +1,16 @@
-import { percentDecode } from "../../http/call/call.ts";
-import { problemOf } from "../../http/call/problem.ts";
-import { toHex } from "../../kernel/bytes.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import { conditionsOf, isWanted, writeConditions } from "./conditions.ts";
-import { codeOf, s3Error } from "./errors.ts";
+import { percentDecode } from "../../../http/call/call.ts";
+import { problemOf } from "../../../http/call/problem.ts";
+import { toHex } from "../../../kernel/bytes.ts";
+import type { WholeAnswer } from "../../../world/world.ts";
+import { conditionsOf, isWanted, writeConditions } from "../records/conditions.ts";
+import { isoTime, NULL_VERSION, quoted, type Version } from "../records/layout.ts";
+import type { Order, Outcome } from "../records/objects.ts";
+import { codeOf, s3Error } from "../wire/errors.ts";
+import { type Element, malformed, type Xml, xmlAnswer } from "../wire/xml.ts";
 import { type Exchange, emptyAnswer, outcomeHeaders } from "./exchange.ts";
-import { isoTime, NULL_VERSION, quoted, type Version } from "./layout.ts";
 import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
-import type { Order, Outcome } from "./objects.ts";
 import { patiently } from "./patience.ts";
 import { checksumNamed, Summed } from "./payload.ts";
-import { type Element, malformed, type Xml, xmlAnswer } from "./xml.ts";
 
 const DELETES_MAX = 1_000;
 /** Deletes that wait for other nodes at a time. */

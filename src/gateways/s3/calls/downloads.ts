@@ -1,13 +1,13 @@
-import { CHUNK_BYTES } from "../../chunks/body.ts";
-import { concatBytes } from "../../kernel/bytes.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import { isWanted } from "./conditions.ts";
-import { s3Error } from "./errors.ts";
+import { CHUNK_BYTES } from "../../../chunks/body.ts";
+import { concatBytes } from "../../../kernel/bytes.ts";
+import type { WholeAnswer } from "../../../world/world.ts";
+import { isWanted } from "../records/conditions.ts";
+import { NULL_VERSION, partSizesOf, quoted, type Version } from "../records/layout.ts";
+import { s3Error } from "../wire/errors.ts";
+import { asHeader, countOf } from "../wire/request.ts";
+import { xmlAnswer } from "../wire/xml.ts";
 import { type Exchange, emptyAnswer } from "./exchange.ts";
-import { NULL_VERSION, partSizesOf, quoted, type Version } from "./layout.ts";
 import { checksumHeaders, checksumXml, STANDARD_HEADERS } from "./metadata.ts";
-import { asHeader, countOf } from "./request.ts";
-import { xmlAnswer } from "./xml.ts";
 
 export const PARTS_MAX = 10_000;
 

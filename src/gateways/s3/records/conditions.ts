@@ -1,4 +1,4 @@
-import { notImplemented, s3Error } from "./errors.ts";
+import { notImplemented, s3Error } from "../wire/errors.ts";
 import type { Manifest } from "./layout.ts";
 
 /** What must be true of an object for a write or a delete to happen. */

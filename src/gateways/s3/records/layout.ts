@@ -1,9 +1,9 @@
 import { z } from "zod";
-import type { Cell, Op, Row } from "../../../crdt/index.ts";
-import { type Body, bodySchema, MANIFEST_TYPE, manifestIn, OWN_KEYS } from "../../chunks/body.ts";
-import { later } from "../../conflicts/preference.ts";
-import { compareText, utf8 } from "../../kernel/bytes.ts";
-import { groupBy } from "../../kernel/group-by.ts";
+import type { Cell, Op, Row } from "../../../../crdt/index.ts";
+import { type Body, bodySchema, MANIFEST_TYPE, manifestIn, OWN_KEYS } from "../../../chunks/body.ts";
+import { later } from "../../../conflicts/preference.ts";
+import { compareText, utf8 } from "../../../kernel/bytes.ts";
+import { groupBy } from "../../../kernel/group-by.ts";
 
 // How objects stand in records (docs/object-store.md, Records and files).
 

@@ -1,5 +1,5 @@
-import { type Call, percentDecode } from "../../http/call/call.ts";
-import { utf8 } from "../../kernel/bytes.ts";
+import { type Call, percentDecode } from "../../../http/call/call.ts";
+import { utf8 } from "../../../kernel/bytes.ts";
 import { s3Error } from "./errors.ts";
 
 /** A request in path style: `/bucket/key`. */

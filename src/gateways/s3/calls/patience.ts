@@ -1,10 +1,10 @@
-import { INTERNAL, problemOf } from "../../http/call/problem.ts";
-import { utf8 } from "../../kernel/bytes.ts";
-import { within } from "../../world/within.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import { errorXml } from "./errors.ts";
+import { INTERNAL, problemOf } from "../../../http/call/problem.ts";
+import { utf8 } from "../../../kernel/bytes.ts";
+import { within } from "../../../world/within.ts";
+import type { WholeAnswer } from "../../../world/world.ts";
+import { errorXml } from "../wire/errors.ts";
+import { DECLARATION, XML_HEADERS, xmlOf } from "../wire/xml.ts";
 import type { Exchange } from "./exchange.ts";
-import { DECLARATION, XML_HEADERS, xmlOf } from "./xml.ts";
 
 /** Well below the time for which clients and proxies wait for a byte. */
 const SILENCE_MS = 10_000;

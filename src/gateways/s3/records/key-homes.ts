@@ -1,14 +1,14 @@
-import type { ControlState } from "../../control/state.ts";
-import { Principal } from "../../http/call/principal.ts";
-import { type Problem, ProblemError, problemOf } from "../../http/call/problem.ts";
-import { compareText, toHex, utf8 } from "../../kernel/bytes.ts";
-import type { Level } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { Turns } from "../../storage/turns.ts";
-import { type Answerer, Elsewhere } from "../port/elsewhere.ts";
-import { textAnswer } from "../port/port.ts";
-import type { Writer } from "../port/records.ts";
-import { s3Error } from "./errors.ts";
+import type { ControlState } from "../../../control/state.ts";
+import { Principal } from "../../../http/call/principal.ts";
+import { type Problem, ProblemError, problemOf } from "../../../http/call/problem.ts";
+import { compareText, toHex, utf8 } from "../../../kernel/bytes.ts";
+import type { Level } from "../../../replication/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { Turns } from "../../../storage/turns.ts";
+import { type Answerer, Elsewhere } from "../../port/elsewhere.ts";
+import { textAnswer } from "../../port/port.ts";
+import type { Writer } from "../../port/records.ts";
+import { s3Error } from "../wire/errors.ts";
 import type { Holdings } from "./holdings.ts";
 import type { Objects, Order, Outcome } from "./objects.ts";
 

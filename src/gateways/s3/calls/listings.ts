@@ -1,14 +1,14 @@
-import { InputError } from "../../kernel/assert.ts";
-import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../kernel/bytes.ts";
-import { compareUtf8 } from "../../storage/key-order.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import { s3Error } from "./errors.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../../kernel/bytes.ts";
+import { compareUtf8 } from "../../../storage/key-order.ts";
+import type { WholeAnswer } from "../../../world/world.ts";
+import { isoTime, quoted, type Version } from "../records/layout.ts";
+import type { Upload } from "../records/uploads.ts";
+import { folderOf, type Scope, walk } from "../records/walking.ts";
+import { s3Error } from "../wire/errors.ts";
+import { countOf, pathEncode } from "../wire/request.ts";
+import { type Xml, xmlAnswer } from "../wire/xml.ts";
 import { type Exchange, OWNER } from "./exchange.ts";
-import { isoTime, quoted, type Version } from "./layout.ts";
-import { countOf, pathEncode } from "./request.ts";
-import type { Upload } from "./uploads.ts";
-import { folderOf, type Scope, walk } from "./walking.ts";
-import { type Xml, xmlAnswer } from "./xml.ts";
 
 const ENTRIES_MAX = 1_000;
 

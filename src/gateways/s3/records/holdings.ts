@@ -1,13 +1,13 @@
-import type { Chunks } from "../../chunks/chunks.ts";
-import { mustBeReadable } from "../../http/api/readable.ts";
-import { joinSeen } from "../../http/call/tokens.ts";
-import { wroteOf } from "../../http/call/wrote.ts";
-import { toBase64, toHex } from "../../kernel/bytes.ts";
-import type { Level } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { GatewayParts } from "../port/gateway.ts";
-import type { Change, Records, Writer } from "../port/records.ts";
-import { s3Error } from "./errors.ts";
+import type { Chunks } from "../../../chunks/chunks.ts";
+import { mustBeReadable } from "../../../http/api/readable.ts";
+import { joinSeen } from "../../../http/call/tokens.ts";
+import { wroteOf } from "../../../http/call/wrote.ts";
+import { toBase64, toHex } from "../../../kernel/bytes.ts";
+import type { Level } from "../../../replication/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import type { GatewayParts } from "../../port/gateway.ts";
+import type { Change, Records, Writer } from "../../port/records.ts";
+import { s3Error } from "../wire/errors.ts";
 
 /** How long a node waits for others before it answers from its own records. */
 const ASK_MS = 1_000;

@@ -1,21 +1,21 @@
-import type { Piece } from "../../chunks/body.ts";
-import type { Pins } from "../../chunks/shelf.ts";
-import { fromBase64, fromHex, toBase64, toHex } from "../../kernel/bytes.ts";
-import { ignorePassing } from "../../replication/api.ts";
-import { hashOf } from "../../world/cryptography.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import { writeConditions } from "./conditions.ts";
+import type { Piece } from "../../../chunks/body.ts";
+import type { Pins } from "../../../chunks/shelf.ts";
+import { fromBase64, fromHex, toBase64, toHex } from "../../../kernel/bytes.ts";
+import { ignorePassing } from "../../../replication/api.ts";
+import { hashOf } from "../../../world/cryptography.ts";
+import type { WholeAnswer } from "../../../world/world.ts";
+import { writeConditions } from "../records/conditions.ts";
+import { type Checksum, isoTime, type Manifest, NULL_VERSION, quoted, UPLOADS } from "../records/layout.ts";
+import { noSuchUpload, type Upload } from "../records/uploads.ts";
+import { s3Error } from "../wire/errors.ts";
+import { countOf, pathEncode } from "../wire/request.ts";
+import { malformed, xmlAnswer } from "../wire/xml.ts";
 import { PARTS_MAX, partNumberOf } from "./downloads.ts";
-import { s3Error } from "./errors.ts";
 import { type Exchange, emptyAnswer, OWNER, outcomeHeaders } from "./exchange.ts";
-import { type Checksum, isoTime, type Manifest, NULL_VERSION, quoted, UPLOADS } from "./layout.ts";
 import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
 import { patiently } from "./patience.ts";
 import { checksumNamed, Summed, UPLOAD_BYTES_MAX } from "./payload.ts";
-import { countOf, pathEncode } from "./request.ts";
-import { noSuchUpload, type Upload } from "./uploads.ts";
 import { change, sourceOf } from "./writes.ts";
-import { malformed, xmlAnswer } from "./xml.ts";
 
 const PART_BYTES_MIN = 5 * 2 ** 20;
 /** A node has the list of an object's chunks in memory while it serves the object. */

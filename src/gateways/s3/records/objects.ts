@@ -1,12 +1,12 @@
-import type { Op, Row } from "../../../crdt/index.ts";
-import { OWN_KEYS } from "../../chunks/body.ts";
-import { utf8Length } from "../../kernel/bytes.ts";
-import type { Level } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { type Change, REMOVE_ALL, type Writer } from "../port/records.ts";
+import type { Op, Row } from "../../../../crdt/index.ts";
+import { OWN_KEYS } from "../../../chunks/body.ts";
+import { utf8Length } from "../../../kernel/bytes.ts";
+import type { Level } from "../../../replication/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Change, REMOVE_ALL, type Writer } from "../../port/records.ts";
+import { s3Error } from "../wire/errors.ts";
 import type { Versioning } from "./buckets.ts";
 import { type Conditions, mustHold } from "./conditions.ts";
-import { s3Error } from "./errors.ts";
 import type { Holdings } from "./holdings.ts";
 import { assign, findVersion, type Manifest, NULL_VERSION, type Version, versionsIn } from "./layout.ts";
 

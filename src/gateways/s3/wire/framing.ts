@@ -1,5 +1,5 @@
-import { bodyIncomplete } from "../../http/call/body.ts";
-import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
+import { bodyIncomplete } from "../../../http/call/body.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../kernel/bytes.ts";
 import { s3Error } from "./errors.ts";
 import { bytesOfHeader } from "./request.ts";
 import type { PieceCheck } from "./signature.ts";

@@ -1,9 +1,9 @@
 import { z } from "zod";
-import type { Row } from "../../../crdt/index.ts";
-import { keySchema, MANIFEST_TYPE, manifestIn } from "../../chunks/body.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { REMOVE_ALL, type Writer } from "../port/records.ts";
-import { s3Error } from "./errors.ts";
+import type { Row } from "../../../../crdt/index.ts";
+import { keySchema, MANIFEST_TYPE, manifestIn } from "../../../chunks/body.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { REMOVE_ALL, type Writer } from "../../port/records.ts";
+import { s3Error } from "../wire/errors.ts";
 import type { Holdings } from "./holdings.ts";
 import {
   assign,

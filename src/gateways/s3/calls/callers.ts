@@ -1,8 +1,8 @@
-import type { Call } from "../../http/call/call.ts";
-import { s3SecretOf } from "../../http/security/s3-secret.ts";
-import type { GatewayParts } from "../port/gateway.ts";
-import { s3Error } from "./errors.ts";
-import type { Claim, PieceCheck } from "./signature.ts";
+import type { Call } from "../../../http/call/call.ts";
+import { s3SecretOf } from "../../../http/security/s3-secret.ts";
+import type { GatewayParts } from "../../port/gateway.ts";
+import { s3Error } from "../wire/errors.ts";
+import type { Claim, PieceCheck } from "../wire/signature.ts";
 
 /** Finds the caller, and counts the request. Where clients need no token, any access key will do, as S3's clients must sign with
  *  something. Returns what checks a body's signed pieces; null if the signature is not checked. */

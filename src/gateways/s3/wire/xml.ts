@@ -1,5 +1,5 @@
-import { InputError } from "../../kernel/assert.ts";
-import type { WholeAnswer } from "../../world/world.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import type { WholeAnswer } from "../../../world/world.ts";
 
 type Leaf = string | number | boolean | undefined;
 /** A list repeats its element. A name that begins with `@` is an attribute. */

@@ -1,8 +1,8 @@
-import { BUCKET_KEY, OWN_KEYS } from "../../chunks/body.ts";
-import { noteAct } from "../../http/api/api.ts";
-import type { Call } from "../../http/call/call.ts";
-import { REMOVE_ALL, storedIn } from "../port/records.ts";
-import { s3Error } from "./errors.ts";
+import { BUCKET_KEY, OWN_KEYS } from "../../../chunks/body.ts";
+import { noteAct } from "../../../http/api/api.ts";
+import type { Call } from "../../../http/call/call.ts";
+import { REMOVE_ALL, storedIn } from "../../port/records.ts";
+import { s3Error } from "../wire/errors.ts";
 import type { Holdings } from "./holdings.ts";
 import { assign, versionsIn } from "./layout.ts";
 

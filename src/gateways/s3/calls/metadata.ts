@@ -1,6 +1,6 @@
-import { notImplemented, s3Error } from "./errors.ts";
-import type { Checksum, KeptHeaders } from "./layout.ts";
-import type { Xml } from "./xml.ts";
+import type { Checksum, KeptHeaders } from "../records/layout.ts";
+import { notImplemented, s3Error } from "../wire/errors.ts";
+import type { Xml } from "../wire/xml.ts";
 
 export const STANDARD_HEADERS: readonly string[] = [
   "cache-control",

@@ -1,12 +1,12 @@
-import type { WholeAnswer } from "../../world/world.ts";
+import type { WholeAnswer } from "../../../world/world.ts";
+import { notImplemented, s3Error } from "../wire/errors.ts";
+import type { S3Request } from "../wire/request.ts";
+import { malformed, xmlAnswer } from "../wire/xml.ts";
 import { findObject, getAttributes, getObject } from "./downloads.ts";
-import { notImplemented, s3Error } from "./errors.ts";
 import { type Exchange, emptyAnswer, type Handler, OWNER } from "./exchange.ts";
 import { listObjects, listUploads, listVersions } from "./listings.ts";
 import { abortUpload, completeUpload, copyPart, createUpload, listParts, putPart } from "./multipart.ts";
-import type { S3Request } from "./request.ts";
 import { copyObject, deleteObject, deleteObjects, putObject } from "./writes.ts";
-import { malformed, xmlAnswer } from "./xml.ts";
 
 /** The parameters that say which call of S3 is meant. A call that isn't offered must not be taken for a plain PUT or DELETE. */
 const SUBJECTS: readonly string[] = [

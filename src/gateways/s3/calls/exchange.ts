@@ -1,12 +1,12 @@
-import type { WholeAnswer } from "../../world/world.ts";
-import type { Bucket, Buckets } from "./buckets.ts";
-import type { Holdings } from "./holdings.ts";
-import type { KeyHomes } from "./key-homes.ts";
-import type { ChecksumName } from "./layout.ts";
-import type { Objects, Outcome } from "./objects.ts";
+import type { WholeAnswer } from "../../../world/world.ts";
+import type { Bucket, Buckets } from "../records/buckets.ts";
+import type { Holdings } from "../records/holdings.ts";
+import type { KeyHomes } from "../records/key-homes.ts";
+import type { ChecksumName } from "../records/layout.ts";
+import type { Objects, Outcome } from "../records/objects.ts";
+import type { Uploads } from "../records/uploads.ts";
+import type { S3Request } from "../wire/request.ts";
 import type { Payload } from "./payload.ts";
-import type { S3Request } from "./request.ts";
-import type { Uploads } from "./uploads.ts";
 
 /** The parts of the gateway that calls use. */
 export interface Kit {

@@ -1,12 +1,12 @@
-import { bodyIncomplete } from "../../http/call/body.ts";
-import { concatBytes, EMPTY_BYTES, fromUtf8, toBase64, toHex } from "../../kernel/bytes.ts";
-import type { Cryptography, Hasher } from "../../world/cryptography.ts";
-import { s3Error } from "./errors.ts";
-import { unframed } from "./framing.ts";
-import { CHECKSUMS, type Checksum, type ChecksumName } from "./layout.ts";
-import type { S3Request } from "./request.ts";
-import type { PieceCheck } from "./signature.ts";
-import { type Element, parseXml } from "./xml.ts";
+import { bodyIncomplete } from "../../../http/call/body.ts";
+import { concatBytes, EMPTY_BYTES, fromUtf8, toBase64, toHex } from "../../../kernel/bytes.ts";
+import type { Cryptography, Hasher } from "../../../world/cryptography.ts";
+import { CHECKSUMS, type Checksum, type ChecksumName } from "../records/layout.ts";
+import { s3Error } from "../wire/errors.ts";
+import { unframed } from "../wire/framing.ts";
+import type { S3Request } from "../wire/request.ts";
+import type { PieceCheck } from "../wire/signature.ts";
+import { type Element, parseXml } from "../wire/xml.ts";
 
 /** As in S3, for one PUT or one part. */
 export const UPLOAD_BYTES_MAX: number = 5 * 2 ** 30;

@@ -1,17 +1,17 @@
-import { mediaType } from "../../http/call/body.ts";
-import type { WholeAnswer } from "../../world/world.ts";
+import { mediaType } from "../../../http/call/body.ts";
+import type { WholeAnswer } from "../../../world/world.ts";
+import { checkKey } from "../records/objects.ts";
+import { s3Error } from "../wire/errors.ts";
+import { readForm } from "../wire/form-data.ts";
+import { checkPolicy, type Sizes } from "../wire/form-policy.ts";
+import { asHeader, pathEncode, type S3Request } from "../wire/request.ts";
+import { claimOfForm } from "../wire/signature.ts";
+import { xmlAnswer } from "../wire/xml.ts";
 import { admit } from "./callers.ts";
-import { s3Error } from "./errors.ts";
 import { type Exchange, emptyAnswer, type Kit } from "./exchange.ts";
-import { readForm } from "./form-data.ts";
-import { checkPolicy, type Sizes } from "./form-policy.ts";
 import { mustBeOffered, STANDARD_HEADERS } from "./metadata.ts";
-import { checkKey } from "./objects.ts";
 import { Payload, rawBody } from "./payload.ts";
-import { asHeader, pathEncode, type S3Request } from "./request.ts";
-import { claimOfForm } from "./signature.ts";
 import { store } from "./writes.ts";
-import { xmlAnswer } from "./xml.ts";
 
 /** The fields that stand for headers of a PUT. */
 const HEADER = /^(?:content-md5|x-amz-(?!content-sha256$)[\w.-]+)$/;

@@ -1,5 +1,5 @@
-import { type Problem, ProblemError } from "../../http/call/problem.ts";
-import type { WholeAnswer } from "../../world/world.ts";
+import { type Problem, ProblemError } from "../../../http/call/problem.ts";
+import type { WholeAnswer } from "../../../world/world.ts";
 import { type Xml, xmlAnswer } from "./xml.ts";
 
 /** The status of each code that is not a plain 400. */

@@ -1,5 +1,5 @@
-import { OWN_KEYS } from "../../chunks/body.ts";
-import type { Records } from "../port/records.ts";
+import { OWN_KEYS } from "../../../chunks/body.ts";
+import type { Records } from "../../port/records.ts";
 import { type Version, versionsIn } from "./layout.ts";
 
 /** The greatest character. A folder's name with it sorts after the keys in the folder. */
