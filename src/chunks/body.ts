@@ -2,6 +2,7 @@ import { z } from "zod";
 import type { Cell, Row } from "../../crdt/index.ts";
 import { InputError } from "../kernel/assert.ts";
 import { concatBytes, fromBase64, fromHex, fromUtf8, toHex } from "../kernel/bytes.ts";
+import { LAST_CHARACTER } from "../kernel/last-character.ts";
 import { bigEndian, Cursor } from "../kernel/cursor.ts";
 
 // How a record names bytes that lie outside the store (docs/object-store.md, Records and files).
@@ -9,7 +10,7 @@ import { bigEndian, Cursor } from "../kernel/cursor.ts";
 /** A value of this type is JSON with a field `body`. Nodes keep the chunks that such values name, in whatever bucket. */
 export const MANIFEST_TYPE = "application/vnd.starling.manifest";
 /** Keys that begin with the greatest character sort after all objects. They belong to the object store itself. */
-export const OWN_KEYS = "\u{10FFFF}";
+export const OWN_KEYS: string = LAST_CHARACTER;
 /** The record that makes a bucket one of objects. */
 export const BUCKET_KEY: string = `${OWN_KEYS}s3/bucket`;
 export const CHUNK_BYTES: number = 2 ** 20;

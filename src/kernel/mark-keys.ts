@@ -1,9 +1,11 @@
+import { LAST_CHARACTER } from "./last-character.ts";
+
 // A device's mark says which of its batches counted (http/records/marks.ts). It is a record of the bucket that the device edits, so it is
 // moved, encrypted and backed up with that bucket. No client can name its key, and lists, counts and listeners leave it out.
 
-export const MARK_KEYS = "\u{10FFFF}mark/";
+export const MARK_KEYS: string = `${LAST_CHARACTER}mark/`;
 /** Sorts after each mark, and before each other key that follows them. */
-export const PAST_MARKS: string = `${MARK_KEYS}\u{10FFFF}`;
+export const PAST_MARKS: string = MARK_KEYS + LAST_CHARACTER;
 
 export function isMarkKey(key: string): boolean {
   return key.startsWith(MARK_KEYS);

@@ -1,9 +1,7 @@
+import { LAST_CHARACTER } from "../../kernel/last-character.ts";
 import type { Page, ReplicaApi } from "../../replication/api.ts";
 import type { KeyRange } from "../../storage/store.ts";
 import { sizeOfRead } from "../call/key-ranges.ts";
-
-/** The greatest character. A folder's name with this character sorts after all keys in the folder. */
-export const LAST = "\u{10FFFF}";
 
 export interface FolderPage extends Page {
   readonly folders: readonly string[];
@@ -39,9 +37,9 @@ export async function scanFolder(
     }
     const folder = key.slice(0, key.indexOf(delimiter, range.prefix.length) + delimiter.length);
     // A folder is found again if one of its keys contains that character. It was named already, maybe on the page before.
-    const isNew = !after?.startsWith(folder + LAST);
+    const isNew = !after?.startsWith(folder + LAST_CHARACTER);
     if (isNew) folders.push(folder);
-    after = isNew ? folder + LAST : key;
+    after = isNew ? folder + LAST_CHARACTER : key;
     step = 1;
   }
   return { rows, folders, next: { bucket: range.bucket, key: after ?? "" } };

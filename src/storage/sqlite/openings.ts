@@ -1,5 +1,6 @@
 import { assert } from "../../kernel/assert.ts";
 import { EMPTY_BYTES } from "../../kernel/bytes.ts";
+import { LAST_CHARACTER } from "../../kernel/last-character.ts";
 import { lastOfEach, nameOfKey } from "../check-commit.ts";
 import { SEAL_BYTES } from "../seal.ts";
 import { type Commit, OPENING_TAGS_MAX, type OpenedRead, type OpeningCount, type OpeningRange } from "../store.ts";
@@ -76,7 +77,7 @@ export async function writeOpenings(
 }
 
 /** Above every bucket, whose names are ASCII. */
-const BEHIND_ALL_BUCKETS = "\u{10ffff}";
+const BEHIND_ALL_BUCKETS = LAST_CHARACTER;
 
 export async function scanOpenings(connection: Connection, range: OpeningRange): Promise<OpenedRead[]> {
   const { order, bucket, prefix = "", tags, openedBeforeMs, after, limit, maxBytes } = range;

@@ -1,9 +1,8 @@
 import { OWN_KEYS } from "../../../chunks/body.ts";
+import { LAST_CHARACTER } from "../../../kernel/last-character.ts";
 import type { Records } from "../../port/records.ts";
 import { type Version, versionsIn } from "./layout.ts";
 
-/** The greatest character. A folder's name with it sorts after the keys in the folder. */
-const LAST = "\u{10FFFF}";
 const PAGE_MAX = 1_001;
 
 export interface Scope {
@@ -33,7 +32,7 @@ export async function* walk(
   shows: (versions: readonly Version[]) => boolean,
 ): AsyncGenerator<Entry> {
   let named = folderOf(scope.after, scope);
-  let after: string | null = named === null ? scope.after : named + LAST;
+  let after: string | null = named === null ? scope.after : named + LAST_CHARACTER;
   for (let limit = Math.min(expected, scope.delimiter === "" ? PAGE_MAX : 16); after !== null; ) {
     const { rows, next } = await records.page(scope.bucket, scope.prefix, after || undefined, limit);
     [after, limit] = [next?.key ?? null, Math.min(2 * limit, PAGE_MAX)];
@@ -46,7 +45,7 @@ export async function* walk(
       yield folder === null ? { key, versions } : { folder };
     }
     // The page has ended inside a folder, of which nothing more is needed.
-    if (named !== null && after?.startsWith(named) && !after.startsWith(named + LAST))
-      [after, limit] = [named + LAST, 2];
+    if (named !== null && after?.startsWith(named) && !after.startsWith(named + LAST_CHARACTER))
+      [after, limit] = [named + LAST_CHARACTER, 2];
   }
 }

@@ -1,5 +1,5 @@
+import { LAST_CHARACTER } from "../../../kernel/last-character.ts";
 import { compareUtf8 } from "../../../storage/key-order.ts";
-import { LAST } from "../../records/folders.ts";
 
 // Pure: makes one sorted scan of the sorted scans of many shards.
 
@@ -100,7 +100,7 @@ export class MergedScan {
     this.#entries = this.#entries.slice(entries.length);
     if (reached === null && this.#entries.length === 0) return { entries, next: null };
     const [name, text] = entries.at(-1) ?? [];
-    if (name !== undefined) this.#after = text === null ? name + LAST : name;
+    if (name !== undefined) this.#after = text === null ? name + LAST_CHARACTER : name;
     // The scans may have passed keys that show nothing.
     const isAllTaken = entries.length === certain.length;
     if (isAllTaken && typeof reached === "string" && !covers(this.#after, reached)) this.#after = reached;
