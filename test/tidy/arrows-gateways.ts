@@ -50,7 +50,13 @@ export const GATEWAY_ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/http/security/s3-secret.ts",
     "src/storage/key-order.ts",
   ],
-  "src/gateways/s3/object-store.ts": [...OF_GATEWAYS, ...CALLS, "src/gateways/s3"],
+  "src/gateways/s3/object-store.ts": [
+    ...OF_GATEWAYS,
+    ...CALLS,
+    "src/gateways/s3/wire",
+    "src/gateways/s3/records",
+    "src/gateways/s3/calls",
+  ],
   "src/gateways/gateways.ts": [
     ...OF_GATEWAYS,
     ...CALLS,

@@ -56,6 +56,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/storage/blobs",
     "src/storage/sqlite/store.ts",
     "src/storage/sqlite/raft-store.ts",
+    "src/storage/turns.ts",
   ],
   // Which constants of a profile go together, and how seeds are written, is said where it is understood.
   "src/config": ["src/kernel", "gossip/index.ts", "gossip/discovery/notation.ts", "src/world/world.ts"],
