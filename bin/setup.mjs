@@ -219,7 +219,8 @@ function build(stamp) {
 function buildStalePages() {
   const script = join(root, "bin/pages.mjs");
   const builtMs = statSync(join(root, "dist/pages/console/index.html"), { throwIfNoEntry: false })?.mtimeMs ?? 0;
-  if (Math.max(statSync(script).mtimeMs, newestSourceMs(["examples", "src/client", "src/console"])) <= builtMs) return;
+  if (Math.max(statSync(script).mtimeMs, newestSourceMs(["examples", "src/client", "src/console", "crdt"])) <= builtMs)
+    return;
   say("building the console and the pages of examples/");
   const { status } = spawnSync(process.execPath, [script], { cwd: root, stdio: "inherit" });
   if (status !== 0) fail("the pages were not built (above)");

@@ -2,7 +2,7 @@ import { InputError } from "../src/kernel/assert.ts";
 import { compareText, type Reader, toHex, type Writer } from "../src/kernel/bytes.ts";
 import type { ActorId } from "../src/kernel/ids.ts";
 import { parseActorId } from "../src/kernel/ids.ts";
-import type { Content, SeenSums } from "./content.ts";
+import { type Content, IS_COPIED, type SeenSums } from "./content.ts";
 import type { CopiedChange, CopiedCount, CopiedValue, Copies } from "./copied.ts";
 import { leftOf, readCopied, withChange, withUncounted, writeCopied } from "./copied-shares.ts";
 import type { Dot, DotKey } from "./dot.ts";
@@ -72,8 +72,9 @@ function isOf({ actor, seq }: Dot, { actor: author, first, last }: Taken): boole
 /** What makes a value one of its request: a request writes one value to a register, and one of each element. Null for what is
  *  counted or merged in another way. */
 function placeOf({ path, content }: Cell): string | null {
+  if (!IS_COPIED[content.kind]) return null;
   if (content.kind === "element") return JSON.stringify([path, toHex(content.element)]);
-  return content.kind === "register" || content.kind === "flag" ? JSON.stringify([path, content.kind]) : null;
+  return JSON.stringify([path, content.kind]);
 }
 
 /** Notes that this increment was counted by several runs. */

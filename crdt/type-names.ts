@@ -1,4 +1,4 @@
-// This file imports nothing, so that the CLI can use its lists, too.
+// This file imports nothing, so that the CLI, the console and the control plane can use its lists, too.
 
 /** All types of data: what a record, or a field of a map, can hold. `bounded` is a counter with bounds. */
 export const TYPE_NAMES = ["register", "counter", "bounded", "flag", "set", "map", "document"] as const;
@@ -12,3 +12,18 @@ export type LineType = Exclude<TypeName, "bounded" | "document">;
 export const LINE_TYPES: readonly LineType[] = TYPE_NAMES.filter(
   (name): name is LineType => name !== "bounded" && name !== "document",
 );
+
+/** Types that the records of a bucket can be limited to. A counter with bounds is called a counter there. */
+export type BucketType = Exclude<TypeName, "bounded">;
+export const BUCKET_TYPES: readonly BucketType[] = TYPE_NAMES.filter((name): name is BucketType => name !== "bounded");
+
+/** The lowest feature level at which all nodes know a type in the settings of a bucket. A new type takes `LEVEL_KNOWN`
+ *  (src/control/state.ts), or the next level if a released version has that one. */
+export const BUCKET_TYPE_LEVELS: Readonly<Record<BucketType, number>> = {
+  register: 1,
+  counter: 1,
+  flag: 1,
+  set: 1,
+  map: 1,
+  document: 3,
+};

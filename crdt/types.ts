@@ -15,6 +15,26 @@ export { bounded, counter, document, flag, register, set };
 
 export type SlotOp = AssignOp | CounterOp | BoundedOp | FlagOp | SetOp | EditOp;
 
+/** True for operations that bring values, which the type and the quota of a bucket may forbid. All others remove values, or are what
+ *  nodes do with the shares of counters with bounds. */
+export const BRINGS_VALUES: Readonly<Record<SlotOp["op"], boolean>> = {
+  assign: true,
+  increment: true,
+  reset: false,
+  bound: true,
+  unbound: false,
+  release: false,
+  end: false,
+  hold: false,
+  give: false,
+  enable: true,
+  disable: false,
+  add: true,
+  remove: false,
+  clear: false,
+  edit: true,
+};
+
 /** What an operation does to a slot of a type. */
 export function planSlot(op: SlotOp, type: SlotType, slot: SlotView): Plan {
   switch (op.op) {

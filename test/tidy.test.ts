@@ -7,7 +7,7 @@ import { POLICIES, POLICY_NAMES } from "../src/conflicts/policies.ts";
 import { KINDS } from "./sim/workload.ts";
 import { ARROWS } from "./tidy/arrows.ts";
 import { brokenCitations, INTERNALS, missingFiles } from "./tidy/citations.ts";
-import { BORROWED, CROSSINGS, LONELY, LONG_FILES, LONG_FUNCTIONS } from "./tidy/exceptions.ts";
+import { BORROWED, CROSSINGS, LONELY, LONG_FILES, LONG_FUNCTIONS, UNTESTED_METRICS } from "./tidy/exceptions.ts";
 import { inCircles, upwards } from "./tidy/floors.ts";
 import { PACKAGES } from "./tidy/packages.ts";
 import { isAllowed, partOf } from "./tidy/parts.ts";
@@ -225,38 +225,33 @@ describe("what comments and pages cite is there", () => {
 });
 
 describe("lists that are written several times name the same", () => {
-  /** Entries that a page or a part of the console lacks: neither can take them from the table. */
+  /** The entries that a file lacks which can't import their table, each with the file's path. */
   const lacks = (path: string, entries: readonly string[]): string[] =>
-    entries.filter((entry) => !byPath.get(path)?.text.includes(entry));
+    entries.filter((entry) => !byPath.get(path)?.text.includes(entry)).map((entry) => `${path}: ${entry.trim()}`);
 
   it("the console and the manual say what each policy shows", () => {
     const lines = POLICY_NAMES.map((name) => `["${name}", "${POLICIES[name].shows}"]`);
-    expect(lacks("src/console/screens/policies.tsx", lines)).toEqual([]);
-    expect(
-      lacks(
-        "docs/conflicts.md",
-        POLICY_NAMES.map((name) => `\`${name}\``),
-      ),
-    ).toEqual([]);
+    const names = POLICY_NAMES.map((name) => `\`${name}\``);
+    expect([...lacks("src/console/screens/policies.tsx", lines), ...lacks("docs/conflicts.md", names)]).toEqual([]);
   });
 
-  it("the console, the client, the manual and the simulator know each type of data", () => {
-    expect(
-      lacks("src/console/screens/conflicts.tsx", [`[${TYPE_NAMES.map((name) => `"${name}"`).join(", ")}]`]),
-    ).toEqual([]);
-    expect(
-      lacks(
-        "src/client/types.ts",
-        LINE_TYPES.map((name) => `\n  readonly ${name}: `),
-      ),
-    ).toEqual([]);
-    expect(
-      lacks(
-        "docs/semantics.md",
-        LINE_TYPES.map((name) => `\n| ${name} |`),
-      ),
-    ).toEqual([]);
-    expect(TYPE_NAMES.filter((name) => name !== "bounded" && !KINDS.includes(name))).toEqual([]); // stock.ts
+  it("the client, the manual and the simulator know each type of data", () => {
+    const members = LINE_TYPES.map((name) => `\n  readonly ${name}: `);
+    const rows = LINE_TYPES.map((name) => `\n| ${name} |`);
+    // Counters with bounds are simulated in stock.ts.
+    const unsimulated = TYPE_NAMES.filter((name) => name !== "bounded" && !KINDS.includes(name));
+    expect([
+      ...lacks("src/client/types.ts", members),
+      ...lacks("docs/semantics.md", rows),
+      ...unsimulated.map((name) => `test/sim/workload.ts: ${name}`),
+    ]).toEqual([]);
+  });
+
+  it("some test names each metric", () => {
+    const tables = product.filter(({ path }) => path.startsWith("src/observability/"));
+    const names = tables.flatMap(({ text }) => text.match(/(?<=^ {2}starling_)\w+?(?=(?:_total)?:)/gm) ?? []);
+    const tests = code.filter(({ path }) => /^test\/(?!tidy)/.test(path));
+    expect(names.filter((name) => !tests.some(({ text }) => text.includes(name))).sort()).toEqual(UNTESTED_METRICS);
   });
 
   it("each setting is read somewhere", () => {

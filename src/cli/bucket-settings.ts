@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import { BUCKET_TYPES } from "../../crdt/type-names.ts";
 import { type Context, contextOf, withExamples } from "./context.ts";
 import { CliError, EXIT } from "./exit.ts";
 import { formatBytes, formatCount } from "./format.ts";
@@ -34,7 +35,7 @@ export function bucketPath(bucket: string): string {
 function withSettings(command: Command): Command {
   return command
     .argument("<bucket>")
-    .option("--type <type>", "the only type of record that it takes: register, counter, flag, set, map or document")
+    .option("--type <type>", `the only type of record that it takes: ${BUCKET_TYPES.join(", ")}`)
     .option("--quota <size>", "refuse new values while the bucket has this much: 500MiB, 10GB")
     .option("--history <time>", "keep the history of its keys at least this long, while the log has room: 7d")
     .option("--ttl <time>", "how long records live whose writers don't say so themselves: 90s, 12h, 30d")

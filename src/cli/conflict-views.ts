@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { TYPE_NAMES } from "../../crdt/type-names.ts";
 import { parseDurationMs } from "../config/units.ts";
 import type { DotView, SiblingView } from "./kv-command.ts";
 
@@ -46,7 +47,7 @@ export function withFilters(command: Command): Command {
     .option("--prefix <prefix>", "only keys that begin with this text")
     .option("--region <region>", "only conflicts with a value that was written in this region")
     .option("--author <author>", "only conflicts with a value by this author")
-    .option("--type <type>", "only conflicts with a value of this type: register, counter, flag, set, map or document")
+    .option("--type <type>", `only conflicts with a value of this type: ${TYPE_NAMES.join(", ")}`)
     .option("--older-than <duration>", "only conflicts that have been open for at least this time, such as 2h or 3d");
 }
 

@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { BUCKET_TYPES } from "../../crdt/type-names.ts";
 import { POLICIES, POLICY_NAMES } from "../../src/conflicts/policies.ts";
 import { levelNeeded } from "../../src/control/commands.ts";
 import { policySchema } from "../../src/control/schemas.ts";
@@ -42,4 +43,11 @@ it("each policy takes the level of its table: for a new one, a level that no rel
     "json-merge",
     "region-order",
   ]);
+});
+
+it("a bucket's type takes a level that no released version knows, unless those versions have the type", () => {
+  const levelOf = (type: string | null): number => levelNeeded({ kind: "set-bucket", settings: { type } });
+  const known = [null, ...BUCKET_TYPES].filter((type) => levelOf(type) <= RELEASED);
+  expect(known).toEqual([null, "register", "counter", "flag", "set", "map"]);
+  expect(BUCKET_TYPES.filter((type) => levelOf(type) > LEVEL_KNOWN)).toEqual([]);
 });

@@ -43,7 +43,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   "src/peer": ["src/kernel", "src/world/world.ts"],
 
   // Which policies there are is said once.
-  "src/control": ["src/kernel", "src/conflicts/policies.ts", "type src/consensus/core"],
+  "src/control": ["src/kernel", "crdt/type-names.ts", "src/conflicts/policies.ts", "type src/consensus/core"],
 
   "src/storage": ["src/kernel", "type crdt/index.ts", "src/consensus/core"],
   // Engines know the interface, never the other way round.
@@ -140,7 +140,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   "src/client": [],
 
   // Runs in browsers, and knows a node by its API alone.
-  "src/console": ["src/client"],
+  "src/console": ["src/client", "crdt/type-names.ts"],
 
   // Who did what at a node, in files of their own.
   "src/audit": [

@@ -24,3 +24,16 @@ export const BORROWED: Readonly<Record<string, string>> = {
     "a peer's server, which the bench installs in a folder of its own",
   "@hocuspocus/extension-sqlite in bench/hocuspocus.ts": "the same",
 };
+
+/** Metrics that no test names, without `starling_` and `_total`, in alphabetical order. */
+export const UNTESTED_METRICS: readonly string[] = [
+  "backup_failures",
+  "chunks_unnamed",
+  "copies_refused",
+  "issuer_reachable",
+  "refused_invitations",
+  "shards_changing",
+  "shards_held",
+  "shards_not_ready",
+  "trace_spans",
+];

@@ -3,15 +3,17 @@
 import { refused } from "../json.ts";
 import type { Op } from "../recorder.ts";
 import { isTyped, type Typed } from "../typed.ts";
+import type { TypeName } from "../types.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
-const TYPES: readonly (readonly [RegExp, string])[] = [
-  [/assign/, "register"],
-  [/able/, "flag"],
-  [/update|Field/, "map"],
-  [/add|remove|clear/, "set"],
-];
+/** The names of each type's operations. The first match counts, and an operation without one is a counter's. */
+const TYPES: Readonly<Record<Exclude<TypeName, "counter">, RegExp>> = {
+  register: /assign/,
+  flag: /able/,
+  map: /update|Field/,
+  set: /add|remove|clear/,
+};
 
 /** Returns undefined if no record is left. Throws what every node would refuse as well. Values that the operations don't touch stay
  *  the same objects.
@@ -22,7 +24,7 @@ export function applied(before: Typed | undefined, ops: readonly Op[], begun = n
 
 function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknown>): Typed | undefined {
   if (op === "delete") return undefined;
-  const type = TYPES.find(([names]) => names.test(op))?.[1] ?? "counter";
+  const type = Object.entries(TYPES).find(([, names]) => names.test(op))?.[0] ?? "counter";
   const hasBounds = (now?.min ?? now?.max) !== undefined;
   if (now && (now.type !== type || (hasBounds && op === "reset") || op === "bound"))
     throw refused(`this ${now.type} has no ${op}`, "wrong-type");

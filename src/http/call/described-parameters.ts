@@ -1,5 +1,5 @@
 import { z } from "@hono/zod-openapi";
-import { TYPE_NAMES } from "../../../crdt/index.ts";
+import { BUCKET_TYPES, TYPE_NAMES } from "../../../crdt/index.ts";
 
 // Describes the parameters and headers of requests and answers, each in one place.
 
@@ -187,6 +187,6 @@ export const ANSWER_HEADERS = {
   "Starling-Session-Omitted": "too-large: continue to use the tokens that you have.",
   "Starling-Staleness":
     "How old the data of this node can be, in ms: the time since this node last had everything that the other owners had. `unknown` until it has heard from all of them.",
-  "Starling-Type": "The type of the value: register, counter, flag, set or map.",
+  "Starling-Type": `The type of the value: ${BUCKET_TYPES.join(", ")}.`,
 } as const;
 export type AnswerHeader = keyof typeof ANSWER_HEADERS;

@@ -1,19 +1,16 @@
 import type { BackOp, Content, Op } from "../../../crdt/index.ts";
-import { slotTypeOf, slotTypeOfOp } from "../../../crdt/index.ts";
+import { BRINGS_VALUES, slotTypeOf, slotTypeOfOp } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { isMarkKey } from "../../kernel/mark-keys.ts";
 import { isHoldType } from "../holds/hold.ts";
 import type { BucketRule } from "../terms/bucket-rules.ts";
 import type { WriteRequest } from "../terms/records.ts";
 
-/** The operations that bring values. All others remove values, or are what nodes do with the shares of counters with bounds. */
-const BRINGS: ReadonlySet<string> = new Set(["assign", "increment", "bound", "enable", "add", "edit"]);
-
 /** Throws InputError if the bucket's settings forbid this write of this node. Entries of other nodes never come here (I3).
  *  @param usedBytes the bytes of the whole bucket, as far as this replica knows them */
 export function checkBucketRule(request: WriteRequest, rule: BucketRule, usedBytes: number): void {
   const { bucket, ops, settles, endsHolds } = request;
-  const bringing = ops.filter((op) => "back" in op || ("slot" in op && BRINGS.has(op.slot.op)));
+  const bringing = ops.filter((op) => "back" in op || ("slot" in op && BRINGS_VALUES[op.slot.op]));
   // The items that come with a mark decide.
   if (bringing.length === 0 || isMarkKey(request.key)) return;
   if (rule.isDropping)
