@@ -20,6 +20,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(): Promise<Report> }>
   homes: () => import("./homes.ts"),
   gateways: () => import("./gateways.ts"),
   objects: () => import("./objects.ts"),
+  persons: () => import("./persons.ts"),
   large: () => import("./large.ts"),
 };
 

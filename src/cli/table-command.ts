@@ -19,10 +19,10 @@ interface Table {
   readonly columns: readonly Column[];
   readonly indexes: readonly (readonly string[])[];
   readonly state: "building" | "ready" | "failed";
-  readonly done: number;
-  readonly total: number;
-  readonly behind: number;
-  readonly problem: string | null;
+  readonly done?: number;
+  readonly total?: number;
+  readonly behind?: number;
+  readonly problem?: string | null;
   /** Only for a bucket in a home. */
   readonly keepers?: readonly { readonly node: string; readonly state: string }[];
 }
@@ -128,7 +128,8 @@ function stateOf(table: Table): string {
   return keepers ? `${progressOf(table)}; kept by ${keepers.join(", ")}` : progressOf(table);
 }
 
-function progressOf({ state, done, total, behind, problem }: Table): string {
+function progressOf({ state, done, total = 0, behind = 0, problem = null }: Table): string {
+  if (done === undefined) return state; // the caller may read only some keys
   if (problem !== null) return `waits: ${problem}`;
   if (state === "building") return `building: ${formatCount(done)} of about ${formatCount(total)} records`;
   return behind > 100 ? `${state}, ${formatCount(behind)} records behind` : state;

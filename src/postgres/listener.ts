@@ -1,4 +1,4 @@
-import type { QueriesApi } from "../queries/api.ts";
+import type { QueriesApi, Reads } from "../queries/api.ts";
 import { type Address, formatAddress, type Stream, type Timer, type World } from "../world/world.ts";
 import { Session } from "./session.ts";
 
@@ -12,6 +12,8 @@ const QUEUED_MAX = 2 ** 20;
 /** Checks who may query, with the same tokens as over HTTP. */
 export interface Gate {
   readonly asks: boolean;
+  /** What to wait for before `login`. Never rejects. */
+  check(token: string): Promise<void> | null;
   /** Throws if the token gives no access; the error says why. */
   login(from: { readonly from: string; readonly id: string }, token: string): void;
   /** The token's holder; null for a token that has expired. */
@@ -19,13 +21,19 @@ export interface Gate {
 }
 
 interface Reader {
-  may(verb: "read", bucket: string): boolean;
+  keyRanges(verb: "read", bucket: string): ReturnType<Reads>;
+  readonly isPerson: boolean;
+  /** Both methods throw over a limit. */
+  readonly meter: {
+    open(): () => void;
+    admit(asked: { method: string; body: undefined; connection: null }, nowMs: number): void;
+  } | null;
 }
 
 /** Lets clients of Postgres read tables, if a listener is configured. Returns the function that stops it. */
 export async function servePostgres(
   at: { readonly bind: Address } | undefined,
-  { network, timers, log }: Pick<World, "network" | "timers" | "log">,
+  { network, clock, timers, log }: Pick<World, "network" | "clock" | "timers" | "log">,
   queries: QueriesApi | null | undefined,
   gate: Gate,
 ): Promise<() => Promise<void>> {
@@ -38,7 +46,7 @@ export async function servePostgres(
       return;
     }
     sessions.add(stream);
-    serve(stream, { timers, queries, gate, onEnd: () => sessions.delete(stream) });
+    serve(stream, { clock, timers, queries, gate, onEnd: () => sessions.delete(stream) });
   };
   const listener = await network.listen(at.bind, take, "postgres");
   log.info("postgres.listening", { postgres: formatAddress(listener.local) });
@@ -49,23 +57,40 @@ export async function servePostgres(
 }
 
 interface Parts {
+  readonly clock: World["clock"];
   readonly timers: World["timers"];
   readonly queries: QueriesApi;
   readonly gate: Gate;
   readonly onEnd: () => void;
 }
 
-function serve(stream: Stream, { timers, queries, gate, onEnd }: Parts): void {
+function serve(stream: Stream, { clock, timers, queries, gate, onEnd }: Parts): void {
   let token: string | null = null;
-  const login = (password: string): void => {
+  let isClosed = false;
+  let uncount: (() => void) | undefined;
+  const holder = (): Reader | null => (token === null ? null : gate.holderOf(token));
+  // A person's session counts as a stream and each statement as a read: otherwise one person could take all sessions.
+  const meter = (reader: Reader | null): Reader["meter"] => (reader?.isPerson ? reader.meter : null);
+  const login = async (password: string): Promise<void> => {
+    await gate.check(password);
     gate.login({ from: stream.remote.host, id: "postgres" }, password);
+    if (!isClosed) uncount = meter(gate.holderOf(password))?.open();
     token = password;
     timer.cancel();
   };
   const session = new Session({
-    queries,
+    queries: {
+      tables: () => queries.tables(),
+      async run(query) {
+        meter(holder())?.admit({ method: "GET", body: undefined, connection: null }, clock.monotonicMs());
+        return queries.run(query);
+      },
+    },
     login: gate.asks ? login : null,
-    mayRead: (bucket) => !gate.asks || (token !== null && (gate.holderOf(token)?.may("read", bucket) ?? false)),
+    reads(bucket) {
+      const reader = holder();
+      return reader ? reader.keyRanges("read", bucket) : gate.asks ? [] : null;
+    },
     write: (bytes) => stream.write(bytes),
     end: () => stream.close(),
   });
@@ -91,6 +116,8 @@ function serve(stream: Stream, { timers, queries, gate, onEnd }: Parts): void {
     onDrain: () => void goOn(),
     onClose() {
       waiting = [];
+      isClosed = true;
+      uncount?.();
       timer.cancel();
       onEnd();
     },

@@ -1,6 +1,6 @@
 import type { BufferReader } from "pg-protocol/dist/buffer-reader";
 import { InputError } from "../kernel/assert.ts";
-import type { QueriesApi, QueryResult, SqlValue } from "../queries/api.ts";
+import type { QueriesApi, QueryResult, Reads, SqlValue } from "../queries/api.ts";
 import {
   askPassword,
   BOUND,
@@ -27,11 +27,11 @@ import { isTalk, type Talk, Transaction } from "./talk.ts";
 import { decode, encode } from "./types.ts";
 
 export interface SessionParts {
-  readonly queries: QueriesApi;
-  /** Checks a password, and throws an InputError if it gives no access. Null if clients needn't log in. */
-  readonly login: ((password: string) => void) | null;
+  readonly queries: Pick<QueriesApi, "tables" | "run">;
+  /** Checks a password, and rejects if it gives no access. Null if clients needn't log in. */
+  readonly login: ((password: string) => Promise<void>) | null;
   /** Checked for each statement, because a right may be withdrawn. */
-  readonly mayRead: (bucket: string) => boolean;
+  readonly reads: Reads;
   readonly write: (bytes: Uint8Array) => void;
   readonly end: () => void;
 }
@@ -86,7 +86,7 @@ export class Session {
   async #answer({ type, body }: Message): Promise<void> {
     if (this.#stage === "greeting") this.#greet(body);
     else if (type === "X") this.#end();
-    else if (this.#stage === "password") this.#checkPassword(type, body);
+    else if (this.#stage === "password") await this.#checkPassword(type, body);
     else if (!this.#skips || type === "S") await this.#ask(type, body);
   }
 
@@ -122,13 +122,19 @@ export class Session {
     } else this.#open();
   }
 
-  #checkPassword(type: string, body: BufferReader): void {
+  async #checkPassword(type: string, body: BufferReader): Promise<void> {
     try {
       if (type !== "p") throw new InputError("bad-message", "a password was asked for");
-      this.#o.login?.(body.cstring());
+      await this.#o.login?.(body.cstring());
       this.#open();
     } catch (error) {
-      this.#fatal("28P01", `${textOf(error)} (the password is a token)`);
+      // Clients ask for another password after 28P01, and try again later after the others.
+      if (!(error instanceof InputError)) this.#fatal("57P03", textOf(error));
+      else
+        this.#fatal(
+          error.slug === "too-many-requests" ? "53300" : "28P01",
+          `${error.message} (the password is a token)`,
+        );
     }
   }
 
@@ -331,6 +337,7 @@ const STATES: Readonly<Record<string, string>> = {
   "too-many-rows": "54000",
   "too-heavy": "53200",
   "too-many-queries": "53300",
+  "too-many-requests": "53400",
   "table-building": "55000",
   "catching-up": "55000",
   "table-waits": "55000",

@@ -1,6 +1,6 @@
 import type { AgreedTable } from "../control/tables.ts";
 import { InputError } from "../kernel/assert.ts";
-import type { QueriesApi, QueryResult, SqlValue } from "../queries/api.ts";
+import { type QueriesApi, type QueryResult, type Reads, type SqlValue, sees } from "../queries/api.ts";
 import type { Field } from "./answers.ts";
 import type { Param } from "./sql/kinds.ts";
 import type { Token } from "./sql/tokens.ts";
@@ -8,8 +8,8 @@ import { kindsOf, type Translation, translate } from "./translate.ts";
 import { kindSent, oidOf, oidOfParam, type Told, toldBy } from "./types.ts";
 
 export interface Asked {
-  readonly queries: QueriesApi;
-  readonly mayRead: (bucket: string) => boolean;
+  readonly queries: Pick<QueriesApi, "tables" | "run">;
+  readonly reads: Reads;
 }
 
 /** A client's statement, which may run many times. */
@@ -68,8 +68,8 @@ export class Statement {
     });
   }
 
-  #translated({ queries, mayRead }: Asked): Translation {
-    const tables: readonly AgreedTable[] = queries.tables().filter(({ declaration }) => mayRead(declaration.bucket));
+  #translated({ queries, reads }: Asked): Translation {
+    const tables: readonly AgreedTable[] = queries.tables().filter((table) => sees(reads, table));
     const named = tables.map(({ table, version }) => `${table}.${version}`).join();
     if (this.#translation === null || this.#tables !== named)
       this.#translation = translate(this.tokens, tables, this.oids.map(kindSent));
@@ -78,9 +78,9 @@ export class Statement {
   }
 }
 
-async function ask({ queries, mayRead }: Asked, sql: string, params: readonly SqlValue[]): Promise<QueryResult> {
+async function ask({ queries, reads }: Asked, sql: string, params: readonly SqlValue[]): Promise<QueryResult> {
   try {
-    return await queries.run({ sql, params, mayRead });
+    return await queries.run({ sql, params, reads });
   } catch (error) {
     // Casts to numbers use the JSON functions, which report such errors (sql/casts.ts).
     if (error instanceof InputError && error.message === "malformed JSON")

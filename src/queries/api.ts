@@ -1,5 +1,8 @@
 import type { AgreedTable, Column } from "../control/tables.ts";
 import { InputError } from "../kernel/assert.ts";
+import type { Reads } from "./sight.ts";
+
+export { type Reads, sees, seesProgress } from "./sight.ts";
 
 /** A value as SQLite knows it: a boolean is 0 or 1, JSON is text. A bigint is an integer beyond 2^53, with at most 64 bits. */
 export type SqlValue = string | number | bigint | Uint8Array | null;
@@ -12,8 +15,8 @@ export interface Query {
   /** One SELECT, WITH or VALUES statement. Parameters are `?`, `?1` or `$1`. */
   readonly sql: string;
   readonly params: readonly SqlValue[];
-  /** True if the caller may read this bucket. For the statement, tables of other buckets don't exist. */
-  readonly mayRead: (bucket: string) => boolean;
+  /** For the statement, the rows of other keys don't exist, nor do tables that can have only such rows. */
+  readonly reads: Reads;
 }
 
 export interface ResultColumn {
@@ -98,8 +101,8 @@ export class LivesElsewhere extends InputError {
 /** Runs SQL over the tables of the cluster: at this node, or at a node that keeps them. */
 export interface QueriesApi {
   tables(): readonly AgreedTable[];
-  /** The tables of buckets that the caller may read. Asks the keepers of those in homes. Never rejects. */
-  statuses(mayRead: Query["mayRead"]): Promise<readonly TableStatus[]>;
+  /** The tables that the caller sees. Asks the keepers of those in homes. Never rejects. */
+  statuses(reads: Reads): Promise<readonly TableStatus[]>;
   /** Runs a statement. Rejects with InputError: `bad-sql`, `bad-params`, `table-building`, `query-too-long`, `too-many-rows`,
    *  `too-heavy`, `too-many-queries`, `no-queries`, `catching-up`; with homes also `apart`, `lives-elsewhere`, `table-waits`,
    *  `no-keeper`. */

@@ -332,9 +332,11 @@ export class Keeper implements TableKeeper {
     }
     if (moment.size === 0 && this.problem === null) return;
     await file.write(moment.rows, moment.gone, this.#markOfEnds());
-    for (const { key } of moment.keys) this.#stuck.delete(key);
+    const keys = moment.keys.map(({ key }) => key);
+    for (const key of keys) this.#stuck.delete(key);
+    const wasWell = this.isReady && this.problem === null;
     this.problem = null;
-    this.#o.onChange(this);
+    this.#o.onChange(this, wasWell ? keys : undefined);
   }
 
   /** If a clock is hours ahead, records are left out too early. They must come back even after a crash, so the file stores the

@@ -19,6 +19,9 @@ export interface TableKeeper extends Omit<TableState, "state"> {
   stop(): Promise<void>;
 }
 
+/** @param keys the only rows that have changed; absent if any may have, or the table's state */
+export type OnChange = (keeper: TableKeeper, keys?: readonly string[]) => void;
+
 export interface KeeperParts {
   readonly replica: Pick<ReplicaApi, "changes" | "scan" | "read" | "conflicts" | "buckets" | "owners"> & {
     readonly ends: Pick<Ends, "nowMs" | "between">;
@@ -31,7 +34,7 @@ export interface KeeperParts {
   /** True if the table's bucket has left the replica, or may have left it by a state that this node doesn't know yet. */
   readonly mayHaveMoved?: (table: KeptTable) => boolean;
   /** Called when the table's rows or its state may have changed. */
-  readonly onChange: (keeper: TableKeeper) => void;
+  readonly onChange: OnChange;
 }
 
 /** @param keeper null if it has not begun yet */

@@ -1,4 +1,5 @@
 import type { AgreedTable } from "../control/tables.ts";
+import type { RuleRanges } from "../kernel/key-ranges.ts";
 import type { LiveRow, QueryResult, ResultColumn, RowChange, SqlValue } from "./api.ts";
 import type { TableRow } from "./rows.ts";
 
@@ -83,8 +84,8 @@ export interface TableFiles {
 export interface Ask {
   readonly sql: string;
   readonly params: readonly SqlValue[];
-  /** The tables that the statement can see. */
-  readonly tables: readonly KeptTable[];
+  /** The tables that the statement can see, each with the keys of the rows that it can see. */
+  readonly tables: readonly (KeptTable & { readonly ranges: RuleRanges })[];
 }
 
 /** Runs statements outside the node's event loop. */

@@ -2,7 +2,9 @@ import { InputError } from "../kernel/assert.ts";
 import type { ReplicaApi } from "../replication/api.ts";
 import type { Timer, World } from "../world/world.ts";
 import { type LiveEvent, type LiveQuery, type Query, type QueryResult, TableMissing, type TableStatus } from "./api.ts";
-import type { Engine } from "./machine.ts";
+import { LiveRoom, LiveTurns } from "./live-room.ts";
+import type { Ask, Engine } from "./machine.ts";
+import { rowsSeen, sees, seesProgress } from "./sight.ts";
 import { readStatement } from "./statement.ts";
 import { Tables, type TablesParts } from "./tables.ts";
 
@@ -11,9 +13,6 @@ export interface QueriesParts extends TablesParts {
   readonly engine: Engine | null;
 }
 
-/** Subscriptions that a node serves. More would allow more live screens; each one runs its statement again after every change of
- *  its tables. */
-export const LIVE_MAX = 100;
 /** How long a subscription rests after its statement, as a multiple of the time that the statement took. Under load all
  *  subscriptions run less often. */
 const REST = 1;
@@ -28,7 +27,8 @@ export class Queries {
   readonly #engine: Engine | null;
   readonly #world: Pick<World, "clock" | "timers">;
   readonly #readiness: ReplicaApi["readiness"];
-  #live = 0;
+  readonly #room = new LiveRoom();
+  readonly #turns = new LiveTurns();
   #lastLive = 0;
 
   constructor({ engine, ...parts }: QueriesParts) {
@@ -51,17 +51,30 @@ export class Queries {
   async subscribe(query: Query): Promise<LiveQuery> {
     const { words } = readStatement(query.sql, query.params);
     this.#mustBeReady();
-    if (this.#live >= LIVE_MAX) throw tooManyLive();
+    const leave = this.#room.take(query, this.tables());
     const id = ++this.#lastLive;
-    this.#live += 1;
+    let followed: readonly (() => void)[] = [];
+    const follow = (tables: Ask["tables"], wake: () => void): void => {
+      const before = followed;
+      const named = tables.filter(({ table }) => words.has(table));
+      followed = named.map(({ table, ranges }) => this.#tables.onRows(table, ranges, wake));
+      for (const stop of before) stop();
+    };
     const live = new Live({
       world: this.#world,
       isReady: () => this.#readiness.check(true).ready,
-      ask: () => this.#asking(query, (engine, ask) => engine.follow(ask, id)),
+      // The rows that this run can see are those whose changes cause the next one.
+      ask: (wake) =>
+        this.#asking(query, (engine, ask) => {
+          follow(ask.tables, wake);
+          return engine.follow(ask, id);
+        }),
+      turns: this.#turns,
       waitsFor: (error) => !(error instanceof TableMissing && this.#tables.hasHome(error.table)),
       hear: (wake) => this.#tables.onChange((table) => words.has(table) && wake()),
       onEnd: () => {
-        this.#live -= 1;
+        leave();
+        follow([], () => {});
         this.#engine?.forget(id);
       },
     });
@@ -78,30 +91,25 @@ export class Queries {
     await this.#tables.stop();
   }
 
-  async #asking<T>(
-    { sql, params, mayRead }: Query,
-    ask: (engine: Engine, about: Parameters<Engine["run"]>[0]) => Promise<T>,
-  ): Promise<T> {
+  async #asking<T>({ sql, params, reads }: Query, ask: (engine: Engine, about: Ask) => Promise<T>): Promise<T> {
     if (!this.#engine) throw new InputError("no-queries", "this node runs no statements");
-    const tables = this.#tables.ready.filter(({ declaration }) => mayRead(declaration.bucket));
+    const tables = this.#tables.ready
+      .filter((table) => sees(reads, table))
+      .map((table) => ({ ...table, ranges: rowsSeen(reads, table) }));
     try {
       return await ask(this.#engine, { sql, params, tables });
     } catch (error) {
       const missing = error instanceof InputError ? /^no such table: (?:\w+\.)?(\w+)$/.exec(error.message)?.[1] : null;
       if (!(error instanceof InputError) || !missing) throw error;
       const name = missing.toLowerCase();
-      const kept = this.tables().find(({ table, declaration }) => table === name && mayRead(declaration.bucket));
+      const kept = this.tables().find((one) => one.table === name && sees(reads, one));
       if (!kept) throw new TableMissing(error.slug, error.message, name);
       if (kept.problem !== null && this.#tables.hasHome(name))
         throw new TableMissing("table-waits", `${name} can't be kept up to date: ${kept.problem}`, name);
-      const progress = `${kept.done} of about ${kept.total} records`;
-      throw new TableMissing("table-building", `${name} is being built (${progress}): try again`, name);
+      const progress = seesProgress(reads, kept) ? ` (${kept.done} of about ${kept.total} records)` : "";
+      throw new TableMissing("table-building", `${name} is being built${progress}: try again`, name);
     }
   }
-}
-
-export function tooManyLive(): InputError {
-  return new InputError("too-many-streams", `this node serves at most ${LIVE_MAX} live queries`);
 }
 
 function catchingUp(): InputError {
@@ -112,14 +120,15 @@ interface LiveParts {
   readonly world: Pick<World, "clock" | "timers">;
   /** True if this node has every atomic batch as a whole. */
   readonly isReady: () => boolean;
-  readonly ask: () => ReturnType<Engine["follow"]>;
+  readonly ask: (wake: () => void) => ReturnType<Engine["follow"]>;
+  readonly turns: LiveTurns;
   /** False if another node may have the table that is being built here. */
   readonly waitsFor: (error: InputError) => boolean;
   readonly hear: (wake: () => void) => () => void;
   readonly onEnd: () => void;
 }
 
-/** Runs the statement again when its tables have changed and the reader wants more. A slow reader gets several changes as one. */
+/** Runs the statement again when rows that it can see have changed and the reader wants more. A slow reader gets several changes as one. */
 class Live implements LiveQuery {
   readonly #o: LiveParts;
   readonly #stopHearing: () => void;
@@ -128,13 +137,14 @@ class Live implements LiveQuery {
   #restsUntilMs = 0;
   #ended = false;
   #wake: (() => void) | null = null;
+  readonly #hear = (): void => {
+    this.#hasChanged = true;
+    this.#wake?.();
+  };
 
   constructor(parts: LiveParts) {
     this.#o = parts;
-    this.#stopHearing = parts.hear(() => {
-      this.#hasChanged = true;
-      this.#wake?.();
-    });
+    this.#stopHearing = parts.hear(this.#hear);
   }
 
   async begin(): Promise<void> {
@@ -186,7 +196,7 @@ class Live implements LiveQuery {
     const { clock } = this.#o.world;
     const startedMs = clock.monotonicMs();
     try {
-      return await this.#ask();
+      return await this.#o.turns.run(() => this.#ask());
     } catch (error) {
       if (error instanceof InputError && error.slug === "table-building" && this.#o.waitsFor(error)) return null;
       this.end();
@@ -198,8 +208,9 @@ class Live implements LiveQuery {
   }
 
   async #ask(): Promise<LiveEvent | null> {
+    if (this.#ended) return null;
     this.#hasChanged = false;
-    const told = await this.#o.ask();
+    const told = await this.#o.ask(this.#hear);
     if ("columns" in told) return { kind: "snapshot", ...told };
     return told.changes.length > 0 ? { kind: "changes", changes: told.changes } : null;
   }

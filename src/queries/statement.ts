@@ -21,6 +21,8 @@ const PARAMS_MAX = 1_000;
  *  wrong. */
 const TOKENS =
   /'(?:[^']|'')*'|"(?:[^"]|"")*"|`(?:[^`]|``)*`|\[[^\]]*\]|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$)|\?\d*|[$:@#][\w$:]+|[\w$\u0080-\uffff]+|[\s\S]/g;
+/** Tables and functions that would tell where the files are, how large they are, or what other callers have done. */
+const INNER = /^["'`[]?(?:pragma_|(?:dbstat|_facts|total_changes|sqlite_(?:dbpage|stmt|memstat|stat\d))\b)/i;
 const BLANK = /^(?:\s|--|\/\*)/;
 
 /** Prepares a statement. Throws InputError `bad-sql`, `bad-params`. */
@@ -42,12 +44,14 @@ export function readStatement(text: string, params: readonly SqlValue[]): Statem
     if (place === null && /^[$:@#]\w/.test(token))
       throw new InputError("bad-params", `${token.slice(0, 40)}: parameters are ?, ?1 or $1`);
     if (place !== null) count = Math.max(count, place);
-    // These tables would tell where the files are.
-    if (/^["'`[]?(?:pragma_|dbstat\b)/i.test(token) && !token.startsWith("'"))
+    const isInner = INNER.test(token);
+    if (isInner && !token.startsWith("'"))
       throw new InputError("bad-sql", "SQLite's own tables say nothing here: see /v1/tables");
+    // SQLite takes a text as a name where it expects one, but never an expression.
+    const said = isInner ? `(${token} || '')` : token;
     const isLarge = place !== null && typeof params[place - 1] === "bigint";
-    sql.push(place === null ? token : isLarge ? `cast(?${place} AS integer)` : `?${place}`);
-    bare.push(place === null ? token : "NULL");
+    sql.push(place === null ? said : isLarge ? `cast(?${place} AS integer)` : `?${place}`);
+    bare.push(place === null ? said : "NULL");
     words.add(token.replace(/^["'`[]|["'`\]]$/g, "").toLowerCase());
   }
   if (count > PARAMS_MAX || count !== params.length)

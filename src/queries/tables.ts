@@ -2,12 +2,14 @@ import type { Policies } from "../conflicts/policy.ts";
 import type { ControlState } from "../control/state.ts";
 import { sorted } from "../control/state.ts";
 import type { AgreedTable } from "../control/tables.ts";
+import { KeyIndex } from "../kernel/key-index.ts";
+import type { RuleRanges } from "../kernel/key-ranges.ts";
 import type { ReplicaApi } from "../replication/api.ts";
 import { Turns } from "../storage/turns.ts";
 import type { World } from "../world/world.ts";
 import type { TableStatus } from "./api.ts";
 import { Keeper } from "./keeper.ts";
-import { type KeeperParts, stateOf, type TableKeeper } from "./keeping.ts";
+import { type KeeperParts, type OnChange, stateOf, type TableKeeper } from "./keeping.ts";
 import type { KeptTable, TableFiles } from "./machine.ts";
 
 export interface TablesParts {
@@ -25,7 +27,7 @@ export interface TableHomes extends Required<Pick<KeeperParts, "mayHaveMoved">> 
   /** The table as this node is to keep it; null if only other nodes keep it. */
   place(table: AgreedTable): KeptTable | null;
   /** Begins to keep a table of a bucket in a home. */
-  begin(table: KeptTable, onChange: (keeper: TableKeeper) => void): TableKeeper;
+  begin(table: KeptTable, onChange: OnChange): TableKeeper;
 }
 
 type Wanted = ReadonlyMap<string, KeptTable>;
@@ -45,6 +47,8 @@ export class Tables {
   readonly #kept = new Map<string, Kept>();
   readonly #turns = new Turns();
   readonly #listeners = new Set<(table: string) => void>();
+  /** Who follows which rows, by table. */
+  readonly #followers = new Map<string, KeyIndex<() => void>>();
   readonly #stopFollowing: () => void;
   #wanted: Wanted | null = null;
   #stopHearing: (() => void) | null = null;
@@ -77,10 +81,22 @@ export class Tables {
     return this.#wanted?.get(name)?.firstShard !== undefined;
   }
 
-  /** Calls `listener` with the name of each table whose rows may have changed, until the returned function is called. */
+  /** Calls `listener` with the name of each table whose state, or any of whose rows, may have changed, until the returned function is
+   *  called. Changes of known keys go to `onRows` instead. */
   onChange(listener: (table: string) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
+  }
+
+  /** Calls `listener` after changes of the rows with these keys (null: all), until the returned function is called. */
+  onRows(name: string, ranges: RuleRanges, listener: () => void): () => void {
+    const index = this.#followers.get(name) ?? new KeyIndex();
+    this.#followers.set(name, index);
+    const remove = index.add(ranges ?? [{ prefix: "", isExact: false }], listener);
+    return () => {
+      remove();
+      if (index.isEmpty && this.#followers.get(name) === index) this.#followers.delete(name);
+    };
   }
 
   /** Called if a table's file can't be read: the table is then built again. */
@@ -133,7 +149,7 @@ export class Tables {
 
   #begin(table: KeptTable): TableKeeper {
     const { homes } = this.#o;
-    const onChange = (keeper: TableKeeper): void => this.#changed(keeper);
+    const onChange: OnChange = (keeper, keys) => this.#changed(keeper, keys);
     if (homes && table.firstShard !== undefined) return homes.begin(table, onChange);
     return new Keeper({ ...this.#o, ...(homes && { mayHaveMoved: homes.mayHaveMoved }), onChange }, table);
   }
@@ -143,15 +159,23 @@ export class Tables {
     await this.#o.files.remove(keeper.table);
   }
 
-  #changed(keeper: TableKeeper): void {
+  #changed(keeper: TableKeeper, keys?: readonly string[]): void {
     const name = keeper.table.table;
     const kept = this.#kept.get(name);
     if (kept?.before && kept.now === keeper && keeper.isReady) {
       const { before } = kept;
       this.#kept.set(name, { now: keeper, before: null });
       void this.#turns.run(() => this.#end(before));
-    }
-    this.#tell(name);
+      this.#tell(name);
+    } else if (kept?.before?.isReady && kept.now === keeper)
+      return; // no statement reads the next version yet
+    else if (keys) this.#tellRows(name, keys);
+    else this.#tell(name);
+  }
+
+  #tellRows(name: string, keys: readonly string[]): void {
+    const index = this.#followers.get(name);
+    if (index) for (const key of keys) for (const listener of index.find(key)) listener();
   }
 
   #tell(name: string): void {

@@ -1,4 +1,5 @@
 import { homeOf } from "../../src/control/homes.ts";
+import { covers } from "../../src/http/call/key-ranges.ts";
 import { InputError, present } from "../../src/kernel/assert.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import { differences, type NamedRow, nameRows } from "../../src/queries/differences.ts";
@@ -20,17 +21,21 @@ const COLUMNS = [
 ] as const;
 
 /** Knows one thing of SQL: tables follow FROM and JOIN. The result has the rows of all of them. */
-function engineOver(files: SimTables): Engine {
+function engineOver(files: SimTables, runs: Kit["runs"]): Engine {
   const rowsOf = ({ sql, tables }: Ask) =>
     [...sql.matchAll(/(?:FROM|JOIN) (\w+)/g)].flatMap(([, name]) => {
       const table = tables.find((one) => one.table === name);
       if (!table) throw new InputError("bad-sql", `no such table: ${name}`);
-      return files.rowsOf(table).map(({ key, values }) => [key, values[0] ?? null]);
+      return files
+        .rowsOf(table)
+        .filter(({ key }) => covers(table.ranges, key))
+        .map(({ key, values }) => [key, values[0] ?? null]);
     });
   const told = new Map<number, NamedRow[]>();
   return {
     run: async (ask) => ({ columns: COLUMNS, rows: rowsOf(ask) }),
     async follow(ask, live) {
+      runs.count += 1;
       const [before, rows] = [told.get(live), nameRows(COLUMNS, rowsOf(ask), (text) => text)];
       told.set(live, rows);
       return before ? { changes: differences(before, rows) } : { columns: COLUMNS, rows };
@@ -63,8 +68,11 @@ export interface Watched {
 export class Kit {
   readonly c: SimCluster;
   readonly filesAt: (node: string) => SimTables;
+  /** How often the statements of live queries have run, at all nodes together. */
+  readonly runs: { count: number };
 
-  constructor(c: SimCluster, filesAt: (node: string) => SimTables) {
+  constructor(c: SimCluster, filesAt: (node: string) => SimTables, runs = { count: 0 }) {
+    this.runs = runs;
     this.c = c;
     this.filesAt = filesAt;
   }
@@ -151,6 +159,7 @@ export function withTables(
 ): Promise<void> {
   const all = new Map<string, SimTables>();
   const rng = seededRng(seed);
+  const runs = { count: 0 };
   let cluster: SimCluster | undefined;
   const filesAt = (node: string): SimTables => {
     const readStored = async (range: KeyRange): Promise<readonly RowRead[]> => {
@@ -164,8 +173,8 @@ export function withTables(
   const inTables = async (c: SimCluster): Promise<void> => {
     cluster = c;
     await founded(c);
-    await run(new Kit(c, filesAt), c);
+    await run(new Kit(c, filesAt, runs), c);
   };
-  const engine = (node: string): Engine => engineOver(filesAt(node));
+  const engine = (node: string): Engine => engineOver(filesAt(node), runs);
   return inCluster(seed, inTables, { nodes: nodesIn(counts), tables: filesAt, engine, ...options });
 }

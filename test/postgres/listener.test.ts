@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { Client, type ClientConfig } from "pg";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Authority, issue, makeAuthority, makeKeyPair } from "../../src/authority/authority.ts";
+import { Principal } from "../../src/http/call/principal.ts";
 import { InputError } from "../../src/kernel/assert.ts";
 import { Session } from "../../src/postgres/session.ts";
 import { Shop, WHOLE } from "./shop.ts";
@@ -12,10 +13,11 @@ import { Shop, WHOLE } from "./shop.ts";
 let wasRevoked = false;
 const gate = {
   asks: true,
+  check: () => null,
   login(_: unknown, token: string): void {
     if (token !== "right") throw new InputError("unauthorized", "this token is unknown here");
   },
-  holderOf: () => (wasRevoked ? null : { may: (_: "read", bucket: string) => bucket === "shop" }),
+  holderOf: () => (wasRevoked ? null : new Principal("me", [{ verb: "read", bucketPrefix: "shop" }])),
 };
 
 let authority: Authority;
@@ -88,7 +90,7 @@ async function answers(...messages: readonly string[]): Promise<{ readonly said:
   const session = new Session({
     queries: shop.queries,
     login: null,
-    mayRead: () => true,
+    reads: () => null,
     write: (bytes) => said.push(Buffer.from(bytes).toString("latin1")),
     end: () => {
       hasEnded = true;

@@ -5,6 +5,7 @@ import { InputError } from "../../src/kernel/assert.ts";
 import { type Gate, servePostgres } from "../../src/postgres/listener.ts";
 import type { QueriesApi, TableStatus } from "../../src/queries/api.ts";
 import type { Engine } from "../../src/queries/machine.ts";
+import { rowsSeen, sees } from "../../src/queries/sight.ts";
 import { SqliteTables } from "../../src/queries/sqlite/table-files.ts";
 import { makeRealWorld } from "../../src/world/real/world.ts";
 import type { Log, Network } from "../../src/world/world.ts";
@@ -38,7 +39,7 @@ function fromSources(error: unknown): unknown {
   return error instanceof Error && "slug" in error ? new InputError(String(error.slug), error.message) : error;
 }
 
-export const OPEN: Gate = { asks: false, login() {}, holderOf: () => null };
+export const OPEN: Gate = { asks: false, check: () => null, login() {}, holderOf: () => null };
 
 /** Tables as a node has them, asked by its own engine through its own listener: all but the node. */
 export class Shop {
@@ -64,7 +65,9 @@ export class Shop {
       tables: () => this.#tables,
       statuses: async () => this.#tables,
       run: (query) => {
-        const tables = this.#tables.filter(({ declaration }) => query.mayRead(declaration.bucket));
+        const tables = this.#tables
+          .filter((table) => sees(query.reads, table))
+          .map((table) => ({ ...table, ranges: rowsSeen(query.reads, table) }));
         return this.#engine.run({ ...query, tables }).catch((error: unknown) => Promise.reject(fromSources(error)));
       },
       subscribe: () => Promise.reject(new Error("nobody subscribes")),
@@ -88,14 +91,14 @@ export class Shop {
     gate: Gate = OPEN,
     tls?: { readonly cert: string; readonly key: string; readonly ca: string },
   ): Promise<number> {
-    const { network, timers } = makeRealWorld({ log: LOG, ...(tls && { tls }) });
+    const { network, clock, timers } = makeRealWorld({ log: LOG, ...(tls && { tls }) });
     let port = 0;
     const listen: Network["listen"] = async (...args) => {
       const listener = await network.listen(...args);
       port = listener.local.port;
       return listener;
     };
-    const world = { network: { ...network, listen }, timers, log: LOG };
+    const world = { network: { ...network, listen }, clock, timers, log: LOG };
     this.#ends.push(await servePostgres({ bind: { host: "127.0.0.1", port: 0 } }, world, this.queries, gate));
     return port;
   }

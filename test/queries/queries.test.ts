@@ -27,7 +27,7 @@ it("no statement is answered from data that is known to be old, whichever protoc
       plane: { state: null, onChange: () => () => {} },
       files: new SimTables(seededRng(1), async () => []),
     });
-    const query = { sql: "SELECT 1", params: [], mayRead: () => true };
+    const query = { sql: "SELECT 1", params: [], reads: () => null };
     const ask = () => queries.run(query);
     const follow = () => queries.subscribe(query);
     expect(await ask()).toBe(result);
@@ -66,7 +66,7 @@ it("a live result stays as it was while copies may bring half a batch, and sends
       files,
     });
     await cluster.until(() => queries.tables()[0]?.state === "ready", "built");
-    const live = await queries.subscribe({ sql: "SELECT v FROM t", params: [], mayRead: () => true });
+    const live = await queries.subscribe({ sql: "SELECT v FROM t", params: [], reads: () => null });
     expect(await live.next()).toMatchObject({ kind: "snapshot" });
 
     let ready = false;

@@ -16,7 +16,7 @@ const folder = mkdtempSync(join(tmpdir(), "starling-reader-"));
 const readers: Reader[] = [];
 
 async function open(files: Readonly<Record<string, string>> = {}): Promise<Reader> {
-  const reader = await Reader.open(new Map(Object.entries(files)));
+  const reader = await Reader.open(Object.entries(files).map(([table, path]) => ({ table, path, copy: null })));
   readers.push(reader);
   return reader;
 }

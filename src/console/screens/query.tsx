@@ -10,9 +10,9 @@ interface TableView {
   readonly bucket: string;
   readonly columns: readonly { readonly name: string; readonly type: string }[];
   readonly state: "building" | "ready" | "failed";
-  readonly done: number;
-  readonly total: number;
-  readonly problem: string | null;
+  readonly done?: number;
+  readonly total?: number;
+  readonly problem?: string | null;
 }
 
 interface Result {
@@ -112,15 +112,15 @@ function Tables() {
     );
   return (
     <Table heads={["table", "bucket", "columns", "state"]} label="Tables">
-      {data.tables.map(({ table, bucket, columns, state, done, total, problem: why }) => (
+      {data.tables.map(({ table, bucket, columns, state, done, total = 0, problem: why }) => (
         <tr key={table}>
           <th scope="row">{table}</th>
           <td>{bucket}</td>
           <td>{["key", ...columns.map(({ name, type }) => `${name} ${type}`)].join(", ")}</td>
           <td class={state === "ready" ? "good" : "unsure"}>
             {state}
-            {state === "building" && ` ${grouped(done)} of about ${grouped(total)}`}
-            {why !== null && `: ${why}`}
+            {state === "building" && done !== undefined && ` ${grouped(done)} of about ${grouped(total)}`}
+            {why && `: ${why}`}
           </td>
         </tr>
       ))}

@@ -1,19 +1,13 @@
 import { z } from "@hono/zod-openapi";
 import { utf8 } from "../../kernel/bytes.ts";
 import { fnv1a } from "../../kernel/hashing.ts";
+import { isIn, type RuleRange, type RuleRanges, under } from "../../kernel/key-ranges.ts";
 import type { Page, ReplicaApi } from "../../replication/api.ts";
 import { compareUtf8 } from "../../storage/key-order.ts";
 
 // The keys of one bucket that a caller's rules cover, and scans that look at no other key.
 
-/** One key, or all keys that begin with a text. */
-export interface RuleRange {
-  readonly prefix: string;
-  readonly isExact: boolean;
-}
-
-/** Sorted as keys are, and without overlaps. Null: the whole bucket. */
-export type RuleRanges = readonly RuleRange[] | null;
+export { isIn, type RuleRange, type RuleRanges, under };
 
 export const rangesSchema: z.ZodType<readonly RuleRange[]> = z.array(
   z.object({ prefix: z.string(), isExact: z.boolean() }),
@@ -22,10 +16,6 @@ export const rangesSchema: z.ZodType<readonly RuleRange[]> = z.array(
 /** @param pattern with its claims filled in */
 export function rangeOf(pattern: string): RuleRange {
   return { prefix: pattern, isExact: pattern !== "" && !pattern.endsWith("/") };
-}
-
-export function isIn({ prefix, isExact }: RuleRange, key: string): boolean {
-  return isExact ? key === prefix : key.startsWith(prefix);
 }
 
 export function covers(ranges: RuleRanges | undefined, key: string): boolean {
@@ -39,12 +29,6 @@ export function disjoint(ranges: readonly RuleRange[]): RuleRange[] {
     if (!last || !isIn(last, range.prefix)) kept.push(range);
   }
   return kept;
-}
-
-/** The part of the ranges whose keys begin with the prefix. Null if they cover all such keys. */
-export function under(ranges: RuleRanges, prefix: string): RuleRanges {
-  if (ranges === null || ranges.some((range) => !range.isExact && prefix.startsWith(range.prefix))) return null;
-  return ranges.filter((range) => range.prefix.startsWith(prefix));
 }
 
 /** A number for the ranges: 0 for the whole bucket. Other ranges very likely have another number. */

@@ -17,13 +17,16 @@ const keeper = z.object({ node: z.string(), ...built, state: z.enum([...built.st
 export const table = z
   .object({
     ...agreed,
-    ...built,
+    ...z.object(built).partial().shape,
+    state: built.state,
     home: z.string().exactOptional().openapi({ description: "Only for a bucket in a home." }),
     keepers: z.array(keeper).exactOptional().openapi({
       description: "The nodes that keep a table of a bucket in a home. The table's state is that of the furthest one.",
     }),
   })
-  .openapi("Table");
+  .openapi("Table", {
+    description: "A caller who may read only some keys of the bucket gets the declaration and `state` alone.",
+  });
 export const tables = z.object({ tables: z.array(table) }).openapi("Tables");
 
 export const result = z

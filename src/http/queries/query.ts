@@ -22,7 +22,7 @@ export const queryRequest = z.strictObject({
   params: z.array(z.union([z.string(), z.number(), z.boolean(), z.null()])).exactOptional(),
 });
 
-/** `POST /v1/query`: runs a SELECT over the tables whose buckets the caller may read. With `?live`, or if the client accepts an
+/** `POST /v1/query`: runs a SELECT over the rows that the caller may read. With `?live`, or if the client accepts an
  *  event stream, it sends the rows and then their changes. */
 export async function postQuery(api: Api, call: Call): Promise<Response> {
   const parameters = parseQuery(call.search);
@@ -35,7 +35,7 @@ export async function postQuery(api: Api, call: Call): Promise<Response> {
     sql,
     params: params.map((value) => (typeof value === "boolean" ? Number(value) : value)),
     // Checked each time, because a right may be withdrawn while a live query runs.
-    mayRead: (bucket) => call.caller.may("read", bucket),
+    reads: (bucket) => call.caller.keyRanges("read", bucket),
   };
   const accept = call.headers.get("accept") ?? "";
   if (parameters.has("live") || accept.includes("text/event-stream"))

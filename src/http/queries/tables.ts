@@ -1,5 +1,5 @@
 import { type Declaration, tableName, tableSchema } from "../../control/tables.ts";
-import type { TableStatus } from "../../queries/api.ts";
+import { type Reads, seesProgress, type TableStatus } from "../../queries/api.ts";
 import { type Api, baseHeaders, jsonResponse } from "../api/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../api/control.ts";
 import { type Call, checkParameters, parseQuery } from "../call/call.ts";
@@ -10,10 +10,10 @@ import { ProblemError } from "../call/problem.ts";
 /** The longest declaration of a table, with spaces. */
 const BODY_BYTES = 65_536;
 
-/** `GET /v1/tables`: the tables of buckets that the caller may read, and how much of them this node, or their keepers, have built. */
+/** `GET /v1/tables`: the tables with rows that the caller may read, and how much of them this node, or their keepers, have built. */
 export async function listTables(api: Api, call: Call): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
-  return jsonResponse(api, call, { tables: (await visible(api, call)).map(tableView) });
+  return jsonResponse(api, call, { tables: (await visible(api, call)).map((table) => tableView(call, table)) });
 }
 
 export async function getTable(api: Api, call: Call, name: string): Promise<Response> {
@@ -21,7 +21,7 @@ export async function getTable(api: Api, call: Call, name: string): Promise<Resp
   const bucket = api.queries?.tables().find(({ table }) => table === name)?.declaration.bucket;
   const table = (await visible(api, call, (one) => one === bucket)).find(({ table }) => table === name);
   if (!table) throw missing(name);
-  return jsonResponse(api, call, tableView(table), { headers: { etag: versionTag(table.version) } });
+  return jsonResponse(api, call, tableView(call, table), { headers: { etag: versionTag(table.version) } });
 }
 
 export async function putTable(api: Api, call: Call, name: string): Promise<Response> {
@@ -57,12 +57,16 @@ async function visible(
   call: Call,
   wants = (_bucket: string) => true,
 ): Promise<readonly TableStatus[]> {
-  return (await queries?.statuses((bucket) => wants(bucket) && call.caller.may("read", bucket))) ?? [];
+  return (await queries?.statuses((bucket) => (wants(bucket) ? readsOf(call)(bucket) : []))) ?? [];
 }
 
-function tableView({ table, version, declaration, state, done, total, behind, problem, kept }: TableStatus): {
-  readonly [name: string]: View;
-} {
+function readsOf({ caller }: Call): Reads {
+  return (bucket) => caller.keyRanges("read", bucket);
+}
+
+function tableView(call: Call, status: TableStatus): { readonly [name: string]: View } {
+  const { table, version, declaration, state, done, total, behind, problem, kept } = status;
+  if (!seesProgress(readsOf(call), status)) return { table, version, ...declarationView(declaration), state };
   const where = kept && { home: kept.home, keepers: kept.keepers.map((keeper) => ({ ...keeper })) };
   return { table, version, ...declarationView(declaration), state, done, total, behind, problem, ...where };
 }

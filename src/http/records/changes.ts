@@ -22,9 +22,10 @@ import {
 } from "./feed-token.ts";
 import { marksOf } from "./marks.ts";
 
-/** Readers that a node serves at once. More would allow more live screens; each reader costs a connection, and each commit is
- *  compared with each reader. */
+/** Readers of whole buckets that a node serves at once. More would allow more live screens; each commit may be told to each of them. */
 const READERS_MAX = 1_000;
+/** Readers who may read only some keys. A commit costs nothing for those who may not read it. */
+const READERS_OF_KEYS_MAX = 10_000;
 const NDJSON = "application/x-ndjson";
 
 /** What a reader asks for. */
@@ -51,28 +52,36 @@ export function changesAsked(api: Api, call: Call): ChangesAsked {
   return { scope: { ...scope, marks: marksOf(api, call, device) }, form, since: isPartial ? null : since };
 }
 
-/** Throws 503 if so many readers leave no room for another one. */
-export function mustHaveRoom(readers: number): void {
-  if (readers >= READERS_MAX)
-    throw new ProblemError("too-many-streams", `this node serves at most ${READERS_MAX} readers of changes`);
+/** Counts readers. The two kinds are counted apart, so that persons take no room from an application's servers. */
+export class Readers {
+  readonly #whole = { count: 0, max: READERS_MAX, what: "readers of changes" };
+  readonly #ofKeys = { count: 0, max: READERS_OF_KEYS_MAX, what: "readers of changes with rules on keys" };
+
+  /** Counts a reader until the returned function is called. Throws 503 if there is no room. */
+  take({ caller }: Call, bucket: string): () => void {
+    const kind = caller.may("read", bucket) ? this.#whole : this.#ofKeys;
+    if (kind.count >= kind.max)
+      throw new ProblemError("too-many-streams", `this node serves at most ${kind.max} ${kind.what}`);
+    kind.count += 1;
+    return () => {
+      kind.count -= 1;
+    };
+  }
 }
 
 /** `GET /v1/changes?bucket&prefix`: sends all records as they are, then each one that changes. `since` (or `Last-Event-ID`)
  *  continues another stream, at any node: each change since then is sent at least once. `since=now` leaves out the existing
  *  records. */
 export function makeChanges(api: Api): (call: Call) => Promise<Response> {
-  let readers = 0;
+  const readers = new Readers();
   return async (call) => {
     const asked = changesAsked(api, call);
     api.replica.owners.mustServe(asked.scope.bucket);
     const from = startOf(api, asked);
     await mustBeReadable(api);
-    mustHaveRoom(readers);
+    const leave = readers.take(call, asked.scope.bucket);
     const feed = new Feed(api, { ...asked, from });
-    feed.onEnd = () => {
-      readers -= 1;
-    };
-    readers += 1;
+    feed.onEnd = leave;
     const textOf = makeTexts(api, asked);
     const next = async (): Promise<string | null> => {
       const piece = await feed.next();

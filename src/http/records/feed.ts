@@ -10,6 +10,7 @@ import { toJson } from "../call/json.ts";
 import { covers, scanning } from "../call/key-ranges.ts";
 import type { Form } from "./feed-forms.ts";
 import { type FeedPlace, policyMark, type Scope } from "./feed-token.ts";
+import { followScope } from "./followers.ts";
 import { whyGone } from "./gone.ts";
 import { namesIn } from "./marks.ts";
 import { recordLine } from "./records.ts";
@@ -73,13 +74,12 @@ export class Feed {
       (marks && isMarkKey(key) ? key.startsWith(marks) : key.startsWith(scope.prefix) && covers(scope.ranges, key));
     const from = typeof options.from === "string" ? null : options.from;
     this.#changes = api.replica.changes(wants, from?.reached.seen ?? null, from?.reached, Boolean(marks));
-    const stop = api.replica.subscribe((event) => {
-      if (event.kind !== "committed") return;
+    const stop = followScope(api.replica, scope, (event) => {
       // While the clock was wrong, this reader may have been told that the record still exists.
       if (event.isKnown && !this.#changes.wasClockSet()) return;
       this.#changes.noteCommit(event.key);
       if (this.#changes.isWaiting) this.#rouse();
-    }, Boolean(marks));
+    });
     this.#policies = from ? from.policies : this.#policiesNow;
     this.#stops = [stop, api.plane.onChange(() => this.#follow())];
     this.#pieces = this.#tell();

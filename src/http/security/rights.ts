@@ -149,10 +149,10 @@ const OWN_RIGHTS: Readonly<Record<string, Right>> = {
   "put /v1/policies/{bucket}": "policy",
   "delete /v1/policies/{bucket}": "policy",
   "post /v1/policies/{bucket}/simulate": "read",
-  // A caller that may read some buckets sees only their tables. To declare a table, it needs the right on the table's bucket.
-  "post /v1/query": "read some",
-  "get /v1/tables": "read some",
-  "get /v1/tables/{id}": "read some",
+  // A caller sees only the rows that it may read. To declare a table, it needs the right on the table's bucket.
+  "post /v1/query": "read keys",
+  "get /v1/tables": "read keys",
+  "get /v1/tables/{id}": "read keys",
   "put /v1/tables/{id}": "policy some",
   "delete /v1/tables/{id}": "policy some",
   "get /v1/buckets": "read some",

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { columnSchema } from "../../control/tables.ts";
 import { InputError } from "../../kernel/assert.ts";
+import type { RuleRanges } from "../../kernel/key-ranges.ts";
 import type { Channel, Message } from "../../peer/channels.ts";
 import { count, encodeBody } from "../../peer/frames.ts";
 import type { ClientLinks } from "../../placement/sending/client-links.ts";
@@ -12,8 +13,15 @@ import { bodyOf, progressShape, sqlValues } from "./told.ts";
 
 const KINDS = { run: "statement", follow: "live-statement", states: "table-states" } as const;
 
-/** `buckets`: those of the statement's tables that the caller may read. */
-const statementSchema = z.object({ sql: z.string(), params: sqlValues, buckets: z.array(z.string()).readonly() });
+const rangesSchema = z.array(z.object({ prefix: z.string(), isExact: z.boolean() })).readonly();
+const statementSchema = z.object({
+  sql: z.string(),
+  params: sqlValues,
+  /** The buckets of tables that the caller may read as a whole. */
+  buckets: z.array(z.string()).readonly(),
+  /** Those of which it may read some keys. Earlier versions ignore this, and show no row of them. */
+  parts: z.array(z.object({ bucket: z.string(), ranges: rangesSchema })).default([]),
+});
 export type SentStatement = z.infer<typeof statementSchema>;
 
 const columns = z.array(z.object({ name: z.string(), type: columnSchema.shape.type.nullable() }));
@@ -34,6 +42,11 @@ const refusalSchema = z.object({ slug: z.string(), message: z.string(), table: z
 /** The head of a message whose body is a refusal. */
 const REFUSED = "refused";
 
+/** The keys of a bucket that a statement's caller may read. */
+export function keysSent({ buckets, parts }: SentStatement, bucket: string): RuleRanges {
+  return buckets.includes(bucket) ? null : (parts.find((part) => part.bucket === bucket)?.ranges ?? []);
+}
+
 /** Answers the statements of other nodes.
  *  @param mayPass says whether the values of a bucket may go to a node */
 export function serveStatements(
@@ -42,8 +55,9 @@ export function serveStatements(
   mayPass: (bucket: string, node: string) => boolean,
 ): void {
   const queryOf = (first: Message, from: string): Query => {
-    const { sql, params, buckets } = bodyOf(statementSchema, first);
-    return { sql, params, mayRead: (bucket) => buckets.includes(bucket) && mayPass(bucket, from) };
+    const statement = bodyOf(statementSchema, first);
+    const { sql, params } = statement;
+    return { sql, params, reads: (bucket) => (mayPass(bucket, from) ? keysSent(statement, bucket) : []) };
   };
   links.serve(KINDS.run, (channel, first, from) =>
     orRefuse(channel, async () => {

@@ -3,15 +3,17 @@ import { homeOf, isInside } from "../../control/homes.ts";
 import { type ControlState, sorted } from "../../control/state.ts";
 import type { AgreedTable } from "../../control/tables.ts";
 import { InputError } from "../../kernel/assert.ts";
+import type { RuleRanges } from "../../kernel/key-ranges.ts";
 import { LinkError } from "../../peer/link.ts";
 import type { Placement } from "../../placement/placement.ts";
 import { within } from "../../world/within.ts";
 import type { World } from "../../world/world.ts";
-import type { LiveQuery, QueriesApi, Query, QueryResult, TableStatus } from "../api.ts";
+import type { LiveQuery, QueriesApi, Query, QueryResult, Reads, TableStatus } from "../api.ts";
+import { LiveRoom } from "../live-room.ts";
 import type { KeptTable } from "../machine.ts";
-import { LIVE_MAX, Queries, type QueriesParts, tooManyLive } from "../queries.ts";
+import { Queries, type QueriesParts } from "../queries.ts";
 import type { TableHomes } from "../tables.ts";
-import { followAt, type NamedState, runAt, type SentStatement, serveStatements, statesAt } from "./asking.ts";
+import { followAt, keysSent, type NamedState, runAt, type SentStatement, serveStatements, statesAt } from "./asking.ts";
 import { Feeds } from "./feeds.ts";
 import { HomeTable } from "./home-table.ts";
 import { keepersOf, mayHaveMoved } from "./keepers.ts";
@@ -36,7 +38,7 @@ export class ClusterQueries implements QueriesApi {
   readonly #o: ClusterQueriesParts;
   readonly #search: SearchParts;
   readonly #here: Queries;
-  #live = 0;
+  readonly #room = new LiveRoom();
 
   constructor(parts: ClusterQueriesParts) {
     const { world, plane, replica, placement } = parts;
@@ -56,26 +58,22 @@ export class ClusterQueries implements QueriesApi {
     return this.#state ? sorted(this.#state.tables) : [];
   }
 
-  async statuses(mayRead: Query["mayRead"]): Promise<readonly TableStatus[]> {
+  async statuses(reads: Reads): Promise<readonly TableStatus[]> {
     const { self } = this.#search;
-    return this.#state ? statusesIn(this.#state, { self, mayRead }, (node) => this.#statesAt(node)) : [];
+    return this.#state ? statusesIn(this.#state, { self, reads }, (node) => this.#statesAt(node)) : [];
   }
 
   run(query: Query): Promise<QueryResult> {
     if (!this.#state?.sharding) return this.#here.run(query);
-    return new Search(this.#search, query.mayRead).run((node) =>
+    return new Search(this.#search, query.reads).run((node) =>
       node === this.#search.self ? this.#here.run(query) : runAt(this.#o.placement.links, node, this.#toSend(query)),
     );
   }
 
   async subscribe(query: Query): Promise<LiveQuery> {
-    if (this.#live >= LIVE_MAX) throw tooManyLive();
-    this.#live += 1;
-    const onEnd = (): void => {
-      this.#live -= 1;
-    };
+    const onEnd = this.#room.take(query, this.tables());
     const find = (): Promise<Followed> =>
-      new Search(this.#search, query.mayRead).run((node) => this.#followAt(node, query));
+      new Search(this.#search, query.reads).run((node) => this.#followAt(node, query));
     try {
       return new Lasting({ world: this.#o.world, find, onEnd }, await find());
     } catch (error) {
@@ -93,17 +91,26 @@ export class ClusterQueries implements QueriesApi {
       return { live: await this.#here.subscribe(query), isHere: true, isAllowed: () => true };
     const statement = this.#toSend(query);
     const live = await followAt(this.#o.placement.links, node, statement);
-    return { live, isHere: false, isAllowed: () => statement.buckets.every((bucket) => this.#mayGet(query, bucket)) };
+    const isAsSent = (bucket: string): boolean =>
+      JSON.stringify(this.#keysToGet(query, bucket)) === JSON.stringify(keysSent(statement, bucket));
+    const named = [...statement.buckets, ...statement.parts.map(({ bucket }) => bucket)];
+    return { live, isHere: false, isAllowed: () => named.every(isAsSent) };
   }
 
   #toSend(query: Query): SentStatement {
     const buckets = new Set(this.tables().map(({ declaration }) => declaration.bucket));
-    return { sql: query.sql, params: query.params, buckets: [...buckets].filter((one) => this.#mayGet(query, one)) };
+    const all = [...buckets].map((bucket) => ({ bucket, ranges: this.#keysToGet(query, bucket) }));
+    return {
+      sql: query.sql,
+      params: query.params,
+      buckets: all.flatMap(({ bucket, ranges }) => (ranges === null ? [bucket] : [])),
+      parts: all.flatMap(({ bucket, ranges }) => (ranges?.length ? [{ bucket, ranges }] : [])),
+    };
   }
 
   /** A keeper of two homes must not join a table that may pass through this node with one that may not. */
-  #mayGet({ mayRead }: Query, bucket: string): boolean {
-    return mayRead(bucket) && this.#mayPass(bucket, this.#search.region);
+  #keysToGet({ reads }: Query, bucket: string): RuleRanges {
+    return this.#mayPass(bucket, this.#search.region) ? reads(bucket) : [];
   }
 
   #mayPass(bucket: string, region: string | undefined): boolean {

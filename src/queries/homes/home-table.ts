@@ -2,7 +2,7 @@ import type { Home } from "../../control/homes.ts";
 import { type Hashing, shardIn, shardsOf } from "../../placement/map.ts";
 import { within } from "../../world/within.ts";
 import type { World } from "../../world/world.ts";
-import type { TableKeeper } from "../keeping.ts";
+import type { OnChange, TableKeeper } from "../keeping.ts";
 import { type KeptTable, TableDamaged, type TableFiles } from "../machine.ts";
 import { reasonOf } from "./feed.ts";
 import { Progress } from "./progress.ts";
@@ -16,7 +16,7 @@ export interface HomeTableParts extends Pick<ShardRowsParts, "self" | "plane" | 
   readonly world: Pick<World, "timers" | "log">;
   readonly hashing: Hashing;
   readonly files: TableFiles;
-  readonly onChange: (keeper: TableKeeper) => void;
+  readonly onChange: OnChange;
 }
 
 /** Keeps one table of a bucket in a home whole, from all shards of the home. */
@@ -104,7 +104,8 @@ export class HomeTable implements TableKeeper {
       if (this.#isStopped) return;
       const all = shardsOf(home).map((shard) => ({ shard, progress: progressIn(opened.notes, shard.index) }));
       const onFailure = (error: unknown): void => this.#fail(error);
-      const parts = { ...this.#o, table, file, onChange: () => this.#changed(), onFailure };
+      const onChange = (keys?: readonly string[]): void => this.#changed(keys);
+      const parts = { ...this.#o, table, file, onChange, onFailure };
       this.#file = file;
       this.#shards = all.map(({ shard, progress }) => new ShardRows(parts, shard, progress));
       while (this.#file === file) {
@@ -116,7 +117,7 @@ export class HomeTable implements TableKeeper {
     }
   }
 
-  #changed(): void {
+  #changed(keys?: readonly string[]): void {
     const file = this.#file;
     // Indexes are made once all rows are there, because updating them row by row takes three times as long.
     if (file && this.#indexes === "missing" && this.#shards.every(({ isWhole }) => isWhole)) {
@@ -127,7 +128,7 @@ export class HomeTable implements TableKeeper {
     if (problem !== null && this.#logged === null)
       this.#o.world.log.warn("queries.table-waits", { table: this.table.table, problem });
     this.#logged = problem;
-    this.#o.onChange(this);
+    this.#o.onChange(this, keys);
   }
 
   async #index(file: SharedFile): Promise<void> {

@@ -6,7 +6,7 @@ import { shardAt } from "../../placement/map.ts";
 import type { HolderOrder } from "../../placement/sending/holder-order.ts";
 import { within } from "../../world/within.ts";
 import type { World } from "../../world/world.ts";
-import { LivesElsewhere, type Query, TableMissing } from "../api.ts";
+import { LivesElsewhere, type Reads, sees, TableMissing } from "../api.ts";
 import { keepersOf } from "./keepers.ts";
 
 /** How long a statement waits for the state of a node that doesn't keep what it should. */
@@ -35,15 +35,15 @@ export interface SearchParts {
  *  node tries first, and each attempt that lacks a table names that table. */
 export class Search {
   readonly #o: SearchParts;
-  readonly #mayRead: Query["mayRead"];
+  readonly #reads: Reads;
   /** The tables that the statement is known to need. */
   readonly #needed = new Set<string>();
   /** Why each node could not run the statement; null if it didn't answer. */
   readonly #refusals = new Map<string, InputError | null>();
 
-  constructor(parts: SearchParts, mayRead: Query["mayRead"]) {
+  constructor(parts: SearchParts, reads: Reads) {
     this.#o = parts;
-    this.#mayRead = mayRead;
+    this.#reads = reads;
   }
 
   /** Rejects as `QueriesApi.run` does. */
@@ -69,7 +69,7 @@ export class Search {
       return;
     }
     const table = error instanceof TableMissing ? plane.state?.tables.get(error.table) : undefined;
-    const isNeeded = table !== undefined && this.#mayRead(table.declaration.bucket);
+    const isNeeded = table !== undefined && sees(this.#reads, table);
     if (isNeeded) this.#needed.add(table.table);
     if (isPassingRefusal(error)) this.#refusals.set(node, error);
     else if (!isNeeded) throw error;

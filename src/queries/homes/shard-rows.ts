@@ -25,8 +25,8 @@ export interface ShardRowsParts {
   readonly feeds: Pick<Feeds, "find">;
   readonly table: KeptTable;
   readonly file: SharedFile;
-  /** Called when rows or the state have changed. */
-  readonly onChange: () => void;
+  /** Called when rows or the state have changed; with keys, if only their rows have. */
+  readonly onChange: (keys?: readonly string[]) => void;
   /** Called when the file can't be written. */
   readonly onFailure: (error: unknown) => void;
 }
@@ -119,13 +119,16 @@ export class ShardRows {
 
   async #hear(told: Told): Promise<void> {
     if (this.#isStopped) return;
+    const { isReady, problem } = this;
     try {
       await this.#take(told);
     } catch (error) {
       if (!this.#isStopped) this.#o.onFailure(error);
       throw error;
     }
-    if (told.kind !== "mark" && !this.#isStopped) this.#o.onChange();
+    if (told.kind === "mark" || this.#isStopped) return;
+    const keys = told.kind === "rows" ? [...told.rows.map(({ key }) => key), ...told.gone] : [];
+    this.#o.onChange(isReady && this.isReady && problem === this.problem ? keys : undefined);
   }
 
   async #take(told: Told): Promise<void> {

@@ -1,7 +1,7 @@
 import { homeOf } from "../../control/homes.ts";
 import { type ControlState, sorted } from "../../control/state.ts";
 import type { AgreedTable } from "../../control/tables.ts";
-import type { KeeperState, Query, TableStatus } from "../api.ts";
+import { type KeeperState, type Reads, sees, type TableStatus } from "../api.ts";
 import { stateOf } from "../keeping.ts";
 import type { NamedState } from "./asking.ts";
 import { keepersOf } from "./keepers.ts";
@@ -14,7 +14,7 @@ export type StatesAt = (node: string) => Promise<readonly NamedState[] | null>;
 /** The tables that a caller may read. Each keeper is asked once. */
 export function statusesIn(
   state: ControlState,
-  { self, mayRead }: { readonly self: string; readonly mayRead: Query["mayRead"] },
+  { self, reads }: { readonly self: string; readonly reads: Reads },
   statesAt: StatesAt,
 ): Promise<TableStatus[]> {
   const asked = new Map<string, ReturnType<StatesAt>>();
@@ -44,6 +44,6 @@ export function statusesIn(
     const { node: _, ...progress } = best;
     return { ...table, ...progress, state: best.state, ...kept };
   };
-  const readable = sorted(state.tables).filter(({ declaration }) => mayRead(declaration.bucket));
+  const readable = sorted(state.tables).filter((table) => sees(reads, table));
   return Promise.all(readable.map(statusOf));
 }

@@ -8,6 +8,8 @@ import type { Ask, Engine, Followed } from "../machine.ts";
 import { readStatement } from "../statement.ts";
 import { fileOf } from "./places.ts";
 import type { Answer, Job, RunJob } from "./queries.worker.ts";
+import type { TableSource } from "./reader.ts";
+import { rowsTableOf } from "./schema.ts";
 
 // The worker lies beside this file: as a source, compiled, and in the package (bin/bundle.mjs).
 const WORKER = new URL(`./queries.worker${extname(import.meta.url)}`, import.meta.url);
@@ -86,7 +88,14 @@ export class QueryProcess implements Engine {
       throw new InputError("bad-sql", `a statement names ${ATTACHED_MAX} tables at most; this one ${named.length}`);
     if (this.#waiting.length >= this.#limits.waitingMax)
       throw new InputError("too-many-queries", "too many statements are waiting for their turn: try again");
-    const files = named.map((table) => [table.table, fileOf(this.#dataDir, table)] as const);
+    const files = named.map(
+      (one): TableSource => ({
+        table: one.table,
+        path: fileOf(this.#dataDir, one),
+        copy: one.ranges && rowsTableOf(one),
+      }),
+    );
+    const ranges = named.flatMap(({ table, ranges }) => (ranges ? [[table, ranges] as const] : []));
     const id = ++this.#lastId;
     const job: RunJob = {
       do: "run",
@@ -95,6 +104,7 @@ export class QueryProcess implements Engine {
       bare: statement.bare,
       params: statement.params,
       files,
+      ranges,
       live,
     };
     const rows: Call["rows"] = [];

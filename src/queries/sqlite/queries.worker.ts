@@ -1,10 +1,11 @@
 import { createHash } from "node:crypto";
 import { setPriority } from "node:os";
+import type { RuleRange } from "../../kernel/key-ranges.ts";
 import { NotPreparedError } from "../../storage/sqlite/engines.ts";
 import type { ResultColumn, RowChange, SqlValue } from "../api.ts";
 import { differences, nameRows, type ToldRow } from "../differences.ts";
 import type { BoundValue } from "../statement.ts";
-import { type Prepared, Reader } from "./reader.ts";
+import { type Prepared, Reader, type TableSource } from "./reader.ts";
 
 // A process that runs statements, so that no statement can block the node, use up its memory or crash it.
 
@@ -14,8 +15,10 @@ export interface RunJob {
   readonly sql: string;
   readonly bare: string;
   readonly params: readonly BoundValue[];
-  /** The names and files of all tables that the statement can see. */
-  readonly files: readonly (readonly [table: string, path: string])[];
+  /** All tables that the statement can see. */
+  readonly files: readonly TableSource[];
+  /** The keys that it can see, for each table of which it sees a copy. */
+  readonly ranges: readonly (readonly [table: string, ranges: readonly RuleRange[]])[];
   /** The number of a live query: from its second run on, only differences are sent. Null for other statements. */
   readonly live: number | null;
 }
@@ -53,14 +56,17 @@ async function run(job: RunJob): Promise<void> {
   const files = JSON.stringify(job.files);
   const reader = await readerOf(files, job);
   running.set(job.id, reader);
+  let found: [Prepared, Rows];
   try {
     const prepared = await reader.prepare(job.sql, job.bare, ROWS_MAX + 1);
-    tell(job, prepared.columns, await rowsOf(job, reader, prepared));
+    await reader.fill(new Map(job.ranges));
+    found = [prepared, await rowsOf(job, reader, prepared).finally(() => reader.empty())];
   } finally {
     running.delete(job.id);
     if (reader.isUsable) idle.push({ files, reader });
     else await reader.close();
   }
+  tell(job, found[0].columns, found[1]);
 }
 
 async function readerOf(files: string, job: RunJob): Promise<Reader> {
@@ -68,7 +74,7 @@ async function readerOf(files: string, job: RunJob): Promise<Reader> {
   const [found] = at < 0 ? [] : idle.splice(at, 1);
   if (found) return found.reader;
   if (idle.length + running.size >= (await openMax)) await idle.shift()?.reader.close();
-  return Reader.open(new Map(job.files));
+  return Reader.open(job.files);
 }
 
 class Refusal extends Error {

@@ -1,7 +1,9 @@
 import { existsSync } from "node:fs";
+import type { RuleRange } from "../../kernel/key-ranges.ts";
 import { type QueryFile, sqlEngine } from "../../storage/sqlite/engines.ts";
 import type { ResultColumn, SqlValue } from "../api.ts";
 import type { BoundValue } from "../statement.ts";
+import { copyOf, SOURCE } from "./own-rows.ts";
 import { typeFrom } from "./schema.ts";
 
 /** A statement whose columns are known. */
@@ -10,6 +12,14 @@ export interface Prepared {
   /** Columns that may hold integers. Their exact digits follow after all values of a row. */
   readonly integers: readonly number[];
   readonly whole: string;
+}
+
+/** Where a reader finds a table. */
+export interface TableSource {
+  readonly table: string;
+  readonly path: string;
+  /** Makes an empty table of the same form, if statements see only some rows. Null if they see the file itself. */
+  readonly copy: string | null;
 }
 
 /** Beyond this the sqlite3 library rounds integers. */
@@ -26,9 +36,13 @@ const PREPARED_MAX = 32;
 export class Reader {
   readonly #file: QueryFile;
   readonly #prepared = new Map<string, Prepared>();
+  readonly #copied: readonly TableSource[];
+  /** True while a file with other callers' rows is attached, or a copy has rows. */
+  #isTaken = false;
 
-  private constructor(file: QueryFile) {
+  private constructor(file: QueryFile, copied: readonly TableSource[]) {
     this.#file = file;
+    this.#copied = copied;
   }
 
   /** How many readers may be open at once. */
@@ -36,25 +50,46 @@ export class Reader {
     return (await sqlEngine()).queryFilesMax;
   }
 
-  /** @param files the tables' files, by table name */
-  static async open(files: ReadonlyMap<string, string>): Promise<Reader> {
+  static async open(sources: readonly TableSource[]): Promise<Reader> {
     const engine = await sqlEngine();
     const file = await engine.openForQueries({ heapBytes: HEAP_BYTES, valueBytes: VALUE_BYTES });
     try {
       await file.exec("PRAGMA temp_store = MEMORY; PRAGMA busy_timeout = 1000");
-      for (const [name, path] of files) await attach(file, name, path);
-      await file.confine();
+      const copied = sources.filter(({ copy }) => copy !== null);
+      // So an emptied copy gives its memory back.
+      if (copied.length > 0) await file.exec("PRAGMA auto_vacuum = FULL");
+      for (const { table, path, copy } of sources) await (copy === null ? attach(file, table, path) : file.exec(copy));
+      await file.confine(copied.length > 0 ? sources.length - copied.length + 1 : 0);
       await file.exec("PRAGMA query_only = ON");
-      return new Reader(file);
+      return new Reader(file, copied);
     } catch (error) {
       await file.close();
       throw error;
     }
   }
 
-  /** False if a statement that was ended took the connection with it. */
+  /** False if a statement that was ended took the connection with it, or if one caller's rows may be left. */
   get isUsable(): boolean {
-    return this.#file.isUsable;
+    return this.#file.isUsable && !this.#isTaken;
+  }
+
+  /** Fills the copies with one caller's rows. Call `empty` afterwards. If this fails, the reader is no longer usable. */
+  async fill(ranges: ReadonlyMap<string, readonly RuleRange[]>): Promise<void> {
+    for (const { table, path } of this.#copied) {
+      this.#isTaken = true;
+      const copy = copyOf(table, ranges.get(table) ?? []);
+      await attach(this.#file, SOURCE, path, `${writing(copy)}; DETACH "${SOURCE}"`);
+    }
+  }
+
+  /** Never rejects. */
+  async empty(): Promise<void> {
+    if (!this.#isTaken) return;
+    const deletes = this.#copied.map(({ table }) => `DELETE FROM main."${table}"`);
+    this.#isTaken = await this.#file.exec(writing(deletes.join(";"))).then(
+      () => false,
+      () => true,
+    );
   }
 
   /** @param bare the statement without parameters. As a view it tells its columns, and only a SELECT can be a view */
@@ -105,15 +140,20 @@ export class Reader {
   }
 }
 
+function writing(sql: string): string {
+  return `PRAGMA query_only = OFF; ${sql}; PRAGMA query_only = ON`;
+}
+
 /** Opens a table's file for reading only. The first versions of Node.js with a built-in SQLite accept no URIs; there `query_only`
- *  must be enough. */
-async function attach(file: QueryFile, name: string, path: string): Promise<void> {
+ *  must be enough.
+ *  @param then statements that run next, in the same trip to SQLite's thread */
+async function attach(file: QueryFile, name: string, path: string, then = ""): Promise<void> {
   const attached = (source: string): Promise<void> =>
-    file.exec(`ATTACH '${source.replaceAll("'", "''")}' AS "${name}"`);
+    file.exec(`ATTACH '${source.replaceAll("'", "''")}' AS "${name}"; ${then}`);
   try {
     await attached(`file:${encodeURI(path).replaceAll(/[?#]/g, encodeURIComponent)}?mode=ro`);
   } catch (error) {
-    if (!existsSync(path)) throw error;
+    if (!existsSync(path) || !/unable to open/.test(String(error))) throw error;
     await attached(path);
   }
 }

@@ -32,10 +32,14 @@ export function columnsOf({ declaration }: Pick<AgreedTable, "declaration">): re
 }
 
 /** Rows are stored in the order of their keys. So all nodes return the same order if the query asks for none. */
-export function schemaOf(table: AgreedTable): string {
+export function rowsTableOf(table: AgreedTable): string {
   const columns = columnsOf(table).map(({ name, type }) => `"${name}" ${TYPES[type]}`);
+  return `CREATE TABLE ${nameOf(table)} (${columns.join()}, PRIMARY KEY ("key")) WITHOUT ROWID`;
+}
+
+export function schemaOf(table: AgreedTable): string {
   return `BEGIN;
-    CREATE TABLE ${nameOf(table)} (${columns.join()}, PRIMARY KEY ("key")) WITHOUT ROWID;
+    ${rowsTableOf(table)};
     CREATE TABLE _facts (name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
     COMMIT;`;
 }

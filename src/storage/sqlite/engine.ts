@@ -36,8 +36,8 @@ export interface QueryLimits {
 /** An empty database in memory, for statements that come from outside. Files are attached to it. It keeps the last PREPARED_MAX
  *  statements prepared. */
 export interface QueryFile extends SqlFile {
-  /** After this call, no statement can attach another file. */
-  confine(): Promise<void>;
+  /** After this call, no statement can attach a file while so many are attached. */
+  confine(attachedMax: number): Promise<void>;
   /** Returns the rows as lists of values. Returns null if the first `columns` values of all rows together have more than `bytesMax`. */
   read(sql: string, values: readonly SqlValue[], columns: number, bytesMax: number): Promise<unknown[][] | null>;
   /** Makes the running statement fail with SQLITE_INTERRUPT. */

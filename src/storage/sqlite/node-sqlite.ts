@@ -147,8 +147,8 @@ class NodeQueryFile extends NodeFile implements QueryFile {
     return !this.runner.hasEnded;
   }
 
-  confine(): Promise<void> {
-    return this.runner.ask({ do: "confine", valueBytes: this.#limits.valueBytes });
+  confine(attachedMax: number): Promise<void> {
+    return this.runner.ask({ do: "confine", attachedMax, valueBytes: this.#limits.valueBytes });
   }
 
   async read(sql: string, values: readonly SqlValue[], columns: number, bytesMax: number): Promise<unknown[][] | null> {

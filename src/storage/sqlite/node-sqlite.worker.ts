@@ -18,7 +18,7 @@ export type Job =
       readonly bytesMax: number;
     }
   | { readonly do: "exec"; readonly sql: string }
-  | { readonly do: "confine"; readonly valueBytes: number }
+  | { readonly do: "confine"; readonly attachedMax: number; readonly valueBytes: number }
   | { readonly do: "close" };
 
 /** `errno` is SQLite's extended result code; null if the error is not one of SQLite. */
@@ -109,7 +109,7 @@ function answer(job: Job, statementOf: (sql: string) => Statement): unknown {
     case "exec":
       return opened().exec(known(job.sql));
     case "confine":
-      return confine(opened(), job.valueBytes);
+      return confine(opened(), job.attachedMax, job.valueBytes);
     case "close":
       statements.clear();
       valueBytesMax = undefined;
@@ -143,10 +143,10 @@ function bound(value: SqlValue): BoundValue {
   return typeof value === "number" && (value | 0) === value ? BigInt(value) : value;
 }
 
-function confine({ limits }: Database, valueBytes: number): void {
+function confine({ limits }: Database, attachedMax: number, valueBytes: number): void {
   valueBytesMax = valueBytes;
   if (!limits) return;
-  limits.attach = 0;
+  limits.attach = attachedMax;
   limits.length = valueBytes;
 }
 

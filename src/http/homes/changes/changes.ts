@@ -5,7 +5,7 @@ import { Moved } from "../../../placement/sending/sending-on.ts";
 import { isServedBy } from "../../api/bucket-home.ts";
 import type { Call } from "../../call/call.ts";
 import { ProblemError } from "../../call/problem.ts";
-import { type ChangesAsked, changesAnswer, changesAsked, mustHaveRoom } from "../../records/changes.ts";
+import { type ChangesAsked, changesAnswer, changesAsked, Readers } from "../../records/changes.ts";
 import { ANEW, LINES } from "../../records/feed-forms.ts";
 import {
   hasSameRanges,
@@ -31,7 +31,7 @@ const AHEAD_BYTES = { all: 2 ** 20, each: 2 ** 14 };
 class HomeChanges {
   readonly #calls: ShardCalls;
   readonly #feeds: ShardFeeds;
-  #readers = 0;
+  readonly #readers = new Readers();
   #followed = 0;
 
   constructor(calls: ShardCalls) {
@@ -44,14 +44,14 @@ class HomeChanges {
     const { scope, form } = asked;
     this.#calls.mustBeAllowed(home, call);
     const from = this.#startOf(asked, home);
-    this.#admit(home);
+    const leave = this.#admit(call, scope.bucket, home);
     const feed = new MergedFeed({
       ...{ world: api.world, scope, form, shards: shardsOf(home) },
       open: (shard, resumed) => this.#open(asked, home, shard, resumed),
       tokenOf: (places) => this.#tokenOf(scope, home, places),
       onEnd: () => {
         stop();
-        this.#readers -= 1;
+        leave();
         this.#followed -= home.shards;
       },
     });
@@ -64,15 +64,15 @@ class HomeChanges {
     return changesAnswer(api, call, form, feed);
   }
 
-  #admit({ shards }: Readonly<Home>): void {
-    mustHaveRoom(this.#readers);
+  #admit(call: Call, bucket: string, { shards }: Readonly<Home>): () => void {
     if (this.#followed + shards > FOLLOWED_MAX)
       throw new ProblemError(
         "too-many-streams",
         `the readers of changes at this node follow at most ${FOLLOWED_MAX} shards together, and this bucket has ${shards}: ask another node`,
       );
-    this.#readers += 1;
+    const leave = this.#readers.take(call, bucket);
     this.#followed += shards;
+    return leave;
   }
 
   /** A token from the time when the bucket lived elsewhere, or the reader had other rules, leads to a snapshot. */

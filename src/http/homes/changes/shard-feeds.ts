@@ -22,7 +22,7 @@ import {
 import type { ShardCalls } from "../shard-calls.ts";
 
 const KIND = "changes";
-/** Feeds that a holder serves of one shard, for the readers of all nodes. Each commit is compared with each feed. */
+/** Feeds that a holder serves of one shard, for the readers of all nodes. */
 const FEEDS_MAX = 4_000;
 /** What a piece counts as besides its text. */
 const PIECE_BYTES = 1_024;

@@ -1,0 +1,56 @@
+import type { AgreedTable } from "../control/tables.ts";
+import { InputError } from "../kernel/assert.ts";
+import type { Query } from "./api.ts";
+import { sees } from "./sight.ts";
+import { readStatement } from "./statement.ts";
+
+/** Subscriptions over whole buckets that a node serves. More would allow more live screens; each one runs its statement again after
+ *  every change of its tables. */
+export const LIVE_MAX = 100;
+/** Subscriptions of callers who may read only some keys. Each one runs again only when such a key changes. */
+export const LIVE_OF_KEYS_MAX = 10_000;
+
+/** Counts a node's live queries. The two kinds are counted apart, so that persons take no room from operators. */
+export class LiveRoom {
+  readonly #whole = { count: 0, max: LIVE_MAX, what: "live queries over whole buckets" };
+  readonly #ofKeys = { count: 0, max: LIVE_OF_KEYS_MAX, what: "live queries over some keys" };
+
+  /** Counts a query until the returned function is called. Throws InputError `too-many-streams`, `bad-sql`, `bad-params`. */
+  take({ sql, params, reads }: Query, tables: readonly AgreedTable[]): () => void {
+    const { words } = readStatement(sql, params);
+    const seen = tables.filter((one) => sees(reads, one));
+    const named = seen.filter(({ table }) => words.has(table));
+    // A statement without tables counts as its caller's other statements would.
+    const isOfKeys = (named.length > 0 ? named : tables).every(({ declaration }) => reads(declaration.bucket) !== null);
+    const kind = isOfKeys && tables.length > 0 ? this.#ofKeys : this.#whole;
+    if (kind.count >= kind.max)
+      throw new InputError("too-many-streams", `this node serves at most ${kind.max} ${kind.what}`);
+    kind.count += 1;
+    return () => {
+      kind.count -= 1;
+    };
+  }
+}
+
+/** Statements of live queries that are run again at once. One change may wake thousands: they wait here, and leave the engine's queue to
+ *  the statements that callers wait for. */
+const AGAIN_AT_ONCE = 4;
+
+/** Lets live queries run again in the order in which they were woken. */
+export class LiveTurns {
+  readonly #waiting = new Set<() => void>();
+  #running = 0;
+
+  async run<T>(job: () => Promise<T>): Promise<T> {
+    if (this.#running < AGAIN_AT_ONCE) this.#running += 1;
+    else await new Promise<void>((resume) => this.#waiting.add(resume));
+    try {
+      return await job();
+    } finally {
+      const [next] = this.#waiting;
+      if (next) this.#waiting.delete(next);
+      else this.#running -= 1;
+      next?.();
+    }
+  }
+}

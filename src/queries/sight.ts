@@ -1,0 +1,24 @@
+import type { AgreedTable } from "../control/tables.ts";
+import { type RuleRanges, under } from "../kernel/key-ranges.ts";
+
+// Which rows of tables a caller sees.
+
+/** The keys of a bucket that a caller may read. Null: all of them. */
+export type Reads = (bucket: string) => RuleRanges;
+
+type Declared = Pick<AgreedTable, "declaration">;
+
+/** The keys of the table's rows that the caller may read. Null: all of them. */
+export function rowsSeen(reads: Reads, { declaration }: Declared): RuleRanges {
+  return under(reads(declaration.bucket), declaration.prefix ?? "");
+}
+
+/** True if the caller may read a row that the table can have. For that caller, other tables don't exist. */
+export function sees(reads: Reads, table: Declared): boolean {
+  return rowsSeen(reads, table)?.length !== 0;
+}
+
+/** True if the caller may know how far a table is built. Those figures count all records of the bucket. */
+export function seesProgress(reads: Reads, { declaration }: Declared): boolean {
+  return reads(declaration.bucket) === null;
+}
