@@ -33,6 +33,7 @@ export interface HttpDeps {
     | "log"
     | "secretBytes"
     | "certificates"
+    | "packing"
     | "sqlite"
     | "process"
   >;

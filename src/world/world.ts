@@ -48,6 +48,14 @@ export interface Packing {
   pack(bytes: Uint8Array): Promise<Uint8Array>;
   /** Rejects with InputError if the bytes are damaged, or would become more than `bytesMax`. */
   unpack(bytes: Uint8Array, bytesMax: number): Promise<Uint8Array>;
+  /** Begins a stream in the format of gzip, for a client. */
+  gzip(): Gzip;
+}
+
+export interface Gzip {
+  /** Returns bytes from which a reader gets this whole piece at once. */
+  add(piece: Uint8Array): Uint8Array;
+  end(): Uint8Array;
 }
 
 /** Null: the system doesn't say. */

@@ -8,6 +8,8 @@ const HTTP = new URL("../../src/http/", import.meta.url);
 const AT_THE_DOOR = /^(?:door\/|security\/|cluster\/|placement\/|app\.ts|call\/proxies\.ts|api\/control\.ts)/;
 /** Headers that other code reads, and that a holder must not get. */
 const NOT_CARRIED = [
+  // The node that a device has asked compresses what all holders tell.
+  "accept-encoding",
   // The holder uses no address of its own in an answer about data.
   "host",
   // A call that was sent on is never passed on again.

@@ -70,3 +70,14 @@ test("a node with old data refuses readers, and names a node that is ready", asy
   const { type, ready }: Json = await (refused as unknown as Response).json();
   expect([type, ready]).toEqual(["catching-up", "us-1"]);
 });
+
+test("writes that name such a token, and devices, wait for feature level 3", async () => {
+  const node = makeNode();
+  Object.defineProperty(node.plane, "state", { value: { ...node.plane.state, featureLevel: 2 } });
+  const items = [{ action: "put", bucket: "b", key: "k", value: 1 }];
+  const refusal = { type: "level-not-final", detail: expect.stringContaining("starling upgrade finalize") };
+  expect(await node.json("POST", "/v1/batch?atomic", { seen: "", items })).toMatchObject(refusal);
+  expect(await node.json("GET", "/v1/changes?bucket=b&device=d")).toMatchObject(refusal);
+  const single = await node.call("PUT", "/v1/kv/b/k", { headers: { "starling-seen": "none" }, body: "1" });
+  expect(await single.json()).toMatchObject(refusal);
+});

@@ -3,7 +3,7 @@ import { assert } from "../../src/kernel/assert.ts";
 import { utf8 } from "../../src/kernel/bytes.ts";
 import { type Rng, seededRng } from "../../src/kernel/rng.ts";
 import { makeAead } from "../../src/world/real/aead.ts";
-import { PACKING_OPTIONS } from "../../src/world/real/packing.ts";
+import { PACKING_OPTIONS, packing as realPacking } from "../../src/world/real/packing.ts";
 import { sha256 } from "../../src/world/real/world.ts";
 import type { Address, Log, Packing, World } from "../../src/world/world.ts";
 import { memoryArchives, type Places } from "./archives.ts";
@@ -20,6 +20,7 @@ import { hashText, NOBODY, type TraceEvent } from "./trace.ts";
 
 /** As the real one, but in no thread: nothing may depend on how long that takes. */
 const packing: Packing = {
+  gzip: realPacking.gzip,
   pack: async (bytes) => new Uint8Array(brotliCompressSync(bytes, PACKING_OPTIONS)),
   unpack: async (bytes, maxOutputLength) => new Uint8Array(brotliDecompressSync(bytes, { maxOutputLength })),
 };

@@ -27,6 +27,7 @@ const READERS_MAX = 1_000;
 /** Readers who may read only some keys. A commit costs nothing for those who may not read it. */
 const READERS_OF_KEYS_MAX = 10_000;
 const NDJSON = "application/x-ndjson";
+const TAKES_GZIP = /(?:^|,)\s*gzip\s*(?:,|$|;\s*q=(?:1|0\.0*[1-9]))/i;
 
 /** What a reader asks for. */
 export interface ChangesAsked {
@@ -87,7 +88,7 @@ export function makeChanges(api: Api): (call: Call) => Promise<Response> {
       const piece = await feed.next();
       return piece && textOf(piece);
     };
-    return changesAnswer(api, call, asked.form, { next, end: () => feed.end() });
+    return changesAnswer(api, call, asked, { next, end: () => feed.end() });
   };
 }
 
@@ -126,7 +127,10 @@ export interface Texts {
   end(): void;
 }
 
-export function changesAnswer(api: Api, call: Call, form: Form, texts: Texts): Response {
+export function changesAnswer(api: Api, call: Call, { form, scope }: ChangesAsked, texts: Texts): Response {
+  // A device's first copy is large, and often comes over a slow line.
+  const mayPack = form === LINES && scope.marks && TAKES_GZIP.test(call.headers.get("accept-encoding") ?? "");
+  const gzip = mayPack ? api.world.packing?.gzip() : undefined;
   // Nobody reads the body of such an answer, so nobody would end it.
   if (call.method === "HEAD") texts.end();
   const body = new ReadableStream<Uint8Array>(
@@ -137,8 +141,9 @@ export function changesAnswer(api: Api, call: Call, form: Form, texts: Texts): R
             texts.end();
             throw error;
           });
+          if (text === null && gzip) controller.enqueue(gzip.end());
           if (text === null) return controller.close();
-          if (text !== "") return controller.enqueue(utf8(text));
+          if (text !== "") return controller.enqueue(gzip ? gzip.add(utf8(text)) : utf8(text));
         }
       },
       cancel: () => texts.end(),
@@ -147,5 +152,7 @@ export function changesAnswer(api: Api, call: Call, form: Form, texts: Texts): R
   );
   if (form === EVENTS) return eventStream(api, call, body);
   const headers = { ...baseHeaders(api, call), "content-type": NDJSON, "cache-control": "no-store" };
-  return new Response(body, { headers: { ...headers, "x-accel-buffering": "no" } });
+  return new Response(body, {
+    headers: { ...headers, "x-accel-buffering": "no", ...(gzip && { "content-encoding": "gzip" }) },
+  });
 }

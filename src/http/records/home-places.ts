@@ -16,7 +16,8 @@ const HASH_BYTES = 8;
 
 const facts = { endsMs: count, latestMs: count, policies: count.nullable() };
 const fullSchema = z.object({ ...facts, vectors: bytes });
-const shortSchema = z.object({ ...facts, dots: count, hash: bytes });
+/** `shown`: vectors that cover the values which a device has (homes/changes/shown.ts). */
+const shortSchema = z.object({ ...facts, dots: count, hash: bytes, shown: bytes.optional() });
 /** `isAhead`: the reader knows writes that the holder lacks. The short form doesn't name those. */
 export const placeSchema = fullSchema.extend({ ...shortSchema.shape, isAhead: z.boolean() });
 export const startSchema = z.union([z.enum(["snapshot", "now"]), fullSchema, shortSchema]);
@@ -47,7 +48,7 @@ export function fromShort(sha256: Sha256, place: ShortPlace, seen: readonly Part
   return { reached: { seen, ahead: [], endsMs, latestMs }, policies };
 }
 
-function seenBytes(seen: readonly PartitionSeen[]): Uint8Array {
+export function seenBytes(seen: readonly PartitionSeen[]): Uint8Array {
   const out = new Writer();
   const some = seen.filter(({ vector }) => vector.size > 0);
   writeSeen(out, some);
@@ -73,17 +74,26 @@ export interface Resumed {
   readonly teller?: number;
 }
 
-const KIND = { full: 0, short: 1, none: 2 } as const;
+const KIND = { full: 0, short: 1, none: 2, shown: 3 } as const;
 /** More than a token can hold. Longer forms are not even written. */
 const TOKEN_BYTES = 6_000;
+
+/** True if a token has no room for such a full place in each shard. */
+export function isTooLong({ vectors }: ShardPlace, shards: number): boolean {
+  // Times and other facts take the rest.
+  return (vectors.length + 32) * shards >= TOKEN_BYTES - 100;
+}
 
 /** The forms in which a token can hold these places, the most useful first. The last form fits into a token for each home.
  *  @param first the number of the home's first shard */
 export function* formsOf(first: number, all: readonly Told[]): Generator<Uint8Array, void> {
   const fullBytes = (isFull: (place: ShardPlace) => boolean): number =>
     all.reduce((sum, { place }) => sum + (isFull(place) ? place.vectors.length : 0), 0);
-  for (const isFull of [() => true, ({ isAhead }: ShardPlace) => isAhead, () => false])
-    if (fullBytes(isFull) < TOKEN_BYTES) yield written(first, all, isFull);
+  if (fullBytes(() => true) < TOKEN_BYTES) yield written(first, all, () => true);
+  if (all.some(({ place }) => place.shown)) yield written(first, all, ({ shown, isAhead }) => !shown || isAhead);
+  const bare = all.map(({ place: { shown: _, ...place }, teller }) => ({ place, teller }));
+  for (const isFull of [({ isAhead }: ShardPlace) => isAhead, () => false])
+    if (fullBytes(isFull) < TOKEN_BYTES) yield written(first, bare, isFull);
 }
 
 function written(first: number, all: readonly Told[], isFull: (place: ShardPlace) => boolean): Uint8Array {
@@ -93,7 +103,9 @@ function written(first: number, all: readonly Told[], isFull: (place: ShardPlace
     if (isFull(place)) writeFacts(out.u8(KIND.full).bytes(place.vectors), place);
     else if (place.isAhead) out.u8(KIND.none);
     else {
-      out.u8(KIND.short).uint(place.dots).raw(place.hash);
+      out.u8(place.shown ? KIND.shown : KIND.short);
+      if (place.shown) out.bytes(place.shown);
+      out.uint(place.dots).raw(place.hash);
       out.u8(teller >> 8).u8(teller & 0xff);
     }
   return out.finish();
@@ -110,7 +122,8 @@ export function readPlaces(input: Reader, first: number): Resumed[] | null {
     if (kind === KIND.none) return null;
     if (kind === KIND.full) all.push({ start: { vectors: input.bytes(), ...readFacts(input) } });
     else {
-      const start = { ...common, dots: input.uint(), hash: input.raw(HASH_BYTES) };
+      const shown = kind === KIND.shown && { shown: input.bytes() };
+      const start = { ...common, ...shown, dots: input.uint(), hash: input.raw(HASH_BYTES) };
       all.push({ start, teller: (input.u8() << 8) | input.u8() });
     }
   }

@@ -1,12 +1,14 @@
 import { type BackOp, type Dot, dotKey, type Op, VersionVector } from "../../../crdt/index.ts";
 import { needsLevel } from "../../control/state.ts";
 import { InputError } from "../../kernel/assert.ts";
+import { Reader } from "../../kernel/bytes.ts";
 import type { PartitionSeen, WriteResult } from "../../replication/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { type Api, partitionOfKey } from "../api/api.ts";
 import { covers, rangesMark } from "../call/key-ranges.ts";
 import type { Principal } from "../call/principal.ts";
 import { ProblemError } from "../call/problem.ts";
+import { readSeen } from "../call/seen-bytes.ts";
 import { joinSeen } from "../call/tokens.ts";
 import { isUnder, openSight, type Sight, scopeFor } from "./feed-token.ts";
 import { fromFull, fromShort, readPlaces } from "./home-places.ts";
@@ -102,6 +104,7 @@ async function toldBy({ shard, replica, world }: Api, { place }: Sight): Promise
   // The bucket has moved, and its values have other dots now.
   if (typeof start !== "object") return { seen: [], doubt: "everywhere" };
   if ("vectors" in start) return { seen: fromFull(start).reached.seen, doubt: null };
+  if (start.shown) return { seen: readSeen(new Reader(start.shown)), doubt: null };
   const seen = await replica.seenAtDots(start.dots);
   return seen && fromShort(world.sha256, start, seen) ? { seen, doubt: null } : { seen: [], doubt: "here" };
 }

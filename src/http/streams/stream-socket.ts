@@ -121,7 +121,9 @@ class Carrier {
   async #ask({ id, method = "GET", path, headers = {}, body }: Message & { readonly path: string }): Promise<Response> {
     const own = new Map(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]));
     const { headers: sent, authority: host } = this.#call;
-    const get = (name: string): string | null => (OWN_HEADERS.has(name) ? own.get(name) : undefined) ?? sent.get(name);
+    // A browser unpacks the bodies of its own requests, and none that comes through a socket.
+    const get = (name: string): string | null =>
+      name === "accept-encoding" ? null : ((OWN_HEADERS.has(name) ? own.get(name) : undefined) ?? sent.get(name));
     const view: HeaderView = { get, has: (name) => get(name) !== null };
     const request = { method, target: path, headers: view, body: body === undefined ? EMPTY_BYTES : utf8(body) };
     const call = openWhole(request, `${this.#call.id}-${id}`, { ...this.#call, host });

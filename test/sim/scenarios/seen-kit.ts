@@ -88,13 +88,24 @@ export class Handheld {
   }
 }
 
+export const valuesOf = ({ value, siblings = [] }: Told): unknown[] =>
+  [...new Set([value, ...siblings.map((one) => one.value)].map((one) => JSON.stringify(one)))]
+    .sort()
+    .map((one) => JSON.parse(one));
+
 /** All values of each record of bucket b, sorted. */
 export async function standing(c: SimCluster, node: string): Promise<Record<string, unknown[]>> {
   const reader = new Handheld(c, "reader");
   await reader.hear(node);
-  const valuesOf = ({ value, siblings = [] }: Told): unknown[] =>
-    [...new Set([value, ...siblings.map((one) => one.value)].map((one) => JSON.stringify(one)))]
-      .sort()
-      .map((one) => JSON.parse(one));
   return Object.fromEntries([...reader.records].map(([key, told]) => [key, valuesOf(told)]));
+}
+
+/** Nodes forget the names of requests, and shorten their logs. They are down meanwhile, since each second of theirs is work. */
+export async function monthPasses(c: SimCluster): Promise<void> {
+  await c.kernel.sleep(2_000);
+  for (const node of c.names) await c.stop(node);
+  await c.kernel.sleep(30 * 86_400_000);
+  await c.startAll();
+  await c.converged();
+  await c.kernel.sleep(65_000);
 }

@@ -61,7 +61,7 @@ class HomeChanges {
       else feed.leave((shard, node) => !holdersOf(state, shard)?.holds.includes(node));
     });
     await feed.begin(from);
-    return changesAnswer(api, call, form, feed);
+    return changesAnswer(api, call, asked, feed);
   }
 
   #admit(call: Call, bucket: string, { shards }: Readonly<Home>): () => void {

@@ -20,6 +20,7 @@ import {
   startSchema,
 } from "../../records/home-places.ts";
 import type { ShardCalls } from "../shard-calls.ts";
+import { withShown } from "./shown.ts";
 
 const KIND = "changes";
 /** Feeds that a holder serves of one shard, for the readers of all nodes. */
@@ -120,7 +121,10 @@ export class ShardFeeds {
         if (!piece) return null;
         if (isEmpty(piece)) continue;
         const [before, after] = [piece.before, piece.after].map((one) => one && shardPlaceOf(api.world.sha256, one));
-        return { ...piece, before, after };
+        if (!scope.marks || !piece.after || !after) return { ...piece, before, after };
+        const failed = (error: unknown): null => this.#failed(held, feed, error);
+        const ofDevice = await withShown(api, scope, piece.after, after).catch(failed);
+        return ofDevice && { ...piece, before, after: ofDevice };
       }
     };
     return { next, end: () => feed.end() };

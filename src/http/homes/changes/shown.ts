@@ -1,0 +1,32 @@
+import { homeOf } from "../../../control/homes.ts";
+import type { Api } from "../../api/api.ts";
+import { scanning } from "../../call/key-ranges.ts";
+import { joinSeen } from "../../call/tokens.ts";
+import type { FeedPlace, Scope } from "../../records/feed-token.ts";
+import { isTooLong, type ShardPlace, seenBytes } from "../../records/home-places.ts";
+import { vectorOf } from "../../records/seen.ts";
+
+/** The records of one shard that are read for a device's token. More: larger copies keep what they saw for longer than the log does;
+ *  each token takes more work. */
+const RECORDS = { limit: 500, maxBytes: 2 ** 20 };
+
+/** A short place says what a device saw only while a log leads to it. So a place that may become short gets smaller vectors, too: they
+ *  cover the values that the device has, and nothing beyond the place. */
+export async function withShown(
+  api: Api,
+  scope: Scope,
+  { reached }: FeedPlace,
+  place: ShardPlace,
+): Promise<ShardPlace> {
+  const { bucket, prefix, ranges, marks } = scope;
+  const home = api.plane.state && homeOf(api.plane.state, bucket);
+  if (!marks || !home || !isTooLong(place, home.shards)) return place;
+  const { rows, next } = await scanning(api.replica, ranges).scan({ bucket, prefix, ...RECORDS });
+  if (next !== null) return place;
+  const told = new Map(reached.seen.map(({ partition, vector }) => [partition, vector]));
+  const shown = rows.map(({ partition, row }) => {
+    const dots = [...row.cells.values()].map(({ dot }) => dot);
+    return { partition, vector: vectorOf(dots.filter((dot) => told.get(partition)?.covers(dot))) };
+  });
+  return { ...place, shown: seenBytes(joinSeen(shown)) };
+}
