@@ -26,6 +26,13 @@ const EXAMPLES = [
     title: "One cart, two regions",
     lead: "Both sides sell from the same shelves into the same cart, each through a node of its own region. Cut the line, go on shopping on both sides, and join them again.",
   },
+  {
+    file: "offline.html",
+    script: "offline",
+    source: "offline/main.tsx",
+    title: "One cart, two devices",
+    lead: "The left device keeps the shop in your browser. Take it offline, change the note and take the last nest box on both devices, reload the page, and go online again.",
+  },
 ];
 
 function bundle(input, { jsx, alias = {} }) {
@@ -46,6 +53,8 @@ const ofExamples = await bundle(
   {
     jsx: { runtime: "automatic" },
     alias: {
+      "starlingdb/client/offline/react": from("src/client/offline/react.ts"),
+      "starlingdb/client/offline": from("src/client/offline/index.ts"),
       "starlingdb/client/react": from("src/client/react.ts"),
       "starlingdb/client": from("src/client/index.ts"),
     },
@@ -66,6 +75,22 @@ for (const { file, script, ...words } of EXAMPLES) {
     join(out, "examples", file),
     page.replace(/\{\{(\w+)\}\}/g, (_, word) => ({ script, ...words })[word]),
   );
+}
+
+writeFileSync(
+  join(out, "examples/sw.js"),
+  readFileSync(from("examples/offline/sw.js"), "utf8").replace(
+    '["offline",',
+    `["offline", ${scriptsOf("offline.js")},`,
+  ),
+);
+
+/** A script of the examples and all that it imports, as elements of an array. */
+function scriptsOf(first) {
+  const names = new Set([first]);
+  for (const name of names)
+    for (const next of ofExamples.output.find(({ fileName }) => fileName === name).imports) names.add(next);
+  return JSON.stringify([...names]).slice(1, -1);
 }
 
 function write(folder, { output }, files) {

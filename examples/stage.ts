@@ -105,7 +105,7 @@ function sideOf(region: Region, at: number): Side {
   return { ...region, element: elementOf(`#side-${at} .content`) };
 }
 
-function elementOf<E extends HTMLElement = HTMLElement>(selector: string): E {
+export function elementOf<E extends HTMLElement = HTMLElement>(selector: string): E {
   const found = document.querySelector<E>(selector);
   if (!found) throw new Error(`the page has no ${selector}`);
   return found;

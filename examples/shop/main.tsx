@@ -7,18 +7,12 @@ import { type Bucket, connect } from "starlingdb/client";
 import { useRecords } from "starlingdb/client/react";
 import { openStage } from "../stage.ts";
 import { Picture } from "./pictures.tsx";
+import { euros, FIRST_DELIVERY } from "./products.ts";
 
 interface Shop {
   [product: `product/${string}`]: MapOf<{ name: Register<string>; price: Register<number>; stock: Counter }>;
   cart: MapOf<{ [product: string]: Counter }>;
 }
-
-const FIRST_DELIVERY = [
-  { id: "seed", name: "Seed mix", price: 4.5, stock: 12 },
-  { id: "box", name: "Nest box", price: 24, stock: 5 },
-  { id: "guide", name: "Field guide", price: 18, stock: 7 },
-  { id: "glass", name: "Binoculars", price: 95, stock: 2 },
-] as const;
 
 const stage = await openStage();
 const shops = stage.sides.map(({ url }) => connect({ nodes: [url] }).bucket<Shop>("shop"));
@@ -110,8 +104,4 @@ function Counterside({ shop, onSeen }: { shop: Bucket<Shop>; onSeen: (records: s
 function Stock({ count }: { count: number }) {
   if (count < 0) return <b className="short">{-count} sold twice: order more</b>;
   return <span className={count === 0 ? "short" : ""}>{count === 0 ? "none left" : `${count} left`}</span>;
-}
-
-function euros(amount: number): string {
-  return `€ ${amount.toFixed(2)}`;
 }

@@ -155,7 +155,7 @@ function tellReady(out: Output, { plan }: DevCluster, issuer: string | null, too
     const flag = base.endsWith(":7001") ? "" : ` --node ${base}`;
     const signIn = issuer && `To sign in: ${issuer}/token?name=ada   for trials only: it takes any name\n`;
     out.line(`ready in ${formatSpan(tookMs)}.
-To touch: ${out.color.green(`${base}/examples/`)}   a text and a shop in two regions, and a button that cuts them apart
+To touch: ${out.color.green(`${base}/examples/`)}   a text and a shop in two regions that you can cut apart; a shop that works offline
 To operate: ${out.color.green(`${base}/console/`)}   nodes, conflicts, policies, records
 ${signIn ?? ""}In another terminal:
   npx starling tour${flag}

@@ -8,6 +8,7 @@ const ROLE = "customer";
 /** The rules of the example shop. */
 const GRANTS = [
   { verb: "read", bucketPrefix: "shop", keyPattern: "product/" },
+  { verb: "write", bucketPrefix: "shop", keyPattern: "stock/" },
   { verb: "write", bucketPrefix: "shop", keyPattern: "cart/{sub}/" },
 ];
 const TIMEOUT_MS = 15_000;

@@ -11,6 +11,8 @@ const TYPES: Readonly<Record<string, string>> = {
 
 const ADDRESS = /^(?:[\w.-]+|\[[\da-fA-F:]+\]):\d{1,5}$/;
 
+const TRIAL_ISSUER = /^http:\/\/127\.0\.0\.1:\d{1,5}$/;
+
 /** The routes of the console and, in dev mode, of the example applications. They are not part of the API, so /openapi.json
  *  doesn't list them. */
 export function pageRoutes(api: Api): Route[] {
@@ -64,7 +66,9 @@ function ofConsole(api: Api): string {
 /** The examples' content security policy. Editors colour other people's cursors with style attributes, so these are allowed;
  *  style sheets and scripts inside the page are not. */
 function ofExamples(api: Api): string {
-  return [...BASE, "style-src-attr 'unsafe-inline'", connectOf(api)].join("; ");
+  // The shop signs persons in at the trial issuer.
+  const issuers = [...(api.plane.state?.issuers.values() ?? [])].flatMap(({ url }) => TRIAL_ISSUER.exec(url) ?? []);
+  return [...BASE, "style-src-attr 'unsafe-inline'", [connectOf(api), ...issuers].join(" ")].join("; ");
 }
 
 /** The addresses of this node and of the cluster's other nodes. */

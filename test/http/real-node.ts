@@ -17,6 +17,8 @@ export const ALONE_MS = 5_000;
 export interface RealNode extends Pick<Node, "app" | "call" | "json" | "advance" | "plane"> {
   readonly replica: Replica;
   readonly store: Store;
+  /** The harness around the replica: its clock, and the servers of other systems. */
+  readonly around: Node;
 }
 
 /** The API before the real replica: no peers, a store in memory. */
@@ -77,6 +79,7 @@ export async function realNode(limits: Partial<Config["limits"]> = {}): Promise<
     ...clientOf(app),
     advance,
     plane,
+    around: node,
     store,
     replica: inHome.shards > 0 ? asOne(shards, replica) : replica,
   };

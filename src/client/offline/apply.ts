@@ -47,7 +47,7 @@ function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknow
   const by = Number(args.by) * (/take|dec/.test(op) ? -1 : 1);
   const value = Number(now?.value ?? 0) + by;
   if (by < 0 ? value < (now?.min ?? value) : value > (now?.max ?? value))
-    throw refused(`${value} is beyond the counter's bounds`, "out-of-bounds");
+    throw refused(`${value} is out of bounds`, "out-of-bounds");
   const after = { ...now, type, value };
   if (!now || begun.has(now)) begun.add(after);
   return after;

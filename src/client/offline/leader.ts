@@ -143,8 +143,8 @@ export class Leader {
       if (done) return;
       const lines = (rest + decoder.decode(value, { stream: true })).split("\n");
       rest = lines.pop() as string;
-      for (const line of lines.filter(Boolean)) {
-        const { kind, token, data } = JSON.parse(line) as Line;
+      for (const line of lines) {
+        const { kind, token, data } = JSON.parse(line || "{}") as Line;
         if (kind === "snapshot") [records, isWhole] = [new Map(), true];
         if (kind === "mark") marks.push(...data.values);
         if (kind === "record" || kind === "deleted") records.set(data.key, data);

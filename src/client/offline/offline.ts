@@ -162,7 +162,7 @@ class OfflineCopy {
     // A tab may have ended before it told of its last edit.
     copy.take({ edits: await copy.device.queued(copy.sending.answered) });
     if (!evenIfUnsent && copy.unsent.length + this.refused.length > 0)
-      throw new StarlingError("unsent", "this copy has edits that no node has taken", 0);
+      throw new StarlingError("unsent", "this copy has unsent or refused edits", 0);
     this.close();
     await copy.device.remove();
   }
@@ -174,7 +174,7 @@ class OfflineCopy {
     const after = new Map<string, Typed | undefined>();
     for (const { key, ops } of parts) {
       // The feed's token covers more than the prefix, but the author saw nothing else.
-      if (!key.startsWith(this.#prefix)) throw refused(`${key} is outside this copy's prefix`, "not-seen");
+      if (!key.startsWith(this.#prefix)) throw refused(`${key} has another prefix`, "not-seen");
       after.set(key, applied(after.has(key) ? after.get(key) : copy.typed(key), ops));
     }
     const edit = {

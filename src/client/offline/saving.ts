@@ -38,7 +38,7 @@ export function makeSave(copy: Copy): Save {
     try {
       await copy.device.write([...owed, ["copy", "state", { place, sending }]]);
       owed = [];
-      if (gone.length > 0) copy.isFull = false;
+      copy.isFull = false;
       return true;
     } catch {
       copy.isFull = true;

@@ -12,7 +12,7 @@ const PATIENCE_MS = 30_000;
 // A batch of 1 MiB needs this on a slow line.
 const ANSWER_MS = 60_000;
 const EDITS_MAX = 1_024;
-const UNKNOWN = { slug: "outcome-unknown", detail: "a node that may have taken this edit has not said so" };
+const UNKNOWN = { slug: "outcome-unknown", detail: "a node may have taken this edit" };
 
 interface Answer {
   readonly results: readonly { readonly context?: string }[];
@@ -141,7 +141,7 @@ export class Sender {
     const isFinal = (status >= 400 && status < 500) || /quota/.test(slug);
     if (!isFinal || [401, 408, 421, 429].includes(status) || /in-progress|level-not-final/.test(slug)) throw error;
     // An edit that has seen nothing replaces nothing: the price is a sibling too many.
-    if (/^bad-(?:feed|context|session)/.test(slug) && (seen !== this.#unknownToken || sending.after)) {
+    if (/^bad-(?:feed|context|receipt)/.test(slug) && (seen !== this.#unknownToken || sending.after)) {
       this.#unknownToken = seen;
       return this.#note({ own: new Map(), after: undefined });
     }

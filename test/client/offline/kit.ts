@@ -1,0 +1,120 @@
+import { expect } from "vitest";
+import {
+  type Counter,
+  connect,
+  type MapOf,
+  type Options,
+  type Register,
+  type SetOf,
+} from "../../../src/client/index.ts";
+import { openOn } from "../../../src/client/offline/offline.ts";
+import type { Offline, OfflineOptions } from "../../../src/client/offline/types.ts";
+import { makeTestWorld } from "../../http/test-world.ts";
+import { served } from "../served.ts";
+import { MemoryDevice, type MemoryTab } from "./memory-device.ts";
+
+// A device before a node's API, in one process. The device has its own clock, which stands still until a test moves it.
+
+export interface Shop {
+  [key: `cart/${string}`]: MapOf<{ note: Register<string>; tags: SetOf<string>; milk: Counter }>;
+  [key: `count/${string}`]: Counter;
+  [key: `note/${string}`]: Register<unknown>;
+  [key: `product/${string}`]: Register<string>;
+}
+
+export interface Request {
+  /** `eu` or `us`: both names lead to the one node. */
+  readonly node: string;
+  readonly path: string;
+  readonly token: string | undefined;
+  readonly body: { seen: string; late?: boolean; items: readonly { key: string }[] } | undefined;
+}
+
+/** `down`: the request doesn't arrive. `lost`: it arrives, and its answer doesn't. */
+type Fate = "down" | "lost" | Response | undefined;
+
+export type Copy = Offline<Shop> & { readonly tab: MemoryTab };
+
+export async function deviceKit(options: Partial<Options> = {}) {
+  const { node, starling } = await served();
+  const time = makeTestWorld(7);
+  time.nowMs = node.around.nowMs;
+  const newDevice = (): MemoryDevice =>
+    new MemoryDevice({
+      nowMs: () => time.nowMs,
+      after: (ms, call) => time.world.timers.after(ms, call).cancel,
+      random: () => time.world.rng.unit(),
+    });
+  const streams = new Set<() => void>();
+  const send: NonNullable<Options["fetch"]> = async (url, init = {}) => {
+    const [, name = "", path = ""] = /^http:\/\/(\w+)(.*)/.exec(String(url)) ?? [];
+    const token = (init.headers as Record<string, string>).authorization?.slice("Bearer ".length);
+    const request = { node: name, path, token, body: init.body ? JSON.parse(String(init.body)) : undefined };
+    kit.asked.push(request);
+    const fate = kit.fate(request);
+    if (fate instanceof Response) return fate;
+    init.signal?.throwIfAborted();
+    if (fate === "down") throw new TypeError("fetch failed");
+    const answer = await node.call(init.method ?? "GET", path, { ...init, signal: null });
+    if (fate === "lost") throw new TypeError("fetch failed");
+    if (request.body || !answer.body) return answer;
+    const cut = new AbortController();
+    streams.add(() => cut.abort());
+    init.signal?.addEventListener("abort", () => cut.abort());
+    return new Response(answer.body.pipeThrough(new TransformStream(), { signal: cut.signal }), answer);
+  };
+  const kit = {
+    node,
+    time,
+    device: newDevice(),
+    newDevice,
+    /** The bucket as a client that is online has it. */
+    shop: starling.bucket<Shop>("shop"),
+    asked: [] as Request[],
+    fate: (_: Request): Fate => undefined,
+    batches: () => kit.asked.filter(({ body }) => body),
+    async open(whose: Partial<OfflineOptions> = {}, device?: MemoryDevice): Promise<Copy> {
+      const tab = (device ?? kit.device).tab();
+      const bucket = connect({ nodes: ["http://eu"], fetch: send, ...options }).bucket<Shop>("shop");
+      return Object.assign(await openOn(tab, bucket, { person: "ada", ...whose }), { tab });
+    },
+    async opened(whose: Partial<OfflineOptions> = {}, device?: MemoryDevice): Promise<Copy> {
+      const copy = await kit.open(whose, device);
+      await kit.until(copy, () => copy.status === "live");
+      return copy;
+    },
+    /** Waits for something, and ends the copy's pauses meanwhile. */
+    until: (copy: Pick<Copy, "retry">, holds: () => unknown): Promise<void> =>
+      expect
+        .poll(
+          () => {
+            if (holds()) return true;
+            copy.retry();
+            return false;
+          },
+          { interval: 2, timeout: 20_000 },
+        )
+        .toBe(true),
+    cutStreams(): void {
+      for (const cut of streams) cut();
+    },
+    async goOffline(copy: Copy): Promise<void> {
+      kit.fate = () => "down";
+      kit.cutStreams();
+      await kit.until(copy, () => copy.status === "offline");
+    },
+    /** Resolves when the feed has told all edits. */
+    async goOnline(copy: Copy): Promise<void> {
+      kit.fate = () => undefined;
+      await kit.settled(copy);
+    },
+    settled: (copy: Copy): Promise<void> =>
+      kit.until(copy, () => copy.status === "live" && [...kit.device.queue.values()].every(({ refusal }) => refusal)),
+  };
+  return kit;
+}
+
+/** A node's refusal. */
+export function problem(status: number, type: string): Response {
+  return Response.json({ type, detail: `refused: ${type}` }, { status });
+}

@@ -1,0 +1,175 @@
+import { expect, test } from "vitest";
+import { type Copy, deviceKit, problem } from "./kit.ts";
+
+// How edits get from the queue to a node: once, in order, and never dropped.
+
+const DAY_MS = 86_400_000;
+const BOTH = { nodes: ["http://eu", "http://us"] };
+const count = (copy: Copy, by = 1): Promise<void> => copy.at("count/a").edit((it) => it.increment(by));
+
+test("an edit whose answer was lost counts once, and later edits of its record replace it", async () => {
+  const kit = await deviceKit();
+  const first = await kit.opened();
+  // The device hears nothing more, so all its edits have seen the same.
+  await kit.goOffline(first);
+  await first.edit((at) => [at("count/a").increment(), at("note/a").set("first")]);
+  await first.at("note/a").delete();
+  await first.at("note/a").set("last");
+  kit.fate = ({ body }) => (body ? "lost" : undefined);
+  await kit.until(first, () => kit.batches().length > 1);
+  first.tab.kill();
+  const copy = await kit.open();
+  await kit.goOnline(copy);
+  expect(await kit.shop.at("count/a").get()).toBe(1);
+  expect((await kit.shop.at("note/a").read()).siblings).toEqual(["last"]);
+});
+
+test("a refused edit keeps its content and reason, and holds up no other; it can be sent again", async () => {
+  const kit = await deviceKit();
+  // Without a name: else new stock would wait for the other owner, which is nowhere.
+  const stock = (op: object) => kit.node.json("POST", "/v1/ops/shop/count/box", { ops: [op] });
+  await stock({ op: "bound", value: 1, min: 0 });
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  for (let n = 0; n < 40; n++)
+    await (n === 25 ? copy.edit((at) => [at("cart/a").milk.increment(), at("count/box").take()]) : count(copy));
+  const arrived = copy.arrived().catch(({ slug }) => slug);
+  await stock({ op: "take" });
+  await kit.goOnline(copy);
+  expect([await arrived, copy.at("count/a").now, copy.at("cart/a").now]).toEqual(["out-of-bounds", 39, undefined]);
+  expect(kit.batches().length).toBeLessThan(20);
+  const [refused] = (await kit.open()).refused;
+  expect(refused).toMatchObject({ key: "count/box", ops: [{ op: "take", by: 1 }], slug: "out-of-bounds" });
+  expect(refused?.parts.map(({ key }) => key)).toEqual(["cart/a", "count/box"]);
+
+  await expect(refused?.again()).rejects.toMatchObject({ slug: "out-of-bounds" });
+  await stock({ op: "giveBack", by: 2 });
+  await kit.until(copy, () => copy.at("count/box").now === 2);
+  await Promise.all([refused?.again(), refused?.again()]);
+  await kit.settled(copy);
+  expect([copy.refused, await kit.shop.at("cart/a").get()]).toEqual([[], { milk: 1 }]);
+});
+
+test("more records than a node takes in a batch arrive in several", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  for (let n = 0; n < 120; n++) await copy.at(`note/${n}`).set(n);
+  const arrived = copy.arrived();
+  await kit.goOnline(copy);
+  await arrived;
+  expect([copy.refused, copy.entries().length]).toEqual([[], 120]);
+});
+
+test.each([
+  ["401", () => problem(401, "unauthorized")],
+  ["429", () => problem(429, "too-many-requests")],
+  ["503", () => problem(503, "overloaded")],
+  ["an upgrade that is not final", () => problem(409, "level-not-final")],
+  ["a proxy's 403", () => Response.json({ message: "no" }, { status: 403 })],
+  ["a hotel's page", () => new Response("<h1>Welcome</h1>")],
+])("%s takes no edit out of the queue", async (_, answer) => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  kit.fate = ({ body }) => (body ? answer() : undefined);
+  await count(copy);
+  await kit.until(copy, () => kit.batches().length > 5);
+  expect([copy.unsent.length, copy.refused]).toEqual([1, []]);
+  await kit.goOnline(copy);
+  expect(await kit.shop.at("count/a").get()).toBe(1);
+});
+
+test("after 30 s in which nodes lack what the device saw, it says `late`", async () => {
+  const kit = await deviceKit(BOTH);
+  const copy = await kit.opened();
+  kit.fate = ({ body }) => (body && !body.late ? problem(504, "session-not-met") : undefined);
+  await count(copy);
+  await kit.until(copy, () => kit.batches().length > 5);
+  expect(new Set(kit.batches().map(({ node, body }) => `${node} ${body?.late}`)).size).toBe(2);
+  kit.time.advance(30_000);
+  await kit.settled(copy);
+  expect(await kit.shop.at("count/a").get()).toBe(1);
+});
+
+test("a node that may have taken an edit is asked first after a day; if it stays away, the person is", async () => {
+  const kit = await deviceKit(BOTH);
+  const copy = await kit.opened();
+  let isAsked = false;
+  kit.fate = ({ body }) => {
+    isAsked ||= body !== undefined;
+    return isAsked ? "down" : undefined;
+  };
+  await count(copy);
+  await kit.until(copy, () => copy.status === "offline");
+  await count(copy, 10);
+  kit.time.advance(2 * DAY_MS);
+  kit.fate = ({ node }) => (node === "eu" ? "down" : undefined);
+  kit.asked = [];
+  await kit.until(copy, () => kit.asked.length > 10);
+  expect(kit.batches()).toEqual([]);
+  kit.time.advance(30_000);
+  await kit.settled(copy);
+  expect(copy.refused).toMatchObject([{ slug: "outcome-unknown", ops: [{ by: 1 }] }]);
+  expect(await kit.shop.at("count/a").get()).toBe(10);
+});
+
+test("a refusal is not final while another node may have taken the edit; its mark ends the doubt", async () => {
+  const kit = await deviceKit(BOTH);
+  const copy = await kit.opened();
+  kit.fate = ({ node, body }) => {
+    if (node === "us") return body ? problem(409, "out-of-bounds") : undefined;
+    return "down";
+  };
+  await count(copy);
+  await kit.until(copy, () => kit.batches().length > 3);
+  expect(copy.refused).toEqual([]);
+  kit.time.advance(30_000);
+  await kit.until(copy, () => copy.refused.length > 0);
+  expect(copy.refused).toMatchObject([{ slug: "outcome-unknown" }]);
+  // The first node had it all along.
+  await kit.node.json("POST", "/v1/batch?atomic", kit.batches()[0]?.body);
+  await kit.until(copy, () => copy.refused.length === 0);
+  expect(copy.at("count/a").now).toBe(1);
+});
+
+test("a full disk stops new edits, and never the sending", async () => {
+  const kit = await deviceKit();
+  const first = await kit.opened();
+  await kit.goOffline(first);
+  for (const by of [1, 2, 4]) await count(first, by);
+  kit.device.isFull = true;
+  await expect(count(first, 8)).rejects.toMatchObject({ name: "QuotaExceededError" });
+  expect([first.status, first.at("count/a").now]).toEqual(["full", 7]);
+  kit.fate = ({ body }) => (body ? "lost" : undefined);
+  await kit.until(first, () => kit.batches().length > 0);
+  first.tab.kill();
+
+  kit.fate = () => undefined;
+  const second = await kit.open();
+  await kit.until(second, () => kit.device.queue.size === 0);
+  expect([second.at("count/a").now, await kit.shop.at("count/a").get()]).toEqual([7, 7]);
+  // What the disk refused is written with the next step that it takes.
+  kit.device.isFull = false;
+  await kit.shop.at("note/a").set(1);
+  await kit.until(second, () => second.status === "live");
+  await kit.goOffline(second);
+  expect((await kit.open()).entries()).toEqual([
+    ["count/a", 7],
+    ["note/a", 1],
+  ]);
+});
+
+test("without a connection the pauses grow to 30 s, and an edit ends them", async () => {
+  const kit = await deviceKit();
+  kit.fate = () => "down";
+  const copy = await kit.open();
+  const secondsOf: number[] = [];
+  for (let second = 0; second < 130; second++) {
+    for (let turn = 0; turn < 200; turn++) await Promise.resolve();
+    if (kit.asked.splice(0).length > 0) secondsOf.push(second);
+    kit.time.advance(1_000);
+  }
+  expect(secondsOf.slice(1).map((second, at) => second - (secondsOf[at] ?? 0))).toEqual([2, 4, 8, 16, 30, 30, 30]);
+  await count(copy);
+  await expect.poll(() => kit.asked.length).toBeGreaterThan(0);
+});

@@ -1,0 +1,141 @@
+import { expect, test } from "vitest";
+import { connect, type Options } from "../../../src/client/index.ts";
+import type { Grant } from "../../../src/http/call/principal.ts";
+import { CUSTOMER, withPersons } from "../../users/persons.ts";
+import { deviceKit } from "./kit.ts";
+
+// Rights and a copy on the device together.
+
+async function customers() {
+  const session = { token: undefined as string | undefined, calls: [] as boolean[], renew: () => {} };
+  const token = (wasRefused: boolean): string | undefined => {
+    session.calls.push(wasRefused);
+    if (wasRefused) session.renew();
+    return session.token;
+  };
+  const kit = await deviceKit({ token });
+  const issuer = await withPersons(kit.node.around);
+  session.token = issuer.token("ada");
+  await kit.shop.at("product/box").set("Nest box");
+  await kit.shop.at("cart/bob/1").edit((it) => it.note.set("of bob"));
+  const setRole = async (grants: readonly Grant[]): Promise<void> => {
+    expect(await kit.node.json("PUT", "/v1/roles/customer", { grants })).toMatchObject({ role: "customer" });
+    kit.node.advance(5_000);
+  };
+  return { kit, issuer, session, token, setRole };
+}
+
+test("while the token has expired the queue waits; it goes on with a new one", async () => {
+  const { kit, issuer, session } = await customers();
+  const copy = await kit.opened();
+  expect(copy.entries()).toEqual([["product/box", "Nest box"]]);
+  await kit.goOffline(copy);
+  await copy.at("cart/ada/1").edit((it) => it.milk.increment());
+  kit.node.advance(2 * 3_600_000);
+  kit.fate = () => undefined;
+  await kit.until(copy, () => copy.status === "sign-in");
+  expect([copy.unsent.length, copy.refused, copy.entries().length]).toEqual([1, [], 2]);
+  session.token = issuer.token("ada");
+  await kit.settled(copy);
+  expect(await kit.shop.at("cart/ada/1").get()).toEqual({ milk: 1 });
+});
+
+test("an application that renews a refused token never shows `sign-in`", async () => {
+  const { kit, issuer, session } = await customers();
+  session.renew = () => {
+    session.token = issuer.token("ada");
+  };
+  const copy = await kit.opened();
+  const states = new Set<string>();
+  copy.onChange(() => states.add(copy.status));
+  kit.node.advance(2 * 3_600_000);
+  await copy.at("cart/ada/1").edit((it) => it.milk.increment());
+  await kit.settled(copy);
+  expect([[...states], session.calls.filter(Boolean).length]).toEqual([["live"], 1]);
+});
+
+test("the online client asks its function for each request, and again after a refusal", async () => {
+  const { kit, issuer, session, token } = await customers();
+  const send: NonNullable<Options["fetch"]> = (url, init) => kit.node.call(init?.method ?? "GET", String(url), init);
+  const box = connect({ nodes: [""], token, fetch: send })
+    .bucket("shop")
+    .at("product/box");
+  expect(await box.get()).toBe("Nest box");
+  kit.node.advance(2 * 3_600_000);
+  await expect(box.get()).rejects.toMatchObject({ status: 401 });
+  session.renew = () => {
+    session.token = issuer.token("ada");
+  };
+  expect(await box.get()).toBe("Nest box");
+  expect(session.calls).toEqual([false, false, true, false, true]);
+});
+
+test.each(["online", "offline"])(
+  "a right that goes while the device is %s takes records and edits with it",
+  async (when) => {
+    const { kit, setRole } = await customers();
+    await kit.shop.at("cart/ada/1").edit((it) => it.note.set("a secret"));
+    const copy = await kit.opened();
+    if (when === "offline") await kit.goOffline(copy);
+    await setRole(CUSTOMER.filter(({ verb }) => verb === "read"));
+    await copy.at("cart/ada/2").edit((it) => it.note.set("my words"));
+    await kit.goOnline(copy);
+    await kit.until(copy, () => copy.entries().length === 1);
+    expect(copy.refused).toMatchObject([
+      { key: "cart/ada/2", slug: "forbidden", ops: [{ ops: [{ value: "my words" }] }] },
+    ]);
+    expect(JSON.stringify([...kit.device.copy.values()])).not.toContain("a secret");
+  },
+);
+
+test("a person who may read nothing any more keeps only her refused edits, and can send them when the right is back", async () => {
+  const { kit, setRole } = await customers();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("cart/ada/1").edit((it) => it.milk.increment());
+  await setRole([{ verb: "read", bucketPrefix: "other" }]);
+  kit.fate = () => undefined;
+  await kit.until(copy, () => copy.status === "forbidden");
+  expect([copy.entries(), copy.unsent, copy.refused.map(({ slug }) => slug)]).toEqual([[], [], ["forbidden"]]);
+  expect(JSON.stringify([...kit.device.copy.values()])).not.toContain("Nest box");
+  await setRole(CUSTOMER);
+  await kit.until(copy, () => copy.status === "live");
+  await copy.refused[0]?.again();
+  await kit.settled(copy);
+  expect(copy.entries().map(([key]) => key)).toEqual(["cart/ada/1", "product/box"]);
+});
+
+test("no request of Ada's copy carries a token of somebody else, or none", async () => {
+  const { kit, issuer, session } = await customers();
+  const ada = session.token;
+  const copy = await kit.opened({ issuer: issuer.url });
+  const others = [issuer.token("bob"), issuer.token("ada", { iss: "https://other.test" }), undefined];
+  for (const [at, token] of others.entries()) {
+    session.token = token;
+    await copy.at("cart/ada/1").edit((it) => it.milk.increment());
+    await kit.until(copy, () => copy.status === "sign-in");
+    expect(copy.unsent).toHaveLength(1);
+    session.token = ada;
+    await kit.settled(copy);
+    expect(await kit.shop.at("cart/ada/1").get()).toEqual({ milk: at + 1 });
+  }
+  expect(new Set(kit.asked.map(({ token }) => token))).toEqual(new Set([ada]));
+});
+
+test("of an API token, the node says whose it is", async () => {
+  const kit = await deviceKit({ token: "stl_secret" });
+  const login = (name: string) => (request: { path: string }) =>
+    request.path === "/v1/login" ? Response.json({ name }, { headers: { "starling-node": "eu" } }) : undefined;
+  kit.fate = login("bob");
+  const copy = await kit.open();
+  await kit.until(copy, () => copy.status === "sign-in");
+  expect(new Set(kit.asked.map(({ path }) => path))).toEqual(new Set(["/v1/login"]));
+  kit.fate = login("ada");
+  await kit.until(copy, () => copy.status === "live");
+});
+
+test("a name beyond ASCII is the same person in a token", async () => {
+  const { kit, issuer, session } = await customers();
+  session.token = issuer.token("zoë>?~");
+  expect((await kit.opened({ person: "zoë>?~" })).isLoaded).toBe(true);
+});
