@@ -71,7 +71,7 @@ function All({ instances }: { instances: readonly Instance[] }) {
 
 /** What comes from a region that is cut off is never green. */
 function Health({ instances }: { instances: readonly Instance[] }) {
-  if (instances.length === 0) return <td />;
+  if (instances.length === 0) return <td class="quiet">none</td>;
   const passing = instances.filter(({ status }) => status === "passing");
   const isOld = passing.some(({ nodeIs }) => nodeIs !== "up");
   const look = passing.length === 0 ? "bad" : isOld || passing.length < instances.length ? "unsure" : "good";
@@ -97,7 +97,9 @@ function One({ service, instances }: { service: string; instances: readonly Inst
             <td>{tags.join(", ")}</td>
             <td>
               {checks.map((one) => (
-                <div key={one.check}>{`${one.check}: ${one.output || one.status}`}</div>
+                <div key={one.check}>
+                  <span class="quiet">{one.check}</span> {one.output || one.status}
+                </div>
               ))}
             </td>
           </tr>
