@@ -330,6 +330,7 @@ it("a delete on a condition fails at a delete marker, which a put on a condition
       "412 PreconditionFailed",
       "204",
     ]);
+    expect(textsOf(await eu.ask("GET /box?versions"), "Key")).toEqual(["k", "k"]);
     expect(await eu.tries("PUT /box/k", "b", { "if-none-match": "*" })).toBe("200");
   }));
 

@@ -88,9 +88,9 @@ export class Objects {
     const { put, version, versioning, conditions } = order;
     const atMs = this.#holdings.nowMs;
     const meant = version === undefined ? versions[0] : findVersion(versions, version);
-    // A put takes a delete marker for no object. A delete compares its conditions with the marker, and succeeds if the key has no version.
-    const object = put && meant?.isMarker ? undefined : meant;
-    if (conditions && (put || object)) mustHold(conditions, object);
+    // A put takes a delete marker for no object. A delete compares its conditions with the marker, and does nothing if there is no version.
+    if (conditions && !put && !meant) return [null, { version, isMarker: false, atMs }];
+    if (conditions) mustHold(conditions, put && meant?.isMarker ? undefined : meant);
     if (version !== undefined) {
       const removal = meant && { ops: REMOVE_ALL, seen: { dots: meant.cells.map(({ dot }) => dot) } };
       return [removal ?? null, { version, isMarker: meant?.isMarker ?? false, atMs }];
