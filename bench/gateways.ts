@@ -144,16 +144,21 @@ async function lookups([node]: readonly BenchNode[]): Promise<Figure[]> {
     if (!(await answer.text()).startsWith("-----BEGIN")) throw new Error(`${search}: ${answer.status}`);
     return performance.now() - startedMs;
   };
-  const [byFingerprint, byAddress]: [number[], number[]] = [[], []];
-  for (let i = 0; i < LOOKUPS; i++) {
-    byFingerprint.push(await timeOf(`0x${certificateOf((i * 7_919) % CERTIFICATES).fingerprint}`));
-    byAddress.push(await timeOf(`p${(i * 6_007) % CERTIFICATES}@example.org`));
+  const figures: Figure[] = [];
+  // V8 compiles during the first round. Each round asks for other certificates.
+  for (const round of [1, 2]) {
+    const [byFingerprint, byAddress]: [number[], number[]] = [[], []];
+    for (let i = round * LOOKUPS; i < (round + 1) * LOOKUPS; i++) {
+      byFingerprint.push(await timeOf(`0x${certificateOf((i * 7_919) % CERTIFICATES).fingerprint}`));
+      byAddress.push(await timeOf(`p${(i * 6_007) % CERTIFICATES}@example.org`));
+    }
+    const among = `among ${CERTIFICATES} certificates, round ${round}`;
+    figures.push(
+      ...spread(`a lookup by fingerprint ${among}`, byFingerprint, 10),
+      ...spread(`a lookup by address ${among}`, byAddress, 10),
+    );
   }
-  const among = `among ${CERTIFICATES} certificates`;
-  return [
-    ...spread(`a lookup by fingerprint ${among}`, byFingerprint, 10),
-    ...spread(`a lookup by address ${among}`, byAddress, 10),
-  ];
+  return figures;
 }
 
 export async function run(): Promise<Report> {

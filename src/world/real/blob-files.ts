@@ -18,6 +18,7 @@ const WRITES_AT_ONCE = 2;
 export function blobFiles(root: string): BlobStore {
   const files = directoryTarget(root);
   const folders = new Map<string, Promise<void>>();
+  let isRootSynced = false;
   const pathOf = (name: string): string => {
     assert(BLOB_NAME.test(name), "a blob is named by its hash");
     return `${name.slice(0, FOLDER_DIGITS)}/${name}`;
@@ -25,7 +26,9 @@ export function blobFiles(root: string): BlobStore {
   const makeFolder = async (folder: string): Promise<void> => {
     await mkdir(join(root, folder), { recursive: true, mode: 0o700 });
     await syncFolder(root);
-    await syncFolder(dirname(root));
+    // Each sync makes the disk flush, and commits wait for that.
+    if (!isRootSynced) await syncFolder(dirname(root));
+    isRootSynced = true;
   };
   const put: BlobStore["put"] = async (name, bytes) => {
     const folder = dirname(pathOf(name));
