@@ -332,9 +332,9 @@ export class MemoryReplica implements ReplicaApi {
     return this.#openings.count().reduce((sum, { open }) => sum + open, 0);
   }
 
-  async writes(_: number, dots: readonly Dot[]): Promise<readonly (Entry | null)[]> {
+  async writes(partition: number, dots: readonly Dot[]): Promise<readonly (Entry | null)[]> {
     const wrote = ({ actor, seq }: Dot, entry: Entry): boolean =>
-      entry.actor === actor && entry.first <= seq && seq <= lastSeq(entry);
+      entry.actor === actor && entry.first <= seq && seq <= lastSeq(entry) && this.#at(entry).partition === partition;
     return dots.map((dot) => this.log.find((entry) => wrote(dot, entry)) ?? null);
   }
 

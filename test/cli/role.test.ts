@@ -1,0 +1,126 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { NodeClient } from "../../src/cli/http-client.ts";
+import { runProgram } from "../../src/cli/program.ts";
+import { levelNeeded } from "../../src/control/commands.ts";
+import { MAX } from "../../src/control/schemas.ts";
+import type { Json } from "../http/harness.ts";
+import { DISK, grantsOf, Shop } from "../rules/shop.ts";
+
+const notHere = (): never => {
+  throw new Error("this needs a process of its own");
+};
+const PARTS = { version: "", main: "", runNode: notHere, waitFor: notHere, recover: notHere, openRestoring: notHere };
+
+/** Runs `starling role …` against the shop's node, and returns the exit code and all that was printed. */
+function commandsFor(shop: Shop): (line: string) => Promise<[number, string]> {
+  let printed = "";
+  vi.spyOn(NodeClient.prototype, "json").mockImplementation((method, path, data, options) =>
+    shop.admin(method, path, data, options?.headers),
+  );
+  for (const stream of [process.stdout, process.stderr])
+    vi.spyOn(stream, "write").mockImplementation((text) => {
+      printed += text;
+      return true;
+    });
+  onTestFinished(() => void vi.restoreAllMocks());
+  return async (line) => {
+    printed = "";
+    return [await runProgram([process.execPath, "starling", "role", ...line.split(" ")], PARTS), printed];
+  };
+}
+
+const CUSTOMER = "read:shop/product/ write:shop/cart/{sub}/";
+
+test("role try says what each right covers", async () => {
+  const role = commandsFor(new Shop(0));
+  await role(`set customer ${CUSTOMER}`);
+  const [code, text] = await role("try customer --as ada write shop/cart/bob/x");
+  expect([code, ...text.split("\n").slice(0, 3)]).toEqual([
+    1,
+    "ada may not write shop/cart/bob/x",
+    "  no   read:shop/product/: gives no right to write",
+    '  no   write:shop/cart/{sub}/: covers only keys that begin with "cart/ada/"',
+  ]);
+  expect(await role("try customer --as ada read shop/cart/ada/x")).toEqual([
+    0,
+    expect.stringContaining("yes  write:shop"),
+  ]);
+  const proposed = "try new --with read:shop/team/{groups}/ read shop/team/red/x";
+  expect(await role(proposed)).toEqual([1, expect.stringContaining("the claim groups is missing")]);
+  expect(await role(`${proposed} --claim groups=blue --claim groups=red`)).toEqual([
+    0,
+    expect.stringContaining('"team/red/"\n'),
+  ]);
+  expect((await role("try customer --as ada read shop"))[1]).toContain("covers keys, not a whole bucket");
+  expect((await role("try operator operate"))[0]).toBe(0);
+});
+
+test("a change whose cases fail is refused, a dry run changes nothing, and an earlier version comes back", async () => {
+  const shop = new Shop(0);
+  const role = commandsFor(shop);
+  const folder = mkdtempSync(join(tmpdir(), "starling-role-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, "cases.txt");
+  writeFileSync(file, '# carts\nada write "shop/cart/ada/a b" allow\r\n\nada read shop/cart/bob/x deny groups=a\n');
+  const rights = async (): Promise<Json[]> =>
+    (await shop.admin("GET", "/v1/roles/customer/history")).history.map(({ grants }: Json) => grants);
+  expect(await role(`set customer ${CUSTOMER} --expect ${file}`)).toEqual([
+    0,
+    expect.stringContaining("all 2 cases hold"),
+  ]);
+  expect(await role(`set customer write:shop/cart/ --expect ${file}`)).toEqual([
+    1,
+    expect.stringContaining("failed: ada may read shop/cart/bob/x"),
+  ]);
+  expect((await role("set customer read:shop/product/ read:news --dry-run"))[1]).toContain(
+    "would gain read:news and lose write:shop/cart/{sub}/",
+  );
+  expect(await rights()).toEqual([grantsOf(CUSTOMER)]);
+  await role("set customer read --reason hurry");
+  expect((await role(`try customer --expect ${file}`))[0]).toBe(1);
+  await role("revert customer");
+  expect(await rights()).toEqual([CUSTOMER, "read", CUSTOMER].map(grantsOf));
+  expect((await role("history customer"))[1]).toMatch(/disk\s+back to version \d+.*disk\s+hurry\s+read\s/s);
+  expect((await role("revert customer 99999"))[0]).toBe(3);
+  writeFileSync(file, "ada write shop/x\n");
+  expect(await role(`try customer --expect ${file}`)).toEqual([2, expect.stringContaining("line 1")]);
+});
+
+test("the node itself refuses failing cases, outdated versions and malformed rules", async () => {
+  const shop = new Shop(0);
+  const put = async (body: Json, headers = {}, query = ""): Promise<string> => {
+    const answer: Json = await (
+      await shop.ask(DISK, { method: "PUT", path: `/v1/roles/a${query}`, body, headers })
+    ).json();
+    return answer.type ?? "set";
+  };
+  const grants = grantsOf(CUSTOMER);
+  expect(await put({ grants }, { "if-match": '"0"' })).toBe("set");
+  const [{ version }] = (await shop.admin("GET", "/v1/roles/a/history")).history;
+  await shop.setRole("another", "read");
+  const cases = [{ as: "ada", verb: "write", record: "shop/product/x", expect: "allow" }];
+  expect([
+    await put({ grants, cases }),
+    await put({ grants }, { "if-match": '"0"' }, "?dryRun"),
+    await put({ grants }, { "if-match": `"${version}"` }),
+    await put({ grants }, { "if-match": `"${version}"` }),
+  ]).toEqual(["cases-failed", "version-mismatch", "set", "version-mismatch"]);
+  for (const right of ["admin:shop/a/", "read:/a/", "read:shop/a-{sub}/", "read:shop/{sub", "read:shop/{}/"])
+    expect([right, await put({ grants: grantsOf(right) })]).toEqual([right, "bad-role"]);
+  expect([grants, grantsOf("read")].map((one) => levelNeeded({ kind: "set-role", grants: one }))).toEqual([3, 1]);
+  for (let i = 0; i < MAX.roleHistory; i++) await put({ grants });
+  expect((await shop.admin("GET", "/v1/roles/a/history")).history).toHaveLength(1 + MAX.roleHistory);
+  // The largest role: its history is cut by bytes.
+  const largest = Array.from({ length: MAX.grantsOfRole }, () => ({
+    verb: "resolve",
+    bucketPrefix: "b".repeat(64),
+    keyPattern: "€".repeat(128),
+  }));
+  for (let i = 0; i < 4; i++) await put({ grants: largest });
+  expect(Buffer.byteLength(JSON.stringify(shop.node.plane.state?.roles.get("a")))).toBeLessThan(
+    10_240 + MAX.roleHistoryBytes,
+  );
+});
