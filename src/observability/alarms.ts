@@ -54,6 +54,13 @@ export const ALARMS: Readonly<Record<string, Alarm>> = {
     summary: "{{ $labels.instance }} has no link to {{ $labels.peer }}",
     why: "Both sides continue to accept writes, and bring them together later. The longer the cut, the more conflicts come. If the other node is down, StarlingNodeDown rings too.",
   },
+  StarlingIssuerUnreachable: {
+    when: "starling_issuer_reachable == 0",
+    for: "15m",
+    severity: "ticket",
+    summary: "{{ $labels.instance }} can't fetch the keys of issuer {{ $labels.issuer }}",
+    why: "The node goes on with the keys that it has. Persons whose tokens have a newer key can't use this node, and a key that the issuer withdraws stays valid here.",
+  },
   StarlingReplicationLag: {
     when: "starling_peer_lag_entries > 1000 and on (job, instance, peer) starling_peer_link_up == 1",
     for: "10m",

@@ -13,6 +13,7 @@ import {
   STATE_BYTES_MAX,
 } from "../../src/control/codec.ts";
 import { HOMES_MAX, SHARDS_MAX, SHARDS_OF_NODE_MAX } from "../../src/control/homes.ts";
+import { ISSUERS_MAX } from "../../src/control/issuers.ts";
 import { MAX } from "../../src/control/schemas.ts";
 import { type ControlState, LEVEL_KNOWN } from "../../src/control/state.ts";
 import { COLUMNS_MAX, PATH_CHARS_MAX, TABLES_MAX } from "../../src/control/tables.ts";
@@ -130,6 +131,11 @@ function fullest(): Cluster {
       { token: `${i}`.padStart(32, "0"), hash, label: "€".repeat(64), roles, expiresAtMs },
       envelope,
     );
+  for (let i = 0; i < ISSUERS_MAX; i++) {
+    const url = `https://${i}.test/`.padEnd(256, '"');
+    const names = { audiences: Array(4).fill("€".repeat(256)), roles, rolesClaim: "€".repeat(128) };
+    cluster.ok("set-issuer", { issuer: long(i), trust: { url, keysUrl: url, ...names, skewMs: 600_000 } }, envelope);
+  }
   const reference = { kind: "bucket" as const, location: "€".repeat(256), fingerprint: hash };
   for (let i = 0; i < MAX.keys; i++) cluster.ok("set-key", { key: long(i), reference }, envelope);
   const bucketKey = { fingerprint: hash, wrapped: "A".repeat(80) };

@@ -5,9 +5,9 @@ import pg from "pg";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import WebSocket from "ws";
 import * as Y from "yjs";
-import { type ServedIssuer, serveTrialIssuer } from "../../src/cli/trial-issuer.ts";
+import { type ServedIssuer, serveTrialIssuer, TRIAL_AUDIENCE } from "../../src/cli/trial-issuer.ts";
 import type { Json } from "../http/harness.ts";
-import { bearer, CUSTOMER, trustIn } from "../users/persons.ts";
+import { bearer, CUSTOMER } from "../users/persons.ts";
 import { ANSWER_MS, freePorts, until } from "./cluster.ts";
 import { LifeCluster } from "./life.ts";
 
@@ -65,7 +65,9 @@ beforeAll(async () => {
     async () => (await send("admin", "PUT", "/v1/roles/customer", { grants })).ok,
     ANSWER_MS,
   );
-  await ask("admin", "PUT", "/v1/issuers/shop", trustIn(trial.issuer, "customer"));
+  const trust = ["--url", trial.issuer.url, "--audience", TRIAL_AUDIENCE, "--role", "customer"];
+  const tokenFile = ["--token-file", join(node.dataDir, "admin-token")];
+  expect(await cluster.printed(node, "issuer", "set", "shop", ...trust, ...tokenFile)).toContain("keys known: 1");
   for (const [key, value] of Object.entries(RECORDS)) await write(key, value);
   const columns = [
     { name: "note", type: "text", path: ["note"] },
@@ -227,4 +229,12 @@ test("an editor that sends a JWT after it has connected edits under that person'
     (await send("fay", "GET", "/v1/documents/shop/cart/fay/list/history")).text();
   await expect.poll(history, PATIENCE).toContain('"shop:fay"');
   await expect.poll(() => refused, PATIENCE).toEqual(["cart/ada/list"]);
+});
+
+test("the trial issuer signs in for pages of this machine, and for no others", async () => {
+  const from = (origin: string) => fetch(`${trial.issuer.url}/token?name=gil`, { headers: { origin } });
+  const [own, foreign] = [await from("http://localhost:5173"), await from("https://elsewhere.test")];
+  expect([own.headers.get("access-control-allow-origin"), foreign.status]).toEqual(["http://localhost:5173", 403]);
+  const headers = bearer(((await own.json()) as Json).access_token);
+  expect(await ask("nobody", "GET", "/v1/login", undefined, { headers })).toMatchObject({ name: "shop:gil" });
 });

@@ -19,6 +19,7 @@ import { PLANE_TARGETS } from "./targets-plane.ts";
 import { POSTGRES_TARGETS } from "./targets-postgres.ts";
 import { RAFT_TARGETS } from "./targets-raft.ts";
 import { STORAGE_TARGETS } from "./targets-storage.ts";
+import { USER_TARGETS } from "./targets-users.ts";
 
 /** Every parser that faces a socket or a file. */
 export const TARGETS: readonly Target[] = [
@@ -40,6 +41,7 @@ export const TARGETS: readonly Target[] = [
   ...POSTGRES_TARGETS,
   ...BACKUP_TARGETS,
   ...GATEWAY_TARGETS,
+  ...USER_TARGETS,
 ];
 
 const CAPTURES = ["plain", "events", "failure", "refute", "encrypted"];

@@ -65,6 +65,13 @@ const CASES: Readonly<Record<string, Case>> = {
     summary: "eu:7001 has no link to us",
     labels: OF_LINK,
   },
+  StarlingIssuerUnreachable: {
+    series: { [`starling_issuer_reachable{${EU}, issuer="shop"}`]: "1+0x9 0+0x20" },
+    silent: 24,
+    rings: 25,
+    summary: "eu:7001 can't fetch the keys of issuer shop",
+    labels: { ...OF_NODE, issuer: "shop" },
+  },
   StarlingReplicationLag: {
     series: {
       [`starling_peer_link_up{${TO_US}}`]: "0+0x9 1+0x20",

@@ -87,3 +87,27 @@ it("a statement reads the files that it is given, and writes none", async () => 
     await expect(ask(reader, sql)).rejects.toThrow("syntax error");
   expect(await ask(reader, "SELECT n FROM shop")).toEqual([[1]]);
 });
+
+it("a copy has the rows of one caller after the other, and a reader whose copy has failed is used no more", async () => {
+  const path = join(folder, "carts.sqlite");
+  const copy = "CREATE TABLE carts (key TEXT PRIMARY KEY) WITHOUT ROWID";
+  const file = await Connection.open(path, "create");
+  await file.exec(`${copy}; INSERT INTO carts VALUES ('a'), ('a/'), ('a/\u{10ffff}'), ('a0'), ('b/1')`);
+  await file.close();
+  const reader = await Reader.open([{ table: "carts", path, copy }]);
+  readers.push(reader);
+  const fill = (...prefixes: string[]): Promise<void> =>
+    reader.fill(new Map([["carts", prefixes.map((prefix) => ({ prefix, isExact: !prefix.endsWith("/") }))]]));
+  for (const [prefixes, keys] of [
+    [["a/"], "a/,a/\u{10ffff}"],
+    [["a", "b/"], "a,b/1"],
+    [["a\0/", "'/"], ""],
+  ] as const) {
+    await fill(...prefixes);
+    expect(String(await ask(reader, "SELECT key FROM carts"))).toBe(keys);
+    await reader.empty();
+    expect(reader.isUsable).toBe(true);
+  }
+  await expect(fill("a", "a")).rejects.toThrow("UNIQUE");
+  expect(reader.isUsable).toBe(false);
+});
