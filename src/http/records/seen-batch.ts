@@ -103,6 +103,13 @@ interface Written {
 async function write(api: Api, call: Call, { items }: Batch, { requests, mark, marks }: Writes): Promise<Written> {
   // The mark comes first: a batch that has counted must not be told that one of its items is refused.
   const all = mark ? [mark, ...requests] : requests;
+  // A 503 would let the device try for ever. This refusal makes it send less at once.
+  const { queuedWrites } = api.config.limits;
+  if (all.length > queuedWrites)
+    throw new InputError(
+      "too-many-items",
+      `a batch and its mark are at most ${queuedWrites} writes (limits.queued_writes)`,
+    );
   // A repetition is the same request, also if a move has brought it to another shard.
   const names = api.idempotency.marksOf(call, call.caller.name, mark ? [{ ...mark, key: marks }, ...requests] : all);
   const named = names ? all.map((one, at) => ({ ...one, mark: present(names[at], "each has one") })) : all;

@@ -1,6 +1,5 @@
 import { setPriority } from "node:os";
 import type { AgreedTable } from "../../control/tables.ts";
-import { isMarkKey } from "../../kernel/mark-keys.ts";
 import { Connection } from "../../storage/sqlite/connection.ts";
 import { scanKeys } from "../../storage/sqlite/reads.ts";
 import type { Copied } from "../machine.ts";
@@ -45,7 +44,7 @@ async function copy(job: CopyJob): Promise<Copied> {
   const next = found.at(-1)?.key ?? null;
   const unclear: string[] = [];
   const shown = found.flatMap((read) => {
-    const row = isMarkKey(read.key) ? null : storedRow(declaration, read);
+    const row = storedRow(declaration, read);
     if (row === "unclear") unclear.push(read.key);
     return row === "unclear" || row === null ? [] : [row];
   });
