@@ -180,7 +180,10 @@ class OfflineCopy {
     const edit = {
       name: copy.device.newName(),
       parts,
-      seen: (old ?? { seen: copy.place.token }).seen,
+      // An edit that waits lies on top of its record, and may hide what the feed has told since.
+      seen:
+        (old ?? copy.queue.find((one) => !one.refusal && one.parts.some(({ key }) => after.has(key))))?.seen ??
+        copy.place.token,
       atMs: copy.device.nowMs(),
     };
     const numbered = (n: unknown): Edit[] => (parts.length > 0 ? [{ ...edit, n: n as number }] : []);

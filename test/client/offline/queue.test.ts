@@ -173,3 +173,18 @@ test("without a connection the pauses grow to 30 s, and an edit ends them", asyn
   await count(copy);
   await expect.poll(() => kit.asked.length).toBeGreaterThan(0);
 });
+
+test("a value that the feed told while an edit of its record lay on top of it was never seen, and stays", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("note/a").set("first");
+  await kit.shop.at("note/a").set("theirs");
+  await kit.shop.at("note/b").set("told");
+  kit.fate = ({ body }) => (body ? problem(503, "overloaded") : undefined);
+  await kit.until(copy, () => copy.at("note/b").now === "told");
+  expect([copy.at("note/a").now, copy.at("note/a").siblings]).toEqual(["first", []]);
+  await copy.at("note/a").set("second");
+  await kit.goOnline(copy);
+  expect((await kit.shop.at("note/a").read()).siblings.toSorted()).toEqual(["second", "theirs"]);
+});
