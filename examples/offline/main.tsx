@@ -66,7 +66,7 @@ function ThisDevice({ copy, person }: { copy: Offline<Shop>; person: string }) {
     >
       {notes.length > 0 && (
         <p className="row notice conflict">
-          <span>Both devices wrote a note. Keep</span>
+          <span>Both devices wrote a note. Which one should stay?</span>
           {notes.map((text) => (
             <button key={text} type="button" onClick={() => setNote(text)}>
               {text}

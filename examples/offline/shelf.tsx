@@ -71,12 +71,12 @@ export function Shelf({ stockOf, cart, note = "", onTake, onNote, children }: Sh
           </li>
         ))}
       </ul>
-      <TextForm key={note} label="Note for the delivery" value={note} action="Save" onText={onNote} />
-      {children}
       <div className="cart">
         <span>{things === 1 ? "1 thing in the cart" : `${things} things in the cart`}</span>
         <strong>{euros(total)}</strong>
       </div>
+      <TextForm key={note} label="Note for the delivery" value={note} action="Save" onText={onNote} />
+      {children}
     </>
   );
 }
