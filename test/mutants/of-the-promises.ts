@@ -129,4 +129,15 @@ const outside: readonly Mutant[] = [
   ),
 ];
 
-export const ofThePromises: readonly Mutant[] = [...ofEnds, ...ofRequests, ...ofReaders, ...outside];
+const ofRules: readonly Mutant[] = [
+  inFile("src/http/records/listing.ts")("promise-listing-ignores-rules", drawn(3), [
+    "const own = scanning(api.replica, ranges);",
+    "const own = scanning(api.replica, ranges && null);",
+  ]),
+  changes("promise-copy-keeps-withdrawn-records", drawn(3), [
+    'hasSameRanges(tokens, scope, since) ? place : "snapshot"',
+    "hasSameRanges(tokens, scope, since) ? place : place",
+  ]),
+];
+
+export const ofThePromises: readonly Mutant[] = [...ofEnds, ...ofRequests, ...ofReaders, ...ofRules, ...outside];

@@ -9,6 +9,7 @@ import type { Customer } from "./customer.ts";
 import { Carts, Lasting } from "./ending.ts";
 import { FeedReaders } from "./feed-readers.ts";
 import { NamedWrites } from "./named-writes.ts";
+import { Persons } from "./persons.ts";
 import type { Fault } from "./plan.ts";
 import { Quorums } from "./quorums.ts";
 import type { Replicas } from "./replicas.ts";
@@ -31,6 +32,7 @@ export const PROMISES = [
   "undo",
   "documents",
   "backups",
+  "rules",
 ] as const;
 export type PromiseName = (typeof PROMISES)[number];
 
@@ -47,6 +49,7 @@ const MAKE: Readonly<Record<PromiseName, (asker: Asker, plan: Asked) => Customer
   undo: (asker, plan) => new Undoing(asker, hasSoundClocks(plan)),
   documents: (asker) => new Texts(asker),
   backups: (asker) => new Archivist(asker),
+  rules: (asker, plan) => new Persons(asker, hasSoundClocks(plan)),
 };
 
 /** What a plan says of customers. */

@@ -125,6 +125,9 @@ const STRAINS: readonly (readonly [PromiseName, ...Fault[]])[] = [
 ];
 /** Each fourth small seed is about one of them alone. */
 const STRAINED_EACH = 4;
+/** One small seed in so many also has persons with rules. */
+const PERSONS_EACH = 6;
+const PERSONS_AT = 3;
 
 const LONG_HISTORY_MS = 24 * 3_600_000;
 /** In a run, on average: the first one soon, so that there are writes on both sides. */
@@ -202,8 +205,10 @@ function strainOf({ seed, promises, faults }: PlanOptions): (typeof STRAINS)[num
  *  named: with these they take minutes, and gigabytes. */
 function drawPromises(seed: number, moves: MoveOutline | null): readonly PromiseName[] {
   const rng = seededRng(seed + 0x9a17);
-  if (moves) return moves.hasCustomers ? [pick(PROMISES, rng)] : [];
-  return PROMISES.filter(() => rng.below(2) === 0);
+  const drawn = PROMISES.filter((name) => name !== "rules");
+  const persons = seed % PERSONS_EACH === PERSONS_AT ? (["rules"] as const) : [];
+  if (moves) return moves.hasCustomers ? [pick(drawn, rng), ...persons] : [];
+  return [...drawn.filter(() => rng.below(2) === 0), ...persons];
 }
 
 /** Short enough for a region to be away for longer, where one is to be.

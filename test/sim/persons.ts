@@ -1,0 +1,264 @@
+import type { TrialIssuer } from "../../src/cli/trial-issuer.ts";
+import { simulatedIssuer, trustIn } from "../users/persons.ts";
+import type { Answer, Ask, Asker } from "./asker.ts";
+import type { Violations } from "./checkers/history.ts";
+import { mayDo, type Person, RULE_SETS, type RuleSet } from "./checkers/rules.ts";
+import { bearer } from "./cluster.ts";
+import { type Customer, PROMISED, recordPath } from "./customer.ts";
+import { pick } from "./workload.ts";
+
+const ROLE = "person";
+const ISSUER = "people";
+/** One name begins with another. */
+const PERSONS: readonly Person[] = [
+  { name: "ada", groups: ["red"] },
+  { name: "adam", groups: ["red", "blue"] },
+];
+const KEYS = [
+  ...PERSONS.flatMap(({ name }) => [`files/${name}/1`, `files/${name}/2`, `card/${name}`]),
+  "team/red/1",
+  "team/blue/1",
+  "files/ada",
+];
+const THINK_MS = 900;
+const FOLLOW_MS = 1_500;
+const TOKEN_SECONDS = 4;
+const SKEW_MS = 1_000;
+/** Tokens name their times in whole seconds. */
+const MARGIN_MS = SKEW_MS + 1_000;
+
+/** What a node knows when it is asked, and by which it must decide. */
+interface Known {
+  readonly rules: RuleSet;
+  readonly version: number;
+  readonly wallMs: number;
+}
+
+/** Persons who sign in at an issuer, under rules that change, with tokens that expire. */
+export class Persons implements Customer {
+  readonly #asker: Asker;
+  readonly #hasSoundClocks: boolean;
+  readonly #issuer: TrialIssuer;
+  readonly #devices: readonly Device[];
+  readonly #wrong: (readonly [invariant: string, text: string])[] = [];
+  #issuerMs = 0;
+
+  constructor(asker: Asker, hasSoundClocks: boolean) {
+    this.#asker = asker;
+    this.#hasSoundClocks = hasSoundClocks;
+    this.#issuer = simulatedIssuer(asker.cluster.kernel, () => this.#issuerMs);
+    this.#devices = PERSONS.map((person) => ({ person, jwt: "", madeMs: 0, since: null, copy: new Set() }));
+  }
+
+  async prepare(): Promise<void> {
+    const { cluster, nodes, rng, untilMs } = this.#asker;
+    const asks: Ask[] = [
+      { method: "PUT", path: `/v1/roles/${ROLE}`, body: { grants: RULE_SETS[0]?.grants } },
+      { method: "PUT", path: `/v1/issuers/${ISSUER}`, body: { ...trustIn(this.#issuer, ROLE), skewMs: SKEW_MS } },
+    ];
+    for (const ask of asks)
+      while ((await this.#asker.once(pick(nodes, rng), ask))?.status !== 200) {
+        if (cluster.kernel.nowMs >= untilMs) throw new Error(`no node took ${ask.path}`);
+        await cluster.kernel.sleep(200);
+      }
+  }
+
+  async work(untilMs: number): Promise<void> {
+    await Promise.all([this.#changeRules(untilMs), ...this.#devices.map((device) => this.#use(device, untilMs))]);
+  }
+
+  async #changeRules(untilMs: number): Promise<void> {
+    const { cluster, rng } = this.#asker;
+    const { kernel } = cluster;
+    for (const spanMs = untilMs - kernel.nowMs; kernel.nowMs + spanMs / 4 < untilMs; ) {
+      await kernel.sleep(1 + (rng.unit() * spanMs) / 4);
+      const body = { grants: pick(RULE_SETS, rng).grants };
+      await this.#asker.once(pick(this.#asker.nodes, rng), { method: "PUT", path: `/v1/roles/${ROLE}`, body });
+    }
+  }
+
+  async #use(device: Device, untilMs: number): Promise<void> {
+    const { cluster, rng } = this.#asker;
+    while (cluster.kernel.nowMs < untilMs) {
+      await cluster.kernel.sleep(1 + rng.below(THINK_MS));
+      const [node, key, what] = [pick(this.#asker.nodes, rng), pick(KEYS, rng), rng.below(8)];
+      if (device.jwt === "") this.#signIn(device, node);
+      if (what < 4) await this.#one(device, node, key, pick(["GET", "PUT", "PUT", "PUT", "DELETE"], rng));
+      else if (what === 4) await this.#batch(device, node, key);
+      else if (what === 5) await this.#many(device, node, pick(LISTS, rng));
+      else await this.#follow(device, node, rng.below(FOLLOW_MS));
+    }
+  }
+
+  /** By that node's clock, so that persons can work when clocks are wrong too. */
+  #signIn(device: Device, node: string): void {
+    this.#issuerMs = this.#asker.cluster.member(node).node?.clock.wallMs() ?? 0;
+    const { name, groups } = device.person;
+    device.jwt = this.#issuer.token(name, { groups, exp: Math.floor(this.#issuerMs / 1_000) + TOKEN_SECONDS });
+    device.madeMs = this.#issuerMs;
+  }
+
+  /** Null if the node is down, or has not heard of the issuer. */
+  #knownAt(node: string): Known | null {
+    const member = this.#asker.cluster.member(node);
+    const state = member.running?.plane.state;
+    const role = state?.roles.get(ROLE);
+    const textOf = (grants: RuleSet["grants"] = []): string =>
+      grants.map(({ verb, keyPattern }) => verb + keyPattern).join();
+    const rules = RULE_SETS.find(({ grants }) => textOf(grants) === textOf(role?.grants));
+    if (!rules || !member.node || !state?.issuers.has(ISSUER)) return null;
+    return { rules, version: role?.set?.version ?? 0, wallMs: member.node.clock.wallMs() };
+  }
+
+  /** Judges whether the token was taken. Returns the rules that decided the answer; null if that can't be said, or if none did. */
+  #rulesOf(device: Device, node: string, before: Known | null, status: number): RuleSet | null {
+    const { madeMs, person } = device;
+    const after = this.#knownAt(node);
+    if (status === 401) device.jwt = "";
+    if (!before || !after || before.version !== after.version || status >= 500 || status === 429) return null;
+    const endMs = madeMs + 1_000 * TOKEN_SECONDS;
+    const isWrong =
+      status === 401 ? before.wallMs >= madeMs && after.wallMs < endMs - 1_000 : before.wallMs > endMs + MARGIN_MS;
+    if (isWrong && this.#hasSoundClocks)
+      this.#note(
+        "tokens last as long as they say",
+        `${node} answered ${status} to ${person.name}, ${before.wallMs - madeMs} ms after the sign-in`,
+      );
+    return status === 401 ? null : before.rules;
+  }
+
+  async #ask(device: Device, node: string, ask: Ask): Promise<(Answer & { readonly rules: RuleSet }) | null> {
+    const before = this.#knownAt(node);
+    const answer = await this.#asker.once(node, { ...ask, headers: bearer(device.jwt) });
+    const rules = answer && this.#rulesOf(device, node, before, answer.status);
+    return answer && rules && { ...answer, rules };
+  }
+
+  #note(invariant: string, text: string): void {
+    this.#wrong.push([invariant, `${text}, at ${Math.round(this.#asker.cluster.kernel.nowMs)} ms`]);
+  }
+
+  #judge({ person }: Device, rules: RuleSet, verb: "read" | "write", key: string, status: number): void {
+    if (status < 500 && mayDo(rules, person, verb, key) === (status === 403))
+      this.#note(
+        "rules decide",
+        `${person.name} got ${status} to ${verb} ${key} under rules ${RULE_SETS.indexOf(rules)}`,
+      );
+  }
+
+  async #one(device: Device, node: string, key: string, method: string): Promise<void> {
+    const body = method === "PUT" ? { body: device.person.name } : {};
+    const answer = await this.#ask(device, node, { method, path: recordPath(key), ...body });
+    if (answer) this.#judge(device, answer.rules, method === "GET" ? "read" : "write", key, answer.status);
+  }
+
+  async #batch(device: Device, node: string, key: string): Promise<void> {
+    const other = pick(KEYS, this.#asker.rng);
+    const items = [
+      { action: "put", bucket: PROMISED, key, value: 1 },
+      { action: "get", bucket: PROMISED, key: other },
+    ];
+    const answer = await this.#ask(device, node, { method: "POST", path: "/v1/batch", body: { items } });
+    if (answer?.status !== 200) return;
+    const [put, get] = JSON.parse(answer.text).results;
+    this.#judge(device, answer.rules, "write", key, put.status);
+    this.#judge(device, answer.rules, "read", other, get.status);
+  }
+
+  /** Returns the keys that the answer names; null if there was none. */
+  async #many(device: Device, node: string, path: string): Promise<string[] | null> {
+    const answer = await this.#ask(device, node, { method: "GET", path });
+    if (answer?.status === 403) this.#note("rules decide", `${device.person.name} got 403 for ${path}`);
+    if (answer?.status !== 200) return null;
+    const keys = keysIn(answer.text);
+    this.#mustBeOwn(device, answer.rules, keys, path);
+    return keys;
+  }
+
+  #mustBeOwn({ person }: Device, rules: RuleSet, keys: Iterable<string>, where: string): void {
+    for (const key of keys)
+      if (!mayDo(rules, person, "read", key))
+        this.#note(
+          "rules hide records",
+          `${where} shows ${key} to ${person.name} under rules ${RULE_SETS.indexOf(rules)}`,
+        );
+  }
+
+  /** Goes on with the device's copy, whatever the rules were when it last did. False if the node didn't take it. */
+  async #follow(device: Device, node: string, ms: number): Promise<boolean> {
+    const { cluster } = this.#asker;
+    const before = this.#knownAt(node);
+    const path = `/v1/changes?bucket=${PROMISED}${device.since === null ? "" : `&since=${device.since}`}`;
+    const headers = { accept: "application/x-ndjson", ...bearer(device.jwt) };
+    const response = await cluster
+      .request(node, { method: "GET", path, headers }, { timeoutMs: 5_000 })
+      .catch(() => null);
+    const rules = response && this.#rulesOf(device, node, before, response.status);
+    const reader = response?.body?.getReader();
+    const over = cluster.kernel.sleep(ms).then(() => null);
+    const isTaken = rules !== null && response?.status === 200;
+    for (let text = ""; isTaken && reader; ) {
+      const next = await Promise.race([reader.read().catch(() => null), over]);
+      if (next === null || next.done) break;
+      const lines = (text + Buffer.from(next.value).toString()).split("\n");
+      text = lines.pop() ?? "";
+      for (const line of lines) if (line !== "") this.#take(device, rules, line);
+    }
+    void reader?.cancel().catch(() => {}); // it may be broken already
+    return isTaken;
+  }
+
+  #take(device: Device, rules: RuleSet, line: string): void {
+    const { kind, token, data } = JSON.parse(line);
+    if (kind === "snapshot") device.copy.clear();
+    if (kind === "snapshot" || kind === "token") device.since = token ?? null;
+    if (kind === "record") device.copy.add(data.key);
+    if (kind === "deleted") device.copy.delete(data.key);
+    this.#mustBeOwn(device, rules, kind === "token" ? device.copy : keysIn(line), "a stream of changes");
+  }
+
+  /** All nodes have the same: each person must now find all records that the rules cover. */
+  async check(violations: Violations): Promise<void> {
+    const { cluster, nodes, rng } = this.#asker;
+    for (const device of this.#devices) {
+      const node = pick(nodes, rng);
+      const known = this.#knownAt(node);
+      const { items } = (await cluster.getJson(node, ALL)) as { items: { key: string }[] };
+      const own = items.map(({ key }) => key).filter((key) => known && mayDo(known.rules, device.person, "read", key));
+      this.#signIn(device, node);
+      const listed = await this.#many(device, node, ALL);
+      this.#signIn(device, node);
+      const copied = (await this.#follow(device, node, FOLLOW_MS)) ? [...device.copy].sort() : null;
+      if (this.#knownAt(node)?.version !== known?.version) continue;
+      for (const [what, keys] of Object.entries({ listed, copied }))
+        if (keys && keys.join() !== own.join())
+          this.#note(
+            "rules show all that they cover",
+            `${device.person.name} has ${what} ${keys} at ${node}, not ${own}`,
+          );
+    }
+    for (const [invariant, text] of this.#wrong) violations.add(invariant, text);
+  }
+}
+
+interface Device {
+  readonly person: Person;
+  /** Empty once a node has refused it. */
+  jwt: string;
+  madeMs: number;
+  /** The keys that streams of changes have told, and the token from which they go on. */
+  readonly copy: Set<string>;
+  since: string | null;
+}
+
+const ALL = `/v1/kv/${PROMISED}?limit=1000`;
+const LISTS = [
+  ALL,
+  `/v1/kv/${PROMISED}?prefix=files/&limit=2&values`,
+  `/v1/export?bucket=${PROMISED}`,
+  "/v1/conflicts",
+];
+
+function keysIn(text: string): string[] {
+  return [...text.matchAll(/"key":"([^"]*)"/g)].map(([, key = ""]) => key);
+}
