@@ -16,6 +16,7 @@ import * as queries from "./queries/described.ts";
 import * as data from "./records/described.ts";
 import { security } from "./security/described.ts";
 import { issuersView, issuerView } from "./security/issuers.ts";
+import { roleTried } from "./security/rule-trials.ts";
 import * as services from "./services/described.ts";
 
 /** What generated clients need to know about a route, besides its parameters. */
@@ -211,7 +212,7 @@ const OWN_OPERATIONS: Readonly<Record<string, Described>> = {
   "put /v1/roles/{id}": { id: "putRole", json: config.roleSet },
   "delete /v1/roles/{id}": { id: "deleteRole" },
   "get /v1/roles/{id}/history": { id: "getRoleHistory", json: config.roleHistory },
-  "post /v1/roles/{id}/try": { id: "tryRole", json: config.roleTried },
+  "post /v1/roles/{id}/try": { id: "tryRole", json: roleTried },
   "get /v1/issuers": { id: "listIssuers", json: issuersView },
   "get /v1/issuers/{id}": { id: "getIssuer", json: issuerView },
   "put /v1/issuers/{id}": { id: "putIssuer", json: issuerView },

@@ -22,7 +22,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   "cbor-x": {
     why: "What automerge-repo's clients send",
     insteadOf: "cborg (slower)",
-    where: ["src/gateways/editors/automerge-repo.ts", "test/documents"],
+    where: ["src/gateways/editors/automerge-repo.ts", "test/documents", "test/rules"],
   },
   "cli-progress": { why: "Progress bars", insteadOf: "ink (23 packages)", where: ["src/cli/progress.ts"] },
   "cli-table3": { why: "Tables that know wide characters", where: ["src/cli/output.ts"] },
@@ -53,7 +53,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   },
   lib0: {
     why: "Frames of Yjs' clients; comes with yjs",
-    where: ["src/gateways/editors", "test/documents", "test/e2e/secure-callers.test.ts"],
+    where: ["src/gateways/editors", "test/documents", "test/rules", "test/e2e/secure-callers.test.ts"],
   },
   "lossless-json": {
     why: "JSON on the command line with all digits",

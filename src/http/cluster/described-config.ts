@@ -8,7 +8,6 @@ import {
   limitsOfSchema,
   policySchema,
 } from "../../control/schemas.ts";
-import { verdictSchema } from "../security/rule-trials.ts";
 
 const count = z.int().min(0);
 const time = z.string().openapi({ format: "date-time" });
@@ -190,7 +189,6 @@ const roleVersion = z.object({
   at: time.nullable(),
 });
 export const roleHistory = z.object({ role, history: z.array(roleVersion) }).openapi("RoleHistory");
-export const roleTried = z.object({ role: z.string(), cases: z.array(verdictSchema) }).openapi("RoleTried");
 export const limits = z
   .object({ version: count, limits: z.array(z.object(limitsOfSchema.shape)) })
   .openapi("LimitsOfAll");

@@ -21,7 +21,7 @@ export const caseSchema = z
 export type Case = z.infer<typeof caseSchema>;
 export const casesSchema = z.array(caseSchema).max(1_000);
 
-export const verdictSchema = z
+const verdictSchema = z
   .object({
     as: z.string().optional(),
     verb: z.string(),
@@ -32,6 +32,7 @@ export const verdictSchema = z
   })
   .openapi("RuleVerdict");
 export type Verdict = z.infer<typeof verdictSchema>;
+export const roleTried = z.object({ role: z.string(), cases: z.array(verdictSchema) }).openapi("RoleTried");
 
 /** Places that an explanation names. */
 const NAMED_MAX = 5;
