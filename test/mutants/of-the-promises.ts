@@ -134,7 +134,7 @@ const ofRules: readonly Mutant[] = [
     "const own = scanning(api.replica, ranges);",
     "const own = scanning(api.replica, ranges && null);",
   ]),
-  changes("promise-copy-keeps-withdrawn-records", drawn(3), [
+  changes("promise-copy-keeps-withdrawn-records", drawn(15), [
     'hasSameRanges(tokens, scope, since) ? place : "snapshot"',
     "hasSameRanges(tokens, scope, since) ? place : place",
   ]),
