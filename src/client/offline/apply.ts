@@ -44,7 +44,7 @@ function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknow
   if (type !== "counter") return undefined;
   if (op === "reset") return now && !begun.has(now) ? { type, value: 0 } : undefined;
   if (/take|give/.test(op) && !hasBounds) throw refused("this counter has no bounds", "no-bounds");
-  const by = Number(args.by) * (/take|dec/.test(op) ? -1 : 1);
+  const by = (args.by as number) * (/take|dec/.test(op) ? -1 : 1);
   const value = Number(now?.value ?? 0) + by;
   if (by < 0 ? value < (now?.min ?? value) : value > (now?.max ?? value))
     throw refused(`${value} is out of bounds`, "out-of-bounds");

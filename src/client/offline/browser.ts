@@ -19,7 +19,7 @@ export async function openBrowser(name: string): Promise<Device> {
   // A browser that lacks room deletes the data of sites that haven't asked for this. Some browsers ask the person.
   navigator.storage.persist().catch(() => {});
   return {
-    async read() {
+    read() {
       const reading = database.transaction(TABLES);
       return Promise.all([all<Stored>(reading, "copy"), all<Edit>(reading, "queue")]);
     },
@@ -35,7 +35,7 @@ export async function openBrowser(name: string): Promise<Device> {
         writing.oncomplete = () => resolve(first?.result);
         writing.onabort = () => reject(writing.error);
       }),
-    remove: async () => void (await resultOf(indexedDB.deleteDatabase(name))),
+    remove: () => resultOf(indexedDB.deleteDatabase(name)),
     close() {
       end.abort();
       channel.close();

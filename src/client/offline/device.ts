@@ -13,7 +13,7 @@ export interface Device {
   /** Writes all changes or none. Resolves, once they are durable, with the key of the first one. */
   write(changes: readonly Change[]): Promise<unknown>;
   /** Deletes both tables, and closes the copy in all other tabs. */
-  remove(): Promise<void>;
+  remove(): Promise<unknown>;
   /** Later reads and writes reject. */
   close(): void;
   /** Calls `lead` in one tab at a time, until that tab ends or the promise resolves. */
@@ -65,8 +65,9 @@ export interface Sending {
   readonly answered: number;
   /** The batch that may have arrived: the edits after `answered` up to `to`, and the nodes that may have taken them. */
   readonly sent?: { readonly to: number; readonly atMs: number; readonly nodes: readonly string[] } | undefined;
-  /** By key, the context of this device's own values. An edit replaces them although its token doesn't cover them yet. */
-  readonly own?: ReadonlyMap<string, string>;
+  /** By key, the context of this device's own values, and the number of the last edit in their batch. With the context, an edit
+   *  replaces them although its token doesn't cover them. */
+  readonly own?: ReadonlyMap<string, readonly [context: string, n: number]>;
   /** Names the last batch that was taken. A node takes the next one only after it. */
   readonly after?: string | undefined;
 }
@@ -86,6 +87,8 @@ export interface Edit {
   readonly parts: readonly Part[];
   /** The feed's token of what its author saw. */
   readonly seen: string;
+  /** The number of the last edit whose effect that token covers. */
+  readonly counted: number;
   readonly atMs: number;
   readonly refusal?: Refusal;
 }
@@ -93,8 +96,8 @@ export interface Edit {
 export interface Refusal {
   readonly slug: string;
   readonly detail: string;
-  /** The index of the part that was the reason. */
-  readonly part?: number | undefined;
+  /** The record that was the reason. */
+  readonly key?: string | undefined;
   /** The name of a batch that may have counted. If the feed tells it, the edit is no longer refused. */
   readonly batch?: string;
 }

@@ -45,7 +45,7 @@ export class Link {
   async to(node: string, end: AbortController, wasRefused = false): Promise<Ask> {
     const { token: given, fetch: send = fetch, headers: more } = this.#options;
     const token =
-      typeof given === "function" ? await this.within(end, (async () => given(wasRefused))(), TOKEN_MS) : given;
+      typeof given === "function" ? await this.within(end, Promise.resolve(given(wasRefused)), TOKEN_MS) : given;
     const ask: Ask = async (path, body, name) => {
       const headers = {
         ...more,

@@ -145,7 +145,7 @@ class OfflineCopy {
   onChange(listener: () => void): () => void {
     const own = (): void => listener();
     this.#copy.listeners.add(own);
-    return () => void this.#copy.listeners.delete(own);
+    return () => this.#copy.listeners.delete(own);
   }
 
   retry(): void {
@@ -177,15 +177,10 @@ class OfflineCopy {
       if (!key.startsWith(this.#prefix)) throw refused(`${key} has another prefix`, "not-seen");
       after.set(key, applied(after.has(key) ? after.get(key) : copy.typed(key), ops));
     }
-    const edit = {
-      name: copy.device.newName(),
-      parts,
-      // An edit that waits lies on top of its record, and may hide what the feed has told since.
-      seen:
-        (old ?? copy.queue.find((one) => !one.refusal && one.parts.some(({ key }) => after.has(key))))?.seen ??
-        copy.place.token,
-      atMs: copy.device.nowMs(),
-    };
+    // An edit that waits lies on top of its record, and may hide what the feed has told since.
+    const below = old ?? copy.queue.find((one) => !one.refusal && one.parts.some(({ key }) => after.has(key)));
+    const { seen = copy.place.token, counted } = { ...copy.place, ...below };
+    const edit = { name: copy.device.newName(), parts, seen, counted, atMs: copy.device.nowMs() };
     const numbered = (n: unknown): Edit[] => (parts.length > 0 ? [{ ...edit, n: n as number }] : []);
     const [early, gone] = [numbered(Number.POSITIVE_INFINITY), old ? [old] : []];
     const changes = [
@@ -208,7 +203,7 @@ class OfflineCopy {
 }
 
 function viewOf({ parts, atMs, refusal }: Edit): UnsentEdit {
-  return { ...(parts[refusal?.part ?? 0] as Part), parts, at: new Date(atMs) };
+  return { ...(parts.find(({ key }) => key === refusal?.key) ?? (parts[0] as Part)), parts, at: new Date(atMs) };
 }
 
 function closed(): StarlingError {

@@ -108,7 +108,7 @@ export class Sender {
       ...(ops[0]?.op === "delete" ? { action: "delete" } : { action: "ops", ops, ttl }),
       bucket: this.#link.bucket,
       key,
-      context: own?.get(key),
+      context: own?.get(key)?.[0],
     }));
     const mark = { device, value: nameOf(edits), after };
     return JSON.stringify({
@@ -121,11 +121,13 @@ export class Sender {
 
   #taken(edits: readonly Edit[], { results, after, late }: Answer): Promise<boolean> {
     const { sending, queue } = this.#copy;
-    const keys = new Set(joined(queue).map(({ key }) => key));
-    const own = new Map([...(sending.own ?? [])].filter(([key]) => keys.has(key)));
+    // A context is needed while an edit in the queue has a token that doesn't cover it: the next edit may take over that token.
+    const own = new Map(
+      [...(sending.own ?? [])].filter(([, [, n]]) => queue.some(({ refusal, counted }) => !refusal && counted < n)),
+    );
     for (const [at, { key }] of joined(edits).entries()) {
       const context = results[at]?.context;
-      if (context) own.set(key, context);
+      if (context) own.set(key, [context, (edits.at(-1) as Edit).n]);
     }
     this.#editsMax = Math.min(EDITS_MAX, 2 * this.#editsMax);
     // As long as the node lacks something, the next batch would only wait again.
@@ -136,7 +138,7 @@ export class Sender {
   async #notTaken(edits: readonly Edit[], others: readonly string[], error: StarlingError): Promise<boolean> {
     const { slug, status, message: detail, problem } = error;
     const { sending, place } = this.#copy;
-    const { seen, parts } = edits[0] as Edit;
+    const { seen } = edits[0] as Edit;
     if (slug === "session-not-met") this.#sinceMs.lack ??= this.#copy.device.nowMs();
     const isFinal = (status >= 400 && status < 500) || /quota/.test(slug);
     if (!isFinal || [401, 408, 421, 429].includes(status) || /in-progress|level-not-final/.test(slug)) throw error;
@@ -152,15 +154,7 @@ export class Sender {
       this.#editsMax = edits.length >> 1;
       return this.#note({ sent: undefined });
     }
-    const key = joined(edits)[problem.item as number]?.key;
-    return this.#end(edits, {
-      slug,
-      detail,
-      part: Math.max(
-        0,
-        parts.findIndex((part) => part.key === key),
-      ),
-    });
+    return this.#end(edits, { slug, detail, key: joined(edits)[problem.item as number]?.key });
   }
 
   /** Tries to reach the nodes that may have taken the batch. If they stay away, the person has to decide. */

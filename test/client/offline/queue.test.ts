@@ -188,3 +188,23 @@ test("a value that the feed told while an edit of its record lay on top of it wa
   await kit.goOnline(copy);
   expect((await kit.shop.at("note/a").read()).siblings.toSorted()).toEqual(["second", "theirs"]);
 });
+
+test("an edit that counts as having seen an older token still replaces the device's own values", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.edit((at) => [at("count/a").increment(), at("note/a").set("first")]);
+  // A reset goes in a batch of its own.
+  await copy.at("count/a").edit((it) => it.reset());
+  kit.fate = ({ body }) => (body?.items.length === 1 ? "down" : undefined);
+  await kit.until(copy, () => kit.device.queue.size === 1);
+  // The node takes the reset, and the feed doesn't tell it yet.
+  const silent = new ReadableStream({
+    start: (out) => out.enqueue(new TextEncoder().encode('{"kind":"token","token":"t"}\n')),
+  });
+  kit.fate = ({ body }) => (body ? undefined : new Response(silent, { headers: { "starling-node": "eu" } }));
+  await kit.until(copy, () => copy.unsent.length === 0);
+  await copy.edit((at) => [at("count/a").increment(), at("note/a").set("last")]);
+  await copy.arrived();
+  expect((await kit.shop.at("note/a").read()).siblings).toEqual(["last"]);
+});
