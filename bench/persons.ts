@@ -10,7 +10,7 @@ import { type BenchNode, withNodes } from "./nodes.ts";
 
 // Question: what does a node spend on each of 1,000 persons who follow a live list of their own, and does a write cost more for them?
 // Peer: the same node with ten persons. Each person has a JWT, a connection and ten records. All limits are the defaults.
-// Run: npm run -s bench -- persons [--persons 1000]
+// Run: npm run -s bench -- persons [--persons 1000] [--changes | --live-query]
 
 const FEW = 10;
 const RECORDS_EACH = 10;
@@ -40,9 +40,11 @@ export async function run(): Promise<Report> {
   const { issuer, close } = await serveTrialIssuer(0, "bench");
   const nodeFlags = ["--expose-gc", `--import=data:text/javascript,${encodeURIComponent(TELLS_HELD)}`];
   const options = { nodeFlags, settings: () => ["--security.clients", "tokens"] };
+  const ways = Object.entries(WAYS);
+  const named = ways.filter(([name]) => process.argv.includes(`--${name.replace(" ", "-")}`));
   const figures: Figure[] = [];
   try {
-    for (const [name, way] of Object.entries(WAYS)) {
+    for (const [name, way] of named.length > 0 ? named : ways) {
       const found = await withNodes(
         ["eu"],
         ([node]) => measure(new Shop(node as BenchNode, issuer, way), persons),

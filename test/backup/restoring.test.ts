@@ -29,6 +29,9 @@ function configOf(name: string, id = name): Config {
   return { ...config, cluster: { ...config.cluster, id } };
 }
 
+/** A private node has no network, so it asks nobody for keys. */
+const ISSUER = "https://login.test";
+
 const start = (config: Config): Promise<PrivateNode> => startPrivately(config, world, startNode);
 
 async function take(node: PrivateNode, by: number): Promise<number> {
@@ -53,6 +56,7 @@ describe("a cluster of one node that sold 2 of 10 tickets, then 7 after its back
     ({ token } = (await (await node.ask("/v1/tokens", json("POST", { roles: ["reader"], label: "app" }))).json()) as {
       token: string;
     });
+    await node.ask("/v1/issuers/shop", json("PUT", { url: ISSUER, audiences: ["shop"], roles: ["reader"] }));
     await node.ask("/v1/backup", json("POST", { to: join(home, "archive") }));
     const isDone = async (): Promise<boolean> =>
       ((await answerOf(node, "/v1/backup")) as { run: { state: string } }).run.state === "done";
@@ -76,6 +80,7 @@ describe("a cluster of one node that sold 2 of 10 tickets, then 7 after its back
     expect(await answerOf(node, "/v1/policies/shop")).toMatchObject({ policy: { show: "siblings" } });
     expect(await answerOf(node, "/v1/limits")).toMatchObject({ limits: [{ who: "anonymous", reads: 900 }] });
     expect(JSON.stringify(await answerOf(node, "/v1/tokens"))).not.toContain(token);
+    expect(await answerOf(node, "/v1/issuers")).toMatchObject({ issuers: [] });
     await node.stop();
   });
 
@@ -84,6 +89,7 @@ describe("a cluster of one node that sold 2 of 10 tickets, then 7 after its back
     expect(await take(node, 8)).toBe(200);
     expect(await take(node, 1)).toBe(409);
     expect(JSON.stringify(await answerOf(node, "/v1/tokens"))).toContain(token);
+    expect(await answerOf(node, "/v1/issuers/shop")).toMatchObject({ url: ISSUER, roles: ["reader"] });
     await node.stop();
   });
 

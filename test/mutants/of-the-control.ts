@@ -111,7 +111,10 @@ const ofCommands: readonly Mutant[] = [
     "if (voters.length !== 1 || voters[0] !== id) return null;",
     "if (voters.length !== 0 || voters[0] !== id) return null;",
   ]),
-  access("control-role-of-a-token-goes", BY_REFUSALS, ["roles.includes(role)", 'roles.includes("")']),
+  access("control-role-of-a-token-goes", BY_REFUSALS, [
+    "apiTokens).find(({ roles }) => roles.includes(role)",
+    'apiTokens).find(({ roles }) => roles.includes("")',
+  ]),
 ];
 
 const ofBytes: readonly Mutant[] = [

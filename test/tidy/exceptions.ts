@@ -30,7 +30,6 @@ export const UNTESTED_METRICS: readonly string[] = [
   "backup_failures",
   "chunks_unnamed",
   "copies_refused",
-  "issuer_reachable",
   "refused_invitations",
   "shards_changing",
   "shards_held",
