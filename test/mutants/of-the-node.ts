@@ -145,8 +145,8 @@ const ofSessionsAndAnswers: readonly Mutant[] = [
     "isFirst ? now : joinSeen(before.length > 99 ? before : now);",
   ]),
   inFile("src/http/records/writes.ts")("context-of-a-write-ignored", BY_SIM, [
-    '= context === null ? "blind" : api.tokens.openContext(key, context);',
-    '= context === null || api.tokens.openContext(key, context) ? "blind" : { dots: [] };',
+    ': context === null ? "blind" : api.tokens.openContext(key, context);',
+    ': context === null || api.tokens.openContext(key, context) ? "blind" : { dots: [] };',
   ]),
   inFile("src/replication/reading/reading.ts")("damaged-rows-answer", BY_DISKS, [
     "    if (this.#isDamaged(partition, leaf)) return undefined;\n",
