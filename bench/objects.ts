@@ -113,7 +113,8 @@ async function smallObjects(name: string, url: string): Promise<Figure[]> {
   return figures;
 }
 
-const PATTERN = randomBytes(PART_MIB * 2 ** 20);
+/** Looks random, and is the same in each thread. */
+const PATTERN = createHash("shake128", { outputLength: PART_MIB * 2 ** 20 }).digest();
 
 /** Each chunk differs from all others. The bytes last until the next call. */
 function partOf(number: number): Buffer {
