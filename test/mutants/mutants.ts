@@ -2,6 +2,7 @@
 
 import type { Mutant } from "./mutant.ts";
 import { ofTheControl } from "./of-the-control.ts";
+import { ofTheDevices } from "./of-the-devices.ts";
 import { ofTheDocuments } from "./of-the-documents.ts";
 import { ofTheDriver } from "./of-the-driver.ts";
 import { ofTheGossip } from "./of-the-gossip.ts";
@@ -31,6 +32,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheMoves,
   ...ofTheHomes,
   ...ofTheObjects,
+  ...ofTheDevices,
 ];
 
 /** Every mutant of the model, by name: those here and those that can't be. */

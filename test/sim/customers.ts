@@ -6,6 +6,7 @@ import { Archivist } from "./backups.ts";
 import type { Violations } from "./checkers/history.ts";
 import type { SimCluster } from "./cluster.ts";
 import type { Customer } from "./customer.ts";
+import { Devices } from "./devices.ts";
 import { Carts, Lasting } from "./ending.ts";
 import { FeedReaders } from "./feed-readers.ts";
 import { NamedWrites } from "./named-writes.ts";
@@ -33,6 +34,7 @@ export const PROMISES = [
   "documents",
   "backups",
   "rules",
+  "devices",
 ] as const;
 export type PromiseName = (typeof PROMISES)[number];
 
@@ -50,7 +52,18 @@ const MAKE: Readonly<Record<PromiseName, (asker: Asker, plan: Asked) => Customer
   documents: (asker) => new Texts(asker),
   backups: (asker) => new Archivist(asker),
   rules: (asker, plan) => new Persons(asker, hasSoundClocks(plan)),
+  devices: (asker, plan) =>
+    new Devices(
+      asker,
+      FORGETFUL.some((fault) => plan.faults.has(fault)),
+    ),
 };
+
+/** With these faults a write that was confirmed may be lost, or a node may forget a request's name. */
+const FORGETFUL: readonly Fault[] = [
+  ...(["rollback", "damage", "emptied", "remove", "wrong-clock"] as const),
+  ...(["emptied-shard", "old-directory", "holders", "absent-holder", "lost-mover"] as const),
+];
 
 /** What a plan says of customers. */
 interface Asked {

@@ -1,3 +1,4 @@
+import { plain } from "../../src/client/typed.ts";
 import type { Rng } from "../../src/kernel/rng.ts";
 import type { Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
@@ -15,7 +16,7 @@ const LAST_MS = 2_000;
 interface Line {
   readonly kind: "snapshot" | "record" | "deleted" | "token";
   readonly token?: string;
-  readonly data?: { readonly key: string; readonly value?: unknown; readonly expires?: string };
+  readonly data?: { readonly key: string; readonly type?: string; readonly value?: unknown; readonly expires?: string };
 }
 
 /** Keep a copy of all that customers write by `/v1/changes`, and go on with their last token at any node. */
@@ -119,7 +120,11 @@ class FeedReader {
       this.#records.clear();
       this.#token = null; // until the next one there is nothing to go on from
     }
-    if (kind === "record" && data) this.#records.set(data.key, data.value);
+    if (kind === "record" && data)
+      this.#records.set(
+        data.key,
+        data.type === "map" ? plain({ type: "map", value: data.value }, data.key) : data.value,
+      );
     if (kind === "deleted" && data) this.#records.delete(data.key);
     for (const key of this.#ends?.take(kind, data?.key, data?.expires) ?? [])
       this.#untold.push(`a reader came back by ${Math.round(this.#asker.cluster.kernel.nowMs)} ms, and has ${key}`);

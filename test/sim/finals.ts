@@ -1,4 +1,6 @@
 import { present } from "../../src/kernel/assert.ts";
+import { isMarkKey } from "../../src/kernel/mark-keys.ts";
+import type { ReadResult } from "../../src/replication/api.ts";
 import type { RowKey } from "../../src/storage/store.ts";
 import type { Explained, FinalNode } from "./checkers/final.ts";
 import { type KeyId, keyId } from "./checkers/history.ts";
@@ -54,7 +56,12 @@ export class Finals {
       [...this.#keys, TALLY, ...promised]
         .filter(isHere)
         .map(async (key) =>
-          explained.set(keyId(key), (await get(`/v1/explain/${key.bucket}/${key.key}`)) as Explained),
+          explained.set(
+            keyId(key),
+            isMarkKey(key.key)
+              ? ofMark(await holder.read(key))
+              : ((await get(`/v1/explain/${key.bucket}/${key.key}`)) as Explained),
+          ),
         ),
     );
     const stored = new Map<KeyId, readonly Uint8Array[]>();
@@ -81,4 +88,10 @@ export class Finals {
 
 function syncOf({ queueDepth, ...status }: Omit<Sync, "queuedWrites"> & { readonly queueDepth: number }): Sync {
   return { ...status, queuedWrites: queueDepth };
+}
+
+/** No client can ask about the mark of a device. */
+function ofMark({ partition, row, sessionVector }: ReadResult): Explained {
+  const [shown, vector] = [[...row.cells.keys()].sort(), Object.fromEntries(sessionVector.entries())];
+  return { partition, shown, type: "set", conflict: null, dots: [], removedBeforeTheyCame: 0, vector };
 }

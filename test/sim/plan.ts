@@ -138,6 +138,9 @@ const HOLDERS_MORE = 2;
 const BUSY_WITH_HOME = 0.6;
 const BUSY_WITH_MOVES = 0.33;
 const BRIEF_PACE: Pace = { heartbeatMs: 2_000, syncIntervalMs: 4_000, gossip: "geo" };
+/** One in so many small seeds has devices, whose queues may take half a minute longer to empty. */
+const DEVICES_EACH = 16;
+const DEVICES_AT = 7;
 const isAway = (fault: Fault): boolean => fault === "away";
 
 export function drawPlan(options: PlanOptions): Plan {
@@ -205,10 +208,11 @@ function strainOf({ seed, promises, faults }: PlanOptions): (typeof STRAINS)[num
  *  named: with these they take minutes, and gigabytes. */
 function drawPromises(seed: number, moves: MoveOutline | null): readonly PromiseName[] {
   const rng = seededRng(seed + 0x9a17);
-  const drawn = PROMISES.filter((name) => name !== "rules");
+  const drawn = PROMISES.filter((name) => name !== "rules" && name !== "devices");
   const persons = seed % PERSONS_EACH === PERSONS_AT ? (["rules"] as const) : [];
-  if (moves) return moves.hasCustomers ? [pick(drawn, rng), ...persons] : [];
-  return [...drawn.filter(() => rng.below(2) === 0), ...persons];
+  const devices = seed % DEVICES_EACH === DEVICES_AT ? (["devices"] as const) : [];
+  if (moves) return [...(moves.hasCustomers ? [pick(drawn, rng), ...persons] : []), ...devices];
+  return [...drawn.filter(() => rng.below(2) === 0), ...persons, ...devices];
 }
 
 /** Short enough for a region to be away for longer, where one is to be.

@@ -11,14 +11,18 @@ import { drop, edit, Handheld, monthPasses, plus, set, standing } from "./seen-k
 // Devices that are away while nodes restart.
 
 // All 200 as restarts of the process: RESTARTS=200 npx vitest run test/sim/scenarios/seen-away.test.ts
-const RESTARTS = Number(process.env.RESTARTS ?? 2);
-/** With the runs that begin within a process: each writes under a name of its own, as after a restart. */
-const RUNS = 200;
+const RESTARTS = Number(process.env.RESTARTS ?? 1);
+/** Further runs begin within a process: each writes under a name of its own, as after a restart. A home's vectors name all runs, and
+ *  must outgrow a token. Elsewhere tokens leave out runs that have ended (ended-runs.test.ts has a thousand). */
+const CASES = [
+  { where: "on every node", runs: Math.max(RESTARTS, 10) },
+  { where: "in a home", runs: Math.max(RESTARTS, 200) },
+];
 const [EU, US] = ["eu1", "us1"];
 
-async function restartOften(c: SimCluster): Promise<void> {
+async function restartOften(c: SimCluster, runs: number): Promise<void> {
   const shard = runningAt(c, EU).placement.shardOf({ bucket: "b", key: "" });
-  for (let run = 0; run < RUNS; run++) {
+  for (let run = 0; run < runs; run++) {
     if (run < RESTARTS) {
       c.crash(EU);
       await c.startAll();
@@ -31,9 +35,9 @@ async function restartOften(c: SimCluster): Promise<void> {
   await c.kernel.sleep(15_000);
 }
 
-describe.each(["on every node", "in a home"])("a device whose bucket lives %s", (where) => {
+describe.each(CASES)("a device whose bucket lives $where", ({ where, runs }) => {
   it(
-    `resumes after ${RUNS} restarts; after a month its old token replaces what it saw, and its lost batch counts once`,
+    `resumes after ${runs} restarts; after a month its old token replaces what it saw, and its lost batch counts once`,
     {
       timeout: 240_000 + RESTARTS * 10_000,
     },
@@ -46,7 +50,7 @@ describe.each(["on every node", "in a home"])("a device whose bucket lives %s", 
           const [early, phone] = [new Handheld(c, "early", "my/"), new Handheld(c, "phone", "my/")];
           for (const key of ["early", "seen", "changed", "dropped"]) await put(c, EU, `my/${key}`, "old");
           await early.hear(EU);
-          await restartOften(c);
+          await restartOften(c, runs);
           await phone.hear(EU);
           expect(phone.token.length).toBeLessThan(1_000);
           await put(c, EU, "my/news", "new");

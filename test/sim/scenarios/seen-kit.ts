@@ -104,7 +104,8 @@ export async function standing(c: SimCluster, node: string): Promise<Record<stri
 export async function monthPasses(c: SimCluster): Promise<void> {
   await c.kernel.sleep(2_000);
   for (const node of c.names) await c.stop(node);
-  await c.kernel.sleep(30 * 86_400_000);
+  // Receipts lie in one of ten buckets, by their day. After exactly 30 days a node would look into the same one.
+  await c.kernel.sleep(33 * 86_400_000);
   await c.startAll();
   await c.converged();
   await c.kernel.sleep(65_000);

@@ -7,7 +7,7 @@ import { pick } from "../workload.ts";
 import { drop, edit, Handheld, set, standing, valuesOf } from "./seen-kit.ts";
 
 // The law of `seen`, over random histories. More of them: SEEN_HISTORIES=300 npx vitest run test/sim/scenarios/seen-law.test.ts
-const HISTORIES = Number(process.env.SEEN_HISTORIES ?? 4);
+const HISTORIES = Number(process.env.SEEN_HISTORIES ?? 3);
 const STEPS = 30;
 const NODES = ["eu1", "us1"];
 

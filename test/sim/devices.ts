@@ -1,0 +1,217 @@
+import type { Offline } from "../../src/client/offline/types.ts";
+import { Tokens } from "../../src/http/call/tokens.ts";
+import { openSight } from "../../src/http/records/feed-token.ts";
+import { fromFull, readPlaces } from "../../src/http/records/home-places.ts";
+import { MARK_KEYS } from "../../src/kernel/mark-keys.ts";
+import { type Rng, shuffle } from "../../src/kernel/rng.ts";
+import type { Asker } from "./asker.ts";
+import { checkEdits, type DeviceEdit, type Final, UNKNOWN } from "./checkers/device-edits.ts";
+import type { Violations } from "./checkers/history.ts";
+import { type Customer, PROMISED, recordPath } from "./customer.ts";
+import { DEVICE_KEYS, Phone, type Records } from "./phone.ts";
+import { pick } from "./workload.ts";
+
+const KEYS = ["dev-page-1", "dev-page-2", "dev-status"] as const;
+type Key = (typeof KEYS)[number];
+/** A text that each person takes for a counter before the phone has been online: nodes refuse that edit. */
+const TITLE = "dev-title";
+const THINK_MS = 1_200;
+const LOST_PERCENT = 25;
+const DAY_MS = 24 * 3_600_000;
+/** A reader who knows lost writes gets its snapshot some seconds after all nodes can be reached. */
+const TOLD_MS = 30_000;
+
+/** People who edit the same few records on phones, with the real offline client. */
+export class Devices implements Customer {
+  readonly #asker: Asker;
+  readonly #mayForget: boolean;
+  readonly #edits: DeviceEdit[] = [];
+  #people: readonly Person[] = [];
+
+  /** @param mayForget true if disks lose writes, or clocks are wrong */
+  constructor(asker: Asker, mayForget: boolean) {
+    this.#asker = asker;
+    this.#mayForget = mayForget;
+  }
+
+  async prepare(): Promise<void> {
+    await this.#asker.named(TITLE, { method: "PUT", path: `${recordPath(TITLE)}?w=all`, body: "a text" });
+  }
+
+  async work(untilMs: number): Promise<void> {
+    this.#people = ["a", "b"].map((name) => new Person(this.#asker, name, this.#edits));
+    await Promise.all(this.#people.map((person) => person.work(untilMs)));
+  }
+
+  async check(violations: Violations): Promise<void> {
+    const { cluster, nodes, rng } = this.#asker;
+    const node = pick(nodes, rng);
+    const listed = `/v1/kv/${PROMISED}?values&prefix=${DEVICE_KEYS}`;
+    const { items } = (await cluster.getJson(node, listed)) as { items: { key: string; value: unknown }[] };
+    const shown = new Map(items.map(({ key, value }) => [key, value]));
+    for (const person of this.#people) await person.check(shown, this.#mayForget, violations);
+    const exported = await cluster.request(node, {
+      method: "GET",
+      path: `/v1/export?bucket=${PROMISED}&prefix=${DEVICE_KEYS}`,
+    });
+    const lines = (await exported.text())
+      .split("\n")
+      .flatMap((line) => (line === "" ? [] : [JSON.parse(line) as Line]));
+    const conflicts = JSON.stringify(await cluster.getJson(node, `/v1/conflicts?bucket=${PROMISED}`));
+    if (conflicts.includes(MARK_KEYS)) violations.add("marks are hidden", `${node} lists a mark as a conflict`);
+    const late = new Set(this.#people.filter(({ isLate }) => isLate).map(({ name }) => name));
+    for (const key of KEYS) {
+      const [value, siblings = []] = [shown.get(key), lines.find((line) => line.key === key)?.siblings];
+      const final: Final = { values: valuesOf(value, siblings), counts: Object(value) };
+      const edits = this.#edits.filter((edit) => edit.key === key);
+      checkEdits(edits, final, { mayForget: this.#mayForget, late }, violations);
+    }
+  }
+}
+
+interface Line {
+  readonly key: string;
+  readonly siblings?: readonly { readonly value: unknown }[];
+}
+
+/** The texts of a record: its own, or those of its note. */
+function valuesOf(value: unknown, siblings: readonly { readonly value: unknown }[]): string[] {
+  const shown = typeof value === "object" && value !== null ? Reflect.get(value, "note") : value;
+  return [shown, ...siblings.map((one) => one.value)].filter((one) => typeof one === "string");
+}
+
+class Person {
+  readonly name: string;
+  /** True once the manual allows that a value of this phone stays beside its next one. */
+  isLate = false;
+  readonly #asker: Asker;
+  readonly #rng: Rng;
+  readonly #phone: Phone;
+  readonly #all: DeviceEdit[];
+  /** The phone lists its refused edits by their times. */
+  readonly #own = new Map<number, DeviceEdit>();
+  readonly #saw = new Map<Key, Set<string>>(KEYS.map((key) => [key, new Set()]));
+
+  constructor(asker: Asker, name: string, all: DeviceEdit[]) {
+    this.name = name;
+    this.#asker = asker;
+    this.#rng = asker.rng.fork();
+    this.#all = all;
+    this.#phone = new Phone({
+      ...{
+        cluster: asker.cluster,
+        bucket: PROMISED,
+        nodes: shuffle([...asker.nodes], this.#rng),
+        rng: this.#rng.fork(),
+      },
+      onBatch: (body, answer) => {
+        this.isLate ||= `${body}${answer}`.includes('"late":true') || this.#isAhead(JSON.parse(body).seen);
+      },
+      onChange: (copy) => this.#look(copy),
+    });
+  }
+
+  async work(untilMs: number): Promise<void> {
+    const { kernel } = this.#asker.cluster;
+    const phone = this.#phone;
+    phone.lostPercent = LOST_PERCENT;
+    await phone.load();
+    await phone.copy.at(TITLE).edit((it) => it.increment());
+    await this.#edit();
+    phone.connect();
+    while (kernel.nowMs < untilMs) {
+      await kernel.sleep(1 + this.#rng.below(THINK_MS));
+      await this.#act(this.#rng.below(100));
+    }
+    [phone.lostPercent, phone.isExpired] = [0, false];
+    phone.connect();
+    while (phone.copy.unsent.length > 0 && kernel.nowMs < this.#asker.untilMs) {
+      await kernel.sleep(1_000);
+      phone.copy.retry();
+    }
+  }
+
+  async #act(percent: number): Promise<void> {
+    const phone = this.#phone;
+    if (percent < 60) return this.#edit();
+    if (percent < 70) return phone.load();
+    if (percent < 78) return phone.disconnect();
+    if (percent < 82) phone.isExpired = true;
+    else if (percent < 83) {
+      // To the phone it seems that nodes have forgotten the name of its last batch.
+      phone.aheadMs += DAY_MS;
+      this.isLate = true;
+    } else {
+      phone.isExpired = false;
+      phone.connect();
+    }
+  }
+
+  async #edit(): Promise<void> {
+    const { copy, aheadMs } = this.#phone;
+    // No two edits have the same time.
+    await this.#asker.cluster.kernel.sleep(2);
+    const [key, isWrite, name] = [
+      pick(KEYS, this.#rng),
+      this.#rng.below(5) > 0,
+      `e${this.name}${this.#own.size}`,
+    ] as const;
+    const saw = [...(this.#saw.get(key) ?? [])];
+    const edit = { device: this.name, name, key, isWrite, isCounted: key !== "dev-status", saw };
+    this.#all.push(edit);
+    this.#own.set(Math.floor(this.#asker.cluster.kernel.nowMs + aheadMs), edit);
+    if (key === "dev-status") return isWrite ? copy.at(key).set(name) : copy.at(key).delete();
+    await copy.at(key).edit((it) => {
+      it[name]?.increment();
+      if (isWrite) it.note.set(name);
+      else it.note.drop();
+    });
+  }
+
+  #look(copy: Offline<Records>): void {
+    for (const [key, saw] of this.#saw) {
+      const { value, siblings } = copy.at(key).shown;
+      for (const text of valuesOf(value, siblings)) saw.add(text);
+    }
+    this.isLate ||= copy.refused.some(({ slug }) => slug === UNKNOWN);
+  }
+
+  /** Did the phone come from a node that had more than the one which made this token? */
+  #isAhead(token: string): boolean {
+    if (token === "") return false;
+    const { cluster, replicas } = this.#asker;
+    const { salt, id: clusterId } = cluster.config(cluster.names[0] ?? "").cluster;
+    const tokens = new Tokens({ sha256: cluster.sha256, salt, clusterId });
+    const { place } = openSight(tokens, token);
+    if ("seen" in place) return tokens.openFeed(token).some(({ partition }) => partition >> 15 === 1);
+    const { number, index } = replicas.of({ bucket: PROMISED, key: TITLE }).shard;
+    const starts = readPlaces(place.inShards, number - index)?.map(({ start }) => start) ?? [];
+    return starts.some(
+      (start) => typeof start === "object" && "vectors" in start && fromFull(start).reached.ahead.length > 0,
+    );
+  }
+
+  /** @param shown what nodes show in the end */
+  async check(shown: ReadonlyMap<string, unknown>, mayForget: boolean, violations: Violations): Promise<void> {
+    const { kernel } = this.#asker.cluster;
+    const { copy } = this.#phone;
+    const differs = (key: Key): boolean => textOf(copy.at(key).now) !== textOf(shown.get(key));
+    for (const untilMs = kernel.nowMs + TOLD_MS; KEYS.some(differs) && kernel.nowMs < untilMs; await kernel.sleep(500))
+      copy.retry();
+    if (copy.unsent.length > 0)
+      violations.add("devices keep their edits", `${copy.unsent.length} edits of ${this.name} are unsent: ${copy.why}`);
+    for (const key of KEYS.filter(differs))
+      violations.add(
+        "changes are all told",
+        `${this.name} has ${textOf(copy.at(key).now)} of ${key}, which is ${textOf(shown.get(key))}`,
+      );
+    for (const { at, slug } of copy.refused) Object.assign(this.#own.get(at.getTime()) ?? {}, { refusal: slug });
+    if (!mayForget && !copy.refused.some(({ key }) => key === TITLE))
+      violations.add("devices keep their edits", `${this.name} doesn't list its edit of ${TITLE} as refused`);
+    this.#phone.kill();
+  }
+}
+
+function textOf(value: unknown): string | undefined {
+  return JSON.stringify(typeof value === "object" && value !== null ? Object.entries(value).sort() : value);
+}
