@@ -42,7 +42,7 @@ const WORKERS = {
   "copies.worker": "src/queries/sqlite/copies.worker.ts",
 };
 
-/** Files that a package reads from its own folder while it runs, such as WebAssembly: the file, the module that reads it, and
+/** WebAssembly that a package reads from its own folder while it runs: the file, the module that reads it, and
  *  the call. They lie here compressed: Brotli makes a quarter less of them than the package's gzip.
  *  What only some nodes need is loaded by `await import("…")` and becomes a file of its own without a line anywhere.
  *  The console and the example applications are built by bin/pages.mjs into dist/pages, which is installed beside this.
@@ -77,7 +77,10 @@ rmSync(out, { recursive: true, force: true });
 const bundles = [...pages, await bundleProgram()];
 for (const [name, source] of Object.entries(BROWSER_EXPORTS)) bundles.push(await bundleForBrowsers(name, source));
 for (const { file } of PACKAGE_FILES)
-  writeFileSync(join(out, basename(file)), compress(readFileSync(join(root, "node_modules", file))));
+  writeFileSync(
+    join(out, basename(file)),
+    compress(withoutCustomSections(readFileSync(join(root, "node_modules", file)))),
+  );
 for (const name of readdirSync(join(root, "assets")))
   writeFileSync(join(out, `${name}.br`), compress(readFileSync(join(root, "assets", name))));
 addSqlite();
@@ -119,7 +122,26 @@ function unpackWhenRead(code, id) {
   return code.replace(read.call, `require("zlib").brotliDecompressSync(${read.call})`);
 }
 
-/** Five seconds. At 9, one second, the package is 80 kB larger, and at its bound of 3 MB; at 11, four more, 35 kB smaller. */
+/** WebAssembly without the names of its functions. Only stack traces of a trap show them, and they take 70 kB of the package. */
+function withoutCustomSections(wasm) {
+  const kept = [wasm.subarray(0, 8)];
+  for (let start = 8; start < wasm.length; ) {
+    // A section is its kind, its size in LEB128, and its content. Kind 0 is a custom section.
+    let [end, sizeBytes] = [start + 1, 0];
+    for (let scale = 1, more = true; more; scale *= 128) {
+      sizeBytes += (wasm[end] & 127) * scale;
+      more = wasm[end++] >= 128;
+    }
+    end += sizeBytes;
+    if (wasm[start] !== 0) kept.push(wasm.subarray(start, end));
+    start = end;
+  }
+  const stripped = Buffer.concat(kept);
+  if (!WebAssembly.validate(stripped)) throw new Error("without its custom sections, the file is no WebAssembly");
+  return stripped;
+}
+
+/** Five seconds. At quality 9 it takes one second, and the package is some 100 kB larger. */
 function compress(bytes) {
   return brotliCompressSync(bytes, { params: { [constants.BROTLI_PARAM_QUALITY]: 11 } });
 }
