@@ -1,6 +1,5 @@
 import { spawnSync } from "node:child_process";
 import { createServer, request, type Server } from "node:http";
-import { createRequire } from "node:module";
 import type { AddressInfo, Socket } from "node:net";
 import { fileURLToPath } from "node:url";
 import { type BrowserContext, chromium } from "playwright-core";
@@ -8,24 +7,11 @@ import { build } from "rolldown";
 
 // A browser with a profile on disk, and ways to nodes that can be cut.
 
-/** Runs Debian's Firefox in place of Chromium: the folder of playwright-core 1.60, which drives it by WebDriver BiDi. Version 1.66 sends
- *  a command that Firefox ESR 153 doesn't know. */
-const FIREFOX_DRIVER = process.env.E2E_FIREFOX_DRIVER;
-const NAME = FIREFOX_DRIVER ? "firefox-esr" : "chromium";
-export const BROWSER = spawnSync("sh", ["-c", `command -v ${NAME}`], { encoding: "utf8" }).stdout.trim();
+export const BROWSER = spawnSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).stdout.trim();
 
 export function openProfile(folder: string): Promise<BrowserContext> {
-  const options = { executablePath: BROWSER, timeout: 180_000 };
   // Its sandbox needs what containers don't have; it opens nothing here but our own pages.
-  if (!FIREFOX_DRIVER) return chromium.launchPersistentContext(folder, { ...options, args: ["--no-sandbox"] });
-  const { firefox } = createRequire(import.meta.url)(FIREFOX_DRIVER) as { firefox: typeof chromium };
-  return firefox.launchPersistentContext(folder, {
-    ...options,
-    channel: "moz-firefox",
-    // Firefox must not ask its maker's servers for settings.
-    env: { ...process.env, MOZ_REMOTE_SETTINGS_DEVTOOLS: "1" },
-    firefoxUserPrefs: { "services.settings.server": "data:,#remote-settings-dummy/v1", "network.dns.disabled": true },
-  });
+  return chromium.launchPersistentContext(folder, { executablePath: BROWSER, args: ["--no-sandbox"] });
 }
 
 export interface Served {
