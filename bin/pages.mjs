@@ -53,6 +53,10 @@ const ofExamples = await bundle(
   {
     jsx: { runtime: "automatic" },
     alias: {
+      // The examples are written for React. Preact, which the console has, runs them with 50 kB less in the package.
+      "react/jsx-runtime": "preact/compat/jsx-runtime",
+      "react-dom/client": "preact/compat/client",
+      react: "preact/compat",
       "starlingdb/client/offline/react": from("src/client/offline/react.ts"),
       "starlingdb/client/offline": from("src/client/offline/index.ts"),
       "starlingdb/client/react": from("src/client/react.ts"),

@@ -72,7 +72,11 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   },
   picocolors: { why: "Colours that respect NO_COLOR and pipes", where: ["src/cli/output.ts"] },
   pino: { why: "JSON log lines", insteadOf: "winston (11 packages)", where: ["src/observability/log.ts"] },
-  preact: { why: "The console: 5 kB of it", insteadOf: "react-dom (60 kB)", where: ["src/console"] },
+  preact: {
+    why: "The console, and the examples in place of React: 5 kB of it",
+    insteadOf: "react-dom (60 kB)",
+    where: ["src/console"],
+  },
   react: {
     why: "The application's own, for starlingdb/client/react",
     where: [
@@ -177,7 +181,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   },
   "playwright-core": { why: "Drives the installed Chromium", where: ["test/e2e"] },
   "react-dom": {
-    why: "Shows the example applications",
+    why: "What the example applications are written for",
     where: ["examples", "test/client", "test/e2e/dashboard.child.ts"],
   },
   rolldown: { why: "Bundles planted bugs", where: ["test"] },
