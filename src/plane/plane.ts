@@ -1,4 +1,3 @@
-import type { Message } from "../consensus/core/messages.ts";
 import { RaftHost } from "../consensus/driver/host.ts";
 import { type RaftLinkStatus, RaftLinks } from "../consensus/driver/links.ts";
 import type { Snapshotted } from "../consensus/driver/ready-loop.ts";
@@ -122,7 +121,9 @@ export class ControlPlane implements PlaneApi {
       store,
       machine,
       settings: { ...RAFT_SETTINGS, ...settings },
-      send: (message) => this.#send(message),
+      // Before the links are there a message is lost, and Raft repeats it.
+      send: (message) => this.#links?.send(message),
+      knownCommitted: () => this.#seat.knownCommitted,
       // A newcomer hears of its group from whoever has the salt; later the committed members count.
       allow: (node) => this.state === null || this.state.members.has(node),
       mayTakePart: (log) => this.#seat.mayTakePart(log),
@@ -344,10 +345,6 @@ export class ControlPlane implements PlaneApi {
   }
 
   // ---- what follows
-
-  #send(message: Message): void {
-    this.#links?.send(message); // before the links are there it is lost, and Raft repeats it
-  }
 
   #changed(): void {
     const { state } = this;

@@ -43,6 +43,9 @@ const PROMISE_MS = 10_000;
 const LACKS =
   "changes that were agreed are missing in the Raft log: an older copy of the data directory was put back. Nothing more is " +
   "agreed with it: stop the node whose `config` in `starling cluster status` is the highest, and run `starling recover` there";
+const BEHIND =
+  "its Raft log lacks changes that were agreed, so it waits for a leader that has them. If no voter has them any more, stop the " +
+  "node whose `config` in `starling cluster status` is the highest, and run `starling recover` there";
 
 type Host = ReturnType<SeatOptions["host"]>;
 
@@ -94,6 +97,7 @@ export class Seat {
       this.#drawn ??= toHex(this.#o.world.secretBytes(INSTANCE_BYTES));
       await this.#claim(this.#drawn, me);
     } else if (this.lacks !== null) this.why = this.lacks;
+    else if (this.#waitsForLongerLog) this.why = BEHIND;
     else {
       this.why = null;
       if (!isSame(me, this.#o.addresses() ?? me.addresses, this.#o.config.node.zone)) await this.#claim(instance, me);
@@ -107,6 +111,18 @@ export class Seat {
   /** Why this node must not use its log, although the cluster knows that log; null if it may. */
   get lacks(): string | null {
     return this.#lackedOf !== null && this.#lackedOf === this.#o.state() ? LACKS : null;
+  }
+
+  /** The version of a state is the index of the entry that made it. 0 unless others have shown a newer state than the log leads to. */
+  get knownCommitted(): number {
+    const state = this.#o.state();
+    return state && isOlder(this.#o.logged(), state) ? state.version : 0;
+  }
+
+  /** True if no leader is known, and this log is too short for one. If the logs of all voters are, none is ever elected. */
+  get #waitsForLongerLog(): boolean {
+    const { state, leader, indexes } = this.#host.status();
+    return state === "running" && leader === null && indexes.last < this.knownCommitted;
   }
 
   /** Finds a log that went back to an older copy. If a majority did, the group would agree on other changes in place of the forgotten ones.

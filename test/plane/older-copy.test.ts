@@ -4,7 +4,7 @@ import { present } from "../../src/kernel/assert.ts";
 import type { Wish } from "../../src/plane/api.ts";
 import { recover } from "../../src/plane/recovery.ts";
 import type { SimCluster } from "../sim/cluster.ts";
-import { agreed, alike, inCluster, POLICY, planeOf, planes } from "./clusters.ts";
+import { agreed, alike, elected, inCluster, POLICY, planeOf, planes, voters } from "./clusters.ts";
 import { joinWish, tokenWish } from "./joining.ts";
 
 // `eu` votes alone. An older copy of its directory knows neither `us` nor what was agreed since.
@@ -69,3 +69,32 @@ it.each(["eu", "us"])("agrees on nothing in the place of what it forgot, and goe
     { nodes: NODES, config: votesAlone },
   ),
 );
+
+it("a voter that went back and one that only heard of a change elect nobody, and wait for the voter that has the change", () =>
+  inCluster(7, async (cluster) => {
+    await cluster.startAll();
+    await voters(cluster, 3);
+    const leader = await elected(cluster);
+    const [has = "", heard = ""] = cluster.names.filter((name) => name !== leader);
+    const copy = cluster.wholeImage(leader);
+    cluster.kernel.cut(leader, heard);
+    await agreed(cluster, leader, policyOf("kept"));
+    await alike(cluster);
+    for (const name of [leader, has]) cluster.crash(name);
+    cluster.restoreWhole(leader, copy);
+    cluster.heal();
+    cluster.start(leader);
+    const terms = (): number[] => planes(cluster).map((plane) => plane.status().term);
+    const [term] = terms();
+    await cluster.kernel.sleep(15_000);
+    expect(terms()).toEqual([term, term]);
+    expect(planeOf(cluster, heard).waitsFor).toMatch(/waits for a leader that has them/);
+    cluster.start(has);
+    await cluster.until(() => planeOf(cluster, heard).status().leader === has, 20_000, "the longest log leads");
+    await agreed(cluster, heard, policyOf("later"));
+    await alike(cluster);
+    expect([...present(planeOf(cluster, leader).state, "it is known").policies.keys()].sort()).toEqual([
+      "kept",
+      "later",
+    ]);
+  }));

@@ -23,6 +23,8 @@ export interface RunOptions<Result> {
   readonly settings: RaftSettings;
   readonly send: (message: Message) => void;
   readonly allow: (node: Id) => boolean;
+  /** The last index that this node knows to be committed, though its log may lack that entry. */
+  readonly knownCommitted?: () => number;
   readonly onLeader: (leader: Id | null, term: number) => void;
   /** Called when the log turned out to have lost its end: end this run and give up the log. */
   readonly onLost: (lost: LostLogError) => void;
@@ -54,7 +56,8 @@ export class Run<Result> implements FigureSources<Result> {
       this.#ask((core) => core.read(id)),
     );
     const onLeader = (leader: Id | null, term: number): void => this.#onLeader(leader, term);
-    this.loop = new ReadyLoop<Result>({ ...options, raft, proposals, reads, onLeader }, saved.hardState);
+    const send = (message: Message): void => (this.#isUnfitCandidate(message) ? undefined : options.send(message));
+    this.loop = new ReadyLoop<Result>({ ...options, send, raft, proposals, reads, onLeader }, saved.hardState);
     this.ticker = new Ticker(world, settings.tickMs, () => {
       this.step((core) => core.tick());
       if (raft.leader !== null) this.#guarded(() => reads.askAgain(false));
@@ -117,11 +120,18 @@ export class Run<Result> implements FigureSources<Result> {
     const isMember = [incoming, outgoing, learners].some((ids) => ids.has(from));
     if (!isMember && !allow(from)) throw new InputError("not-a-member", `${from} is no member of this group`);
     checkPlausible(message, this.raft);
+    if (this.#isUnfitCandidate(message)) return;
     if (message.type === "propose")
       for (const payload of message.payloads)
         checkForwarded(payload, settings.proposalBytesMax, (data) => machine.check(data));
     this.step((core) => core.step(message));
     if (message.type === "propose") this.loop.sender.waits(from, this.raft.indexes.last);
+  }
+
+  /** A candidate that lacks a committed entry can win only with the vote of a node whose log went back to an older copy. It would then
+   *  agree on something else in that entry's place. */
+  #isUnfitCandidate(message: Message): boolean {
+    return message.type === "vote" && message.lastIndex < (this.#o.knownCommitted?.() ?? 0);
   }
 
   #onLeader(leader: Id | null, term: number): void {
