@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { MARK_KEYS } from "../kernel/mark-keys.ts";
 import { commitOf } from "./store.ts";
 import {
   ALL,
@@ -178,6 +179,9 @@ function orderClaims(subject: StoreSubject): void {
         { bucket: "b", rows: 2 },
         { bucket: "b.c", rows: 1 },
       ]);
+      const near = [`${MARK_KEYS}d/0`, MARK_KEYS.slice(0, -1), "\u{10ffff}z"].map((key) => rowOf("a", key, ""));
+      await store.commit(commitOf({ rows: near }));
+      expect(await store.buckets()).toContainEqual({ bucket: "a", rows: 4, marks: 1 });
     }));
 }
 
