@@ -59,6 +59,8 @@ const NO_NAMES = ["level-not-final", "idempotency-not-offered"];
 // After these errors, the write may be stored.
 const UNSURE = ["internal", "outcome-unknown", "storage-failed", "import-stopped"];
 
+type Signed = Ask & { readonly token: string | undefined };
+
 interface Sending {
   /** False if a request that may have arrived must not be sent again. */
   readonly isRepeatable?: boolean;
@@ -70,20 +72,16 @@ interface Sending {
 
 /** Sends requests to a node that answers. It also passes the session's tokens from each answer to the next request. */
 export class Transport {
-  readonly #options: Options;
+  readonly options: Options;
   readonly #awayUntilMs: Map<string, number>;
   // One for each request that no later answer covers: those that run at once know nothing of each other.
   #session: readonly string[];
   #canRepeat = true;
 
   constructor(options: Options, awayUntilMs = new Map<string, number>()) {
-    this.#options = options;
+    this.options = options;
     this.#awayUntilMs = awayUntilMs;
     this.#session = options.session ? options.session.split(", ") : [];
-  }
-
-  get options(): Options {
-    return this.#options;
   }
 
   get session(): string | undefined {
@@ -92,12 +90,12 @@ export class Transport {
 
   /** Returns a transport with a separate session, and the same nodes. */
   fork(session: string | undefined): Transport {
-    return new Transport({ ...this.#options, session }, this.#awayUntilMs);
+    return new Transport({ ...this.options, session }, this.#awayUntilMs);
   }
 
   /** Reads everything that this session has seen; with `evenIfOlder`, as much of it as a node has.
    *  @param ask its path must end so that a query parameter can follow */
-  async read(ask: Ask, { evenIfOlder = this.#options.evenIfOlder }: ReadOptions = {}): Promise<Response> {
+  async read(ask: Ask, { evenIfOlder = this.options.evenIfOlder }: ReadOptions = {}): Promise<Response> {
     const one = { isWhole: true };
     if (this.#session.length === 0) return this.#send(ask, one);
     const path = `${ask.path}&r=session${evenIfOlder ? `&timeoutMs=${OLDER_AFTER_MS}` : ""}`;
@@ -138,20 +136,8 @@ export class Transport {
     return takesName ? this.write(ask) : this.#send(ask, { isRepeatable: false, isWhole: true });
   }
 
-  async #send(ask: Ask, sending: Sending = {}): Promise<Response> {
-    const { token } = this.#options;
-    if (typeof token !== "function") return this.#sendAs(token, ask, sending);
-    // A node that refuses a token has written nothing, but one that was asked before it may have.
-    const both = { maybeAt: new Set<string>(), ...sending };
-    return this.#sendAs(await token(false), ask, both).catch(async (error: StarlingError) => {
-      if (error.status !== 401) throw error;
-      return this.#sendAs(await token(true), ask, both);
-    });
-  }
-
-  async #sendAs(token: string | undefined, given: Ask, sending: Sending, round = 0): Promise<Response> {
-    const headers = { ...(token && { authorization: `Bearer ${token}` }), ...this.#options.headers, ...given.headers };
-    const ask = { ...given, headers };
+  async #send(ask: Ask, sending: Sending = {}, round = 0, wasRefused = false): Promise<Response> {
+    const token = typeof this.options.token === "function" ? await this.options.token(wasRefused) : this.options.token;
     const { isRepeatable = true, maybeAt = new Set(), isWhole = false } = sending;
     // Each answer stands for those that its request carried: a read that must know all is asked until it carried the last.
     const carriesAll = this.#session.length <= TOKENS_MAX || !ask.path.includes("r=session");
@@ -161,14 +147,17 @@ export class Transport {
     const bucket = /^\/v1\/\w+\/([^/?]+)/.exec(ask.path)?.[1];
     for (const node of this.#inOrder(bucket)) {
       try {
-        const answer = await this.#try(node, ask, isWhole);
-        if (!(answer instanceof StarlingError)) return carriesAll ? answer : this.#send(given, sending);
+        const answer = await this.#try(node, { ...ask, token }, isWhole);
+        if (!(answer instanceof StarlingError)) return carriesAll ? answer : this.#send(ask, sending);
         if (answer.status === 421) this.#awayUntilMs.set(`${node} ${bucket}`, Date.now() + ELSEWHERE_MS);
         if (answer.status !== 421 || !said) said = answer;
         // A node sends a named write on to the next holder, so one that is lost may have taken it.
         const isUnsure = UNSURE.includes(answer.slug) || (isRepeatable && answer.slug === "no-holder");
         if (!isRead(ask) && isUnsure) maybeAt.add(node);
       } catch (error) {
+        // A function may have a newer token.
+        if ((error as StarlingError).status === 401 && typeof this.options.token === "function" && !wasRefused)
+          return this.#send(ask, { ...sending, maybeAt }, round, true);
         if (error instanceof StarlingError) throw refusedBy(node, error, maybeAt);
         if (ask.signal?.aborted) throw error;
         this.#awayUntilMs.set(node, Date.now() + AWAY_MS);
@@ -179,7 +168,7 @@ export class Transport {
     }
     if (said?.slug === "no-holder" && round < HOLDER_ROUNDS && (isRepeatable || maybeAt.size === 0)) {
       await pause(1_000, ask.signal);
-      return this.#sendAs(token, given, { ...sending, maybeAt }, round + 1);
+      return this.#send(ask, { ...sending, maybeAt }, round + 1);
     }
     if (maybeAt.size > 0) throw new OutcomeUnknownError(said ?? last);
     if (said ?? last instanceof StarlingError) throw said ?? last;
@@ -192,12 +181,12 @@ export class Transport {
     const nowMs = Date.now();
     const isAway = (name: string): number => Number((this.#awayUntilMs.get(name) ?? 0) > nowMs);
     const rank = (node: string): number => isAway(node) + 2 * isAway(`${node} ${bucket}`);
-    return [...this.#options.nodes].sort((a, b) => rank(a) - rank(b));
+    return [...this.options.nodes].sort((a, b) => rank(a) - rank(b));
   }
 
   // Returns why it took nothing, where another node may. Throws what no other node would take either.
-  async #try(node: string, ask: Ask, isWhole: boolean, waitedMs = 0): Promise<Response | StarlingError> {
-    const { signal, timeoutMs = this.#options.timeoutMs ?? TIMEOUT_MS } = ask;
+  async #try(node: string, ask: Signed, isWhole: boolean, waitedMs = 0): Promise<Response | StarlingError> {
+    const { signal, timeoutMs = this.options.timeoutMs ?? TIMEOUT_MS } = ask;
     const sent = this.#session.slice(0, TOKENS_MAX);
     const late = new AbortController();
     const timer = setTimeout(() => late.abort(new Error(`${node} took longer than ${timeoutMs} ms`)), timeoutMs);
@@ -233,17 +222,20 @@ export class Transport {
     throw error;
   }
 
-  #fetch(node: string, ask: Ask, session: readonly string[], signal: AbortSignal): Promise<Response> {
-    const { fetch: own } = this.#options;
-    const { method, path, body, headers, isStream } = ask;
+  #fetch(node: string, ask: Signed, session: readonly string[], signal: AbortSignal): Promise<Response> {
+    const { method, path, body, headers, token, isStream } = ask;
     const all = {
+      ...(token && { authorization: `Bearer ${token}` }),
+      ...this.options.headers,
       ...headers,
       ...(session.length > 0 && { "starling-session": session.join(", ") }),
     };
     const named = Object.entries(all).filter((header): header is [string, string] => header[1] !== undefined);
     const at = node.replace(/\/$/, "");
     const init = { method, headers: named, signal, ...(body !== undefined && { body }) };
-    return isStream && !own ? fetchStream(at, path, init) : (own ?? fetch)(at + path, init);
+    return isStream && !this.options.fetch
+      ? fetchStream(at, path, init)
+      : (this.options.fetch ?? fetch)(at + path, init);
   }
 
   // An answer covers what its request had seen, and nothing that came meanwhile.
