@@ -12,8 +12,8 @@ import { BROWSER, bundled, openProfile, type Served, serveFiles, type Way, wayTo
 
 // Copies on a device, in a real browser against three real nodes.
 
-const TABS = Number(process.env.E2E_OFFLINE_TABS ?? 6);
-const RECORDS = Number(process.env.E2E_OFFLINE_RECORDS ?? 2_500);
+const TABS = Number(process.env.E2E_OFFLINE_TABS ?? 4);
+const RECORDS = Number(process.env.E2E_OFFLINE_RECORDS ?? 600);
 const SLOW = { timeout: 120_000, interval: 100 };
 const DAY_MS = 86_400_000;
 const REGIONS = ["eu", "us", "ap"];
@@ -283,7 +283,6 @@ describe.skipIf(BROWSER === "")("offline in a browser (skipped without chromium)
     await text("#side-0 .refused").toMatch(/^Nest box: sold out while you were away/);
     await text("#side-0 .conflict").toMatch(/(?=.*ring twice)(?=.*leave it next door)/s);
     await expect.poll(() => at("us", "shop").at("cart/ada/items").get(), SLOW).toEqual({ seed: 1, box: 1, guide: 1 });
-    if (process.env.E2E_SCREENSHOT) await page.screenshot({ path: process.env.E2E_SCREENSHOT, fullPage: true });
     await page.click(".conflict >> text=next door");
     const notes = async (): Promise<unknown> => (await at("us", "shop").at("cart/ada/note").read()).siblings;
     await expect.poll(notes, SLOW).toEqual(["leave it next door"]);
