@@ -40,6 +40,9 @@ async function setPolicy(node: Node, bucket: string, show = "siblings"): Promise
   expect((await node.call("PUT", `/v1/policies/${bucket}`, { headers, body })).status).toBe(200);
 }
 
+/** One listener of the plane is there all the time: the node follows the issuers. */
+const watchersOf = (node: ReturnType<typeof makeNode>): number => node.plane.listeners.size - 1;
+
 describe("a watcher of the configuration", () => {
   test("begins with the whole, and then gets every version once, in order, with who, why and what", async () => {
     const node = makeNode();
@@ -107,14 +110,14 @@ describe("a watcher of the configuration", () => {
     const node = makeNode();
     const watcher = await watch(node, "&since=1");
     const waiting = watcher.text();
-    expect(node.plane.listeners.size).toBe(1);
+    expect(watchersOf(node)).toBe(1);
     node.advance(15_000);
     expect(await waiting).toBe(": still here\n\n");
     await watcher.cancel();
-    expect([node.plane.listeners.size, node.timers]).toEqual([0, 0]);
+    expect([watchersOf(node), node.timers]).toEqual([0, 0]);
     await node.call("GET", "/v1/config?watch");
     await node.call("HEAD", "/v1/config?watch");
-    expect(node.plane.listeners.size).toBe(0);
+    expect(watchersOf(node)).toBe(0);
   });
 
   test("is one of 64 at most", async () => {
@@ -124,7 +127,7 @@ describe("a watcher of the configuration", () => {
     for (const watcher of watchers) await watcher.next();
     expect(await slugOf(await node.call("GET", "/v1/config?watch"))).toBe("too-many-streams");
     await watchers[0]?.cancel();
-    await until(() => node.plane.listeners.size === 63);
+    await until(() => watchersOf(node) === 63);
     await (await watch(node)).cancel();
   });
 });
@@ -150,5 +153,5 @@ test("the cluster's events tell leaders and versions", async () => {
   await setPolicy(node, "b");
   expect(await waiting).toContain('"version":3');
   await reader?.cancel();
-  expect(node.plane.listeners.size).toBe(0);
+  expect(watchersOf(node)).toBe(0);
 });
