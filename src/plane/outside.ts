@@ -40,7 +40,7 @@ export class Outside {
    *  its log lines. */
   readonly #waits: Waits;
   readonly #turns: Turns;
-  readonly #learning = new Map<string, Promise<void>>();
+  readonly #learning = new Map<string, Promise<boolean>>();
   /** When a look last found that Raft knew a leader here. */
   #ledAtMs: number;
   #behindSinceMs: number | null = null;
@@ -94,24 +94,26 @@ export class Outside {
   }
 
   /** All who ask while a fetch from this node is under way share that fetch. */
-  learnFrom(node: string): Promise<void> {
+  learnFrom(node: string): Promise<boolean> {
     const learning = this.#learning.get(node) ?? this.#pullFrom(node).finally(() => this.#learning.delete(node));
     this.#learning.set(node, learning);
     return learning;
   }
 
-  async #pullFrom(node: string): Promise<void> {
+  async #pullFrom(node: string): Promise<boolean> {
     const { ask, adopt } = this.#o;
     try {
       adopt(await ask(node, "state", this.#seen(), PULL_TIMEOUT_MS));
       this.#turns.answered(node);
       this.#waitForNothing();
+      return true;
     } catch (error) {
       // The next look asks another one, if there is one.
       if (!(error instanceof LinkError || error instanceof InputError)) throw error;
       this.#turns.failed(node);
       if (this.#failure === null || this.#failure.node === node) this.#failure = { node, message: error.message };
       this.#waits.say(`${this.#failure.node}: ${this.#failure.message}`);
+      return false;
     }
   }
 

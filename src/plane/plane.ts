@@ -311,8 +311,8 @@ export class ControlPlane implements PlaneApi {
     return present(this.state, "a group that answers has been founded");
   }
 
-  /** Fetches the state of a node that was seen to have a newer one. Never rejects. */
-  learnFrom(node: string): Promise<void> {
+  /** Fetches the state of a node that may have a newer one. Resolves with false if the node didn't answer. */
+  learnFrom(node: string): Promise<boolean> {
     return this.#outside.learnFrom(node);
   }
 

@@ -92,7 +92,7 @@ it("a node that starts again while it comes heals its copy before the last other
     expect([holdersNow(c, shard).holds, await get(c, spare, "k")]).toEqual([[spare], "sound"]);
   }));
 
-it("a node sells its share from before its start only when the leader has confirmed that it is the only holder", () =>
+it("a node sells its share from before its start only when others have confirmed that it is the only holder", () =>
   withCopies(1, async ({ c, shard, holds: [first = ""], others: [second = ""] }) => {
     const take = async (by: number): Promise<string> => said(await ops(c, first, "stock", [{ op: "take", by }]));
     await ops(c, first, "stock", [{ op: "bound", value: 5, min: 0 }]);
@@ -111,3 +111,19 @@ it("a node sells its share from before its start only when the leader has confir
     await c.kernel.sleep(1_000);
     expect(await take(4)).toMatch(/^409.*from before it started/);
   }));
+
+it("the only holder sells its share from before its start while the cluster has no leader", () =>
+  inCluster(
+    1,
+    async (c) => {
+      await founded(c);
+      await setHome(c, "eu", { buckets: ["b"], regions: { eu: 1 }, shards: 1 });
+      const [holder = ""] = holdersNow(c, present(allShards(newestState(c))[0], "the home has one")).holds;
+      await ops(c, holder, "stock", [{ op: "bound", value: 5, min: 0 }]);
+      for (const name of c.names) if (name === holder || !name.startsWith("eu")) c.crash(name);
+      await startOne(c, holder);
+      await c.kernel.sleep(10_000);
+      expect(await said(await ops(c, holder, "stock", [{ op: "take", by: 1 }]))).toMatch(/^200/);
+    },
+    { nodes: nodesIn({ eu: 2, us: 2, ap: 1 }) },
+  ));

@@ -25,7 +25,7 @@ import { folderOf, layoutOfShard, markOf, SHARD_NOTE, WHOLE_NOTE } from "./folde
 import { keysOf } from "./keys.ts";
 import { OtherHolders } from "./other-holders.ts";
 import { ShardLoad } from "./shard-load.ts";
-import { SoleHolder } from "./sole-holder.ts";
+import { SoleHolder, type SoleHolderOptions } from "./sole-holder.ts";
 
 /** A node has many shards, so each compares less often. Pushes don't wait for comparisons. */
 const SYNC_SLOWER = 5;
@@ -36,7 +36,7 @@ export interface ShardParts extends Pick<ReplicaOptions, "gossipedAddress" | "go
   readonly config: Config;
   readonly world: World;
   readonly everywhere: Replica;
-  readonly plane: Pick<PlaneApi, "state" | "onChange" | "propose" | "preview" | "read">;
+  readonly plane: Pick<PlaneApi, "state" | "onChange" | "propose" | "preview" | "read"> & SoleHolderOptions["plane"];
   readonly policies: Policies;
   readonly engines: Engines | undefined;
   /** Does gossip report this node as alive? */

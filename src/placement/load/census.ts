@@ -29,7 +29,7 @@ export type Counted = z.infer<typeof answerHead>;
 export interface CensusOptions {
   readonly world: World;
   readonly everywhere: Replica;
-  readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<void> };
+  readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<boolean> };
   readonly shards: Shards;
   readonly links: ClientLinks;
   readonly reports: Pick<Reports, "tellNow">;

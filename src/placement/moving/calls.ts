@@ -27,7 +27,7 @@ export type Handlers = { readonly [K in Kind]: (ask: Ask<K>) => Promise<Answer<K
 export interface CallsOptions {
   readonly world: World;
   readonly self: string;
-  readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<void> };
+  readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<boolean> };
   readonly links: ClientLinks;
   readonly handlers: Handlers;
 }

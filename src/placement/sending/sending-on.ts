@@ -62,7 +62,7 @@ export class NoAnswer extends Error {
 export interface SendingOptions {
   readonly world: World;
   readonly self: string;
-  readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<void> };
+  readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<boolean> };
   readonly shards: Pick<Shards, "find">;
   readonly links: ClientLinks;
   readonly order: HolderOrder;

@@ -27,7 +27,7 @@ export interface SearchParts {
   readonly world: Pick<World, "timers">;
   readonly self: string;
   readonly region: string;
-  readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<void> };
+  readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<boolean> };
   readonly order: Pick<HolderOrder, "of" | "failed" | "answered">;
 }
 
