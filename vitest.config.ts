@@ -35,6 +35,9 @@ const LONG = [
 /** What counts how much a node bears. */
 const ALONE = ["test/e2e/flood.test.ts"];
 
+/** Long tests of the package and of the tools that test. CI runs them after the others, and says so if a slow machine leaves no time. */
+const LAST = ["test/e2e/package.test.ts", "test/fuzz/fuzz.test.ts", "test/sim/{campaign,shrink}.test.ts"];
+
 /** The simulator's seeds after the first ones. CI runs them last, in the time that is left. */
 const SEEDS = ["test/sim/seeds{,-2}.test.ts"];
 
@@ -99,14 +102,15 @@ export default defineConfig({
         test: {
           name: "rest",
           include: [...APART.map((folder) => `${folder}/*.test.ts`), ...LONG],
-          exclude: [...QUICK, ...ALONE, ...SEEDS],
+          exclude: [...QUICK, ...ALONE, ...LAST, ...SEEDS],
           // Nodes wait for each other more than they work.
           maxWorkers: 3,
           sequence: { groupOrder: 1 },
         },
       },
       { extends: true, test: { name: "alone", include: ALONE, maxWorkers: 1, sequence: { groupOrder: 2 } } },
-      { extends: true, test: { name: "seeds", include: SEEDS, sequence: { groupOrder: 3 } } },
+      { extends: true, test: { name: "last", include: LAST, sequence: { groupOrder: 3 } } },
+      { extends: true, test: { name: "seeds", include: SEEDS, sequence: { groupOrder: 4 } } },
     ],
     // More than two workers would share two cores with the nodes that the end-to-end tests start, and their time-outs would
     // measure that.
