@@ -1,8 +1,8 @@
 // What both devices show: the products, the person's cart, and a note for the delivery.
 
 import type { Counter, EditOf, MapOf, Register } from "starlingdb/client";
-import { Picture } from "../shop/pictures.tsx";
-import { euros, FIRST_DELIVERY } from "../shop/products.ts";
+import { ProductList } from "../shop/product-list.tsx";
+import { FIRST_DELIVERY } from "../shop/products.ts";
 
 /** The role `customer` may change the stock, and its own cart. */
 export interface Shop {
@@ -40,41 +40,9 @@ interface ShelfProps {
 
 export function Shelf({ stockOf, cart, note = "", onTake, onNote, children }: ShelfProps) {
   const products = PRODUCTS.map((one) => ({ ...one, stock: stockOf(one.id) ?? 0, wanted: cart?.[one.id] ?? 0 }));
-  const things = products.reduce((sum, { wanted }) => sum + wanted, 0);
-  const total = products.reduce((sum, { wanted, price }) => sum + wanted * price, 0);
   return (
     <>
-      <ul className="products">
-        {products.map(({ id, name, price, stock, wanted }) => (
-          <li key={id}>
-            <Picture id={id} />
-            <div className="about">
-              <strong>{name}</strong>
-              <span>
-                {euros(price)} · <span className={stock ? "" : "short"}>{stock || "none"} left</span>
-              </span>
-            </div>
-            <div className="wanted">
-              <button
-                type="button"
-                aria-label={`One ${name} less`}
-                disabled={wanted <= 0}
-                onClick={() => onTake(id, -1)}
-              >
-                −
-              </button>
-              <output aria-label={`${name} in the cart`}>{wanted}</output>
-              <button type="button" aria-label={`One ${name} more`} disabled={stock <= 0} onClick={() => onTake(id, 1)}>
-                +
-              </button>
-            </div>
-          </li>
-        ))}
-      </ul>
-      <div className="cart">
-        <span>{things === 1 ? "1 thing in the cart" : `${things} things in the cart`}</span>
-        <strong>{euros(total)}</strong>
-      </div>
+      <ProductList products={products} onTake={onTake} />
       <TextForm key={note} label="Note for the delivery" value={note} action="Save" onText={onNote} />
       {children}
     </>
