@@ -1,5 +1,6 @@
 import type { Issuer } from "../control/issuers.ts";
 import { toBase64Url, utf8 } from "../kernel/bytes.ts";
+import { claimOf } from "../kernel/claims.ts";
 import type { Sha256 } from "../kernel/hashing.ts";
 import type { JwtClaims } from "./jwt.ts";
 
@@ -22,12 +23,7 @@ export function nameOf({ issuer }: Pick<Issuer, "issuer">, sub: string, sha256: 
 /** A person's roles. A claim only chooses among the roles that an administrator has given to the issuer. */
 export function rolesOf({ roles, rolesClaim }: Pick<Issuer, "roles" | "rolesClaim">, claims: JwtClaims): string[] {
   if (rolesClaim === undefined) return roles;
-  const value = Object.hasOwn(claims, rolesClaim) ? claims[rolesClaim] : rolesClaim.split(".").reduce(memberOf, claims);
+  const value = claimOf(claims, rolesClaim);
   const named: readonly unknown[] = typeof value === "string" ? value.split(" ") : Array.isArray(value) ? value : [];
   return roles.filter((role) => named.includes(role));
-}
-
-function memberOf(value: unknown, name: string): unknown {
-  const has = typeof value === "object" && value !== null && Object.hasOwn(value, name);
-  return has ? (value as Record<string, unknown>)[name] : undefined;
 }

@@ -2,12 +2,12 @@ import type { z } from "@hono/zod-openapi";
 import { partsOfPattern } from "../../control/key-patterns.ts";
 import type { grantSchema } from "../../control/schemas.ts";
 import { isWellFormed } from "../../kernel/bytes.ts";
+import { type Claims, claimOf } from "../../kernel/claims.ts";
 
 // Pure: fills a caller's claims into the key patterns of its roles.
 
 export type Grant = z.infer<typeof grantSchema>;
 export type Verb = Grant["verb"];
-export type Claims = Readonly<Record<string, unknown>>;
 
 /** Rules that one pattern gives for claims that are lists. Later elements give no right. More: a person may be in more groups; each rule
  *  costs a scan in each listing, and travels with each call to a holder. */
@@ -46,18 +46,6 @@ export function segmentsOf(claims: Claims, name: string): string[] {
   return [...new Set(texts)]
     .slice(0, RULES_OF_PATTERN_MAX)
     .map((one) => one.replaceAll("%", "%25").replaceAll("/", "%2F"));
-}
-
-/** A name with dots leads into objects, unless a claim has that very name. */
-function claimOf(claims: Claims, name: string): unknown {
-  if (Object.hasOwn(claims, name)) return claims[name];
-  let value: unknown = claims;
-  for (const step of name.split(".")) {
-    if (typeof value !== "object" || value === null || Array.isArray(value) || !Object.hasOwn(value, step))
-      return undefined;
-    value = (value as Claims)[step];
-  }
-  return value;
 }
 
 /** A grant as people write it: `read`, `write:shop`, `write:shop/cart/{sub}/`. */
