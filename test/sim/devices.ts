@@ -91,6 +91,8 @@ class Person {
   /** The phone lists its refused edits by their times. */
   readonly #own = new Map<number, DeviceEdit>();
   readonly #saw = new Map<Key, Set<string>>(KEYS.map((key) => [key, new Set()]));
+  /** Edits that had no answer when the time was over. Nodes may take them later, after the checks have read their records. */
+  #unsent = 0;
 
   constructor(asker: Asker, name: string, all: DeviceEdit[]) {
     this.name = name;
@@ -129,6 +131,7 @@ class Person {
       await kernel.sleep(1_000);
       phone.copy.retry();
     }
+    this.#unsent = phone.copy.unsent.length;
   }
 
   async #act(percent: number): Promise<void> {
@@ -195,11 +198,11 @@ class Person {
   async check(shown: ReadonlyMap<string, unknown>, mayForget: boolean, violations: Violations): Promise<void> {
     const { kernel } = this.#asker.cluster;
     const { copy } = this.#phone;
+    if (this.#unsent > 0)
+      violations.add("devices keep their edits", `${this.#unsent} edits of ${this.name} were not sent in time`);
     const differs = (key: Key): boolean => textOf(copy.at(key).now) !== textOf(shown.get(key));
     for (const untilMs = kernel.nowMs + TOLD_MS; KEYS.some(differs) && kernel.nowMs < untilMs; await kernel.sleep(500))
       copy.retry();
-    if (copy.unsent.length > 0)
-      violations.add("devices keep their edits", `${copy.unsent.length} edits of ${this.name} are unsent: ${copy.why}`);
     for (const key of KEYS.filter(differs))
       violations.add(
         "changes are all told",

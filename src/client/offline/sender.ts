@@ -121,17 +121,18 @@ export class Sender {
 
   #taken(edits: readonly Edit[], { results, after, late }: Answer): Promise<boolean> {
     const { sending, queue } = this.#copy;
+    const last = (edits.at(-1) as Edit).n;
     // A context is needed while an edit in the queue has a token that doesn't cover it: the next edit may take over that token.
     const own = new Map(
       [...(sending.own ?? [])].filter(([, [, n]]) => queue.some(({ refusal, counted }) => !refusal && counted < n)),
     );
     for (const [at, { key }] of joined(edits).entries()) {
       const context = results[at]?.context;
-      if (context) own.set(key, [context, (edits.at(-1) as Edit).n]);
+      if (context) own.set(key, [context, last]);
     }
     this.#editsMax = Math.min(EDITS_MAX, 2 * this.#editsMax);
-    // As long as the node lacks something, the next batch would only wait again.
-    if (!late) delete this.#sinceMs.lack;
+    // As long as the node lacks something, the next batch would only wait again. The edits behind this batch have waited, too.
+    if (!late && !(this.#isOver("lack") && queue.some(({ n }) => n > last))) delete this.#sinceMs.lack;
     return this.#end(edits, undefined, { own, after });
   }
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { type Copy, deviceKit, problem } from "./kit.ts";
+import { type Copy, deviceKit, problem, type Request } from "./kit.ts";
 
 // How edits get from the queue to a node: once, in order, and never dropped.
 
@@ -89,6 +89,27 @@ test("after 30 s in which nodes lack what the device saw, it says `late`", async
   kit.time.advance(30_000);
   await kit.settled(copy);
   expect(await kit.shop.at("count/a").get()).toBe(1);
+});
+
+test("edits that have waited 30 s together don't wait again one by one, but a new edit does", async () => {
+  const kit = await deviceKit(BOTH);
+  const copy = await kit.opened();
+  const isLacking = ({ items }: NonNullable<Request["body"]>): boolean => items.some(({ key }) => key === "note/lost");
+  kit.fate = ({ body }) => (body && isLacking(body) && !body.late ? problem(504, "session-not-met") : undefined);
+  await copy.at("note/lost").set(1);
+  await kit.until(copy, () => kit.batches().length > 1);
+  // A delete travels without other edits of its record, so these are three more batches. The node lacks nothing for the first two.
+  await copy.at("note/kept").set(2);
+  await copy.at("note/kept").delete();
+  await copy.at("note/kept").set(3);
+  await copy.at("note/lost").set(4);
+  kit.time.advance(30_000);
+  await kit.settled(copy);
+  expect(await kit.shop.at("note/lost").get()).toBe(4);
+  kit.asked = [];
+  await count(copy);
+  await kit.settled(copy);
+  expect(kit.batches().map(({ body }) => body?.late)).toEqual([undefined]);
 });
 
 test("a node that may have taken an edit is asked first after a day; if it stays away, the person is", async () => {
