@@ -18,8 +18,8 @@ const TITLE = "dev-title";
 const THINK_MS = 1_200;
 const LOST_PERCENT = 25;
 const DAY_MS = 24 * 3_600_000;
-/** A reader who knows lost writes gets its snapshot some seconds after all nodes can be reached. */
-const TOLD_MS = 30_000;
+/** A phone gives up the stream of a dead machine after 40 s. If it knows lost writes, it gets its snapshot some seconds later. */
+const TOLD_MS = 75_000;
 
 /** People who edit the same few records on phones, with the real offline client. */
 export class Devices implements Customer {
