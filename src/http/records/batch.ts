@@ -26,6 +26,7 @@ import { wroteOf } from "../call/wrote.ts";
 import { durableText, notMet, waitsFor } from "./durable.ts";
 import { type Awaited, readLevel, usualLevel, writeLevel } from "./levels.ts";
 import { PAGE_BYTES } from "./listing.ts";
+import { withoutUndone } from "./seen.ts";
 import { meetSession, sessionOf } from "./session.ts";
 import { lifeFrom } from "./ttl.ts";
 import { guardOf, refuseClaim, tokensOfWriter } from "./writes.ts";
@@ -251,7 +252,8 @@ function requestOf(
   const guard = guardOf(api, item, item.ifMatch ?? null, item.ifNoneMatch ?? null);
   const seen: WriteRequest["seen"] = item.context === undefined ? "blind" : api.tokens.openContext(item, item.context);
   const life = lifeFrom(api, "ttl" in item ? item.ttl : undefined);
-  const base = { bucket, key, seen, author: caller.name, requestId, ops: opsOf(api, item), ...life };
+  const ops = seen === "blind" ? opsOf(api, item) : withoutUndone(opsOf(api, item));
+  const base = { bucket, key, seen, author: caller.name, requestId, ops, ...life };
   return { ...base, ...(reason !== undefined && { reason }), ...(guard && { guard }) };
 }
 

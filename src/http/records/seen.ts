@@ -154,6 +154,7 @@ export function ownDots({ row, dots, removed = [] }: WriteResult, seen: Seen): r
 /** Leaves out increments that a later operation resets or removes. Each would first take in the sum of its node, and so the later
  *  operation would also remove what others counted there unseen. */
 export function withoutUndone<T extends Op | BackOp>(ops: readonly T[]): readonly T[] {
+  if (ops.length < 2) return ops;
   const undone = new Set<string>();
   const isKept = (op: T): boolean => {
     const { path } = op;
