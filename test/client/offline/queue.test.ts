@@ -112,6 +112,21 @@ test("edits that have waited 30 s together don't wait again one by one, but a ne
   expect(kit.batches().map(({ body }) => body?.late)).toEqual([undefined]);
 });
 
+test("a confirmed edit that nodes have lost shows until the device's next edit counts", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  kit.fate = ({ body }) => body && Response.json({ results: [{}] }, { headers: { "starling-node": "eu" } });
+  await copy.at("note/lost").set(1);
+  await copy.arrived();
+  await kit.goOffline(copy);
+  kit.fate = () => undefined;
+  await kit.until(copy, () => copy.status === "live");
+  expect(copy.at("note/lost").now).toBe(1);
+  await count(copy);
+  await kit.settled(copy);
+  expect(copy.at("note/lost").now).toBeUndefined();
+});
+
 test("a node that may have taken an edit is asked first after a day; if it stays away, the person is", async () => {
   const kit = await deviceKit(BOTH);
   const copy = await kit.opened();
