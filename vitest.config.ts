@@ -17,14 +17,15 @@ const QUICK = [
   "test/e2e/released.test.ts",
 ];
 
-/** What starts processes, or guards its own against time and chance: what such a test leaves behind ends with its file. */
-const APART = ["test/e2e/**", "test/sim/**", "test/mutants/**", "test/fuzz/**", "test/stories/**"];
+/** Tests that start processes, or measure their own: what such a test leaves behind ends with its file. */
+const APART = ["test/{e2e,mutants,fuzz}/**/*.test.ts"];
 
-/** Long simulations. They take much longer while CI measures coverage, so they run with the tests above. */
-const LONG = [
-  "test/gossip/goals.test.ts",
+/** Long tests in virtual time. They take much longer while CI measures coverage, so they are a project of their own. */
+const SIMULATIONS = [
+  "test/{sim,stories}/**/*.test.ts",
+  "test/gossip/{goals,pool}.test.ts",
   "test/gateways/services.test.ts",
-  "test/homes/{tables,changes,backups,bucket-settings,moving}.test.ts",
+  "test/homes/{tables,changes,backups,bucket-settings,moving,holders}.test.ts",
   "test/homes/planning/members.test.ts",
   "test/plane/{watchers,campaign,quorum}.test.ts",
   "test/replication/{copies,lost-sums}.test.ts",
@@ -95,14 +96,24 @@ export default defineConfig({
       // One process for many files: loading the same modules again costs more than most of these tests.
       {
         extends: true,
-        test: { name: "parts", include: ["test/**/*.test.ts"], exclude: [...QUICK, ...APART, ...LONG], isolate: false },
+        test: {
+          name: "parts",
+          include: ["test/**/*.test.ts"],
+          exclude: [...QUICK, ...APART, ...SIMULATIONS],
+          isolate: false,
+        },
+      },
+      // A process simulates several times as fast once V8 has compiled the nodes' code.
+      {
+        extends: true,
+        test: { name: "simulations", include: SIMULATIONS, exclude: [...QUICK, ...LAST, ...SEEDS], isolate: false },
       },
       {
         extends: true,
         test: {
           name: "rest",
-          include: [...APART.map((folder) => `${folder}/*.test.ts`), ...LONG],
-          exclude: [...QUICK, ...ALONE, ...LAST, ...SEEDS],
+          include: APART,
+          exclude: [...QUICK, ...ALONE, ...LAST],
           // Nodes wait for each other more than they work.
           maxWorkers: 3,
           sequence: { groupOrder: 1 },
