@@ -1,11 +1,12 @@
 import { createHash } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { Agent, get } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Figure, machineLine, percentile, type Report } from "./machine.ts";
 import { type Member, somePort, until } from "./member.ts";
+import { residentBytesOf } from "./memory.ts";
 import { type BenchNode, importAll, withNodes } from "./nodes.ts";
 import { measure } from "./wrk.ts";
 
@@ -58,8 +59,7 @@ async function acrossRegions(): Promise<Figure[]> {
   return spread("from a registration to a watch in another region", ms, 100);
 }
 
-const megabytesOf = ({ pid }: Member): number =>
-  Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1_000;
+const megabytesOf = (node: Member): number => residentBytesOf(node) / 1e6;
 
 async function watches(node: Member): Promise<Figure> {
   const [before, agent] = [megabytesOf(node), new Agent()];

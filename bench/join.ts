@@ -1,6 +1,6 @@
 import { execFile, spawn } from "node:child_process";
 import { randomFillSync } from "node:crypto";
-import { mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, openSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -10,6 +10,7 @@ import { NODE_FLAGS } from "../src/cli/dev-cluster.ts";
 import { flag } from "./flags.ts";
 import { type Figure, machineLine, type Report } from "./machine.ts";
 import { answers, Member, sleep, somePort, until } from "./member.ts";
+import { residentBytesOf } from "./memory.ts";
 import { Way } from "./way.ts";
 
 // Question: does a node join a cluster of 60 GiB with little memory, whatever interrupts it, and is no more sent than there is?
@@ -256,10 +257,8 @@ class Memory {
   }
 
   look(share: number): void {
-    for (const { name, pid } of this.#members) {
-      const kib = /^VmRSS:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1];
-      this.#looks.push({ name, share, mib: Number(kib) / 1024 });
-    }
+    for (const member of this.#members)
+      this.#looks.push({ name: member.name, share, mib: residentBytesOf(member) / 2 ** 20 });
   }
 
   figures(): Figure[] {

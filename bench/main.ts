@@ -22,6 +22,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(): Promise<Report> }>
   objects: () => import("./objects.ts"),
   persons: () => import("./persons.ts"),
   large: () => import("./large.ts"),
+  before: () => import("./before.ts"),
 };
 
 const names = process.argv.slice(2).filter((argument) => !argument.startsWith("--"));

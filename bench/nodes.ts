@@ -20,6 +20,10 @@ export interface NodeOptions {
   readonly settings?: (name: string) => readonly string[];
   /** Of all nodes. Left out: each node is in a region of its own. */
   readonly region?: string;
+  /** The program of another build. */
+  readonly main?: string;
+  /** The ports are among the 4,100 that follow this one. */
+  readonly portsFrom?: number;
 }
 
 /** Writes these records, or fails. */
@@ -35,10 +39,10 @@ export async function importAll({ url }: Pick<BenchNode, "url">, lines: readonly
 export async function withNodes<T>(
   names: readonly string[],
   run: (nodes: BenchNode[]) => Promise<T>,
-  { nodeFlags = [], settings = () => [], region }: NodeOptions = {},
+  { nodeFlags = [], settings = () => [], region, main = MAIN, portsFrom = 20_000 }: NodeOptions = {},
 ): Promise<T> {
   const dir = mkdtempSync(join(tmpdir(), "starling-bench-"));
-  const base = somePort(20_000);
+  const base = somePort(portsFrom);
   const port = (i: number, k: number): number => base + 10 * i + k;
   const owners = names.map(
     (name, i) => `{ id = "${name}", region = "${region ?? name}", peer = "127.0.0.1:${port(i, 3)}" }`,
@@ -56,7 +60,7 @@ export async function withNodes<T>(
           `seeds = ["127.0.0.1:${port(0, 2)}"]\nowners = [${owners.join(", ")}]\n`,
       );
       const start = () =>
-        spawn(process.execPath, [...NODE_FLAGS, ...nodeFlags, MAIN, "node", "--config", file, ...settings(name)], {
+        spawn(process.execPath, [...NODE_FLAGS, ...nodeFlags, main, "node", "--config", file, ...settings(name)], {
           stdio: ["ignore", "ignore", "inherit"],
         });
       const node = new Member(name, `http://127.0.0.1:${port(i, 1)}`, start);

@@ -1,11 +1,11 @@
-import { existsSync, readFileSync, rmSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { Agent, type IncomingMessage, request } from "node:http";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { serveTrialIssuer, TRIAL_AUDIENCE, type TrialIssuer } from "../src/cli/trial-issuer.ts";
 import { flag } from "./flags.ts";
 import { type Figure, machineLine, percentile, type Report } from "./machine.ts";
 import { cpuSecondsOf, sleep, until } from "./member.ts";
+import { HELD_FLAGS, heldBytesOf, residentBytesOf } from "./memory.ts";
 import { type BenchNode, withNodes } from "./nodes.ts";
 
 // Question: what does a node spend on each of 1,000 persons who follow a live list of their own, and does a write cost more for them?
@@ -26,20 +26,10 @@ const WAYS: Readonly<Record<string, Asked>> = {
   "live query": ["POST", "/v1/query?live", { sql: "SELECT key, v FROM carts" }],
 };
 
-/** The node writes here how much memory it holds after a collection, when it gets SIGUSR2. */
-const HELD_FILE = join(tmpdir(), `starling-bench-held-${process.pid}`);
-const TELLS_HELD = `import { writeFileSync } from "node:fs";
-  process.on("SIGUSR2", () => {
-    gc();
-    const { heapUsed, external } = process.memoryUsage();
-    writeFileSync(${JSON.stringify(HELD_FILE)}, String(heapUsed + external));
-  });`;
-
 export async function run(): Promise<Report> {
   const persons = flag("persons", process.argv.includes("--quick") ? 100 : 1_000);
   const { issuer, close } = await serveTrialIssuer(0, "bench");
-  const nodeFlags = ["--expose-gc", `--import=data:text/javascript,${encodeURIComponent(TELLS_HELD)}`];
-  const options = { nodeFlags, settings: () => ["--security.clients", "tokens"] };
+  const options = { nodeFlags: HELD_FLAGS, settings: () => ["--security.clients", "tokens"] };
   const ways = Object.entries(WAYS);
   const named = ways.filter(([name]) => process.argv.includes(`--${name.replace(" ", "-")}`));
   const figures: Figure[] = [];
@@ -54,7 +44,6 @@ export async function run(): Promise<Report> {
     }
   } finally {
     await close();
-    rmSync(HELD_FILE, { force: true });
   }
   return {
     bench: "persons",
@@ -199,12 +188,8 @@ class Shop {
 
   /** In bytes. */
   async memory(): Promise<{ held: number; resident: number }> {
-    rmSync(HELD_FILE, { force: true });
-    process.kill(this.#node.pid, "SIGUSR2");
-    await until("the node tells its memory", async () => existsSync(HELD_FILE) && readFileSync(HELD_FILE).length > 0);
-    const kib = this.#pids().map((pid) => /VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]);
-    const resident = kib.reduce((sum, one) => sum + Number(one) * 1_024, 0);
-    return { held: Number(readFileSync(HELD_FILE, "utf8")), resident };
+    const held = await heldBytesOf(this.#node);
+    return { held, resident: this.#pids().reduce((sum, pid) => sum + residentBytesOf({ pid }), 0) };
   }
 
   close(): void {
