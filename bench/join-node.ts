@@ -1,6 +1,6 @@
 import { fileURLToPath } from "node:url";
 import type { RunNode } from "../src/cli/node-command.ts";
-import { runProgram } from "../src/cli/program.ts";
+import { runProgram } from "../src/cli/run.ts";
 import { startNode } from "../src/node.ts";
 import { makeLog } from "../src/observability/log.ts";
 import { VERSION } from "../src/package.ts";

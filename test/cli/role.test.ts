@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { NodeClient } from "../../src/cli/http-client.ts";
-import { runProgram } from "../../src/cli/program.ts";
+import { runProgram } from "../../src/cli/run.ts";
 import { levelNeeded } from "../../src/control/commands.ts";
 import { MAX } from "../../src/control/schemas.ts";
 import type { Json } from "../http/harness.ts";

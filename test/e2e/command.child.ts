@@ -1,5 +1,5 @@
 import { type MessagePort, workerData } from "node:worker_threads";
-import { runProgram } from "../../src/cli/program.ts";
+import { runProgram } from "../../src/cli/run.ts";
 import { VERSION } from "../../src/package.ts";
 import type { Ended } from "./command.ts";
 

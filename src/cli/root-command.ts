@@ -1,0 +1,48 @@
+import { Command, Option } from "commander";
+import { DEFAULT_NODE } from "./context.ts";
+import { standardOutput } from "./standard-output.ts";
+import { useCertificates } from "./trust.ts";
+
+const EXIT_CODES = `
+Exit codes: 0 done · 1 failed, or a claim did not hold · 2 wrong arguments or configuration · 3 not found
+            4 refused by the node · 5 nobody answers at the node's address · 6 the node can't do it now
+            141 nobody reads the output any more
+
+Colour and tables on a terminal, tab-separated lines elsewhere, --json for machines.`;
+
+/** `starling` with the options that all commands have, and no command yet. */
+export function rootCommand(version: string): Command {
+  const program = new Command("starling");
+  program
+    .description("Starling: a gossip-first, eventually consistent database built from CRDTs")
+    .addOption(new Option("--node <url>", "the node to talk to").env("STARLING_NODE").default(DEFAULT_NODE))
+    .addOption(
+      new Option("--ca <file>", "PEM file: the authority that signed the certificates of https:// nodes").env(
+        "STARLING_CA",
+      ),
+    )
+    .addOption(new Option("--cert <file>", "PEM file: your client certificate; needs --key").env("STARLING_CERT"))
+    .addOption(new Option("--key <file>", "PEM file: the key of your client certificate").env("STARLING_KEY"))
+    .option("--token-file <file>", "file with your access token (or set STARLING_TOKEN to the token)")
+    .option("--json", "print answers as JSON")
+    .version(version, "-v, --version", "print the version of this program")
+    .configureHelp({
+      showGlobalOptions: true,
+      // Only those of the whole program: a parent's own options are not its subcommands'.
+      visibleGlobalOptions: (command) => (command === program ? [] : [...program.options]),
+    })
+    .showHelpAfterError("(--help shows the arguments and options of this command)")
+    .exitOverride()
+    .configureOutput({ writeOut: (text) => standardOutput().write(text) })
+    .addHelpText("after", EXIT_CODES)
+    .hook("preAction", (_, command) => {
+      useCertificates(command.optsWithGlobals());
+    });
+  return program;
+}
+
+/** Copies settings to all subcommands, because `addCommand` doesn't do that. */
+export function passSettingsDown(parent: Command): Command {
+  for (const child of parent.commands) passSettingsDown(child.copyInheritedSettings(parent));
+  return parent;
+}

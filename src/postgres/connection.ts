@@ -1,0 +1,98 @@
+import type { QueriesApi, Reads } from "../queries/api.ts";
+import type { Stream, Timer, World } from "../world/world.ts";
+import { Session } from "./session.ts";
+
+/** How long a client may take to log in. */
+const LOGIN_MS = 10_000;
+/** Bytes that may wait for a client. A client that doesn't read its answers must read them before it can ask for more. */
+const QUEUED_MAX = 2 ** 20;
+
+/** Checks who may query, with the same tokens as over HTTP. */
+export interface Gate {
+  readonly asks: boolean;
+  /** What to wait for before `login`. Never rejects. */
+  check(token: string): Promise<void> | null;
+  /** Throws if the token gives no access; the error says why. */
+  login(from: { readonly from: string; readonly id: string }, token: string): void;
+  /** The token's holder; null for a token that has expired. */
+  holderOf(token: string): Reader | null;
+}
+
+interface Reader {
+  keyRanges(verb: "read", bucket: string): ReturnType<Reads>;
+  readonly isPerson: boolean;
+  /** Both methods throw over a limit. */
+  readonly meter: {
+    open(): () => void;
+    admit(asked: { method: string; body: undefined; connection: null }, nowMs: number): void;
+  } | null;
+}
+
+interface Parts {
+  readonly clock: World["clock"];
+  readonly timers: World["timers"];
+  readonly queries: QueriesApi;
+  readonly gate: Gate;
+  readonly onEnd: () => void;
+}
+
+/** Runs one client's session on its stream. */
+export function serveConnection(stream: Stream, { clock, timers, queries, gate, onEnd }: Parts): void {
+  let token: string | null = null;
+  let isClosed = false;
+  let uncount: (() => void) | undefined;
+  const holder = (): Reader | null => (token === null ? null : gate.holderOf(token));
+  // A person's session counts as a stream and each statement as a read: otherwise one person could take all sessions.
+  const meter = (reader: Reader | null): Reader["meter"] => (reader?.isPerson ? reader.meter : null);
+  const login = async (password: string): Promise<void> => {
+    await gate.check(password);
+    gate.login({ from: stream.remote.host, id: "postgres" }, password);
+    if (!isClosed) uncount = meter(gate.holderOf(password))?.open();
+    token = password;
+    timer.cancel();
+  };
+  const session = new Session({
+    queries: {
+      tables: () => queries.tables(),
+      async run(query) {
+        meter(holder())?.admit({ method: "GET", body: undefined, connection: null }, clock.monotonicMs());
+        return queries.run(query);
+      },
+    },
+    login: gate.asks ? login : null,
+    reads(bucket) {
+      const reader = holder();
+      return reader ? reader.keyRanges("read", bucket) : gate.asks ? [] : null;
+    },
+    write: (bytes) => stream.write(bytes),
+    end: () => stream.close(),
+  });
+  const timer: Timer = timers.after(LOGIN_MS, () => gate.asks && token === null && stream.close());
+  let waiting: Uint8Array[] = [];
+  let isBusy = false;
+  const goOn = async (): Promise<void> => {
+    if (isBusy) return;
+    isBusy = true;
+    while (waiting.length > 0 && stream.queuedBytes < QUEUED_MAX) {
+      const [bytes = new Uint8Array(0)] = waiting.splice(0, 1);
+      await session.take(bytes);
+    }
+    isBusy = false;
+    stream.pause(waiting.length > 0);
+  };
+  stream.open({
+    onData(bytes) {
+      waiting.push(bytes);
+      stream.pause(true);
+      void goOn();
+    },
+    onDrain: () => void goOn(),
+    onClose() {
+      waiting = [];
+      isClosed = true;
+      uncount?.();
+      timer.cancel();
+      onEnd();
+    },
+  });
+}
