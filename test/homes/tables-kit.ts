@@ -1,5 +1,5 @@
 import { homeOf } from "../../src/control/homes.ts";
-import { covers } from "../../src/http/call/key-ranges.ts";
+import { covers } from "../../src/http/call/covered-keys.ts";
 import { InputError, present } from "../../src/kernel/assert.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import { differences, type NamedRow, nameRows } from "../../src/queries/differences.ts";

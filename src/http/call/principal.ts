@@ -1,6 +1,6 @@
 import { grantSchema } from "../../control/schemas.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { covers, disjoint, type RuleRanges, rangeOf, under } from "./key-ranges.ts";
+import { covers, disjoint, type RuleRanges, rangeOf, under } from "./covered-keys.ts";
 import type { Meter } from "./meter.ts";
 import { ProblemError } from "./problem.ts";
 import { type Grant, includesVerb, type Verb } from "./rules.ts";

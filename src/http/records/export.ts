@@ -4,7 +4,7 @@ import type { RowKey } from "../../storage/store.ts";
 import { type Api, baseHeaders, type HeaderMap, noteAct } from "../api/api.ts";
 import { mustBeReadable } from "../api/readable.ts";
 import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { scanning } from "../call/key-ranges.ts";
+import { scanning } from "../call/covered-keys.ts";
 import { checkBucket } from "../call/target.ts";
 import { documentLine } from "./document-lines.ts";
 import { mustLiveHere } from "./listing.ts";

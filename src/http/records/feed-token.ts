@@ -5,7 +5,7 @@ import { fnv1a } from "../../kernel/hashing.ts";
 import { parseActorId } from "../../kernel/ids.ts";
 import type { PartitionSeen, Reached } from "../../replication/api.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type RuleRange, rangesMark, under } from "../call/key-ranges.ts";
+import { type RuleRange, rangesMark, under } from "../call/covered-keys.ts";
 import type { Principal } from "../call/principal.ts";
 import type { Tokens } from "../call/tokens.ts";
 

@@ -1,7 +1,7 @@
 import { LAST_CHARACTER } from "../../kernel/last-character.ts";
 import type { Page, ReplicaApi } from "../../replication/api.ts";
 import type { KeyRange } from "../../storage/store.ts";
-import { sizeOfRead } from "../call/key-ranges.ts";
+import { sizeOfRead } from "../call/covered-keys.ts";
 
 export interface FolderPage extends Page {
   readonly folders: readonly string[];

@@ -5,7 +5,7 @@ import { Reader } from "../../kernel/bytes.ts";
 import type { PartitionSeen, WriteResult } from "../../replication/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { type Api, partitionOfKey } from "../api/api.ts";
-import { covers, rangesMark } from "../call/key-ranges.ts";
+import { covers, rangesMark } from "../call/covered-keys.ts";
 import type { Principal } from "../call/principal.ts";
 import { ProblemError } from "../call/problem.ts";
 import { readSeen } from "../call/seen-bytes.ts";

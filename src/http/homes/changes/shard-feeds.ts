@@ -7,7 +7,7 @@ import type { HeldShard } from "../../../placement/holding/held-shard.ts";
 import type { Shard } from "../../../placement/map.ts";
 import { Unavailable } from "../../../replication/api.ts";
 import { mustBeReadable } from "../../api/readable.ts";
-import { rangesSchema } from "../../call/key-ranges.ts";
+import { rangesSchema } from "../../call/covered-keys.ts";
 import { Feed, type FeedOptions, isEmpty, type Piece } from "../../records/feed.ts";
 import { EVENTS, LINES } from "../../records/feed-forms.ts";
 import {

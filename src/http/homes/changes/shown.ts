@@ -1,6 +1,6 @@
 import { homeOf } from "../../../control/homes.ts";
 import type { Api } from "../../api/api.ts";
-import { scanning } from "../../call/key-ranges.ts";
+import { scanning } from "../../call/covered-keys.ts";
 import { joinSeen } from "../../call/tokens.ts";
 import type { FeedPlace, Scope } from "../../records/feed-token.ts";
 import { isTooLong, type ShardPlace, seenBytes } from "../../records/home-places.ts";

@@ -9,7 +9,7 @@ import type { HeldShard } from "../../../placement/holding/held-shard.ts";
 import type { Shard } from "../../../placement/map.ts";
 import { Unavailable } from "../../../replication/api.ts";
 import type { MessageSocket } from "../../../world/world.ts";
-import { rangesSchema } from "../../call/key-ranges.ts";
+import { rangesSchema } from "../../call/covered-keys.ts";
 import { automergeKeyOf, hocuspocusKeyOf, untilMoved, whileOpen } from "../../documents/editors.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import { type LaneClient, type LaneEnd, laneHere, laneOn, serveLane } from "./lane-sockets.ts";

@@ -11,7 +11,7 @@ import type { ReplicaApi } from "../../../replication/api.ts";
 import { type Api, jsonResponse } from "../../api/api.ts";
 import { mustBeReadable } from "../../api/readable.ts";
 import { type Call, checkParameters, parseQuery } from "../../call/call.ts";
-import { countWithin } from "../../call/key-ranges.ts";
+import { countWithin } from "../../call/covered-keys.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import { askPart, asRefusal, homesLeftOut, noteMissing, type PartCall, type Refusal, whileUnmoved } from "./parts.ts";
 

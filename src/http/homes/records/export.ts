@@ -4,7 +4,7 @@ import type { Shard } from "../../../placement/map.ts";
 import { noteAct } from "../../api/api.ts";
 import { mustBeReadable } from "../../api/readable.ts";
 import { type Call, checkParameters, parseQuery } from "../../call/call.ts";
-import { scanning } from "../../call/key-ranges.ts";
+import { scanning } from "../../call/covered-keys.ts";
 import { checkBucket } from "../../call/target.ts";
 import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../records/export.ts";
 import { mustLiveHere } from "../../records/listing.ts";
