@@ -252,7 +252,7 @@ function requestOf(
   const guard = guardOf(api, item, item.ifMatch ?? null, item.ifNoneMatch ?? null);
   const seen: WriteRequest["seen"] = item.context === undefined ? "blind" : api.tokens.openContext(item, item.context);
   const life = lifeFrom(api, "ttl" in item ? item.ttl : undefined);
-  const ops = seen === "blind" ? opsOf(api, item) : withoutUndone(opsOf(api, item));
+  const ops = withoutUndone(opsOf(api, item), seen);
   const base = { bucket, key, seen, author: caller.name, requestId, ops, ...life };
   return { ...base, ...(reason !== undefined && { reason }), ...(guard && { guard }) };
 }

@@ -61,7 +61,11 @@ async function answerSeenBatch(api: Api, call: Call, asked: Batch, terms: SeenTe
   const claim = { token: terms.seen ?? "", isLate: terms.late ?? false, after };
   const met = await meetClaim(api, call.caller, claim, items, (at, error) => refusedWhole(items, at, error));
   const seenAt = (at: number): Seen => present(met.seen[at], "each item has one");
-  const requests = blind.map((request, at) => ({ ...request, ops: withoutUndone(request.ops), seen: seenAt(at) }));
+  const requests = blind.map((request, at) => ({
+    ...request,
+    ops: withoutUndone(request.ops, seenAt(at)),
+    seen: seenAt(at),
+  }));
   const { results, last } = await write(api, call, asked, { requests, mark, marks: marks ?? "" });
   const waits = await untilDurable(api, awaited, items, results);
   const views = results.map((result, at): View => {

@@ -2,7 +2,7 @@ import { type BackOp, type Dot, dotKey, type Op, VersionVector } from "../../../
 import { needsLevel } from "../../control/state.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { Reader } from "../../kernel/bytes.ts";
-import type { PartitionSeen, WriteResult } from "../../replication/api.ts";
+import type { PartitionSeen, WriteRequest, WriteResult } from "../../replication/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { type Api, partitionOfKey } from "../api/api.ts";
 import { covers, rangesMark } from "../call/covered-keys.ts";
@@ -152,9 +152,9 @@ export function ownDots({ row, dots, removed = [] }: WriteResult, seen: Seen): r
 }
 
 /** Leaves out increments that a later operation resets or removes. Each would first take in the sum of its node, and so the later
- *  operation would also remove what others counted there unseen. */
-export function withoutUndone<T extends Op | BackOp>(ops: readonly T[]): readonly T[] {
-  if (ops.length < 2) return ops;
+ *  operation would also remove what others counted there unseen. A blind write removes that anyway, and keeps all its operations. */
+export function withoutUndone<T extends Op | BackOp>(ops: readonly T[], seen: WriteRequest["seen"]): readonly T[] {
+  if (seen === "blind" || ops.length < 2) return ops;
   const undone = new Set<string>();
   const isKept = (op: T): boolean => {
     const { path } = op;
