@@ -14,9 +14,9 @@ import { measureTogether, putsTo } from "./wrk.ts";
 // Run: npm run -s bench -- before CHECKOUT [--rounds 5] [--nodes 3] [--package]
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-/** V8 gives the garbage of a start back to the system in the first half minute. */
-const SETTLE_MS = 40_000;
-const IDLE_MS = 30_000;
+/** V8 gives the garbage of a start back to the system within 80 s, and that takes processor time. */
+const SETTLE_MS = 90_000;
+const IDLE_MS = 60_000;
 const WARM_UP_SECONDS = 10;
 const LOAD_SECONDS = 20;
 const CONNECTIONS = 64;
