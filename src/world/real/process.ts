@@ -5,6 +5,8 @@ import { Histogram } from "../../kernel/histogram.ts";
 import type { ProcessFigures } from "../world.ts";
 
 const LOOP_WINDOW_MS = 60_000;
+/** Each look wakes the process. At every 10 ms, the looks take a third of an idle node's processor time. */
+const LOOP_LOOK_MS = 20;
 const SYNC_BYTES = 4_096;
 
 /** Watches this process from now on. @param dataDir where durable writes are tried */
@@ -66,16 +68,16 @@ async function openFilesMax(): Promise<number | null> {
 
 /** Measures how late the event loop was over the last minute or two. */
 function watchLoop(): () => ProcessFigures["loopDelayMs"] {
-  let last = monitorEventLoopDelay({ resolution: 10 });
+  let last = monitorEventLoopDelay({ resolution: LOOP_LOOK_MS });
   let before = last;
   last.enable();
   setInterval(() => {
     last.disable();
     before = last;
-    last = monitorEventLoopDelay({ resolution: 10 });
+    last = monitorEventLoopDelay({ resolution: LOOP_LOOK_MS });
     last.enable();
   }, LOOP_WINDOW_MS).unref();
-  const ms = (nanoseconds: number): number => Math.max(0, nanoseconds / 1e6 - 10);
+  const ms = (nanoseconds: number): number => Math.max(0, nanoseconds / 1e6 - LOOP_LOOK_MS);
   return () => {
     // A window that has just begun knows too little.
     const shown = last.count > 100 ? last : before;
