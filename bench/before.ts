@@ -11,7 +11,7 @@ import { measureTogether, putsTo } from "./wrk.ts";
 
 // Question: does a cluster that uses no new feature need more memory or time than it needed at an earlier commit?
 // Peer: a built checkout of that commit. Both clusters run at the same time, so a slow minute of the machine slows both.
-// Run: npm run -s bench -- before CHECKOUT [--rounds 5] [--nodes 3] [--package]
+// Run: npm run -s bench -- before CHECKOUT [--rounds 5] [--nodes 3] [--package] [--puts]
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 /** V8 gives the garbage of a start back to the system within 80 s, and that takes processor time. */
@@ -24,6 +24,9 @@ const CONNECTIONS = 64;
 const TOLERANCE = 0.02;
 const MB = 1e6;
 
+/** Leaves out the idle minutes. The rate of PUTs varies more than the other figures, and needs more rounds. */
+const IS_ONLY_PUTS = process.argv.includes("--puts");
+
 const MEASURES = {
   idleResident: { name: "resident memory of an idle node", unit: "MB" },
   idleHeld: { name: "memory that an idle node holds after a collection", unit: "MB" },
@@ -33,7 +36,7 @@ const MEASURES = {
   busyResident: { name: "resident memory of a node after these PUTs", unit: "MB" },
 } as const;
 type Measure = keyof typeof MEASURES;
-type Seen = Record<Measure, number>;
+type Seen = Partial<Record<Measure, number>>;
 type Cluster = readonly BenchNode[];
 type Pair<T> = readonly [before: T, now: T];
 
@@ -60,10 +63,10 @@ export async function run(): Promise<Report> {
     peers: [mains[0]],
     method: [
       `two clusters of ${flag("nodes", 3)} on loopback, at the same time; the median of ${rounds.length} rounds with new processes`,
-      `idle: ${IDLE_MS / 1_000} s, beginning ${SETTLE_MS / 1_000} s after the start`,
+      ...(IS_ONLY_PUTS ? [] : [`idle: ${IDLE_MS / 1_000} s, beginning ${SETTLE_MS / 1_000} s after the start`]),
       `PUTs of 100 bytes: ${CONNECTIONS} connections to one node of each cluster, for ${LOAD_SECONDS} s`,
     ],
-    figures: (Object.keys(MEASURES) as Measure[]).map((measure) => figureOf(measure, rounds)),
+    figures: (Object.keys(rounds[0]?.[0] ?? {}) as Measure[]).map((measure) => figureOf(measure, rounds)),
   };
 }
 
@@ -74,35 +77,45 @@ function withBoth<T>([first, second]: Pair<string>, use: (clusters: Pair<Cluster
 }
 
 async function measure(dir: string, clusters: Pair<Cluster>): Promise<Pair<Seen>> {
-  const ofBoth = <T>(of: (cluster: Cluster, i: 0 | 1) => T): Pair<T> => [of(clusters[0], 0), of(clusters[1], 1)];
-  const residentMb = (): Pair<number> => ofBoth((nodes) => sum(nodes.map(residentBytesOf)) / nodes.length / MB);
-  const timeMs = (): Pair<number> => ofBoth((nodes) => sum(nodes.map(cpuMsOf)));
-  const load = (seconds: number) =>
-    measureTogether(
-      dir,
-      ofBoth(([node]) => ({ url: node?.url ?? "", script: putsTo("bench"), connections: CONNECTIONS, seconds })),
-    );
+  const idle = IS_ONLY_PUTS ? [] : await measureIdle(clusters);
+  const busy = await measurePuts(dir, clusters);
+  return ofBoth(clusters, (_, i) => ({ ...idle[i], ...busy[i] }));
+}
 
+async function measureIdle(clusters: Pair<Cluster>): Promise<Pair<Seen>> {
   await sleep(SETTLE_MS);
-  const settled = timeMs();
+  const before = ofBoth(clusters, timeMsOf);
   await sleep(IDLE_MS);
-  const [rested, idleResident] = [timeMs(), residentMb()];
-  const idleHeld = [await heldMbOf(clusters[0]), await heldMbOf(clusters[1])] as const;
-  await load(WARM_UP_SECONDS);
-  const warm = timeMs();
-  const loads = await load(LOAD_SECONDS);
-  const [worked, busyResident] = [timeMs(), residentMb()];
-  return ofBoth((nodes, i) => ({
-    idleResident: idleResident[i],
-    idleHeld: idleHeld[i],
-    idleTime: (rested[i] - settled[i]) / nodes.length / (IDLE_MS / 1_000),
-    puts: loads[i]?.perSecond ?? Number.NaN,
-    putTime: (1_000 * (worked[i] - warm[i])) / (loads[i]?.requests ?? Number.NaN),
-    busyResident: busyResident[i],
+  const [after, resident] = [ofBoth(clusters, timeMsOf), ofBoth(clusters, residentMbOf)];
+  const held = [await heldMbOf(clusters[0]), await heldMbOf(clusters[1])] as const;
+  return ofBoth(clusters, (nodes, i) => ({
+    idleResident: resident[i],
+    idleHeld: held[i],
+    idleTime: (after[i] - before[i]) / nodes.length / (IDLE_MS / 1_000),
   }));
 }
 
+async function measurePuts(dir: string, clusters: Pair<Cluster>): Promise<Pair<Seen>> {
+  const load = { script: putsTo("bench"), connections: CONNECTIONS };
+  const loadsOf = (seconds: number) => ofBoth(clusters, ([node]) => ({ ...load, url: node?.url ?? "", seconds }));
+  await measureTogether(dir, loadsOf(WARM_UP_SECONDS));
+  const before = ofBoth(clusters, timeMsOf);
+  const loads = await measureTogether(dir, loadsOf(LOAD_SECONDS));
+  const after = ofBoth(clusters, timeMsOf);
+  return ofBoth(clusters, (nodes, i) => ({
+    puts: loads[i]?.perSecond ?? Number.NaN,
+    putTime: (1_000 * (after[i] - before[i])) / (loads[i]?.requests ?? Number.NaN),
+    busyResident: residentMbOf(nodes),
+  }));
+}
+
+function ofBoth<T>([first, second]: Pair<Cluster>, of: (nodes: Cluster, i: 0 | 1) => T): Pair<T> {
+  return [of(first, 0), of(second, 1)];
+}
+
 const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
+const timeMsOf = (nodes: Cluster): number => sum(nodes.map(cpuMsOf));
+const residentMbOf = (nodes: Cluster): number => sum(nodes.map(residentBytesOf)) / nodes.length / MB;
 
 async function heldMbOf(nodes: Cluster): Promise<number> {
   let bytes = 0;
@@ -119,8 +132,9 @@ function cpuMsOf({ pid }: BenchNode): number {
 
 function figureOf(measure: Measure, rounds: readonly Pair<Seen>[]): Figure {
   const { name, unit } = MEASURES[measure];
-  const ratios = rounds.map(([before, now]) => now[measure] / before[measure]);
-  const middle = (i: 0 | 1): string => median(rounds.map((pair) => pair[i][measure])).toFixed(1);
+  const of = (seen: Seen): number => seen[measure] ?? Number.NaN;
+  const ratios = rounds.map(([before, now]) => of(now) / of(before));
+  const middle = (i: 0 | 1): string => median(rounds.map((pair) => of(pair[i]))).toFixed(1);
   return {
     name,
     value: median(ratios),
