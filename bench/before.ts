@@ -17,7 +17,8 @@ const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 /** V8 gives the garbage of a start back to the system within 80 s, and that takes processor time. */
 const SETTLE_MS = 90_000;
 const IDLE_MS = 60_000;
-const WARM_UP_SECONDS = 10;
+/** Each node compiles its code for about 5 s of processor time, and six nodes may share two cores. */
+const WARM_UP_SECONDS = 30;
 const LOAD_SECONDS = 20;
 const CONNECTIONS = 64;
 /** The change that counts as none. */
