@@ -20,6 +20,8 @@ const PLACES = 50;
 /** Twice as many places as are booked: in a cut each side sells what it has. */
 const DAYS = Math.ceil((2 * 2 * BOOKINGS) / PLACES);
 const DOWN_MS = 1_000;
+/** Between two more customers, who come while the worker has nothing to mail. */
+const LATE_MS = 2_000;
 const SETTLED_MS = 60_000;
 
 const days = Array.from({ length: DAYS }, (_, i) => `day-${i + 1}`);
@@ -77,10 +79,11 @@ test(`bookings through cuts and kills (seed ${SEED})`, { timeout: 600_000 + 1_00
     return customers.mails.every((mail) => mails.has(mail));
   };
   await until("each booking has its mail", isMailed, SETTLED_MS);
-  expect({ bookings: customers.mails.length, kills: worker.kills }).toEqual({ bookings: BOOKINGS, kills: PARTS });
+  expect(customers.mails.length).toBeGreaterThanOrEqual(BOOKINGS);
+  expect(worker.kills).toBe(PARTS);
   const seconds = (ms: number): string => (ms / 1_000).toFixed(1);
   console.log(
-    `${BOOKINGS} bookings in ${seconds(bookedMs)} s, all in ${seconds(performance.now() - startedMs)} s: ${JSON.stringify(customers.counts)}`,
+    `${customers.mails.length} bookings in ${seconds(bookedMs)} s, all in ${seconds(performance.now() - startedMs)} s: ${JSON.stringify(customers.counts)}`,
   );
 });
 
@@ -98,7 +101,10 @@ async function makePart(customers: Customers, part: number): Promise<void> {
     }
   };
   await Promise.all(Array.from({ length: CUSTOMERS }, one));
-  await faults;
+  // A worker in a region that is cut off mails only what is booked there, and the last customers may all have booked elsewhere.
+  const isOver = (): Promise<boolean> =>
+    Promise.race([faults?.then(() => true) ?? true, pause(LATE_MS).then(() => false)]);
+  while (!(await isOver())) if (worker.kills === part) await customers.book();
 }
 
 /** Every region shows what is left of each day, sells exactly that, and no place more. */
