@@ -68,7 +68,8 @@ test(`bookings through cuts and kills (seed ${SEED})`, { timeout: 600_000 + 1_00
   for (const day of days) await surely(regions, (bookings) => openDay(bookings, day, PLACES));
   const customers = new Customers(cluster.nodes, days, seededRng(SEED));
   worker.start();
-  for (let part = 0; part < PARTS; part++) await makePart(customers, part);
+  let late = 0;
+  for (let part = 0; part < PARTS; part++) late += await makePart(customers, part);
   await cluster.converged();
   await customers.settle();
   const bookedMs = performance.now() - startedMs;
@@ -79,15 +80,16 @@ test(`bookings through cuts and kills (seed ${SEED})`, { timeout: 600_000 + 1_00
     return customers.mails.every((mail) => mails.has(mail));
   };
   await until("each booking has its mail", isMailed, SETTLED_MS);
-  expect(customers.mails.length).toBeGreaterThanOrEqual(BOOKINGS);
-  expect(worker.kills).toBe(PARTS);
+  const planned = customers.mails.length - late;
+  expect({ bookings: planned, kills: worker.kills }).toEqual({ bookings: BOOKINGS, kills: PARTS });
   const seconds = (ms: number): string => (ms / 1_000).toFixed(1);
   console.log(
     `${customers.mails.length} bookings in ${seconds(bookedMs)} s, all in ${seconds(performance.now() - startedMs)} s: ${JSON.stringify(customers.counts)}`,
   );
 });
 
-async function makePart(customers: Customers, part: number): Promise<void> {
+/** Returns how many late customers booked beyond the part's size. */
+async function makePart(customers: Customers, part: number): Promise<number> {
   const size = Math.floor(((part + 1) * BOOKINGS) / PARTS) - Math.floor((part * BOOKINGS) / PARTS);
   let [begun, made] = [0, 0];
   let faults: Promise<unknown> | undefined;
@@ -104,7 +106,13 @@ async function makePart(customers: Customers, part: number): Promise<void> {
   // A worker in a region that is cut off mails only what is booked there, and the last customers may all have booked elsewhere.
   const isOver = (): Promise<boolean> =>
     Promise.race([faults?.then(() => true) ?? true, pause(LATE_MS).then(() => false)]);
-  while (!(await isOver())) if (worker.kills === part) await customers.book();
+  let late = 0;
+  while (!(await isOver())) {
+    if (worker.kills > part) continue;
+    await customers.book();
+    late += 1;
+  }
+  return late;
 }
 
 /** Every region shows what is left of each day, sells exactly that, and no place more. */
