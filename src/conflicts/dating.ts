@@ -11,7 +11,7 @@ export interface Assigned {
   /** The value was written between these times (wall ms). They lie apart if the device's clock was set meanwhile. */
   readonly earliestMs: number;
   readonly latestMs: number;
-  /** The members in which this JSON object differs from the one that its writer saw. Absent: all of it is new. */
+  /** The members in which this JSON value differs from the one that its writer saw. Absent: the writer saw none. */
   readonly changed?: readonly (readonly string[])[] | undefined;
 }
 

@@ -87,7 +87,9 @@ function traceBeside(cells: readonly Cell[], path: Path, writer: Writer): Trace 
     wasTold(dot) || dot.actor === runOfDevice(dot.actor) || (paths.length > 0 && named.has(dotKey(dot)));
   const stepsIn = (cell: Cell): readonly Step[] =>
     named.has(dotKey(cell.dot)) ? allSteps(cell).slice(isBeside(cell) ? 1 : 0) : allSteps(cell).filter(isKnown);
-  const known = cells.flatMap(stepsIn);
+  // Until the device is told its own value, that hides all else. It may have begun anew after a delete, and then it knows nothing earlier.
+  const own = cells.filter(({ dot }) => named.has(dotKey(dot)) && !vector.covers(dot));
+  const known = assigned.changed ? (own.length > 0 ? own : cells).flatMap(stepsIn) : [];
   const changed = topmost([...((known.length > 0 && assigned.changed) || [[]])]);
   const steps = stepsOf(known, changed);
   const step = { dot: { actor: runOfDevice(next.actor), seq: next.seq }, paths: changed };

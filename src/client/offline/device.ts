@@ -118,7 +118,7 @@ export interface Saw {
   readonly revision: string | null | undefined;
   /** More than the edit's token covers. */
   readonly sawMore: boolean | undefined;
-  /** For each operation that assigns a JSON object, the members that it changes. */
+  /** For each operation that replaces a JSON value, the members that it changes. */
   readonly changed: readonly (readonly Path[] | undefined)[];
 }
 

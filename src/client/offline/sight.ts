@@ -71,8 +71,8 @@ function meets(edit: Edit, { key }: Part, op: Op, isAll = false): boolean {
 
 function changedBy(copy: Copy, { key }: Part, outer: Op): Path[] | undefined {
   const [{ value }, path] = placeOf(outer);
-  if (!isObject(value)) return undefined;
-  return differences(path.reduce(memberOf, copy.shown(key).value), value, []);
+  const before = value === undefined ? value : path.reduce(memberOf, copy.shown(key).value);
+  return before === undefined ? before : differences(before, value, []);
 }
 
 function differences(before: unknown, after: unknown, path: Path): Path[] {
