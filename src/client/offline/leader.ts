@@ -29,6 +29,8 @@ export class Leader {
   #end = new AbortController();
   /** The connections that failed since the last one that worked. It chooses the node and the pause. */
   #failures = 0;
+  /** The rounds that have failed since a feed was last live. More than one: the device has no connection. */
+  #roundsAway = 0;
   /** Why the queue doesn't move, although a node tells changes. */
   #whyStuck: string | undefined;
   /** The number of the last edit that was read from the disk without a connection. */
@@ -95,7 +97,7 @@ export class Leader {
   /** No node worked. */
   async #failed(said: StarlingError | undefined): Promise<void> {
     const isForbidden = said?.slug === "forbidden";
-    if (!said || said.slug === "proxy") this.#sender.reset();
+    if ((!said || said.slug === "proxy") && this.#roundsAway++) this.#sender.reset();
     if (said && isForbidden) {
       await this.#sender.refuse({ slug: said.slug, detail: said.message });
       await this.#keep(new Map(), [], true, "");
@@ -121,6 +123,9 @@ export class Leader {
     let sending: Promise<void> | undefined;
     try {
       await this.#follow(await this.#link.to(node, end, wasRefused), end, () => {
+        // The backoff of the time without a connection is over.
+        if (this.#roundsAway > 1) this.#failures %= this.#link.nodes.length;
+        this.#roundsAway = 0;
         this.#say("live", this.#whyStuck);
         sending ??= this.#send(node, end).catch((error: Error | undefined) => {
           // Without an error, the time for an answer is over.
