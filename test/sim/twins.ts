@@ -236,10 +236,11 @@ class Twins {
     const differing = compared
       .filter((key) => region.get(key) !== device.get(key))
       .map((key) => `the region left ${region.get(key)}, and the device ${device.get(key)}, after\n${logOf(key)}`);
-    // With a token that its node can use, only a counter is a reason. With another, a change is, or an answer that never told of one.
+    // With a token that its node can use, a counter is a reason, or a settlement while the phone waited for a lost answer. With another,
+    // a change is, or an answer that never told of one.
     const hasReason = (key: string): boolean =>
       this.#hasUsableToken
-        ? this.#changed.has(key) && /count|page/.test(key)
+        ? this.#changed.has(key) && (/count|page/.test(key) || (this.#settles && this.#phone.lostPercent > 0))
         : this.#changed.has(key) || this.#phone.lostPercent > 0;
     const needless = refused
       .filter(({ key, slug }) => !slug.startsWith("seen-") || !hasReason(key))

@@ -1,6 +1,8 @@
 import type { Cell, Dot, Op, Row } from "../../../crdt/index.ts";
 import { dotKey, samePath, startsWith } from "../../../crdt/index.ts";
 import type { OfflineWrite } from "../../conflicts/dating.ts";
+import type { Policy } from "../../conflicts/policy.ts";
+import { isSettled, outlives } from "../../conflicts/settled.ts";
 import { equalBytes, utf8 } from "../../kernel/bytes.ts";
 import { fnv1a } from "../../kernel/hashing.ts";
 import type { WriteRequest, WriteResult } from "../../replication/api.ts";
@@ -12,12 +14,14 @@ import { type Doubt, hasSeen, notHere, type Seen } from "./seen.ts";
 
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.
 
-/** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen. */
-type Reason = Doubt | "counted";
+/** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
+ *  `settled`: a policy has written an earlier value of the writer anew. */
+type Reason = Doubt | "counted" | "settled";
 
 export interface OfflineItem {
   readonly request: WriteRequest;
   readonly terms: OfflineTerms;
+  readonly policy: Policy;
   readonly seen: Seen;
   readonly doubt: Doubt | null;
   /** The writer has waited long enough for what this node lacks. */
@@ -62,6 +66,7 @@ export function offlineRequest(item: OfflineItem, device: string, arrivalMs: num
 const SLUGS: Readonly<Record<Reason, string>> = {
   lost: "seen-lost",
   counted: "seen-lost",
+  settled: "seen-lost",
   "not-here": "seen-not-here",
 };
 
@@ -69,20 +74,26 @@ const DETAILS: Readonly<Record<Reason, string>> = {
   lost: "the record has changed, and no node can tell any more which of its values the writer saw, as after a move or a restore: look at the record, and decide again",
   counted:
     "others have counted here since, and their counts can't be told from those that the writer saw: look at the record, and decide again",
+  settled:
+    "a policy has settled a conflict with an earlier value of this writer, which would show in place of this edit: look at the record, and decide again",
   "not-here":
     "this edit removes or replaces values, and the node that has what the writer saw is away: send the edit again when that node is back",
 };
 
-function whyInexact(row: Row, { request, seen, doubt }: OfflineItem): Reason | null {
+function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Reason | null {
   const removals = request.ops.filter((op): op is Op => "removeAll" in op || ("slot" in op && REMOVES.has(op.slot.op)));
   if (removals.length === 0) return null;
   if (doubt === "not-here") return doubt;
   const isSeen = hasSeen(seen);
+  const gone = seen.dots.filter((dot) => !seen.vector.covers(dot) && !row.cells.has(dotKey(dot)));
   for (const cell of row.cells.values()) {
-    if (isSeen(cell.dot) || !(doubt || cell.content.kind === "counter" || cell.content.kind === "past")) continue;
+    const isSum = cell.content.kind === "counter" || cell.content.kind === "past";
+    if (isSeen(cell.dot) || !(doubt || isSum || isSettled(cell))) continue;
     const met = removals.filter((op) => meets(op, cell));
-    if (met.length === 0) continue;
+    const last = met.at(-1);
+    if (!last) continue;
     if (doubt) return doubt;
+    if (outlives(cell, last, gone, policy)) return "settled";
     // In a region, too, a delete leaves a sum that has grown. But a reset there is exact, and the region's own counts lie apart.
     const isReset = met.some((op) => "slot" in op && op.slot.op === "reset");
     if (beginnings(cell).some((first) => (isReset && seen.vector.covers(first)) || namesSince(seen.dots, first)))

@@ -98,6 +98,7 @@ function offlineItems(
     return byRevision(api, {
       request,
       terms: item.offline,
+      policy: api.policies.of(request.bucket, request.key),
       seen: present(seen[at], "each item has one"),
       doubt: doubts[at] ?? null,
       isLate: terms?.late ?? false,

@@ -1,4 +1,5 @@
 import { type BackOp, type Dot, dotKey, type Op, VersionVector } from "../../../crdt/index.ts";
+import { isSettled } from "../../conflicts/settled.ts";
 import { ENDED_MOVES_MAX, type EndedMove } from "../../control/moves.ts";
 import { needsLevel } from "../../control/state.ts";
 import { InputError } from "../../kernel/assert.ts";
@@ -187,7 +188,9 @@ export function ownDots({ row, dots, removed = [] }: WriteResult, seen: Seen): r
     if (content.kind === "share") return sawAll || content.name === null;
     return sawAll || content.kind !== "past";
   });
-  return own.map(([, { dot }]) => dot);
+  // A repeated request may find that a policy has settled its values. The writer's next edit must still name them (settled.ts).
+  const settled = [...row.cells.values()].some(isSettled) ? dots.filter((dot) => !row.cells.has(dotKey(dot))) : [];
+  return [...own.map(([, { dot }]) => dot), ...settled];
 }
 
 /** Leaves out increments that a later operation resets or removes. Each would first take in the sum of its node, and so the later

@@ -4,6 +4,7 @@ import { type Conflict, conflictsOf } from "../../conflicts/conflict.ts";
 import type { Policies, Policy } from "../../conflicts/policy.ts";
 import { latest, originOf } from "../../conflicts/preference.ts";
 import { showRegister } from "../../conflicts/rules.ts";
+import { POLICY_AUTHOR } from "../../conflicts/settled.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { compareText } from "../../kernel/bytes.ts";
 import type { NodeId } from "../../kernel/ids.ts";
@@ -31,8 +32,6 @@ const SETTLE_AFTER_MS = 2_000;
 const NEXT_AFTER_MS = 15_000;
 /** How many new conflicts are remembered until it is their time. Further ones are found in the list. */
 const NEW_MAX = 10_000;
-
-const AUTHOR = "policy ";
 
 interface Settling {
   readonly keyHash: Uint8Array;
@@ -95,7 +94,7 @@ export class Settler {
   #changed({ bucket, key, id, by }: ConflictChange): void {
     const list = this.#lists.get(bucket);
     if (!list) return;
-    if (by?.author.startsWith(AUTHOR)) list.idleSinceMs.delete(by.node);
+    if (by?.author.startsWith(POLICY_AUTHOR)) list.idleSinceMs.delete(by.node);
     const name = nameOf({ bucket, key });
     this.#new.delete(name);
     if (id === null) return;
@@ -214,7 +213,7 @@ export class Settler {
       ops: places.map((place) => repeating(place, policy)),
       seen: { dots },
       settles: true,
-      author: `${AUTHOR}${policy.name}`,
+      author: `${POLICY_AUTHOR}${policy.name}`,
       reason: `settled by version ${policy.version} of the policy`,
       guard: (now: Row) => {
         if (!dots.every((dot) => now.cells.has(dotKey(dot)))) throw new InputError("settled", "somebody was faster");

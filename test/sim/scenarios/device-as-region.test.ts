@@ -1,4 +1,9 @@
 import { expect, it } from "vitest";
+import { seededRng } from "../../../src/kernel/rng.ts";
+import { inCluster } from "../../plane/clusters.ts";
+import type { SimCluster } from "../cluster.ts";
+import { founded, nodesIn, sendJson } from "../homes.ts";
+import { Phone } from "../phone.ts";
 import { compareTwins } from "../twins.ts";
 
 // More of them: DEVICE_SEEDS=1000 npx vitest run test/sim/scenarios/device-as-region.test.ts
@@ -21,4 +26,45 @@ it("edits on a device merge as those of a region behind a cut, or are refused", 
   if (process.env.DEVICE_SEEDS) process.stdout.write(`${compared} records compared, ${refused} edits refused\n`);
   expect(wrong.length, wrong.slice(0, 10).join("\n\n")).toBe(0);
   expect(compared).toBeGreaterThan(3 * SEEDS);
+});
+
+it.each([
+  ["under json-merge, a value that follows the device's delete knows nothing earlier", 357, 0],
+  ["a lost answer doesn't make the queue wait anew for a node that is away", 808, 7],
+])("%s", { timeout: 120_000 }, async (_, seed, refused) => {
+  expect(await compareTwins(seed)).toMatchObject({ wrong: [], refused });
+});
+
+// Bob writes 50. Ada's 90 arrives first and is settled; her last value follows in a later batch.
+it.each([
+  { last: "10", isAnswerLost: false, shown: "90", refused: ["seen-lost"] },
+  { last: "10", isAnswerLost: true, shown: "90", refused: ["seen-lost"] },
+  { last: "95", isAnswerLost: false, shown: "95", refused: [] },
+])("under max --settle, no edit loses in silence to an earlier one of its queue: %j", async (expected) => {
+  const run = async (c: SimCluster) => {
+    await founded(c);
+    await sendJson(c, "eu1", "PUT", "/v1/policies/b", { show: "max", settle: true });
+    let batches = 0;
+    const request: SimCluster["request"] = async (node, asked, options) => {
+      if (asked.body && ++batches === 2) await c.kernel.sleep(8_000);
+      const response = await c.request(node, asked, options);
+      if (asked.body && batches === 1 && expected.isAnswerLost) throw new TypeError("the answer was lost");
+      return response;
+    };
+    const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request });
+    await phone.load();
+    const [score, count] = [phone.copy.at("dev-status"), phone.copy.at("dev-title")];
+    await score.set("90");
+    await count.edit((it) => it.increment(1));
+    // A reset begins a new batch.
+    await count.edit((it) => it.reset());
+    await score.set(expected.last);
+    await sendJson(c, "eu1", "PUT", "/v1/kv/b/dev-status", "50");
+    phone.connect();
+    await c.until(() => phone.copy.status === "live" && phone.copy.unsent.length === 0, 120_000, "all is sent");
+    await c.kernel.sleep(5_000);
+    expect([score.now, phone.copy.refused.map(({ slug }) => slug)]).toEqual([expected.shown, expected.refused]);
+    phone.kill();
+  };
+  await inCluster(1, run, { nodes: nodesIn({ eu: 1 }) });
 });
