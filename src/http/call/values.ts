@@ -141,9 +141,11 @@ function tryJson(text: string): unknown {
  *  text. */
 export function contentFrom(value: unknown, contentType?: string): Content {
   if (isObject(value) && Object.hasOwn(value, "$b64")) {
-    const own = member(value, "contentType") ?? contentType ?? BYTES_TYPE;
+    const own = member(value, "contentType") ?? contentType;
     const isText = member(value, "$b64") === false;
-    return { contentType: checkTypeMember(own), bytes: isText ? textFrom(value) : bytesFrom(value) };
+    if (isText && own === undefined)
+      throw new InputError("bad-value", 'the member "$b64" marks bytes and exact text: with false, give a contentType');
+    return { contentType: checkTypeMember(own ?? BYTES_TYPE), bytes: isText ? textFrom(value) : bytesFrom(value) };
   }
   if (contentType === undefined) return { contentType: JSON_TYPE, bytes: utf8(JSON.stringify(value)) };
   checkTypeMember(contentType);

@@ -160,3 +160,8 @@ test("an edit that would do something else than it says rejects", async () => {
   await expect(copy.at("note/1").set(1, condition)).rejects.toThrow("onlyIf needs the online client");
   expect(copy.unsent).toEqual([]);
 });
+
+test("a value that looks like exact text and names no content type is refused", async () => {
+  const kit = await deviceKit();
+  await expect(kit.shop.at("note/a").edit((it) => it.set({ $b64: false, text: "hi" }))).rejects.toThrow(/contentType/);
+});
