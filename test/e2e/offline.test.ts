@@ -148,6 +148,37 @@ describe.skipIf(BROWSER === "")("offline in a browser (skipped without chromium)
     expect(await third.evaluate("indexedDB.databases().then(JSON.stringify)")).not.toContain("tabs");
   });
 
+  /** Lets two tabs begin at the same time. Returns what each one's promise came to. */
+  async function race(pages: readonly Page[], scripts: readonly string[]): Promise<unknown[]> {
+    const atMs = Date.now() + 200;
+    const timed = (script: string): string =>
+      `new Promise((go) => setTimeout(go, ${atMs} - Date.now())).then(() => ${script}).then(() => "done", (error) => error.slug)`;
+    return Promise.all(pages.map((page, n) => page.evaluate(timed(scripts[n] as string))));
+  }
+
+  test("a refused edit that two tabs send again at once is queued once", async () => {
+    const one = await way("eu");
+    const pages = [await open("again", [one]), await open("again", [one])] as const;
+    await pages[0].evaluate(`copy.at("n").edit((it) => it.increment(), { ttl: "no time" })`);
+    for (const page of pages) await shows(page, "copy.refused.length").toBe(1);
+    await cut(pages[0], one);
+    for (const page of pages) await page.evaluate("void (self.entry = copy.refused[0])");
+    expect(await race(pages, ["entry.again()", "entry.again()"])).toEqual(["done", "done"]);
+    for (const page of pages) await shows(page, "[copy.unsent.length, copy.refused.length]").toEqual([1, 0]);
+  });
+
+  test("if one tab removes the copy while another one edits, one of the two is refused", async () => {
+    const one = await way("eu");
+    for (const laterMs of [0, 3, 10]) {
+      one.heal();
+      const pages = [await open(`remove${laterMs}`, [one]), await open(`remove${laterMs}`, [one])] as const;
+      await cut(pages[0], one);
+      const edit = `new Promise((go) => setTimeout(go, ${laterMs})).then(() => copy.at("n").set(1))`;
+      expect(["done closed", "unsent done"]).toContain((await race(pages, ["copy.remove()", edit])).join(" "));
+      for (const page of pages) await page.close();
+    }
+  });
+
   test("three regions, one cut off, and two devices without a connection edit the same records: all values stand", async () => {
     const keys = Array.from({ length: 20 }, (_, n) => `k${n}`);
     const write = (region: string, value: string): Promise<void> =>

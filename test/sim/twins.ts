@@ -52,11 +52,13 @@ export async function compareTwins(seed: number): Promise<Outcome> {
   return outcome as Outcome;
 }
 
-/** Restores the newest backup of `/eu` into a new cluster of one node. Returns the way to that node. */
-export async function restoredNode(c: SimCluster): Promise<SimCluster["request"]> {
-  const { restoring, world } = new Restorer(c);
-  const plan = await restoring.plan(archiveIn(c, "eu"), Number.POSITIVE_INFINITY, { region: "eu" });
-  const config = configFor("/restored", plan);
+/** Restores `/eu` as of a time into a new cluster of one node. Returns the way to that node. */
+export async function restoredNode(c: SimCluster, atMs = Infinity, name = "restorer"): Promise<SimCluster["request"]> {
+  const { restoring, world } = new Restorer(c, {}, name);
+  const plan = await restoring.plan(archiveIn(c, "eu"), atMs, { region: "eu" });
+  const made = configFor("/restored", plan);
+  // Each restore founds a cluster of its own, which knows no token of the others.
+  const config = { ...made, cluster: { ...made.cluster, id: name } };
   await restoring.directory(plan, config, {});
   const node = await startPrivately(config, world, startNode);
   return (_, { path, ...init }) => node.ask(path, init as RequestInit) as Promise<ClientResponse>;

@@ -38,5 +38,12 @@ export function joined(edits: readonly Edit[]): Part[] {
 /** The name of a batch, which is also its mark. It ends with the name of its last edit, so a mark tells what counted even if the
  *  disk was too full to note the batch. */
 export function nameOf(edits: readonly Edit[]): string {
-  return `${edits[0]?.name}_${edits.at(-1)?.name}`;
+  const { n, name, saw } = edits.at(-1) ?? {};
+  // The batches of earlier releases keep their names, which have no number.
+  return `${edits[0]?.name}_${saw ? `${n}.` : ""}${name}`;
+}
+
+/** The number of a batch's last edit; NaN if its name has none. */
+export function numberIn(name: string): number {
+  return Number(/_(\d+)\./.exec(name)?.[1]);
 }

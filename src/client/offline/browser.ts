@@ -14,6 +14,8 @@ export async function openBrowser(name: string): Promise<Device> {
   const database = await resultOf(opening);
   const channel = new BroadcastChannel(name);
   const end = new AbortController();
+  const removal = `removal of ${name}`;
+  let isRemoved = false;
   const all = <T>(from: IDBTransaction, table: string, range?: IDBKeyRange): Promise<T[]> =>
     resultOf(from.objectStore(table).getAll(range));
   // A browser that lacks room deletes the data of sites that haven't asked for this. Some browsers ask the person.
@@ -24,18 +26,27 @@ export async function openBrowser(name: string): Promise<Device> {
       return Promise.all([all<Stored>(reading, "copy"), all<Edit>(reading, "queue")]);
     },
     queued: async (after) => all(database.transaction("queue"), "queue", IDBKeyRange.lowerBound(after, true)),
-    write: (changes) =>
-      new Promise((resolve, reject) => {
+    async write(changes, ifQueued) {
+      const key = await new Promise((resolve, reject) => {
         // By default, the last seconds may be lost when the battery dies.
         const writing = database.transaction(TABLES, "readwrite", { durability: "strict" });
+        if (ifQueued)
+          writing.objectStore("queue").count(ifQueued).onsuccess = ({ target }) =>
+            (target as IDBRequest).result || writing.abort();
         const [first] = changes.map(([table, key, value]) => {
           const store = writing.objectStore(table);
           return value ? store.put(value, table === "copy" ? key : undefined) : key ? store.delete(key) : store.clear();
         });
         writing.oncomplete = () => resolve(first?.result);
-        writing.onabort = () => reject(writing.error);
-      }),
-    remove: () => resultOf(indexedDB.deleteDatabase(name)),
+        writing.onabort = () => (writing.error ? reject(writing.error) : resolve(null));
+      });
+      // Another tab may have checked the queue just before this write, and be about to delete it.
+      if (await navigator.locks.request(removal, { mode: "shared" }, () => isRemoved))
+        throw new Error("the copy is removed");
+      return key;
+    },
+    remove: (check) =>
+      navigator.locks.request(removal, () => check().then(() => resultOf(indexedDB.deleteDatabase(name)))),
     close() {
       end.abort();
       channel.close();
@@ -46,7 +57,10 @@ export async function openBrowser(name: string): Promise<Device> {
     listen(hear) {
       channel.onmessage = ({ data }) => hear(data as News);
       // An open tab would block the removal of the database, and a newer version of it.
-      database.onversionchange = database.onclose = () => hear({ isClosed: true });
+      database.onversionchange = database.onclose = (event: Partial<IDBVersionChangeEvent>) => {
+        isRemoved = !event.newVersion;
+        hear({ isClosed: true });
+      };
       for (const event of ["online", "offline", "visibilitychange"]) {
         const news = { wake: event.endsWith("line") ? "anew" : "now" } as const;
         const wake = (): void => {

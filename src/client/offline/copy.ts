@@ -1,6 +1,6 @@
 import { plain, type Typed } from "../typed.ts";
 import { applied, fieldOf } from "./apply.ts";
-import type { Device, Edit, News, Part, Place, Sending, Status, Told } from "./device.ts";
+import type { Change, Device, Edit, News, Part, Place, Sending, Status, Told } from "./device.ts";
 import type { Shown } from "./types.ts";
 
 // Timers overflow after 24 days.
@@ -126,6 +126,29 @@ export class Copy {
   share(news: News): void {
     if (!this.isClosed) this.device.tell(news);
     this.take(news);
+  }
+
+  /** Adds an edit to the queue, or none. It shows before it is on the disk, and goes again if the disk refuses it.
+   *  @param old a refused edit, which leaves the queue in the same step. If another tab has ended it already, nothing happens. */
+  async change(added: readonly Omit<Edit, "n">[], old?: Edit): Promise<void> {
+    const numbered = (n: unknown): Edit[] => added.map((edit) => ({ ...edit, n: n as number }));
+    const [early, gone] = [numbered(Infinity), old ? [old] : []];
+    const changes: Change[] = added.map((edit) => ["queue", undefined, edit]);
+    if (old) changes.push(["queue", old.n]);
+    if (changes.length === 0) return;
+    // A full disk may have left the old edit in memory only.
+    const written = this.device.write(changes, old && old.n < Infinity ? old.n : undefined);
+    this.take({ edits: early, gone });
+    try {
+      const n = await written;
+      this.isFull = false;
+      if (n === null) this.take({ gone: early });
+      else this.share({ edits: numbered(n), gone });
+    } catch (error) {
+      this.isFull = true;
+      this.take({ edits: gone, gone: early });
+      throw error;
+    }
   }
 
   keys(): string[] {

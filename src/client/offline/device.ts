@@ -10,10 +10,11 @@ export interface Device {
   read(): Promise<readonly [copy: readonly Stored[], queue: readonly Edit[]]>;
   /** Returns the edits whose number is greater than `after`, in order. */
   queued(after: number): Promise<readonly Edit[]>;
-  /** Writes all changes or none. Resolves, once they are durable, with the key of the first one. */
-  write(changes: readonly Change[]): Promise<unknown>;
-  /** Deletes both tables, and closes the copy in all other tabs. */
-  remove(): Promise<unknown>;
+  /** Writes all changes or none. Resolves, once they are durable, with the key of the first one.
+   *  @param ifQueued unless the queue has the edit with this number, nothing is written, and the result is null */
+  write(changes: readonly Change[], ifQueued?: number): Promise<unknown>;
+  /** Deletes both tables unless `check` rejects, and closes the copy in all other tabs. A write that comes after the check rejects. */
+  remove(check: () => Promise<void>): Promise<unknown>;
   /** Later reads and writes reject. */
   close(): void;
   /** Calls `lead` in one tab at a time, until that tab ends or the promise resolves. */
@@ -49,13 +50,17 @@ export interface Told extends Partial<Typed> {
   readonly revision?: string;
   /** What this device has done to the record, in case that a restore loses it. */
   readonly own?: readonly OwnOp[];
-  /** The name of the last edit for which `own` had no more room. */
-  readonly forgotten?: string | undefined;
+  /** The number of the last edit for which `own` had no more room. */
+  readonly forgotten?: number | undefined;
 }
 
-/** An operation that nodes have confirmed, with the name and the TTL of its edit. */
+/** An operation that nodes have confirmed, with the time and the TTL of its edit. */
 export interface OwnOp {
-  readonly name: string;
+  /** A backup has the operation if the device's mark there names this edit, or a later one. */
+  readonly n: number;
+  /** Or one in these ranges: the cluster had the operation then, until a restore lost it. */
+  readonly spans?: readonly (readonly [from: number, to: number])[];
+  readonly atMs: number;
   readonly op: Op;
   readonly ttl?: string | undefined;
 }
@@ -70,6 +75,8 @@ export interface Place {
   readonly counted: number;
   /** The largest value that the node takes. Older nodes don't say. */
   readonly valueBytesMax?: number | undefined;
+  /** The last records that this device has deleted, in case that a restore brings them back. */
+  readonly deleted?: readonly Told[];
 }
 
 /** How far the queue was sent. */
@@ -144,6 +151,8 @@ export interface Edit {
   readonly saw?: readonly Saw[] | undefined;
   readonly clock?: Clock | undefined;
   readonly refusal?: Refusal;
+  /** The operations that a restore has lost, and that this edit sends again. */
+  readonly repeats?: readonly OwnOp[] | undefined;
 }
 
 export interface Refusal {

@@ -57,8 +57,13 @@ export class Leader {
     let said: StarlingError | undefined;
     let wasRefused = false;
     while (!copy.isClosed) {
+      const { token } = copy.place;
       const error = await this.#connect(nodes[this.#failures % nodes.length] as string, wasRefused);
-      if (error === OTHER_RIGHTS) continue;
+      if (
+        error === OTHER_RIGHTS ||
+        (token && (error as StarlingError | undefined)?.slug === "bad-feed" && !copy.place.token)
+      )
+        continue;
       if (error instanceof StarlingError && (error.status || !said)) said = error;
       // The application is asked for a new token before the person is.
       const isFirst = !wasRefused;
@@ -68,7 +73,9 @@ export class Leader {
       if (rounds % 1 > 0) continue;
       if (rounds > 0) await this.#failed(said).catch(() => {}); // the next round reads the disk again
       said = undefined;
-      await this.#pause(Math.min(PAUSE_MAX_MS, 1_000 * (2 ** rounds - copy.device.random())));
+      const wasWoken = await this.#pause(Math.min(PAUSE_MAX_MS, 1_000 * (2 ** rounds - copy.device.random())));
+      // Each edit starts a round at once. Such rounds must not lengthen the backoff.
+      if (wasWoken && rounds > 0) this.#failures -= nodes.length;
     }
   }
 
@@ -80,13 +87,16 @@ export class Leader {
     this.#wake?.();
   }
 
-  async #pause(ms: number): Promise<void> {
+  /** Resolves with true if news has ended the pause. */
+  async #pause(ms: number): Promise<boolean> {
     if (!this.#isWoken && !this.#copy.isClosed)
       await new Promise<void>((resolve) => {
         const cancel = this.#copy.device.after(ms, resolve);
         this.#wake = () => resolve(cancel());
       });
+    const wasWoken = this.#isWoken;
     this.#isWoken = false;
+    return wasWoken;
   }
 
   #say(status: Status, why?: string): void {
@@ -188,7 +198,7 @@ export class Leader {
         if (kind === "mark") marks.push(...data.values);
         if (kind === "record" || kind === "deleted") records.set(data.key, data);
         if (kind !== "token") continue;
-        if (isWhole && !this.#copy.place.token) await offerLost(this.#copy, marks);
+        if (isWhole && !this.#copy.place.token) await offerLost(this.#copy, records, marks);
         await this.#keep(records, marks, isWhole, token);
         [records, marks, isWhole] = [new Map(), [], false];
         onLive();
@@ -204,7 +214,7 @@ export class Leader {
       const last = copy.queue.findLast(({ name }) => marks.some((mark) => mark.endsWith(name)));
       // Without the right to a feed, nothing will tell the edits that nodes have taken.
       const counted = Math.max(copy.place.counted, isWhole && !token ? copy.sending.answered : (last?.n ?? 0));
-      noteOwn(copy, told, counted);
+      const deleted = noteOwn(copy, told, counted);
       const records = [...told.values()].filter((record) => {
         const old = copy.records.get(record.key);
         return old ? JSON.stringify(record) !== JSON.stringify(old) : record.type;
@@ -214,7 +224,13 @@ export class Leader {
         records,
         isWhole,
         gone,
-        place: { token, counted, serial: copy.place.serial + 1, valueBytesMax: this.#valueBytesMax },
+        place: {
+          token,
+          counted,
+          serial: copy.place.serial + 1,
+          valueBytesMax: this.#valueBytesMax,
+          deleted: isWhole && !token ? [] : deleted,
+        },
       };
     });
   }

@@ -174,12 +174,13 @@ class OfflineCopy {
   async remove({ evenIfUnsent = false } = {}): Promise<void> {
     const copy = this.#copy;
     if (copy.isClosed) throw closed();
-    // A tab may have ended before it told of its last edit.
-    copy.take({ edits: await copy.device.queued(copy.sending.answered) });
-    if (!evenIfUnsent && copy.unsent.length + this.refused.length > 0)
-      throw new StarlingError("unsent", "this copy has unsent or refused edits", 0);
-    this.close();
-    await copy.device.remove();
+    await copy.device.remove(async () => {
+      // A tab may have ended before it told of its last edit.
+      copy.take({ edits: await copy.device.queued(copy.sending.answered) });
+      if (!evenIfUnsent && copy.unsent.length + this.refused.length > 0)
+        throw new StarlingError("unsent", "this copy has unsent or refused edits", 0);
+      this.close();
+    });
   }
 
   /** @param old a refused edit, which leaves the queue in the same step */
@@ -195,24 +196,9 @@ class OfflineCopy {
       after.set(key, applied(after.has(key) ? after.get(key) : copy.typed(key), ops));
     }
     const edit = { parts, ...sightOf(copy, parts, copy.firstOf(after.keys()), old) };
-    const numbered = (n: unknown): Edit[] => (parts.length > 0 ? [{ ...edit, n: n as number }] : []);
-    const [early, gone] = [numbered(Number.POSITIVE_INFINITY), old ? [old] : []];
-    const changes = [
-      ...early.map(() => ["queue", undefined, edit] as const),
-      ...gone.map(({ n }) => ["queue", n] as const),
-    ];
-    // It shows before it is on the disk, and goes again if the disk refuses it.
-    const written = copy.device.write(changes);
-    copy.take({ edits: early, gone });
-    try {
-      const edits = numbered(await written);
-      copy.isFull = false;
-      copy.share({ edits, gone });
-    } catch (error) {
-      copy.isFull = true;
-      copy.take({ edits: gone, gone: early });
-      throw error;
-    }
+    await copy.change(parts.length > 0 ? [edit] : [], old).catch((error: unknown) => {
+      throw copy.isClosed ? closed() : error;
+    });
   }
 }
 

@@ -1,57 +1,95 @@
 // After a restore, the device may have the only copy of work that nodes had confirmed. It offers that work among the refused edits.
 
 import type { Op } from "../recorder.ts";
+import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
-import type { Edit, OwnOp, Told } from "./device.ts";
+import type { Edit, OwnOp, Refusal, Told } from "./device.ts";
 import { placeOf } from "./sight.ts";
 
-const RESTORED = "restored";
 const LACKS = "the cluster was restored from a backup that lacks this work";
-/** The operations that a device remembers of each record. Those that a later one has replaced don't count. */
+/** The operations that a device remembers of each record, and the deleted records. Operations that a later one has replaced don't count. */
 const OWN_MAX = 200;
 
-/** Notes in each record that the feed tells what this device has done to it. */
-export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number): void {
+type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly OwnOp[] };
+
+const isDelete = ({ op }: OwnOp): boolean => op.op === "delete";
+
+/** Notes in each record that the feed tells what this device has done to it. Returns the records that this device has deleted. */
+export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number): Told[] {
+  const deleted = new Map(copy.place.deleted?.map((record) => [record.key, record]));
   for (const [key, record] of told) {
-    const { own, forgotten } = copy.records.get(key) ?? {};
-    if (record.type && own) told.set(key, { ...record, own, forgotten });
+    const { own, forgotten } = copy.records.get(key) ?? deleted.get(key) ?? {};
+    if (own) told.set(key, { ...record, own: record.own ?? own, forgotten });
   }
-  for (const { n, name, parts, refusal } of counted > copy.place.counted ? copy.queue : [])
-    for (const { key, ops, ttl } of !refusal && n > copy.place.counted && n <= counted ? parts : []) {
+  for (const { n, atMs, parts, refusal, saw, repeats } of counted > copy.place.counted ? copy.queue : [])
+    for (const { key, ops, ttl } of saw && !refusal && n > copy.place.counted && n <= counted ? parts : []) {
       const record = told.get(key);
-      if (!record?.type) continue;
+      if (!record) continue;
       let own = record.own ?? [];
-      for (const op of ops) own = [...outlasting(own, op), ...(op.op === "delete" ? [] : [{ name, op, ttl }])];
-      told.set(key, { ...record, own: own.slice(-OWN_MAX), forgotten: own.at(-OWN_MAX - 1)?.name ?? record.forgotten });
+      for (const [at, op] of ops.entries()) own = [...outlasting(own, op), { ...repeats?.[at], n, atMs, op, ttl }];
+      told.set(key, { ...record, own: own.slice(-OWN_MAX), forgotten: own.at(-OWN_MAX - 1)?.n ?? record.forgotten });
     }
+  for (const { key, type, own } of told.values()) {
+    deleted.delete(key);
+    if (!type && own?.some(isDelete)) deleted.set(key, { key, own: own.filter(isDelete) });
+  }
+  return [...deleted.values()].slice(-OWN_MAX);
 }
 
-/** Adds a refused edit for each record that the device wrote after the backup. It has the device's own operations and nobody else's, so
- *  that all devices can send theirs again.
+/** Moves the operations that the backup lacks from their records to refused edits, and takes back the refused edits that it has. These
+ *  edits have the device's own operations and nobody else's, so that all devices can send theirs again.
+ *  @param told the snapshot of the restored cluster
  *  @param marks the device's last batches in the backup */
-export async function offerLost(copy: Copy, marks: readonly string[]): Promise<void> {
-  const kept = marks.map((mark) => mark.split("_").at(-1) as string);
-  const isLost = (name: string): boolean => !kept.some((last) => last === name || isBefore(name, last));
-  const offered = new Set(copy.queue.map(({ refusal }) => refusal?.slug === RESTORED && refusal.key));
-  const lost = new Map([...copy.records].map(([key, { own = [] }]) => [key, own.filter(({ name }) => isLost(name))]));
-  // An older operation must not undo one that is still to be sent.
-  for (const { key, ops } of copy.unsent.flatMap(({ parts }) => parts))
-    lost.set(key, ops.reduce(outlasting, lost.get(key) ?? []));
-  const edits: Edit[] = [];
-  for (const [key, own] of lost) {
-    const last = own.at(-1);
-    if (!last || offered.has(key)) continue;
-    const { forgotten } = copy.records.get(key) as Told;
-    const detail =
-      forgotten && isLost(forgotten) ? `${LACKS}, of which only the last ${OWN_MAX} operations are here` : LACKS;
-    const parts = [{ key, ops: own.map(({ op }) => op), ttl: own.findLast(({ ttl }) => ttl)?.ttl }];
-    const refusal = { slug: RESTORED, detail, key };
-    const edit = { name: copy.device.newName(), parts, seen: "", counted: 0, atMs: orderOf(last.name)[1], refusal };
+export async function offerLost(copy: Copy, told: Map<string, Told>, marks: readonly string[]): Promise<void> {
+  const { counted, deleted = [] } = copy.place;
+  const isKept = ({ n, spans = [] }: Pick<OwnOp, "n" | "spans">): boolean =>
+    marks.map(numberIn).some((last) => last >= n || spans.some(([from, to]) => from <= last && last <= to));
+  const keep = (key: string, own: readonly OwnOp[]): void => {
+    const record = told.get(key);
+    told.set(key, { ...record, key, own: [...(record?.own ?? []), ...own] });
+  };
+  const offer = async (key: string, repeats: readonly OwnOp[], detail: string, old?: Edit): Promise<void> => {
+    const parts = [{ key, ops: repeats.map(({ op }) => op), ttl: repeats.findLast(({ ttl }) => ttl)?.ttl }];
+    const refusal = { slug: "restored", detail, key };
+    const name = copy.device.newName();
+    const edits = repeats.slice(-1).map(({ atMs }) => ({ name, parts, seen: "", counted: 0, atMs, refusal, repeats }));
     // A full disk must not stop the snapshot: only edits that are sent make room.
-    const n = await copy.device.write([["queue", undefined, edit]]).catch(() => Number.POSITIVE_INFINITY);
-    edits.push({ ...edit, n: n as number });
+    await copy.change(edits, old).catch(() => copy.share({ edits: edits.map((edit) => ({ ...edit, n: Infinity })) }));
+  };
+  const offered = copy.queue.filter(({ refusal, repeats }) => refusal && repeats) as Offered[];
+  const spanned = new Set(
+    offered.flatMap(({ refusal, repeats }) => repeats.map(({ spans }) => `${spans?.at(-1)?.[0]} ${refusal.key}`)),
+  );
+  const { unsent } = copy;
+  for (const { key, own, forgotten } of [...copy.records.values(), ...deleted]) {
+    if (!own) continue;
+    keep(key, own.filter(isKept));
+    // The tab may have ended between an offer and its snapshot.
+    let lost = own.filter((one) => !isKept(one) && !spanned.has(`${one.n} ${key}`));
+    // An older operation must not undo one that is still to be sent.
+    for (const part of unsent.flatMap(({ parts }) => parts))
+      if (part.key === key) lost = part.ops.reduce(outlasting, lost);
+    lost = lost.map((one) => ({ ...one, n: Infinity, spans: [...(one.spans ?? []), [one.n, counted]] }));
+    const isCut = forgotten && !isKept({ n: forgotten });
+    // A delete can't share an edit with other operations of its record.
+    await offer(key, told.get(key)?.type ? lost.filter(isDelete) : [], LACKS);
+    const rest = lost.filter((one) => !isDelete(one));
+    await offer(key, rest, isCut ? `${LACKS}, of which only the last ${OWN_MAX} operations are here` : LACKS);
   }
-  if (edits.length > 0) copy.share({ edits });
+  for (const old of offered) {
+    const [key, kept] = [old.refusal.key as string, old.repeats.filter(isKept)];
+    if (kept.length === 0) continue;
+    keep(
+      key,
+      kept.map((one) => ({ ...one, n: counted + 1 })),
+    );
+    await offer(
+      key,
+      old.repeats.filter((one) => !isKept(one)),
+      old.refusal.detail,
+      old,
+    );
+  }
 }
 
 /** Returns what still has an effect of these operations after a later one. */
@@ -68,15 +106,4 @@ function outlasting(own: readonly OwnOp[], later: Op): OwnOp[] {
     if (elements) return rest(one.op).map((op) => ({ ...one, op }));
     return /assign|Field|clear|able|reset|delete/.test(name) ? [] : one;
   });
-}
-
-/** The names of earlier releases say nothing, and count as the oldest. */
-function orderOf(name: string): readonly [serial: number, atMs: number] {
-  const [, serial = -1, atMs = 0] = /^(\d+)\.(\d+)\./.exec(name) ?? [];
-  return [Number(serial), Number(atMs)];
-}
-
-function isBefore(name: string, other: string): boolean {
-  const [[serial, atMs], [otherSerial, otherMs]] = [orderOf(name), orderOf(other)];
-  return serial < 0 || (serial - otherSerial || atMs - otherMs) < 0;
 }

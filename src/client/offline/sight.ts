@@ -25,10 +25,7 @@ export function removes(op: Op): boolean {
  *  @param old the refused edit that this one repeats */
 export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: Edit): Omit<Edit, "n" | "parts"> {
   const { place, sending, device } = copy;
-  const atMs = device.nowMs();
-  // A mark names an edit, and by this name it also says which edits came before (restored.ts).
-  const name = [place.serial, Math.floor(atMs), device.newName()].join(".");
-  const made = { name, atMs, clock: sending.clock };
+  const made = { name: device.newName(), atMs: device.nowMs(), clock: sending.clock, repeats: old?.repeats };
   if (old && !DECIDED_ANEW.test(old.refusal?.slug ?? ""))
     return { ...made, seen: old.seen, counted: old.counted, saw: old.saw };
   // An edit that waits may hide what the feed has told since. An edit of the same place has seen no more than that one.

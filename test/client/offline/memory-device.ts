@@ -48,9 +48,13 @@ export class MemoryDevice {
     return {
       read: () => ifOpen(() => [[...this.copy.values()], edits()] as const),
       queued: (last) => ifOpen(() => edits().filter(({ n }) => n > last)),
-      write: (changes) => ifOpen(() => this.#write(structuredClone(changes))),
-      remove: async () => {
+      write: (changes, ifQueued) =>
+        ifOpen(() => (ifQueued && !this.queue.has(ifQueued) ? null : this.#write(structuredClone(changes)))),
+      remove: async (check) => {
+        // The client of the last release passes no check.
+        await check?.();
         for (const other of this.#tabs) other.hear?.({ isClosed: true });
+        this.#tabs.clear();
         [this.copy, this.queue] = [new Map(), new Map()];
       },
       close,

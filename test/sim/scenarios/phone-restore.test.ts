@@ -53,3 +53,69 @@ it("work that nodes confirmed after the backup stands among the refused edits, a
     },
     { everyMs: 3_600_000, tuning: () => ({}) },
   ));
+
+it("through restores of older and newer backups, a device offers exactly the work that each one lacks", () =>
+  withBackups(
+    1,
+    { eu: 1 },
+    async (c) => {
+      let request: SimCluster["request"] = c.request.bind(c);
+      const way: typeof request = (...asked) => request(...asked);
+      const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request: way });
+      phone.connect();
+      await phone.load();
+      const { copy } = phone;
+      const told = (): Promise<void> => c.kernel.sleep(3_000);
+      const count = (by: number): Promise<void> => copy.at("dev-title").edit((it) => it.increment(by));
+      let restores = 0;
+      /** Returns the operations that the device offers afterwards. */
+      const restore = async (atMs: number): Promise<unknown[]> => {
+        phone.disconnect();
+        await c.until(() => copy.status === "offline", 10_000, "the phone is offline");
+        request = await restoredNode(c, atMs, `restorer${++restores}`);
+        phone.connect();
+        await c.until(() => copy.status === "live", 60_000, "the snapshot of the restored cluster");
+        return copy.refused.flatMap(({ ops }) => ops.map(({ op, by }) => by ?? op)).sort();
+      };
+      const repeatAll = async (): Promise<void> => {
+        for (const edit of copy.refused) await edit.again();
+        await told();
+      };
+      // These edits have the same time, and the mark names only the last one.
+      await Promise.all([
+        count(1),
+        copy.at("dev-status").set("draft"),
+        copy.at("dev-page-1").edit((it) => it.e1.increment(5)),
+      ]);
+      await told();
+      const olderMs = c.member("eu1").node?.clock.wallMs() ?? 0;
+      await told();
+      await count(10);
+      await copy.at("dev-status").delete();
+      await copy.at("dev-page-1").delete();
+      await told();
+      await copy.at("dev-page-1").edit((it) => it.e1.increment(2));
+      await told();
+      await backUpNow(c, "eu1");
+
+      expect(await restore(olderMs)).toEqual([10, "delete", "delete", "update"]);
+      await count(100);
+      await told();
+      expect(await restore(olderMs)).toEqual([10, 100, "delete", "delete", "update"]);
+      expect(await restore(Infinity)).toEqual([100]);
+      expect(await restore(olderMs)).toEqual([10, 100, "delete", "delete", "update"]);
+      await repeatAll();
+      const all = [
+        ["dev-page-1", { e1: 2 }],
+        ["dev-title", 111],
+      ];
+      expect(copy.entries()).toEqual(all);
+      expect(await restore(olderMs)).toEqual([10, 100, "delete", "delete", "update"]);
+      await repeatAll();
+      expect(await restore(Infinity)).toEqual([100]);
+      await repeatAll();
+      expect(copy.entries()).toEqual(all);
+      phone.kill();
+    },
+    { everyMs: 3_600_000, tuning: () => ({}) },
+  ));
