@@ -1,11 +1,28 @@
+import { utf8 } from "../../kernel/bytes.ts";
 import { type Api, baseHeaders } from "../api/api.ts";
 import { get, type Route } from "../api/route.ts";
 import { type Call, checkParameters, parseQuery } from "../call/call.ts";
+import { linesResponse } from "../records/export.ts";
 import { acquireRequest, Lock, renewRequest } from "./locks.ts";
 
 const LOCK = "/v1/locks/{id}";
 const LEVEL = ["level", "timeoutMs"];
 const NOT_MET = { 504: "`level-not-met`: too few nodes can be reached" };
+
+const SLICE_CHARS = 256 * 2 ** 10;
+
+/** `{"instances": […]}`, a slice in each turn of the event loop: the tags of one node's instances alone can have 32 MiB. */
+async function* slicesOf({ world }: Api, instances: readonly unknown[]): AsyncGenerator<Uint8Array, undefined> {
+  let text = '{"instances":[';
+  for (const [place, instance] of instances.entries()) {
+    text += (place === 0 ? "" : ",") + JSON.stringify(instance);
+    if (text.length < SLICE_CHARS) continue;
+    yield utf8(text);
+    text = "";
+    await new Promise<void>((resume) => world.timers.soon(resume));
+  }
+  yield utf8(`${text}]}`);
+}
 
 /** The routes for the registry of services, and for locks. */
 export function serviceRoutes(api: Api): Route[] {
@@ -17,7 +34,8 @@ export function serviceRoutes(api: Api): Route[] {
         const query = parseQuery(call.search);
         checkParameters(query, ["service"]);
         call.caller.must("read", "services");
-        return json(call, { instances: (await api.services?.(query.get("service") ?? null)) ?? [] });
+        const instances = (await api.services?.(query.get("service") ?? null)) ?? [];
+        return linesResponse(api, call, slicesOf(api, instances), { "content-type": "application/json" });
       }),
       query: ["service"],
     },

@@ -6,13 +6,11 @@ import { LinkError } from "../../peer/link.ts";
 import type { WholeAnswer } from "../../world/world.ts";
 import { readBody, readReply } from "../exchange/bodies.ts";
 import type { Replica } from "../replica.ts";
-import type { ReadRequest } from "../terms/records.ts";
+import { ANSWER_BYTES_MAX, type ReadRequest } from "../terms/records.ts";
 
 /** How long the asked node waits for what this node has and it lacks: pushes arrive in a moment. */
 const LEVEL_MS = 500;
 const TIMEOUT_MS = 5_000;
-/** A frame holds no more than 16 MiB. */
-const ANSWER_BYTES_MAX: number = 15 * 2 ** 20;
 
 /** Sends reads that this node can't answer to a node that is ready. A read goes one hop, never two. */
 export class Forwarding {

@@ -158,3 +158,6 @@ export interface Notebook {
   readonly remembered: ReadonlyMap<string, string>;
   remember(name: string, value: string): Promise<boolean>;
 }
+
+/** The largest answer to a `ReadRequest`. A frame holds no more than 16 MiB. */
+export const ANSWER_BYTES_MAX: number = 15 * 2 ** 20;
