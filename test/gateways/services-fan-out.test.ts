@@ -1,8 +1,13 @@
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
+import { Catalog, judged, type Listed, withTags } from "../../src/gateways/services/catalog.ts";
 import { Answers, arrayOf, SLICE_CHARS } from "../../src/gateways/services/consul-answers.ts";
+import { LISTS } from "../../src/gateways/services/consul-lists.ts";
+import type { Instance } from "../../src/gateways/services/instance.ts";
 import { JOBS_PER_TURN } from "../../src/gateways/services/pace.ts";
 import { SharedRuns } from "../../src/gateways/services/shared-runs.ts";
 import { Watches } from "../../src/gateways/services/watches.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { fromUtf8 } from "../../src/kernel/bytes.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 
 const soon: (() => void)[] = [];
@@ -42,9 +47,10 @@ it("one change wakes its watchers over many turns", async () => {
 it("a list is encoded once for all its readers, and only as far as they have read", async () => {
   const answers = new Answers(world);
   const items = Array.from({ length: 1_000 }, (_, n) => `${n}`.padEnd(1_000, "ü"));
+  const listed: Listed[] = [];
   let encoded = 0;
   const ask = (index: number): Promise<unknown> =>
-    answers.to("web", { index, listed: [], silenceMs: null }, () => arrayOf(items, (item) => ++encoded && item));
+    answers.to("web", { index, listed, silenceMs: null }, () => arrayOf(items, (item) => ++encoded && item));
   const readers = (await inTurns(Promise.all(Array.from({ length: 5 }, () => ask(1))))) as Response[];
   for (let n = 0; n < 20; n++) await turn();
   expect(encoded).toBe(Math.ceil(SLICE_CHARS / 1_003));
@@ -53,6 +59,52 @@ it("a list is encoded once for all its readers, and only as far as they have rea
   expect(encoded).toBe(items.length);
   await inTurns(((await inTurns(ask(2))) as Response).text());
   expect(encoded).toBe(2 * items.length);
+});
+
+const instanceOf = (name: string, id: string, tags: string[]): Instance => ({
+  ...{ layout: 1, name, id, tags, node: "n", nodeAddress: "", datacenter: "eu", address: "", port: 0 },
+  ...{ meta: {}, weight: 1, registeredMs: 0, checks: [] },
+});
+const listedOf = (instances: readonly Instance[]): Listed[] =>
+  instances.map((instance) => ({ instance, standing: "up" }));
+
+/** The slices of the answer to `/v1/catalog/services`, for each of two readers. */
+async function slicesOfTags(instances: readonly Instance[]): Promise<string[][]> {
+  const [answers, listed] = [new Answers(world), listedOf(instances)];
+  const list = () => present(LISTS.get("catalog/services"), "it is offered").make({ all: judged(listed) } as never);
+  const read = async (): Promise<string[]> => {
+    const { body } = await answers.to("tags", { index: 1, listed, silenceMs: null }, list);
+    const slices: string[] = [];
+    for await (const slice of body instanceof Uint8Array ? [body] : (body as ReadableStream<Uint8Array>))
+      slices.push(fromUtf8(slice));
+    return slices;
+  };
+  return inTurns(Promise.all([read(), read()]));
+}
+
+it("the tags of one service go out in slices, also if its instances share them", async () => {
+  const tagsOf = (n: number): string[] => Array.from({ length: 16 }, (_, i) => `${n}-${i}`.padEnd(1_000, "x"));
+  const many = (name: string, tags: (n: number) => string[]): Instance[] =>
+    Array.from({ length: 200 }, (_, n) => instanceOf(name, `${n}`.padStart(3, "0"), tags(n)));
+  const few = [[], ["x", "x"], [], ["x", '"y'], ["x"]].map((tags, n) => instanceOf("few", `${n}`, tags));
+  const [slices = [], same] = await slicesOfTags([instanceOf("bare", "1", []), ...few, ...many("own", tagsOf)]);
+  const own = Array.from({ length: 200 }, (_, n) => tagsOf(n)).flat();
+  expect(JSON.parse(slices.join(""))).toEqual({ bare: [], few: ["x", '"y'], own });
+  expect(same).toEqual(slices);
+  expect(Math.max(...slices.map(({ length }) => length))).toBeLessThan(2 * SLICE_CHARS);
+  const [ofShared = []] = await slicesOfTags(many("shared", () => tagsOf(0)));
+  expect([JSON.parse(ofShared.join("")), ofShared.length]).toEqual([{ shared: tagsOf(0) }, 4]);
+  expect(await slicesOfTags([])).toEqual([["{}"], ["{}"]]);
+});
+
+it("a question for a tag doesn't change the case of the other tags", () => {
+  const catalog = new Catalog();
+  for (let n = 0; n < 100; n++) catalog.set(`${n}`, instanceOf("web", `${n}`, ["All", `Own${n}`, "other"]));
+  const lowering = vi.spyOn(String.prototype, "toLowerCase");
+  const found = withTags(listedOf(catalog.all()), ["OWN7", "all"]);
+  const { length: count } = lowering.mock.calls;
+  lowering.mockRestore();
+  expect([found.map(({ instance }) => instance.id), count]).toEqual([["7"], 4]);
 });
 
 it("callers share a run, but none that began before their call", async () => {

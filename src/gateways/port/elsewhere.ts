@@ -12,8 +12,8 @@ const PREFIX = "/$gateway/";
 /** Marks an answer of a gateway. A node that doesn't run the gateway answers 404 like for any unknown path. */
 const MARK = "starling-gateway";
 
-/** Answers a question of another node. */
-export type Answerer = (question: string, headers: ReadRequest["headers"]) => Promise<WholeAnswer>;
+/** Answers a question of another node. After null, that node does what it does without an answer. */
+export type Answerer = (question: string, headers: ReadRequest["headers"]) => Promise<WholeAnswer | null>;
 
 export class Elsewhere {
   readonly #api: Api;
@@ -64,5 +64,6 @@ export function answerOthers(
   if (!target.startsWith(PREFIX)) return null;
   const [gateway = ""] = target.slice(PREFIX.length).split("/", 1);
   const answer = answerers.get(gateway)?.(target.slice(PREFIX.length + gateway.length + 1), headers);
-  return answer?.then((whole) => ({ ...whole, headers: { ...whole.headers, [MARK]: gateway } })) ?? null;
+  const marked = (whole: WholeAnswer): WholeAnswer => ({ ...whole, headers: { ...whole.headers, [MARK]: gateway } });
+  return answer?.then((whole) => (whole ? marked(whole) : { status: 503, headers: {}, body: null })) ?? null;
 }

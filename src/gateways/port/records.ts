@@ -16,6 +16,7 @@ import {
   type WriteResult,
 } from "../../replication/api.ts";
 import type { RowKey } from "../../storage/store.ts";
+import type { Slots } from "../../storage/turns.ts";
 
 /** One write of a gateway. Without `seen` it replaces what this node shows. */
 export type Change = Pick<WriteRequest, "bucket" | "key" | "ops" | "guard" | "life" | "reason" | "settles"> &
@@ -140,13 +141,15 @@ export class Records {
     }
   }
 
-  /** Writes all changes or none. Waits for the default level of the first change's bucket, and rejects like a write over HTTP. */
-  async write(writer: Writer, changes: readonly Change[]): Promise<WriteResult[]> {
+  /** Writes all changes or none. Waits for the default level of the first change's bucket, and rejects like a write over HTTP.
+   *  @param slots one of them is held until this node's disk has the changes */
+  async write(writer: Writer, changes: readonly Change[], slots?: Slots): Promise<WriteResult[]> {
     const api = this.#api;
     const [first] = changes;
     if (!first) return [];
     const awaited = this.levelOf(first.bucket);
-    const results = await this.commit(writer, changes);
+    const commit = (): Promise<WriteResult[]> => this.commit(writer, changes);
+    const results = await (slots ? slots.run(commit) : commit());
     const wrote = joinSeen(results.map(wroteOf));
     const isNew = results.some(({ dots }) => dots.length > 0);
     if (writer && (await waitsFor(api, awaited, wrote, isNew)) === false) throw notMet(api, awaited, wrote);

@@ -4,7 +4,7 @@ import { ProblemError } from "../../http/call/problem.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { LruMap } from "../../kernel/bounded-map.ts";
 import { compareText } from "../../kernel/bytes.ts";
-import { Turns } from "../../storage/turns.ts";
+import { Slots, Turns } from "../../storage/turns.ts";
 import type { GatewayParts } from "../port/gateway.ts";
 import { type Change, REMOVE_ALL, type Writer } from "../port/records.ts";
 import type { Directory } from "./directory.ts";
@@ -26,6 +26,9 @@ import type { Registration } from "./registration.ts";
 export const OWNED_MAX = 2_000;
 /** An output that changes alone is written at most this often. */
 const OUTPUT_EVERY_MS = 300_000;
+
+/** Writes that wait for the disk together are planned and taken into the catalog in one turn, and each may have 64 KiB. */
+const COMMITS_MAX = 16;
 
 const NAMESAKES_MAX = 10_000;
 
@@ -62,6 +65,7 @@ export class Agent {
   readonly #parts: GatewayParts;
   readonly #directory: Directory;
   readonly #turns = new Map<string, { readonly turns: Turns; users: number }>();
+  readonly #commits = new Slots(COMMITS_MAX);
   /** By the instance's id, then the check's. */
   readonly #pulses = new Map<string, Map<string, Pulse>>();
   /** The ids of new instances that are being written. */
@@ -100,6 +104,10 @@ export class Agent {
     }
   }
 
+  async #write(writer: Writer, changes: readonly Change[]): Promise<void> {
+    await this.#parts.records.write(writer, changes, this.#commits);
+  }
+
   /** After a start, the stored status of a check holds for one time to live. */
   pulseOf({ id }: Instance, check: Check): Pulse {
     const pulses = this.#pulses.get(id) ?? new Map<string, Pulse>();
@@ -122,7 +130,7 @@ export class Agent {
   /** Replaces this node's instance with the same id, and the same instance at other nodes. A check that stays the same keeps its status. */
   register(writer: Writer, registration: Registration, { host, replacesChecks }: Circumstances): Promise<void> {
     return this.#inTurn(registration.id, async () => {
-      const { api, records } = this.#parts;
+      const { api } = this.#parts;
       const asked: Instance = { layout: 1, ...registration, ...this.#site, host, registeredMs: 0 };
       const identity = identityOf(asked);
       const old = this.#directory.catalog
@@ -144,7 +152,7 @@ export class Agent {
       if (!mine) this.#takePlace(asked.id);
       try {
         const ops = opsToStore({ ...asked, checks, registeredMs, createdMs });
-        await records.write(writer, [{ bucket: BUCKET, key, ops }, ...removals]);
+        await this.#write(writer, [{ bucket: BUCKET, key, ops }, ...removals]);
       } finally {
         this.#arriving.delete(asked.id);
       }
@@ -228,8 +236,7 @@ export class Agent {
       const now = this.#directory.catalog.at(keyOf(instance));
       if (!now && writer) throw new InputError("not-found", `Unknown service ID ${JSON.stringify(instance.id)}`);
       const changed = now && after(now);
-      if (changed)
-        await this.#parts.records.write(writer, [{ bucket: BUCKET, key: keyOf(changed), ops: opsToStore(changed) }]);
+      if (changed) await this.#write(writer, [{ bucket: BUCKET, key: keyOf(changed), ops: opsToStore(changed) }]);
     });
   }
 
@@ -246,7 +253,7 @@ export class Agent {
       if (!now || !isDue(now)) return;
       const others = now.node === this.node ? catalog.withId(now.id).map(identityOf) : [];
       for (const other of others) if (other !== identityOf(now)) this.#namesakes.set(other, true, 1);
-      await this.#parts.records.write(writer, [removalOf(now, reason)]);
+      await this.#write(writer, [removalOf(now, reason)]);
     });
   }
 
@@ -276,9 +283,7 @@ export class Agent {
       if (result.status === stored.status && !isOutputDue) return;
       const changedMs = Math.max(this.#parts.world.clock.wallMs(), (stored.changedMs ?? 0) + 1, now.registeredMs + 1);
       const checks = now.checks.map((one) => (one === stored ? { ...one, ...result, changedMs } : one));
-      await this.#parts.records.write(writer, [
-        { bucket: BUCKET, key: keyOf(now), ops: opsToStore({ ...now, checks }) },
-      ]);
+      await this.#write(writer, [{ bucket: BUCKET, key: keyOf(now), ops: opsToStore({ ...now, checks }) }]);
       pulse.writtenMs = nowMs;
     });
   }

@@ -13,16 +13,16 @@ export class Catalog {
   readonly #replaced = new Set<Instance>();
   readonly #byCheck = new Index((instance) => instance.checks.map(({ id }) => id));
 
-  /** Returns the instance that was there before. */
-  set(key: string, instance: Instance | null): Instance | undefined {
+  set(key: string, instance: Instance | null): void {
     const before = this.#byKey.get(key);
     if (instance) this.#byKey.set(key, instance);
     else this.#byKey.delete(key);
     for (const index of [this.#byName, this.#byNode, this.#byId, this.#byIdentity, this.#byCheck])
       index.replace(before, instance);
+    // Now, so that the first question doesn't do it for all instances.
+    if (instance) tagHashesOf(instance);
     if (before) this.#replaced.delete(before);
     for (const one of [before, instance]) if (one) this.#findReplaced(this.#byIdentity.under(identityOf(one)));
-    return before;
   }
 
   #findReplaced(same: readonly Instance[]): void {
@@ -130,8 +130,33 @@ export function judged(listed: readonly Listed[]): Judged[] {
 
 const nameOf = ({ instance }: Listed): string => `${instance.datacenter}/${instance.name.toLowerCase()}`;
 
+/** With these, a question for a tag needn't change the case of all tags of all instances. */
+const tagHashes = new WeakMap<readonly string[], Int32Array>();
+
+/** FNV-1a over a text's code units. */
+function hashOf(text: string): number {
+  let hash = 0x811c9dc5 | 0;
+  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
+  return hash;
+}
+
+function tagHashesOf({ tags }: Instance): Int32Array {
+  const hashes = tagHashes.get(tags) ?? Int32Array.from(tags, (tag) => hashOf(tag.toLowerCase()));
+  tagHashes.set(tags, hashes);
+  return hashes;
+}
+
+/** Those that have all the tags, in any case. */
 export function withTags(listed: readonly Listed[], tags: readonly string[]): Listed[] {
-  const has = ({ instance }: Listed, tag: string): boolean =>
-    instance.tags.some((own) => own.toLowerCase() === tag.toLowerCase());
-  return listed.filter((one) => tags.every((tag) => has(one, tag)));
+  const wanted = [...new Map(tags.map((tag) => [tag.toLowerCase(), tag]))].map(([lower, tag]) => {
+    return { tag, lower, hash: hashOf(lower) };
+  });
+  return listed.filter(({ instance }) =>
+    wanted.every(({ tag, lower, hash }) => {
+      const hashes = tagHashesOf(instance);
+      for (let at = hashes.indexOf(hash); at >= 0; at = hashes.indexOf(hash, at + 1))
+        if (instance.tags[at] === tag || instance.tags[at]?.toLowerCase() === lower) return true;
+      return false;
+    }),
+  );
 }

@@ -7,6 +7,8 @@ import { Pace } from "./pace.ts";
 
 /** A slice ends with the item that reaches this length. A client gets its next slice when it has taken the one before. */
 export const SLICE_CHARS = 64 * 2 ** 10;
+/** A slice also ends when so much was read for it, of which little may show. */
+const READ_CHARS = 2 ** 20;
 const SLICES_BYTES_MAX = 32 * 2 ** 20;
 const ITEMS_MAX = 200_000;
 /** What an entry of a cache weighs by itself. */
@@ -17,15 +19,22 @@ export interface Listing {
   readonly open: string;
   readonly close: string;
   readonly length: number;
+  /** With the comma before it. An item is first asked for after all before it. */
   textAt(place: number): string;
+  /** How much `textAt` reads, if that can be far more than it returns. */
+  readCharsAt?(place: number): number;
 }
 
+const commaBefore = (place: number): string => (place === 0 ? "" : ",");
+
 export function arrayOf<T>(items: readonly T[], viewOf: (item: T) => unknown): Listing {
-  return { open: "[", close: "]", length: items.length, textAt: (place) => JSON.stringify(viewOf(items[place] as T)) };
+  const textAt = (place: number): string => commaBefore(place) + JSON.stringify(viewOf(items[place] as T));
+  return { open: "[", close: "]", length: items.length, textAt };
 }
 
 export function objectOf<T>(items: readonly T[], entryOf: (item: T) => readonly [string, unknown]): Listing {
   const textAt = (place: number): string =>
+    commaBefore(place) +
     entryOf(items[place] as T)
       .map((part) => JSON.stringify(part))
       .join(":");
@@ -60,7 +69,9 @@ interface Slice {
 /** Makes an answer once for all clients that ask the same, and sends it in slices that they share. So no turn of the event loop encodes a
  *  whole list, and a client that doesn't read holds one slice. */
 export class Answers {
-  readonly #listings = new LruMap<string, Shared>(ITEMS_MAX);
+  /** A listing is kept while both its question and its list are. So the instances of an outdated list don't stay in memory. */
+  readonly #listings = new WeakMap<Found["listed"], WeakMap<object, Shared>>();
+  readonly #questions = new LruMap<string, object>(ITEMS_MAX);
   readonly #slices = new LruMap<string, Slice>(SLICES_BYTES_MAX);
   readonly #beginning: Pace;
   /** Short answers don't wait behind the slices of long ones. */
@@ -76,8 +87,11 @@ export class Answers {
   to(question: string, found: Found, list: () => Listing): Promise<WholeAnswer | Response> {
     return this.#beginning.run((): WholeAnswer | Response => {
       const key = `${found.index} ${question}`;
-      const shared = this.#listings.get(key) ?? { number: ++this.#count, listing: list() };
-      this.#listings.set(key, shared, shared.listing.length + ENTRY.items + (key.length >> 4));
+      const asked = this.#questions.get(key) ?? {};
+      const ofList = this.#listings.get(found.listed) ?? new WeakMap<object, Shared>();
+      const shared = ofList.get(asked) ?? { number: ++this.#count, listing: list() };
+      this.#listings.set(found.listed, ofList.set(asked, shared));
+      this.#questions.set(key, asked, shared.listing.length + ENTRY.items + (key.length >> 4));
       const [{ bytes, next }, headers] = [this.#sliceOf(shared, 0), headersOf(found)];
       return next === null ? { status: 200, headers, body: bytes } : new Response(this.#streamOf(shared), { headers });
     });
@@ -105,9 +119,12 @@ export class Answers {
     const key = `${number} ${first}`;
     const known = this.#slices.get(key);
     if (known) return known;
-    let [text, place] = [first === 0 ? listing.open : "", first];
-    for (; place < listing.length && (place === first || text.length < SLICE_CHARS); place++)
-      text += (place === 0 ? "" : ",") + listing.textAt(place);
+    let [text, place, readChars] = [first === 0 ? listing.open : "", first, 0];
+    const isFull = (): boolean => place > first && (text.length >= SLICE_CHARS || readChars >= READ_CHARS);
+    for (; place < listing.length && !isFull(); place++) {
+      text += listing.textAt(place);
+      readChars += listing.readCharsAt?.(place) ?? 0;
+    }
     const isLast = place === listing.length;
     const slice = { bytes: utf8(isLast ? text + listing.close : text), next: isLast ? null : place };
     this.#slices.set(key, slice, slice.bytes.length + ENTRY.bytes);

@@ -81,13 +81,24 @@ function nodeWith(asked: Asked, servicesOf: (owned: readonly Instance[]) => List
   };
 }
 
+/** Its items are the instances, because the tags of one service can be too many for a turn of the event loop. */
 function tagsByService({ all }: Asked): Listing {
-  const services = [...groupBy(instancesIn(all), ({ name }) => name)];
-  return objectOf(services, ([name, instances]) => {
-    const tags = new Set<string>();
-    for (const instance of instances) for (const tag of instance.tags) tags.add(tag);
-    return [name, [...tags]];
-  });
+  const instances = [...groupBy(instancesIn(all), ({ name }) => name).values()].flat();
+  /** By place: the tags that no earlier instance of the service has, and whether any tag comes before them. */
+  const added: { readonly tags: readonly string[]; readonly follows: boolean }[] = [];
+  const seen = new Set<string>();
+  const textAt = (place: number): string => {
+    const { name, tags } = instances[place] as Instance;
+    const [isFirst, isLast] = [instances[place - 1]?.name !== name, instances[place + 1]?.name !== name];
+    added[place] ??= { follows: seen.size > 0, tags: tags.filter((tag) => !seen.has(tag) && seen.add(tag)) };
+    if (isLast && place === added.length - 1) seen.clear();
+    const own = added[place];
+    const open = isFirst ? `${place === 0 ? "" : ","}${JSON.stringify(name)}:[` : "";
+    const comma = own.follows && own.tags.length > 0 ? "," : "";
+    return open + comma + JSON.stringify(own.tags).slice(1, -1) + (isLast ? "]" : "");
+  };
+  const readCharsAt = (place: number): number => instances[place]?.tags.reduce((sum, tag) => sum + tag.length, 0) ?? 0;
+  return { open: "{", close: "}", length: instances.length, textAt, readCharsAt };
 }
 
 function members({ datacenter, roster }: Asked): Listing {

@@ -99,7 +99,9 @@ export class Consul implements Protocol {
 
   async #register(call: Call, query: URLSearchParams): Promise<void> {
     const { agent, probes, world } = this.#parts;
-    const registration = registrationOf(await jsonIn(call));
+    const body = await readBody(call, BODY);
+    // Many bodies can arrive in one turn.
+    const registration = await this.#writing.run(() => registrationOf(parseToStore(body)));
     if (registration.checks.some(({ kind }) => kind !== "ttl")) call.caller.must("write", PROBES_RIGHT);
     const checks = registration.checks.map((one) => (one.kind === "ttl" ? one : probes.permitted(one)));
     await agent.ready();

@@ -2,11 +2,12 @@ import type { Row } from "../../../crdt/index.ts";
 import { isReadable } from "../../http/api/readable.ts";
 import { LruMap } from "../../kernel/bounded-map.ts";
 import { fromUtf8 } from "../../kernel/bytes.ts";
+import { ANSWER_BYTES_MAX } from "../../replication/api.ts";
 import type { Timer } from "../../world/world.ts";
 import type { Elsewhere } from "../port/elsewhere.ts";
 import type { GatewayParts } from "../port/gateway.ts";
 import { Catalog, type Listed } from "./catalog.ts";
-import { BUCKET, instanceIn } from "./instance.ts";
+import { BUCKET, instanceIn, isSameInstance, sharingWith } from "./instance.ts";
 import { Pace } from "./pace.ts";
 import { Roster } from "./roster.ts";
 import { SharedRuns } from "./shared-runs.ts";
@@ -15,6 +16,9 @@ import { Watches } from "./watches.ts";
 const LOOK_EVERY_MS = 250;
 /** How many instances the lists have together that are kept for the next client. */
 const KEPT_MAX = 200_000;
+/** So much of an answer for another node is encoded at a time. */
+const PIECE_CHARS = 256 * 2 ** 10;
+const NOBODY: readonly Listed[] = [];
 
 /** What a client asks for. Null stands for all. */
 export interface Subject {
@@ -94,10 +98,11 @@ export class Directory {
   }
 
   #take(key: string, row: Row): void {
-    const instance = instanceIn(key, row);
-    const before = this.catalog.set(key, instance);
-    const isSame = JSON.stringify(before ?? null) === JSON.stringify(instance);
-    if (!isSame) for (const one of [before, instance]) if (one) this.#changed(one.datacenter, one.name);
+    const before = this.catalog.at(key);
+    const instance = sharingWith(before, instanceIn(key, row));
+    this.catalog.set(key, instance);
+    if (!isSameInstance(before ?? null, instance))
+      for (const one of [before, instance]) if (one) this.#changed(one.datacenter, one.name);
   }
 
   #changed(datacenter: string, name: string | null): void {
@@ -142,8 +147,26 @@ export class Directory {
       // Changes are noted by datacenter.
       if (datacenter !== null && listed.length > 0) this.#lists.set(text, listed, listed.length);
       const silenceMs = datacenter === null ? null : this.roster.silenceOf(datacenter);
-      return { listed, silenceMs, index: this.#indexes.indexOf(text) };
+      return { listed: listed.length > 0 ? listed : NOBODY, silenceMs, index: this.#indexes.indexOf(text) };
     });
+  }
+
+  /** What `findHere` finds, as JSON for another node. Null if no link would carry it. */
+  async textForOthers(subject: Subject): Promise<string | null> {
+    const { listed, index, silenceMs } = await this.findHere(subject);
+    const texts: string[] = [];
+    let chars = 0;
+    while (texts.length < listed.length) {
+      await this.#pace.run(() => {
+        for (const endChars = chars + PIECE_CHARS; texts.length < listed.length && chars < endChars; ) {
+          const text = JSON.stringify(listed[texts.length]);
+          texts.push(text);
+          chars += text.length;
+        }
+      });
+      if (chars > ANSWER_BYTES_MAX) return null;
+    }
+    return `{"index":${index},"silenceMs":${silenceMs},"listed":[${texts.join()}]}`;
   }
 
   #listOf({ datacenter, name }: Subject): Listed[] {

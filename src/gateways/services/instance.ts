@@ -129,3 +129,25 @@ export function instanceIn(key: string, row: Row): Instance | null {
     return null; // it is no JSON
   }
 }
+
+const isSameList = (a: readonly string[], b: readonly string[]): boolean =>
+  a.length === b.length && a.every((one, at) => one === b[at]);
+
+/** A version of an instance, with the tags and metadata of the version before where they are equal. They are most of an instance, and a new
+ *  copy for each change of a check would make the collection of garbage long. */
+export function sharingWith(before: Instance | undefined, now: Instance | null): Instance | null {
+  if (!before || !now) return now;
+  const isSameMeta = isSameList(Object.entries(before.meta).flat(), Object.entries(now.meta).flat());
+  return {
+    ...now,
+    ...(isSameList(before.tags, now.tags) && { tags: before.tags }),
+    ...(isSameMeta && { meta: before.meta }),
+  };
+}
+
+/** @param now as `sharingWith` returned it */
+export function isSameInstance(before: Instance | null, now: Instance | null): boolean {
+  if (!before || !now) return before === now;
+  const restOf = (one: Instance): string => JSON.stringify({ ...one, tags: null, meta: null });
+  return before.tags === now.tags && before.meta === now.meta && restOf(before) === restOf(now);
+}

@@ -63,8 +63,10 @@ export class Services implements Gateway {
   readonly answerOthers: Answerer = async (question, headers) => {
     if (question === RUNS_CHECKS) return textAnswer(200, String(this.#directory.roster.runsChecks));
     const asked: unknown = JSON.parse(question.slice(question.indexOf("/") + 1));
-    if (question.startsWith("find/"))
-      return textAnswer(200, JSON.stringify(await this.#directory.findHere(asked as Subject)));
+    if (question.startsWith("find/")) {
+      const text = await this.#directory.textForOthers(asked as Subject);
+      return text === null ? null : textAnswer(200, text);
+    }
     return (await this.#orders?.take(asked as Order, headers)) ?? textAnswer(503, "this node runs no checks");
   };
 
