@@ -1,3 +1,4 @@
+import { groupBy } from "../kernel/group-by.ts";
 import type { Json } from "./codec.ts";
 import type { Tree } from "./view.ts";
 
@@ -30,6 +31,19 @@ function changesAt(before: Tree, after: Tree, path: readonly string[]): Change[]
 /** The view after these changes. Watchers keep their view up to date in this way. */
 export function replay(view: Tree, changes: readonly Change[]): Tree {
   return changes.reduce<Tree>((tree, { path, after }) => changedAt(tree, path, after), view);
+}
+
+/** The view without the rows that none of the paths leads into. A path names a table, then a row. */
+export function narrowedTo(view: Tree, paths: readonly (readonly string[])[]): Tree {
+  const narrowed: Record<string, Json> = Object.assign(Object.create(null), view);
+  for (const [name = "", ofTable] of groupBy(paths, ([table]) => table)) {
+    const table = narrowed[name];
+    if (!isTree(table) || ofTable.some(({ length }) => length < 2)) continue;
+    const rows: Record<string, Json> = Object.create(null);
+    for (const [, key = ""] of ofTable) if (Object.hasOwn(table, key)) rows[key] = table[key] as Json;
+    narrowed[name] = rows;
+  }
+  return narrowed;
 }
 
 function changedAt(tree: Tree, [key, ...rest]: readonly string[], after: Json | undefined): Tree {

@@ -1,6 +1,6 @@
 import { assert } from "../kernel/assert.ts";
 import type { Command, Kind } from "./commands.ts";
-import { type Change, diff, replay } from "./diff.ts";
+import { type Change, diff, narrowedTo, replay } from "./diff.ts";
 import type { ControlState } from "./state.ts";
 import { type Tree, viewOf, viewsOfChange } from "./view.ts";
 
@@ -89,7 +89,10 @@ export class Feed {
    *  @param past newest first */
   continued(state: ControlState, past: readonly PastVersion[]): Feed {
     const next = new Feed(state);
-    let [version, view] = [next.version, next.#view];
+    // Each step back copies and compares a whole table. A node that starts has no view to compare the other rows with.
+    const isWhole = this.#state !== null || past.some(({ previous }) => previous === null);
+    const paths = past.flatMap(({ undo }) => undo.map(({ path }) => path));
+    let [version, view] = [next.version, isWhole ? next.#view : narrowedTo(next.#view, paths)];
     const events: VersionEvent[] = [];
     for (const { undo, ...told } of past) {
       if (version <= this.version) break;

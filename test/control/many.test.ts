@@ -1,6 +1,7 @@
 import { expect, it, vi } from "vitest";
 import { decodeState, encodeState, STATE_BYTES_MAX } from "../../src/control/codec.ts";
 import { Feed } from "../../src/control/feed.ts";
+import { decodeTold, encodeTold } from "../../src/control/past.ts";
 import { MANY_BYTES_MAX, MANY_LEVEL, MANY_MAX, MAX } from "../../src/control/schemas.ts";
 import { jsonBytesOf, withRow } from "../../src/control/table-sizes.ts";
 import { present } from "../../src/kernel/assert.ts";
@@ -64,4 +65,25 @@ it("one more token costs no encoding of the others, and its table is measured as
   });
   for (const table of [apiTokens, relabelled])
     expect(jsonBytesOf(table)).toBe(Buffer.byteLength(JSON.stringify([...table.values()])));
+});
+
+it("a start goes back through the last versions without the rows that they left alone", () => {
+  const cluster = withTokens(1_000, MANY_LEVEL, "");
+  const feed = new Feed(cluster.state);
+  const commands = [
+    ...["first", "second", "third"].map((one) => () => cluster.make("api-token-create", { ...token, token: one })),
+    ...["first", "t7abc"].map((one) => () => cluster.make("api-token-revoke", { token: one })),
+  ];
+  const events = commands.map((make) => {
+    const command = make();
+    cluster.apply(command);
+    return feed.push(cluster.state, command);
+  });
+  const { past } = decodeTold(encodeTold(encodeState(cluster.state), events));
+  const keys = vi.spyOn(Object, "keys");
+  const started = new Feed(null).continued(cluster.state, past);
+  const most = Math.max(...keys.mock.results.map(({ value }) => value.length));
+  keys.mockRestore();
+  expect(started.after(feed.floor)).toEqual(events);
+  expect(most).toBeLessThan(100);
 });
