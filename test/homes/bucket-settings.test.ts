@@ -6,7 +6,7 @@ import { OPERATIONS } from "../../src/http/described.ts";
 import { jsonOf } from "../../src/http/openapi.ts";
 import { present } from "../../src/kernel/assert.ts";
 import { markOf } from "../../src/placement/buckets/home-bytes.ts";
-import { Quotas } from "../../src/placement/buckets/quotas.ts";
+import { Quotas, SUM_EVERY_MS } from "../../src/placement/buckets/quotas.ts";
 import { elected, inCluster } from "../plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, newestState, nodesIn, sendJson, setHome } from "../sim/homes.ts";
@@ -138,14 +138,16 @@ describe.each(["everywhere", "eu"])("a bucket that lives in %s", (home) => {
       await c.kernel.sleep(10_000);
       const answers = vi.spyOn(Quotas.prototype, "answer");
       await listed(c);
-      await listed(c);
-      const told = await Promise.all(answers.mock.results.map(({ value }) => value));
-      const [holder, [ask] = []] = [answers.mock.contexts.at(-1) as Quotas, answers.mock.lastCall];
+      const [holder, [call] = []] = [answers.mock.contexts.at(-1) as Quotas, answers.mock.lastCall];
       answers.mockRestore();
-      const [first, again] = [await holder.answer(present(ask, "it asked")), told.at(-1)];
+      // The last question may be one of the periodic ones, which have marks.
+      const whole = { shards: present(call, "it asked").shards, count: [] };
+      const first = await holder.answer(whole);
+      await c.kernel.sleep(3 * SUM_EVERY_MS);
+      const again = await holder.answer(whole);
       expect(first.every((list, at) => list === again[at] && list?.length === 1)).toBe(true);
       const marks = first.map((list) => markOf(list ?? []));
-      expect(await holder.answer({ ...present(ask, "it asked"), marks })).toEqual(first.map(() => []));
+      expect(await holder.answer({ ...whole, marks })).toEqual(first.map(() => []));
     }));
 
   it("keeps the history of its keys for longer than the nodes do, and no longer than it says", () =>
