@@ -2,6 +2,7 @@ import { expect, it, vi } from "vitest";
 import { Catalog, judged, type Listed, withTags } from "../../src/gateways/services/catalog.ts";
 import { Answers, arrayOf, SLICE_CHARS } from "../../src/gateways/services/consul-answers.ts";
 import { LISTS } from "../../src/gateways/services/consul-lists.ts";
+import { Directory } from "../../src/gateways/services/directory.ts";
 import type { Instance } from "../../src/gateways/services/instance.ts";
 import { JOBS_PER_TURN } from "../../src/gateways/services/pace.ts";
 import { SharedRuns } from "../../src/gateways/services/shared-runs.ts";
@@ -105,6 +106,18 @@ it("a question for a tag doesn't change the case of the other tags", () => {
   const { length: count } = lowering.mock.calls;
   lowering.mockRestore();
   expect([found.map(({ instance }) => instance.id), count]).toEqual([["7"], 4]);
+});
+
+it("instances for a starting node are encoded over several turns, and only while a link could carry them", async () => {
+  const directory = new Directory({ world, api: { replica: {}, config: { settings: {} } } } as never, {} as never);
+  const large = instanceOf("web", "1", ["x".repeat(2 ** 19)]);
+  const textOf = (count: number): Promise<string | null> => {
+    const listed = listedOf(Array.from({ length: count }, () => large));
+    vi.spyOn(directory, "findHere").mockResolvedValue({ listed, index: 7, silenceMs: null });
+    return inTurns(directory.textForOthers({ datacenter: null, name: null }));
+  };
+  expect(JSON.parse((await textOf(2)) ?? "")).toEqual({ listed: listedOf([large, large]), index: 7, silenceMs: null });
+  expect(await textOf(10_000)).toBeNull();
 });
 
 it("callers share a run, but none that began before their call", async () => {

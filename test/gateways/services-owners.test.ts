@@ -1,5 +1,7 @@
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { textAnswer } from "../../src/gateways/port/port.ts";
 import { CODE, encodeName } from "../../src/gateways/services/dns-wire.ts";
+import { Orders } from "../../src/gateways/services/orders.ts";
 import { present } from "../../src/kernel/assert.ts";
 import { concatBytes, fromHex } from "../../src/kernel/bytes.ts";
 import { settingsOf } from "../config/settings-of.ts";
@@ -41,6 +43,15 @@ it("an order doesn't reach the instance of another host that has the same id", (
         [],
         ["db-5432"],
       ]);
+      // An owner of an earlier version knows no maintenance, and gives this answer.
+      const earlier = vi
+        .spyOn(Orders.prototype, "take")
+        .mockResolvedValue(textAnswer(404, "Unknown service ID undefined"));
+      onTestFinished(() => earlier.mockRestore());
+      expect(await ask(c, "eu3", "PUT /v1/agent/service/maintenance/web-80?enable=true")).toMatchObject({
+        status: 501,
+        text: expect.stringContaining("eu2, which owns the instance, runs a version without maintenance"),
+      });
     },
     THREE,
   ));

@@ -12,6 +12,7 @@ import type { Agent } from "./agent.ts";
 import type { Directory } from "./directory.ts";
 import { addressOf, type Instance } from "./instance.ts";
 import type { Result } from "./probes.ts";
+import { notOffered } from "./registration.ts";
 
 /** What a client tells the owner of an instance. It travels as JSON from any other node. */
 export type Order =
@@ -19,6 +20,9 @@ export type Order =
   | { readonly check: string; readonly result: Result }
   /** Without a reason, the maintenance ends. */
   | { readonly maintain: string; readonly reason: string | null };
+
+/** Earlier versions take an order of maintenance for a deregistration without an id. */
+const OF_EARLIER_VERSION = "Unknown service ID undefined";
 
 const idIn = (order: Order): string =>
   "check" in order ? order.check : "maintain" in order ? order.maintain : order.deregister;
@@ -58,7 +62,11 @@ export class Orders {
     const answer = await this.#elsewhere.ask(instance.node, `order/${JSON.stringify(order)}`, by);
     if (answer && answer.status < 500) {
       if (answer.status === 200) return;
-      throw new ProblemError("refused-by-owner", fromUtf8(answer.body as Uint8Array), { status: answer.status });
+      const why = fromUtf8(answer.body as Uint8Array);
+      // After a 404, the client would register an instance again that is still there.
+      if ("maintain" in order && why === OF_EARLIER_VERSION)
+        throw notOffered(`${instance.node}, which owns the instance, runs a version without maintenance: upgrade it`);
+      throw new ProblemError("refused-by-owner", why, { status: answer.status });
     }
     // The wait may have been long, and a deregistration that came meanwhile must stay.
     const now = this.#meantBy(order, host);
