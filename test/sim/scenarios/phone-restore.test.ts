@@ -85,7 +85,7 @@ it("through restores of older and newer backups, a device offers exactly the wor
       await Promise.all([
         count(1),
         copy.at("dev-status").set("draft"),
-        copy.at("dev-page-1").edit((it) => it.e1.increment(5)),
+        copy.at("dev-page-1").edit((it) => it.e1?.increment(5)),
       ]);
       await told();
       const olderMs = c.member("eu1").node?.clock.wallMs() ?? 0;
@@ -94,7 +94,7 @@ it("through restores of older and newer backups, a device offers exactly the wor
       await copy.at("dev-status").delete();
       await copy.at("dev-page-1").delete();
       await told();
-      await copy.at("dev-page-1").edit((it) => it.e1.increment(2));
+      await copy.at("dev-page-1").edit((it) => it.e1?.increment(2));
       await told();
       await backUpNow(c, "eu1");
 
