@@ -4,12 +4,12 @@ import { Answers, arrayOf, SLICE_CHARS } from "../../src/gateways/services/consu
 import { LISTS } from "../../src/gateways/services/consul-lists.ts";
 import { Directory } from "../../src/gateways/services/directory.ts";
 import type { Instance } from "../../src/gateways/services/instance.ts";
-import { JOBS_PER_TURN } from "../../src/gateways/services/pace.ts";
 import { SharedRuns } from "../../src/gateways/services/shared-runs.ts";
 import { Watches } from "../../src/gateways/services/watches.ts";
 import { present } from "../../src/kernel/assert.ts";
 import { fromUtf8 } from "../../src/kernel/bytes.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
+import { JOBS_PER_TURN } from "../../src/world/pace.ts";
 
 const soon: (() => void)[] = [];
 const world = {

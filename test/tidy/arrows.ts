@@ -223,7 +223,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     ...["src/backup/archive/contents.ts", "src/backup/archive/in-turns.ts"],
     "type src/backup/archive",
     "type src/backup/making",
-    ...["src/world/world.ts", "src/world/shaping.ts", "src/world/within.ts"],
+    ...["src/world/world.ts", "src/world/pace.ts", "src/world/shaping.ts", "src/world/within.ts"],
   ],
 
   // Speaks HTTP like any client; reads configuration files, and the log lines of the nodes that `dev` starts.

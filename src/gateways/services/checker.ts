@@ -1,10 +1,10 @@
+import { Pace } from "../../world/pace.ts";
 import type { Timer } from "../../world/world.ts";
 import { type GatewayParts, inBackground } from "../port/gateway.ts";
 import type { Agent, Pulse } from "./agent.ts";
 import { CheckQueue, type Job } from "./check-queue.ts";
 import type { Directory } from "./directory.ts";
 import { type Check, type Instance, isMaintenance, removeAfterMsOf } from "./instance.ts";
-import { Pace } from "./pace.ts";
 import type { Probes, Result } from "./probes.ts";
 import { OUTPUT_CHARS_MAX } from "./registration.ts";
 

@@ -1,9 +1,9 @@
 import { LruMap } from "../../kernel/bounded-map.ts";
 import { utf8 } from "../../kernel/bytes.ts";
+import { Pace } from "../../world/pace.ts";
 import type { WholeAnswer, World } from "../../world/world.ts";
 import { PLAIN_HEADERS } from "../port/port.ts";
 import type { Found } from "./directory.ts";
-import { Pace } from "./pace.ts";
 
 /** A slice ends with the item that reaches this length. A client gets its next slice when it has taken the one before. */
 export const SLICE_CHARS = 64 * 2 ** 10;

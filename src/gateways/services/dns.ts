@@ -4,6 +4,7 @@ import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
 import { bigEndian, Cursor } from "../../kernel/cursor.ts";
 import { isPassing } from "../../replication/api.ts";
 import type { Closer } from "../../storage/closing.ts";
+import { Pace } from "../../world/pace.ts";
 import { type Address, type DatagramSocket, formatAddress, type Stream } from "../../world/world.ts";
 import type { GatewayParts } from "../port/gateway.ts";
 import type { Directory } from "./directory.ts";
@@ -17,7 +18,6 @@ import {
   readQuestion,
   STREAM_BYTES_MAX,
 } from "./dns-wire.ts";
-import { Pace } from "./pace.ts";
 
 export const STREAMS_MAX = 256;
 /** Questions that wait for their turn, or for other nodes. */

@@ -1,7 +1,7 @@
 import { LruMap } from "../../kernel/bounded-map.ts";
 import { Unavailable } from "../../replication/api.ts";
+import { Pace } from "../../world/pace.ts";
 import type { World } from "../../world/world.ts";
-import { Pace } from "./pace.ts";
 
 export const WATCHES_MAX = 10_000;
 /** For how many subjects the last change is remembered. */

@@ -7,10 +7,10 @@ import { isLoopbackHost } from "../../kernel/host-port.ts";
 import { equalMacs } from "../../kernel/mac.ts";
 import { Unavailable } from "../../replication/api.ts";
 import { isJwt, JwtRefused } from "../../users/jwt.ts";
+import { Pace } from "../../world/pace.ts";
 import type { ClientCertificate, Timer } from "../../world/world.ts";
 import type { Call } from "../call/call.ts";
 import { letGo } from "../call/meter.ts";
-import { Paced } from "../call/paced.ts";
 import { ANONYMOUS, EVERYBODY, Principal } from "../call/principal.ts";
 import { ProblemError } from "../call/problem.ts";
 import { fillIn } from "../call/rules.ts";
@@ -94,8 +94,8 @@ export class Access {
 
   /** The header of the last request: most requests send the same one as the request before. */
   #last: { readonly header: string; readonly token: string | null } = { header: "", token: null };
-  readonly #looks = new Set<() => number>();
-  readonly #paced: Paced;
+  readonly #looks = new Set<() => void>();
+  readonly #pace: Pace;
   #timer: Timer | null = null;
 
   constructor(config: Pick<Config, "clients" | "client">, deps: Deps) {
@@ -104,7 +104,7 @@ export class Access {
     this.#deps = deps;
     this.#meters = new Meters(this.asks && !isLoopbackHost(config.client.bind.host));
     this.#persons = new Persons(deps, this.#meters);
-    this.#paced = new Paced(deps.world.timers, LOOKS_BUDGET);
+    this.#pace = new Pace(deps.world, LOOKS_BUDGET);
     this.room = new StreamRoom(deps.world.heapBytes);
   }
 
@@ -251,11 +251,11 @@ export class Access {
   /** Calls `look` every few seconds until the returned function is called. Lasting calls use it to check again a right that they
    *  checked when they began. */
   watch(look: () => Looked): () => void {
-    const task = (): number => {
-      if (!this.#looks.has(task)) return 0;
+    const task = (): void => {
+      if (!this.#looks.has(task)) return;
       const before = this.#persons.rulesMade;
       const { compared, hasEnded } = look();
-      return (hasEnded ? END_COST : LOOK_COST) + Math.max(compared, this.#persons.rulesMade - before);
+      this.#pace.spend((hasEnded ? END_COST : LOOK_COST) + Math.max(compared, this.#persons.rulesMade - before));
     };
     this.#looks.add(task);
     this.#timer ??= this.#lookAgain();
@@ -270,7 +270,7 @@ export class Access {
   #lookAgain(): Timer {
     return this.#deps.world.timers.after(LOOK_EVERY_MS, () => {
       this.#timer = this.#lookAgain();
-      for (const task of [...this.#looks]) this.#paced.run(task);
+      for (const task of [...this.#looks]) this.#pace.addOrRun(task);
     });
   }
 

@@ -5,7 +5,7 @@ import type { IssuerKeys } from "../../users/issuer-keys.ts";
 import type { Verified } from "../../users/issuers.ts";
 import { endOf, issuerOf, JwtRefused, readJwt } from "../../users/jwt.ts";
 import { nameOf, rolesOf, whyNoRole } from "../../users/person.ts";
-import { Paced } from "../call/paced.ts";
+import { Pace } from "../../world/pace.ts";
 import { Principal } from "../call/principal.ts";
 import { fillIn } from "../call/rules.ts";
 import type { HttpDeps } from "../deps.ts";
@@ -55,7 +55,7 @@ export class Persons {
   readonly #refused = new LruMap<string, unknown>(REFUSED_BYTES_MAX);
   /** A page that opens sends several requests at once. They share one check. */
   readonly #checks = new Map<string, Promise<void>>();
-  readonly #paced: Paced;
+  readonly #pace: Pace;
   #followed: ControlState | null = null;
   /** Counts the states whose issuers, roles or limits may differ from those before. */
   #changes = 0;
@@ -63,7 +63,7 @@ export class Persons {
   constructor(deps: Pick<HttpDeps, "plane" | "world" | "issuers">, meters: Meters) {
     this.#deps = deps;
     this.#meters = meters;
-    this.#paced = new Paced(deps.world.timers, RULES_IN_TURN);
+    this.#pace = new Pace(deps.world, RULES_IN_TURN);
   }
 
   /** True if `holderOf` finds the holder without work. */
@@ -110,12 +110,12 @@ export class Persons {
   #admitInTurn(signed: Signed): Promise<boolean> {
     const { token } = signed;
     return new Promise((resolve) =>
-      this.#paced.run(() => {
+      this.#pace.addOrRun(() => {
         const before = this.rulesMade;
         this.#known.delete(token);
         this.#signed.set(token, signed, ENTRY_BYTES + token.length);
         resolve(this.holderOf(token) !== null);
-        return Math.max(0, this.rulesMade - before - RULES_FREE);
+        this.#pace.spend(Math.max(0, this.rulesMade - before - RULES_FREE));
       }),
     );
   }

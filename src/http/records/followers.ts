@@ -2,9 +2,9 @@ import { KeyIndex } from "../../kernel/key-index.ts";
 import { under } from "../../kernel/key-ranges.ts";
 import { isMarkKey } from "../../kernel/mark-keys.ts";
 import type { ReplicaApi, ReplicaEvent } from "../../replication/api.ts";
+import { Pace } from "../../world/pace.ts";
 import type { Api } from "../api/api.ts";
 import { isServedBy } from "../api/bucket-home.ts";
-import { Paced } from "../call/paced.ts";
 import type { Scope } from "./feed-token.ts";
 
 type Listener = (event: Extract<ReplicaEvent, { readonly kind: "committed" }>) => void;
@@ -39,7 +39,7 @@ interface Followers {
   readonly buckets: Map<string, OfBucket>;
   /** By `bucket/key`. */
   readonly ofMarks: KeyIndex<Listener>;
-  readonly paced: Paced;
+  readonly pace: Pace;
   readonly stop: () => void;
   count: number;
 }
@@ -54,18 +54,14 @@ export function followScope(
   { onCommit, onTurn }: Reader,
 ): Following {
   const followers = all.get(api.replica) ?? begin(api);
-  const { buckets, ofMarks, paced } = followers;
+  const { buckets, ofMarks, pace } = followers;
   const own = buckets.get(bucket) ?? beginBucket(api, bucket);
   buckets.set(bucket, own);
   const ends = [
     own.index.add(under(ranges ?? null, prefix) ?? [{ prefix, isExact: false }], onCommit),
     ofMarks.add(marks ? [{ prefix: `${bucket}/${marks}`, isExact: false }] : [], onCommit),
   ];
-  const task = (): number => {
-    onTurn();
-    return 1;
-  };
-  const wake = (): void => (followers.count <= WOKEN_IN_TURN ? onTurn() : paced.run(task));
+  const wake = (): void => (followers.count <= WOKEN_IN_TURN ? onTurn() : pace.addOrRun(onTurn));
   own.wakes.add(wake);
   followers.count += 1;
   const stop = (): void => {
@@ -102,7 +98,7 @@ function begin({ replica, world }: Api): Followers {
     const listeners = isMarkKey(key) ? ofMarks.find(`${bucket}/${key}`) : buckets.get(bucket)?.index.find(key);
     for (const listener of listeners ?? []) listener(event);
   }, true);
-  const followers = { buckets, ofMarks, paced: new Paced(world.timers, WOKEN_IN_TURN), stop, count: 0 };
+  const followers = { buckets, ofMarks, pace: new Pace(world, WOKEN_IN_TURN), stop, count: 0 };
   all.set(replica, followers);
   return followers;
 }
