@@ -59,23 +59,15 @@ export class Visit implements Viewer {
   }
 
   #send(step: number, bytes: Uint8Array): void {
-    const out = createEncoder();
-    writeVarUint(out, MESSAGE.sync);
-    writeVarUint(out, step);
-    writeVarUint8Array(out, bytes);
-    this.#handlers.send(toUint8Array(out));
+    this.#handlers.send(messageOf([MESSAGE.sync, step], bytes));
   }
 
   #sendPresence(update: Uint8Array | null): void {
-    if (!update) return;
-    const out = createEncoder();
-    writeVarUint(out, MESSAGE.awareness);
-    writeVarUint8Array(out, update);
-    this.#handlers.send(toUint8Array(out));
+    if (update) this.#handlers.send(sharedMessageOf([MESSAGE.awareness], update));
   }
 
   onUpdate(update: Uint8Array): void {
-    this.#send(SYNC.update, update);
+    this.#handlers.send(sharedMessageOf([MESSAGE.sync, SYNC.update], update));
   }
 
   onClosed(reason: string): void {
@@ -138,6 +130,22 @@ export class Visit implements Viewer {
     this.#leave();
     this.#seat.leave();
   }
+}
+
+function messageOf(types: readonly number[], bytes: Uint8Array): Uint8Array {
+  const out = createEncoder();
+  for (const type of types) writeVarUint(out, type);
+  writeVarUint8Array(out, bytes);
+  return toUint8Array(out);
+}
+
+const shared = new WeakMap<Uint8Array, Uint8Array>();
+
+/** An update goes to all clients of a document, so it is encoded once. */
+function sharedMessageOf(types: readonly number[], update: Uint8Array): Uint8Array {
+  const message = shared.get(update) ?? messageOf(types, update);
+  shared.set(update, message);
+  return message;
 }
 
 export type Message =

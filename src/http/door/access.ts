@@ -7,7 +7,7 @@ import { isLoopbackHost } from "../../kernel/host-port.ts";
 import { equalMacs } from "../../kernel/mac.ts";
 import { Unavailable } from "../../replication/api.ts";
 import { isJwt, JwtRefused } from "../../users/jwt.ts";
-import { Pace } from "../../world/pace.ts";
+import { JOBS_PER_TURN, Pace } from "../../world/pace.ts";
 import type { ClientCertificate, Timer } from "../../world/world.ts";
 import type { Call } from "../call/call.ts";
 import { letGo } from "../call/meter.ts";
@@ -26,7 +26,7 @@ const KNOWN_MAX = 4_096;
  *  knows. */
 const FAILURES_MAX = 20;
 const FAILURES_MS = 60_000;
-/** How often lasting calls check their rights: a caller that lost a right can go on with them for this long. */
+/** How often lasting calls check their rights while they have nothing to send. */
 const LOOK_EVERY_MS = 5_000;
 /** What the checks of lasting calls may cost in one turn of the event loop, what one costs, and what the end of a call costs. All are
  *  counted in rules that could be made in that time. */
@@ -96,6 +96,7 @@ export class Access {
   #last: { readonly header: string; readonly token: string | null } = { header: "", token: null };
   readonly #looks = new Set<() => void>();
   readonly #pace: Pace;
+  readonly #sending: Pace;
   #timer: Timer | null = null;
 
   constructor(config: Pick<Config, "clients" | "client">, deps: Deps) {
@@ -105,6 +106,7 @@ export class Access {
     this.#meters = new Meters(this.asks && !isLoopbackHost(config.client.bind.host));
     this.#persons = new Persons(deps, this.#meters);
     this.#pace = new Pace(deps.world, LOOKS_BUDGET);
+    this.#sending = new Pace(deps.world);
     this.room = new StreamRoom(deps.world.heapBytes);
   }
 
@@ -265,6 +267,12 @@ export class Access {
       this.#timer?.cancel();
       this.#timer = null;
     };
+  }
+
+  /** Runs a job in which a lasting call checks its rights and sends something: at once, or in a later turn of the event loop if many do. */
+  inTurn(job: () => void): void {
+    if (this.#looks.size <= JOBS_PER_TURN) job();
+    else this.#sending.addOrRun(job);
   }
 
   #lookAgain(): Timer {

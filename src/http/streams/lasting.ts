@@ -9,9 +9,12 @@ import { charsOf, type Seat } from "../door/stream-room.ts";
 import { bucketOf, demand, type Right } from "../security/rights.ts";
 
 const STREAMS = /^(?:text\/event-stream|application\/x-ndjson)/;
+const NDJSON = "application/x-ndjson";
+/** Lines of these paths that just ended would pass for a whole answer. So they break off with an error. */
+const WHOLE = ["/v1/export", "/v1/query"];
 
-/** Ends a streamed answer when its reader loses the right to read it, or when its rules cover other keys than before. Throws 503 if
- *  the node has no room for its reader's rules. */
+/** Ends a streamed answer when its reader loses the right to read it, or when its rules cover other keys than before. Each piece is
+ *  checked just before it leaves. Throws 503 if the node has no room for its reader's rules. */
 export async function whileAllowed(
   api: Api,
   call: Call,
@@ -35,7 +38,10 @@ export async function whileAllowed(
     isCut = true;
     void reader.cancel().catch(() => {}); // the stream had ended by itself
   };
-  const look = (seat: Seat): Looked => {
+  /** Null before the first piece is read, and after the end. */
+  let seat: Seat | null = null;
+  const look = (): Looked => {
+    if (isCut || !seat) return { compared: 0, hasEnded: false };
     const last = before;
     const goesOn = isAllowed(api, call, route, right) && readsSameKeys(last, call, route);
     before = call.caller;
@@ -43,19 +49,28 @@ export async function whileAllowed(
     return { compared: isCut || before !== last ? last.ruleCount : 0, hasEnded: isCut };
   };
   const begin = (): (() => void) => {
-    const seat = access.room.take(before, tokenChars);
-    const stop = access.watch(() => look(seat));
+    seat = access.room.take(before, tokenChars);
+    const stop = access.watch(look);
     return () => {
       stop();
-      seat.leave();
+      seat?.leave();
+      seat = null;
     };
   };
-  // An export that just ended would pass for a whole one.
-  const mustBeWhole = (): void => {
-    if (isCut && route.path === "/v1/export")
-      throw new ProblemError("forbidden", "the rights of the export's reader have changed");
+  const isWhole = WHOLE.includes(route.path) && response.headers.get("content-type")?.startsWith(NDJSON);
+  const read: Reader["read"] = async () => {
+    const piece = await reader.read();
+    if (!piece.done)
+      await new Promise<void>((resume) =>
+        access.inTurn(() => {
+          look();
+          resume();
+        }),
+      );
+    if (isCut && isWhole) throw new ProblemError("forbidden", "the rights of this answer's reader have changed");
+    return isCut ? { done: true, value: undefined } : piece;
   };
-  return whileRead(response, reader, begin, mustBeWhole);
+  return whileRead(response, { read, cancel: (reason) => reader.cancel(reason) }, begin);
 }
 
 /** Counts a streamed answer against its reader's limit. Throws 429. */
@@ -73,7 +88,7 @@ export async function whileCounted({ meter }: Principal, answer: Response | Prom
   return whileRead(response, reader, () => meter.open());
 }
 
-type Reader = ReadableStreamDefaultReader<Uint8Array>;
+type Reader = Pick<ReadableStreamDefaultReader<Uint8Array>, "read" | "cancel">;
 
 /** Null if the answer is not a stream. */
 function readerOf({ body, headers }: Response): Reader | null {
@@ -81,9 +96,8 @@ function readerOf({ body, headers }: Response): Reader | null {
 }
 
 /** @param begin is called when the first piece is read, because a HEAD request, or a client that left at once, reads none and
- *  never ends the stream. Returns the function to call at the end
- *  @param atEnd may throw, to let the stream break off instead of ending */
-function whileRead(response: Response, reader: Reader, begin: () => () => void, atEnd?: () => void): Response {
+ *  never ends the stream. Returns the function to call at the end */
+function whileRead(response: Response, reader: Reader, begin: () => () => void): Response {
   let end: (() => void) | null = null;
   const body = new ReadableStream<Uint8Array>(
     {
@@ -100,7 +114,6 @@ function whileRead(response: Response, reader: Reader, begin: () => () => void, 
         });
         if (!done) return controller.enqueue(value);
         end();
-        atEnd?.();
         controller.close();
       },
       cancel(reason) {

@@ -18,6 +18,7 @@ import { automergeKeyOf, type Editors, editorsEverywhere, hocuspocusKeyOf } from
 import type { Access, Credential, Looked } from "../door/access.ts";
 import type { Guard } from "../door/guard.ts";
 import { charsOf, type Seat } from "../door/stream-room.ts";
+import { Outbox } from "./outbox.ts";
 import { type makeStreamSockets, STREAM_SOCKET } from "./stream-socket.ts";
 
 const Y_WEBSOCKET = "/v1/yjs";
@@ -118,8 +119,8 @@ function forStranger(find: () => Editors): Editors {
 /** Tokens that one connection may show. */
 const TOKENS_MAX = 256;
 
-/** The rights that one connection's tokens give it in its bucket. If these rights change, the connection is closed, and the
- *  client must connect again. */
+/** The rights that one connection's tokens give it in its bucket. If these rights change, no further message passes in either
+ *  direction: the connection is closed, and the client must connect again. */
 class EditorRights {
   readonly #access: Access;
   readonly #bucket: string;
@@ -163,11 +164,20 @@ class EditorRights {
 
   over(socket: MessageSocket): MessageSocket {
     let looks = 0;
+    let isOver = false;
+    const renew = (): Looked => {
+      if (isOver) return { compared: 0, hasEnded: false };
+      const looked = this.#renew();
+      isOver = looked.hasEnded;
+      if (isOver) socket.close(CLOSE.tryAgainLater, "your rights have changed: connect again");
+      return looked;
+    };
+    const goesOn = (): boolean => !renew().hasEnded && !isOver;
+    const outbox = new Outbox(socket, (job) => this.#access.inTurn(job), goesOn);
     const look = (): Looked => {
       looks += 1;
-      const looked = this.#renew();
-      if (looked.hasEnded) socket.close(CLOSE.tryAgainLater, "your rights have changed: connect again");
-      else if (this.#access.asks && !this.#isKnown && looks > 1)
+      const looked = renew();
+      if (this.#access.asks && !this.#isKnown && looks > 1)
         socket.close(CLOSE.tryAgainLater, "no token came in time: connect again");
       return looked;
     };
@@ -175,8 +185,11 @@ class EditorRights {
     return {
       open: ({ onMessage, onClose }) => {
         socket.open({
-          onMessage,
+          onMessage: (message) => {
+            if (goesOn()) onMessage(message);
+          },
           onClose: () => {
+            isOver = true;
             stop?.();
             this.#close?.();
             this.#isOpen = false;
@@ -193,11 +206,14 @@ class EditorRights {
           socket.close(CLOSE.tryAgainLater, "too many streams are open: close one");
         }
       },
-      send: (message) => socket.send(message),
+      send: (message) => outbox.send(message),
       get queuedBytes() {
-        return socket.queuedBytes;
+        return outbox.queuedBytes;
       },
-      close: (code, reason) => socket.close(code, reason),
+      close: (code, reason) => {
+        outbox.flush();
+        socket.close(code, reason);
+      },
     };
   }
 
