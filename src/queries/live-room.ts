@@ -15,6 +15,11 @@ export class LiveRoom {
   readonly #whole = { count: 0, max: LIVE_MAX, what: "live queries over whole buckets" };
   readonly #ofKeys = { count: 0, max: LIVE_OF_KEYS_MAX, what: "live queries over some keys" };
 
+  /** True if one change may wake more queries than one turn of the event loop should. */
+  get isCrowded(): boolean {
+    return this.#ofKeys.count > LIVE_MAX;
+  }
+
   /** Counts a query until the returned function is called. Throws InputError `too-many-streams`, `bad-sql`, `bad-params`. */
   take({ sql, params, reads }: Query, tables: readonly AgreedTable[]): () => void {
     const { words } = readStatement(sql, params);

@@ -1,5 +1,7 @@
 import { InputError } from "../kernel/assert.ts";
+import { areSame } from "../kernel/key-ranges.ts";
 import type { ReplicaApi } from "../replication/api.ts";
+import { Pace } from "../world/pace.ts";
 import type { Timer, World } from "../world/world.ts";
 import { type LiveEvent, type LiveQuery, type Query, type QueryResult, TableMissing, type TableStatus } from "./api.ts";
 import { LiveRoom, LiveTurns } from "./live-room.ts";
@@ -29,12 +31,14 @@ export class Queries {
   readonly #readiness: ReplicaApi["readiness"];
   readonly #room = new LiveRoom();
   readonly #turns = new LiveTurns();
+  readonly #pace: Pace;
   #lastLive = 0;
 
   constructor({ engine, ...parts }: QueriesParts) {
     this.#tables = new Tables(parts);
     this.#engine = engine;
     this.#world = parts.world;
+    this.#pace = new Pace(parts.world);
     this.#readiness = parts.replica.readiness;
     if (engine) engine.onDamage = (table) => this.#tables.damaged(table);
   }
@@ -53,12 +57,19 @@ export class Queries {
     this.#mustBeReady();
     const leave = this.#room.take(query, this.tables());
     const id = ++this.#lastLive;
-    let followed: readonly (() => void)[] = [];
+    let followed: readonly (Ask["tables"][number] & { readonly stop: () => void })[] = [];
     const follow = (tables: Ask["tables"], wake: () => void): void => {
       const before = followed;
       const named = tables.filter(({ table }) => words.has(table));
-      followed = named.map(({ table, ranges }) => this.#tables.onRows(table, ranges, wake));
-      for (const stop of before) stop();
+      // A caller may have thousands of ranges, and they seldom change from one run to the next.
+      followed = named.map(
+        (one) =>
+          before.find(({ table, ranges }) => table === one.table && areSame(ranges, one.ranges)) ?? {
+            ...one,
+            stop: this.#tables.onRows(one.table, one.ranges, wake),
+          },
+      );
+      for (const one of before) if (!followed.includes(one)) one.stop();
     };
     const live = new Live({
       world: this.#world,
@@ -70,6 +81,7 @@ export class Queries {
           return engine.follow(ask, id);
         }),
       turns: this.#turns,
+      inTurn: (wake) => (this.#room.isCrowded ? this.#pace.addOrRun(wake) : wake()),
       waitsFor: (error) => !(error instanceof TableMissing && this.#tables.hasHome(error.table)),
       hear: (wake) => this.#tables.onChange((table) => words.has(table) && wake()),
       onEnd: () => {
@@ -122,6 +134,8 @@ interface LiveParts {
   readonly isReady: () => boolean;
   readonly ask: (wake: () => void) => ReturnType<Engine["follow"]>;
   readonly turns: LiveTurns;
+  /** Calls `wake` now, or in a later turn of the event loop if many are woken. */
+  readonly inTurn: (wake: () => void) => void;
   /** False if another node may have the table that is being built here. */
   readonly waitsFor: (error: InputError) => boolean;
   readonly hear: (wake: () => void) => () => void;
@@ -138,8 +152,9 @@ class Live implements LiveQuery {
   #ended = false;
   #wake: (() => void) | null = null;
   readonly #hear = (): void => {
+    if (this.#hasChanged) return;
     this.#hasChanged = true;
-    this.#wake?.();
+    if (this.#wake) this.#o.inTurn(this.#wake);
   };
 
   constructor(parts: LiveParts) {

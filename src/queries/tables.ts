@@ -174,8 +174,7 @@ export class Tables {
   }
 
   #tellRows(name: string, keys: readonly string[]): void {
-    const index = this.#followers.get(name);
-    if (index) for (const key of keys) for (const listener of index.find(key)) listener();
+    for (const listener of this.#followers.get(name)?.findAny(keys) ?? []) listener();
   }
 
   #tell(name: string): void {

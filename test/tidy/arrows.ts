@@ -105,6 +105,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     "src/replication/api.ts",
     "src/storage/turns.ts",
     "type src/storage/store.ts",
+    "src/world/pace.ts",
     "type src/world/world.ts",
   ],
   // Tables of buckets in homes: who keeps them, how shards feed them, and how statements get there.

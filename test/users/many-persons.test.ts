@@ -1,11 +1,14 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { MAX_FEED_CHARS, MAX_SESSIONS, MAX_TOKEN_CHARS } from "../../src/http/call/tokens.ts";
 import { StreamRoom } from "../../src/http/door/stream-room.ts";
+import { TOLD_AT_ONCE } from "../../src/http/records/followers.ts";
 import { LruMap } from "../../src/kernel/bounded-map.ts";
+import { ChangedKeys } from "../../src/replication/reading/changes.ts";
 import { JWT_CHARS_MAX } from "../../src/users/jwt.ts";
 import { settingsOf } from "../config/settings-of.ts";
 import { type Json, until } from "../http/harness.ts";
 import { grantsOf, readUntil, Shop } from "../rules/shop.ts";
+import { connect } from "../rules/sockets.ts";
 import { withPersons } from "./persons.ts";
 
 // What persons cost a node: in memory, in one turn of its event loop, and against their limits.
@@ -82,6 +85,45 @@ test("a write that all may read, and a change of their role, reach many readers 
     expect([early > 0, early < readers.length]).toEqual([true, true]);
     await all;
   }
+});
+
+test("commits for a crowd are noted in later turns, and a reader that goes on before has missed none", async () => {
+  const { shop, issuer, open, afterOneTurn } = await crowd();
+  const [ada, readers] = [issuer.token("ada"), [] as Parameters<typeof readUntil>[0][]];
+  while (readers.length <= TOLD_AT_ONCE) readers.push((await open(ada)).body?.getReader());
+  for (const reader of readers) await readUntil(reader, /event: token/);
+  const [eager, ...waiting] = readers;
+  const told = Promise.all(waiting.map((reader) => readUntil(reader, /all\/1.*all\/2/s)));
+  const noted = vi.spyOn(ChangedKeys.prototype, "noteCommit");
+  onTestFinished(() => noted.mockRestore());
+  const write = async (): Promise<void> => {
+    for (const key of ["all/1", "all/2"]) await shop.admin("PUT", `/v1/kv/shop/${key}`, 1);
+    expect(await readUntil(eager, /event: token/)).toMatch(/all\/1.*all\/2/s);
+  };
+  expect(await afterOneTurn(write, () => noted.mock.calls.length)).toBe(2);
+  expect((await told).filter((text) => text.includes("all/2"))).toHaveLength(TOLD_AT_ONCE);
+});
+
+test("persons who sign in at once are let in over several turns", async () => {
+  const { shop, issuer, access, afterOneTurn } = await crowd();
+  const verified = vi.spyOn(shop.node.app.api.issuers, "verify");
+  const tokens = groupsOf(40).map((name) => issuer.token(name));
+  let all: Promise<unknown> | undefined;
+  const signIn = async (): Promise<void> => {
+    all = Promise.all(tokens.map((token) => access.check(token)));
+  };
+  expect(await afterOneTurn(signIn, () => verified.mock.calls.length)).toBeLessThan(20);
+  await all;
+  expect(tokens.filter((token) => access.holderOf(token))).toEqual(tokens);
+});
+
+test("an editor who has lost the right to write is cut off at the next message", async () => {
+  const { shop, issuer } = await crowd("write:shop/all/");
+  const ada = await connect(shop, "/v1/yjs/shop/all/note", issuer.token("ada"));
+  await ada.until(/./s);
+  await shop.setRole("customer", "read:shop/all/");
+  ada.send(Uint8Array.of(0, 2, 2, 0, 0));
+  expect(ada.closed).toEqual([1013]);
 });
 
 test("a node refuses a stream for whose rules it has no room, and ends those whose rules outgrow it", async () => {

@@ -23,6 +23,9 @@ const ENTRY_BYTES = 256;
 const RULES_IN_TURN = 2_000;
 /** So few rules cost less than the request that they are made for. */
 const RULES_FREE = 32;
+/** If more persons than this sign in at once, one turn takes only so many steps for them. A step, with the request that goes on after
+ *  it, costs up to a millisecond. */
+const STEPS_IN_TURN = 16;
 
 /** A JWT whose signature is right. */
 interface Signed {
@@ -102,9 +105,14 @@ export class Persons {
   async #check(token: string): Promise<void> {
     const signed = this.#signed.get(token);
     if (signed && (await this.#admitInTurn(signed))) return;
+    if (this.#isCrowded) await this.#pace.run(() => this.#pace.spend(RULES_IN_TURN / STEPS_IN_TURN));
     const { key } = await this.#deps.issuers.verify(token);
     this.#refused.delete(token);
     await this.#admitInTurn({ token, key });
+  }
+
+  get #isCrowded(): boolean {
+    return this.#checks.size > STEPS_IN_TURN;
   }
 
   #admitInTurn(signed: Signed): Promise<boolean> {
@@ -115,7 +123,8 @@ export class Persons {
         this.#known.delete(token);
         this.#signed.set(token, signed, ENTRY_BYTES + token.length);
         resolve(this.holderOf(token) !== null);
-        this.#pace.spend(Math.max(0, this.rulesMade - before - RULES_FREE));
+        const least = this.#isCrowded ? RULES_IN_TURN / STEPS_IN_TURN : 0;
+        this.#pace.spend(Math.max(least, this.rulesMade - before - RULES_FREE));
       }),
     );
   }

@@ -50,7 +50,7 @@ export class Feed {
   readonly #api: Api;
   readonly #o: FeedOptions;
   readonly #page: typeof PAGE;
-  readonly #changes: ChangedKeys;
+  readonly #noted: ChangedKeys;
   readonly #pieces: AsyncGenerator<Piece, void>;
   readonly #following: Following;
   /** A mark of the policies under which all records were sent; null if unknown. */
@@ -73,13 +73,13 @@ export class Feed {
       bucket === scope.bucket &&
       (marks && isMarkKey(key) ? key.startsWith(marks) : key.startsWith(scope.prefix) && covers(scope.ranges, key));
     const from = typeof options.from === "string" ? null : options.from;
-    this.#changes = api.replica.changes(wants, from?.reached.seen ?? null, from?.reached, Boolean(marks));
+    this.#noted = api.replica.changes(wants, from?.reached.seen ?? null, from?.reached, Boolean(marks));
     this.#following = followScope(api, scope, {
       onCommit: (event) => {
         // While the clock was wrong, this reader may have been told that the record still exists.
-        if (event.isKnown && !this.#changes.wasClockSet()) return;
-        this.#changes.noteCommit(event.key);
-        if (this.#changes.isWaiting && this.#wake) this.#following.wake();
+        if (event.isKnown && !this.#noted.wasClockSet()) return;
+        this.#noted.noteCommit(event.key);
+        if (this.#noted.isWaiting && this.#wake) this.#following.wake();
       },
       onTurn: () => (this.#hasMoved ? this.end() : this.#rouse()),
     });
@@ -102,6 +102,12 @@ export class Feed {
     this.#heartbeat?.cancel();
     this.onEnd();
     this.#rouse();
+  }
+
+  /** What has changed, with all commits up to now. */
+  get #changes(): ChangedKeys {
+    this.#following.catchUp();
+    return this.#noted;
   }
 
   get #hasMoved(): boolean {

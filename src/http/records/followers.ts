@@ -5,16 +5,20 @@ import type { ReplicaApi, ReplicaEvent } from "../../replication/api.ts";
 import { Pace } from "../../world/pace.ts";
 import type { Api } from "../api/api.ts";
 import { isServedBy } from "../api/bucket-home.ts";
+import { Backlog } from "./backlog.ts";
 import type { Scope } from "./feed-token.ts";
 
-type Listener = (event: Extract<ReplicaEvent, { readonly kind: "committed" }>) => void;
+type Commit = Pick<Extract<ReplicaEvent, { readonly kind: "committed" }>, "key" | "isKnown">;
+type Listener = (commit: Commit) => void;
 
 /** Readers that one turn of the event loop wakes. Each then reads its records and sends them. */
 const WOKEN_IN_TURN = 32;
+/** Readers that are told of a commit in its own turn. A commit for more goes through the backlog, past all readers of its bucket. */
+export const TOLD_AT_ONCE = 256;
 
 /** What a reader is told. */
 export interface Reader {
-  /** A key in its scope was committed. */
+  /** A key was committed: each one in its scope, and perhaps others of its bucket. */
   readonly onCommit: Listener;
   /** Its turn has come: it has asked for one, or its bucket has got another home or other policies. */
   readonly onTurn: () => void;
@@ -23,6 +27,8 @@ export interface Reader {
 export interface Following {
   /** Calls `onTurn` now, or in a later turn of the event loop if many readers are woken. */
   wake(): void;
+  /** Tells the commits that wait for their turn. To be called before the reader relies on having heard all. */
+  catchUp(): void;
   stop(): void;
 }
 
@@ -30,6 +36,7 @@ export interface Following {
 interface OfBucket {
   /** It uses the texts of the callers' rules, of which there may be millions. */
   readonly index: KeyIndex<Listener>;
+  readonly backlog: Backlog<Commit>;
   readonly wakes: Set<() => void>;
   readonly stop: () => void;
 }
@@ -55,11 +62,17 @@ export function followScope(
 ): Following {
   const followers = all.get(api.replica) ?? begin(api);
   const { buckets, ofMarks, pace } = followers;
-  const own = buckets.get(bucket) ?? beginBucket(api, bucket);
+  const own = buckets.get(bucket) ?? beginBucket(api, bucket, pace);
   buckets.set(bucket, own);
+  const { catchUp, stop: stopReading } = own.backlog.read(onCommit);
+  const inOrder: Listener = (commit) => {
+    catchUp();
+    onCommit(commit);
+  };
   const ends = [
-    own.index.add(under(ranges ?? null, prefix) ?? [{ prefix, isExact: false }], onCommit),
-    ofMarks.add(marks ? [{ prefix: `${bucket}/${marks}`, isExact: false }] : [], onCommit),
+    stopReading,
+    own.index.add(under(ranges ?? null, prefix) ?? [{ prefix, isExact: false }], inOrder),
+    ofMarks.add(marks ? [{ prefix: `${bucket}/${marks}`, isExact: false }] : [], inOrder),
   ];
   const wake = (): void => (followers.count <= WOKEN_IN_TURN ? onTurn() : pace.addOrRun(onTurn));
   own.wakes.add(wake);
@@ -75,10 +88,10 @@ export function followScope(
     all.delete(api.replica);
     followers.stop();
   };
-  return { wake, stop };
+  return { wake, catchUp, stop };
 }
 
-function beginBucket(api: Api, bucket: string): OfBucket {
+function beginBucket(api: Api, bucket: string, pace: Pace): OfBucket {
   const wakes = new Set<() => void>();
   const policiesNow = (): string => api.policies.markOf(bucket);
   let policies = policiesNow();
@@ -87,7 +100,7 @@ function beginBucket(api: Api, bucket: string): OfBucket {
     policies = policiesNow();
     if (policies !== before || !isServedBy(api, bucket, api.shard)) for (const wake of [...wakes]) wake();
   });
-  return { index: new KeyIndex(), wakes, stop };
+  return { index: new KeyIndex(), backlog: new Backlog(pace), wakes, stop };
 }
 
 function begin({ replica, world }: Api): Followers {
@@ -95,8 +108,11 @@ function begin({ replica, world }: Api): Followers {
   const stop = replica.subscribe((event) => {
     if (event.kind !== "committed") return;
     const { bucket, key } = event.key;
-    const listeners = isMarkKey(key) ? ofMarks.find(`${bucket}/${key}`) : buckets.get(bucket)?.index.find(key);
-    for (const listener of listeners ?? []) listener(event);
+    const own = buckets.get(bucket);
+    if (isMarkKey(key)) for (const listener of ofMarks.find(`${bucket}/${key}`)) listener(event);
+    // Whether a reader needs a commit that is known already depends on the clock at this moment.
+    else if (own && !event.isKnown && own.index.count(key) > TOLD_AT_ONCE) own.backlog.add({ key: { bucket, key } });
+    else for (const listener of own?.index.find(key) ?? []) listener(event);
   }, true);
   const followers = { buckets, ofMarks, pace: new Pace(world, WOKEN_IN_TURN), stop, count: 0 };
   all.set(replica, followers);

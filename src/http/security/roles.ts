@@ -12,7 +12,7 @@ import type { View } from "../call/json.ts";
 import { ProblemError } from "../call/problem.ts";
 import { type Grant, grantText, type Verb } from "../call/rules.ts";
 import { mustStayApart } from "./issuers-apart.ts";
-import { casesSchema, verdictsOf } from "./rule-trials.ts";
+import { casesSchema, tryCases } from "./rule-trials.ts";
 
 /** Room for all cases of a trial. */
 const BODY_BYTES = 2 ** 18;
@@ -88,7 +88,8 @@ export async function tryRole(api: Api, call: Call, id: string): Promise<Respons
   checkParameters(parseQuery(call.search), []);
   const asked = check(trialRequestSchema, await readSmallJson(call, BODY_BYTES), "bad-trial");
   const tried = asked.grants ?? roleNamed(api, id).grants;
-  return jsonResponse(api, call, { role: id, cases: await verdictsOf(api.world.timers, tried, asked.cases) });
+  const cases = (await tryCases(api.world.timers, tried, asked.cases)).map(({ json }) => json);
+  return jsonResponse(api, call, { role: id, cases });
 }
 
 /** `PUT /v1/roles/{id}`: changes a role. All of its holders have the new rights at once. */
@@ -102,7 +103,9 @@ export async function putRole(api: Api, call: Call, id: string): Promise<Respons
   const { grants, cases = [] } = check(roleRequestSchema, await readSmallJson(call, BODY_BYTES), "bad-role");
   if (cases.some(({ expect }) => expect === undefined))
     throw new ProblemError("bad-role", "each case must say what it expects: allow or deny", { status: 400 });
-  const failed = (await verdictsOf(api.world.timers, grants, cases)).filter(({ passed }) => !passed);
+  const failed = (await tryCases(api.world.timers, grants, cases))
+    .map(({ verdict }) => verdict)
+    .filter(({ passed }) => !passed);
   if (failed.length > 0)
     throw new ProblemError(
       "cases-failed",

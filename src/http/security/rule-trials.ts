@@ -2,6 +2,7 @@ import { z } from "@hono/zod-openapi";
 import { grantSchema } from "../../control/schemas.ts";
 import type { Timers } from "../../world/world.ts";
 import { isIn, rangeOf } from "../call/covered-keys.ts";
+import { RawJson } from "../call/json.ts";
 import { Principal } from "../call/principal.ts";
 import { fillIn, type Grant, grantText, includesVerb } from "../call/rules.ts";
 
@@ -41,14 +42,21 @@ const NAMED_MAX = 5;
 /** Rights that one turn of the event loop tries, over all cases. Each may make 100 rules. */
 const RIGHTS_IN_TURN = 64;
 
-export async function verdictsOf(timers: Timers, grants: readonly Grant[], cases: readonly Case[]): Promise<Verdict[]> {
-  const verdicts: Verdict[] = [];
+export interface Tried {
+  readonly verdict: Verdict;
+  /** All verdicts together may have megabytes, so each is written in the turn that makes it. */
+  readonly json: RawJson;
+}
+
+export async function tryCases(timers: Timers, grants: readonly Grant[], cases: readonly Case[]): Promise<Tried[]> {
   const casesInTurn = Math.ceil(RIGHTS_IN_TURN / grants.length);
+  const tried: Tried[] = [];
   for (const [at, one] of cases.entries()) {
     if (at > 0 && at % casesInTurn === 0) await new Promise<void>((resume) => timers.soon(resume));
-    verdicts.push(verdictOf(grants, one));
+    const verdict = verdictOf(grants, one);
+    tried.push({ verdict, json: new RawJson(JSON.stringify(verdict)) });
   }
-  return verdicts;
+  return tried;
 }
 
 function verdictOf(grants: readonly Grant[], asked: Case): Verdict {
