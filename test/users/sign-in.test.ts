@@ -1,6 +1,6 @@
 import { createHmac, generateKeyPairSync, sign } from "node:crypto";
 import { SignJWT } from "jose";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { TRIAL_AUDIENCE, TrialIssuer } from "../../src/cli/trial-issuer.ts";
 import { utf8 } from "../../src/kernel/bytes.ts";
 import { fetchKeys } from "../../src/users/discovery.ts";
@@ -132,6 +132,8 @@ test("callers with unknown keys share one fetch, and a withdrawn key ends its to
     return issuer.answer("GET", path);
   });
   issuer.rotate();
+  // So many sign in over several turns of the event loop.
+  vi.spyOn(node.world.timers, "soon").mockImplementation((call) => void Promise.resolve().then(call));
   const tokens = Array.from({ length: 40 }, (_, i) => issuer.token(`p${i}`, {}, i % 2 ? { kid: `made-up-${i}` } : {}));
   const answers = await afterPause(node, Promise.all(tokens.map((token) => ask(token))));
   expect(answers.map(({ name, status }) => name ?? status)).toEqual(tokens.map((_, i) => (i % 2 ? 401 : `shop:p${i}`)));
