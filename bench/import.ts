@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import sqlite3 from "sqlite3";
-import { type City, cityKey, cityLine, loadCities, nearestRegion, REGION_SITES } from "../src/cli/cities.ts";
+import { type City, cityKey, cityLine, loadCities, nearestRegion, REGION_SITES } from "../src/cli/demo/cities.ts";
 import type { Figure, Report } from "./machine.ts";
 import { machineLine, median } from "./machine.ts";
 import type { BenchNode } from "./nodes.ts";

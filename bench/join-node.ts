@@ -1,11 +1,11 @@
 import { fileURLToPath } from "node:url";
-import type { RunNode } from "../src/cli/node-command.ts";
+import type { RunNode } from "../src/cli/node/node-command.ts";
 import { runProgram } from "../src/cli/run.ts";
-import { startNode } from "../src/node.ts";
-import { makeLog } from "../src/observability/log.ts";
+import { startNode } from "../src/node/node.ts";
 import { VERSION } from "../src/package.ts";
-import { COPY_SIZES } from "../src/replication/exchange/copy-sizes.ts";
-import { makeRealWorld } from "../src/world/real/world.ts";
+import { COPY_SIZES } from "../src/replica/sync/snapshot-sizes.ts";
+import { makeRealEnv } from "../src/runtime/env/real/env.ts";
+import { makeLog } from "../src/runtime/logging/log.ts";
 
 // `starling` as join.ts runs it: copies come in pieces that are BENCH_SCALE times smaller than usual.
 
@@ -17,7 +17,7 @@ const runNode: RunNode = async (config) => {
     stepBytes: smaller(COPY_SIZES.stepBytes),
   };
   const log = makeLog(config.log, { write: (line) => process.stdout.write(line) });
-  const node = await startNode(config, makeRealWorld({ log }), { version: VERSION, tuning: { copySizes } });
+  const node = await startNode(config, makeRealEnv({ log }), { version: VERSION, tuning: { copySizes } });
   const stopped = new Promise((resolve) => process.once("SIGTERM", resolve));
   await Promise.race([stopped, node.failed]);
   await node.stop();

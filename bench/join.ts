@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import sqlite3 from "sqlite3";
-import { NODE_FLAGS } from "../src/cli/dev-cluster.ts";
+import { NODE_FLAGS } from "../src/cli/demo/dev-cluster.ts";
 import { flag } from "./flags.ts";
 import { type Figure, machineLine, type Report } from "./machine.ts";
 import { answers, Member, sleep, somePort, until } from "./member.ts";

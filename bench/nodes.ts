@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { NODE_FLAGS } from "../src/cli/dev-cluster.ts";
+import { NODE_FLAGS } from "../src/cli/demo/dev-cluster.ts";
 import { answers, Member, somePort } from "./member.ts";
 
 const MAIN = fileURLToPath(new URL("../src/main.js", import.meta.url));

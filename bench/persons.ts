@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { Agent, type IncomingMessage, request } from "node:http";
 import { join } from "node:path";
-import { serveTrialIssuer, TRIAL_AUDIENCE, type TrialIssuer } from "../src/cli/trial-issuer.ts";
+import { serveTrialIssuer, TRIAL_AUDIENCE, type TrialIssuer } from "../src/cli/demo/trial-issuer.ts";
 import { flag } from "./flags.ts";
 import { type Figure, machineLine, percentile, type Report } from "./machine.ts";
 import { cpuSecondsOf, sleep, until } from "./member.ts";

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { cityLine, loadCities } from "../src/cli/cities.ts";
+import { cityLine, loadCities } from "../src/cli/demo/cities.ts";
 import type { Figure, Report } from "./machine.ts";
 import { machineLine, median, percentile } from "./machine.ts";
 import { type BenchNode, importAll, withNodes } from "./nodes.ts";

@@ -5,7 +5,7 @@ import https from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { NODE_FLAGS } from "../src/cli/dev-cluster.ts";
+import { NODE_FLAGS } from "../src/cli/demo/dev-cluster.ts";
 import { type Figure, machineLine, median, type Report } from "./machine.ts";
 import { Member, sleep, somePort, until } from "./member.ts";
 

@@ -37,9 +37,9 @@ const OF_THE_APPLICATION = ["react"];
 const WORKERS = {
   "node-sqlite.worker": "src/storage/sqlite/node-sqlite.worker.ts",
   "node-sqlite-alone.worker": "src/storage/sqlite/node-sqlite-alone.worker.ts",
-  "engines.worker": "src/engines/engines.worker.ts",
-  "queries.worker": "src/queries/sqlite/queries.worker.ts",
-  "copies.worker": "src/queries/sqlite/copies.worker.ts",
+  "engines.worker": "src/replica/documents/threads/engines.worker.ts",
+  "queries.worker": "src/db/sql/sqlite/queries.worker.ts",
+  "copies.worker": "src/db/sql/sqlite/copies.worker.ts",
 };
 
 /** WebAssembly that a package reads from its own folder while it runs: the file, the module that reads it, and

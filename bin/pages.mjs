@@ -47,7 +47,7 @@ function bundle(input, { jsx, alias = {} }) {
   });
 }
 
-const ofConsole = await bundle({ console: from("src/console/main.tsx") }, { jsx: { runtime: "automatic" } });
+const ofConsole = await bundle({ console: from("src/api/console/main.tsx") }, { jsx: { runtime: "automatic" } });
 const ofExamples = await bundle(
   Object.fromEntries(EXAMPLES.map(({ script, source }) => [script, from(`examples/${source}`)])),
   {
@@ -70,7 +70,7 @@ export const bundles = [ofConsole, ofExamples];
 
 // All of it is here now: a build that fails leaves the last one.
 rmSync(out, { recursive: true, force: true });
-write("console", ofConsole, ["src/console/index.html", "src/console/console.css", "examples/icon.svg"]);
+write("console", ofConsole, ["src/api/console/index.html", "src/api/console/console.css", "examples/icon.svg"]);
 write("examples", ofExamples, ["examples/style.css", "examples/icon.svg"]);
 const frame = readFileSync(from("examples/page.html"), "utf8");
 for (const { file, script, ...words } of EXAMPLES) {

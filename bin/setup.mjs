@@ -219,7 +219,9 @@ function build(stamp) {
 function buildStalePages() {
   const script = join(root, "bin/pages.mjs");
   const builtMs = statSync(join(root, "dist/pages/console/index.html"), { throwIfNoEntry: false })?.mtimeMs ?? 0;
-  if (Math.max(statSync(script).mtimeMs, newestSourceMs(["examples", "src/client", "src/console", "crdt"])) <= builtMs)
+  if (
+    Math.max(statSync(script).mtimeMs, newestSourceMs(["examples", "src/client", "src/api/console", "crdt"])) <= builtMs
+  )
     return;
   say("building the console and the pages of examples/");
   const { status } = spawnSync(process.execPath, [script], { cwd: root, stdio: "inherit" });

@@ -1,5 +1,5 @@
-import { InputError } from "../src/kernel/assert.ts";
-import { type ActorId, nodeOfActor } from "../src/kernel/ids.ts";
+import { InputError } from "../src/core/kernel/assert.ts";
+import { type ActorId, nodeOfActor } from "../src/core/kernel/ids.ts";
 import { HasBounds, NoBounds, OutOfBounds } from "./bounds-refused.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
 import { withoutCopies } from "./copies.ts";

@@ -1,4 +1,4 @@
-import { InputError } from "../src/kernel/assert.ts";
+import { InputError } from "../src/core/kernel/assert.ts";
 import type { Bounded, Held, Side } from "./share.ts";
 
 /** The write is valid, but the shares in which it may count don't hold what it takes. */

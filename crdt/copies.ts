@@ -1,7 +1,7 @@
-import { InputError } from "../src/kernel/assert.ts";
-import { compareText, type Reader, toHex, type Writer } from "../src/kernel/bytes.ts";
-import type { ActorId } from "../src/kernel/ids.ts";
-import { parseActorId } from "../src/kernel/ids.ts";
+import { InputError } from "../src/core/kernel/assert.ts";
+import { compareText, type Reader, toHex, type Writer } from "../src/core/kernel/bytes.ts";
+import type { ActorId } from "../src/core/kernel/ids.ts";
+import { parseActorId } from "../src/core/kernel/ids.ts";
 import { type Content, IS_COPIED, type SeenSums } from "./content.ts";
 import type { CopiedChange, CopiedCount, CopiedValue, Copies } from "./copied.ts";
 import { leftOf, readCopied, withChange, withUncounted, writeCopied } from "./copied-shares.ts";

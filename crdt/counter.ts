@@ -1,6 +1,6 @@
-import { present } from "../src/kernel/assert.ts";
-import { compareText } from "../src/kernel/bytes.ts";
-import { type ActorId, nodeOfActor, startOfActor } from "../src/kernel/ids.ts";
+import { present } from "../src/core/kernel/assert.ts";
+import { compareText } from "../src/core/kernel/bytes.ts";
+import { type ActorId, nodeOfActor, startOfActor } from "../src/core/kernel/ids.ts";
 import type { Content, CounterContent, ResetContent, RunSums, SeenSums, Sums } from "./content.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
 import type { Dot, DotKey } from "./dot.ts";

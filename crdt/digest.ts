@@ -1,5 +1,5 @@
-import { utf8, Writer } from "../src/kernel/bytes.ts";
-import type { Sha256 } from "../src/kernel/hashing.ts";
+import { utf8, Writer } from "../src/core/kernel/bytes.ts";
+import type { Sha256 } from "../src/core/kernel/hashing.ts";
 import { writeDots } from "./dot.ts";
 import { writeLiveDots } from "./live-dots.ts";
 import type { Row } from "./row.ts";
@@ -39,7 +39,7 @@ export function slotsOf(layout: Layout, partition: number, leaf?: number): { fro
 }
 
 /** 16 bytes that can be added up: a leaf's sum is the sum of its rows' digests mod 2^128. The digest of a row with live dots has 16 more
- *  bytes, which reveal nothing about the first 16. Clients know the record's version by these (src/http/call/etag.ts). */
+ *  bytes, which reveal nothing about the first 16. Clients know the record's version by these (src/api/http/request/etag.ts). */
 export type Digest = Uint8Array;
 
 export const DIGEST_BYTES = 16;

@@ -1,8 +1,8 @@
-import { InputError } from "../src/kernel/assert.ts";
-import type { Reader, Writer } from "../src/kernel/bytes.ts";
-import { compareText } from "../src/kernel/bytes.ts";
-import type { ActorId, Branded } from "../src/kernel/ids.ts";
-import { parseActorId } from "../src/kernel/ids.ts";
+import { InputError } from "../src/core/kernel/assert.ts";
+import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
+import { compareText } from "../src/core/kernel/bytes.ts";
+import type { ActorId, Branded } from "../src/core/kernel/ids.ts";
+import { parseActorId } from "../src/core/kernel/ids.ts";
 
 /** An actor and a sequence number, counted from 1 in each partition. A dot names the same value for ever (I2). */
 export interface Dot {

@@ -1,5 +1,5 @@
-import { InputError } from "../src/kernel/assert.ts";
-import { equalBytes, fromUtf8, utf8, Writer } from "../src/kernel/bytes.ts";
+import { InputError } from "../src/core/kernel/assert.ts";
+import { equalBytes, fromUtf8, utf8, Writer } from "../src/core/kernel/bytes.ts";
 
 /** What clients may put into a set: JSON scalars and bytes. */
 export type ElementValue = string | number | boolean | Uint8Array;

@@ -1,5 +1,5 @@
-import { InputError } from "../src/kernel/assert.ts";
-import type { Reader, Writer } from "../src/kernel/bytes.ts";
+import { InputError } from "../src/core/kernel/assert.ts";
+import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
 import { CLOSED } from "./version-vector.ts";
 
 /** Entries that one actor wrote together. Every replica shows all of them at once. Each entry names all others. */

@@ -1,5 +1,5 @@
-import { InputError } from "../src/kernel/assert.ts";
-import type { Reader, Writer } from "../src/kernel/bytes.ts";
+import { InputError } from "../src/core/kernel/assert.ts";
+import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
 
 /** A hybrid logical clock (Kulkarni et al. 2014): 48 bits of milliseconds, 16 bits of counter. It serves display, last-writer-wins and
  *  reading the past. It never says which write had seen which. */

@@ -1,4 +1,4 @@
-import type { Writer } from "../src/kernel/bytes.ts";
+import type { Writer } from "../src/core/kernel/bytes.ts";
 import type { Look } from "./blocks.ts";
 import type { Dot, DotRuns } from "./dot.ts";
 import { runsOf, writeDots, writeJoined } from "./dot.ts";

@@ -1,6 +1,6 @@
-import { InputError } from "../src/kernel/assert.ts";
-import type { Reader, Writer } from "../src/kernel/bytes.ts";
-import { parseActorId } from "../src/kernel/ids.ts";
+import { InputError } from "../src/core/kernel/assert.ts";
+import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
+import { parseActorId } from "../src/core/kernel/ids.ts";
 import type { Dot } from "./dot.ts";
 import type { Hlc } from "./hlc.ts";
 import { isHlc } from "./hlc.ts";

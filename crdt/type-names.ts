@@ -18,7 +18,7 @@ export type BucketType = Exclude<TypeName, "bounded">;
 export const BUCKET_TYPES: readonly BucketType[] = TYPE_NAMES.filter((name): name is BucketType => name !== "bounded");
 
 /** The lowest feature level at which all nodes know a type in the settings of a bucket. A new type takes `LEVEL_KNOWN`
- *  (src/control/state.ts), or the next level if a released version has that one. */
+ *  (src/core/metadata/state.ts), or the next level if a released version has that one. */
 export const BUCKET_TYPE_LEVELS: Readonly<Record<BucketType, number>> = {
   register: 1,
   counter: 1,

@@ -1,4 +1,4 @@
-import { assertNever, InputError } from "../src/kernel/assert.ts";
+import { assertNever, InputError } from "../src/core/kernel/assert.ts";
 import { type BoundedOp, bounded } from "./bounded.ts";
 import { NoBounds } from "./bounds-refused.ts";
 import type { Plan, SlotView } from "./contract.ts";

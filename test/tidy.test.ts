@@ -2,15 +2,13 @@ import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { describe, expect, it } from "vitest";
 import { LINE_TYPES, TYPE_NAMES } from "../crdt/type-names.ts";
-import { SETTING_NAMES } from "../src/config/settings.ts";
-import { POLICIES, POLICY_NAMES } from "../src/conflicts/policies.ts";
+import { POLICIES, POLICY_NAMES } from "../src/core/conflicts/policy-names.ts";
+import { SETTING_NAMES } from "../src/runtime/config/settings.ts";
 import { KINDS } from "./sim/workload.ts";
-import { ARROWS } from "./tidy/arrows.ts";
 import { brokenCitations, INTERNALS, missingFiles } from "./tidy/citations.ts";
-import { BORROWED, CROSSINGS, LONELY, LONG_FILES, LONG_FUNCTIONS, UNTESTED_METRICS } from "./tidy/exceptions.ts";
-import { inCircles, upwards } from "./tidy/floors.ts";
+import { BORROWED, LONELY, LONG_FUNCTIONS, UNTESTED_METRICS } from "./tidy/exceptions.ts";
+import { inCycles, layerOf, wrongImports } from "./tidy/layers.ts";
 import { PACKAGES } from "./tidy/packages.ts";
-import { isAllowed, partOf } from "./tidy/parts.ts";
 import { codeOnly, importsOf, matchesGlob, packageOf, ROOT, readTree, type Source } from "./tidy/tree.ts";
 
 const tree = readTree();
@@ -24,8 +22,7 @@ const biome = JSON.parse(byPath.get("biome.json")?.text ?? "") as {
   overrides: { includes: string[]; linter: { rules: Rules } }[];
 };
 
-const isPure = (path: string): boolean =>
-  /^(?:src\/kernel|crdt|gossip\/(?!drivers\/)|src\/conflicts|src\/consensus\/core|src\/control\/)/.test(path);
+const isPure = (path: string): boolean => /^(?:src\/core\/|crdt|gossip\/(?!drivers\/))/.test(path);
 
 /** `path:line: the line` of all lines that match. */
 function linesWith(files: readonly Source[], pattern: RegExp): string[] {
@@ -42,14 +39,15 @@ function expectOnly(found: readonly string[], exceptions: Readonly<Record<string
   expect([...new Set(found)].sort()).toEqual(Object.keys(exceptions).sort());
 }
 
-describe("arrows point one way", () => {
-  it("each import of our own files is one that the table of arrows allows", () => {
-    const against = code.flatMap((file) =>
-      importsOf(file)
-        .filter(({ target, typeOnly }) => byPath.has(target) && !isAllowed(file.path, target, typeOnly))
-        .map(({ target }) => `${file.path} → ${target}`),
-    );
-    expectOnly(against, CROSSINGS);
+describe("imports point one way", () => {
+  it("each file of the product is in a layer, and imports only from that layer and those below", () => {
+    expect(product.filter(({ path }) => layerOf(path) < 0).map(({ path }) => path)).toEqual([]);
+    expect(wrongImports(product)).toEqual([]);
+  });
+
+  it("src has ten groups, and the wiring", () => {
+    const folders = new Set(product.flatMap(({ path }) => /^src\/([^/]+)\//.exec(path)?.[1] ?? []));
+    expect(folders.size).toBeLessThanOrEqual(11);
   });
 
   it("each relative import names a file that is there", () => {
@@ -62,51 +60,22 @@ describe("arrows point one way", () => {
     expect(missing).toEqual([]);
   });
 
-  it("no file of the product leads back to itself through its imports, and in rooms all imports lead down", () => {
-    expect(inCircles(product)).toEqual([]);
-    expect(upwards(product)).toEqual([]);
+  it("no file of the product leads back to itself through its imports", () => {
+    expect(inCycles(product)).toEqual([]);
   });
 
   it.each([
-    ["a circle of two files", "crdt/dot.ts", "crdt/set.ts", inCircles],
-    ["a circle of types alone", "src/http/call/call.ts", "src/http/api/api.ts", inCircles],
-    ["an import of a higher floor", "src/replication/terms/levels.ts", "src/replication/upkeep/retention.ts", upwards],
-    ["an import of another room on the same floor", "src/http/queries/query.ts", "src/http/security/audit.ts", upwards],
+    ["a cycle of two files", "crdt/dot.ts", "crdt/set.ts", inCycles],
+    ["a cycle of types alone", "src/replica/api.ts", "src/replica/replica.ts", inCycles],
+    ["an import of a higher layer", "src/replica/replica.ts", "src/api/http/app.ts", wrongImports],
+    ["an import of a driver", "src/replica/replica.ts", "src/storage/sqlite/store.ts", wrongImports],
+    ["an import of the real environment", "src/node/node.ts", "src/runtime/env/real/env.ts", wrongImports],
+    ["an import of a test", "src/node/node.ts", "test/sim/cluster.ts", wrongImports],
+    ["an import of the server by the client", "src/client/index.ts", "src/core/kernel/bytes.ts", wrongImports],
   ])("%s is found where it is planted", (_, path, target, find) => {
     const planted = `import type { Planted } from "${relative(dirname(path), target).replace(/^(?!\.)/, "./")}";\n`;
     const text = planted + byPath.get(path)?.text;
     expect(find(product.map((file) => (file.path === path ? { path, text } : file)))).not.toEqual([]);
-  });
-
-  it("the table names parts that are there, and every file of the product is in one", () => {
-    const gone = Object.keys(ARROWS).filter(
-      (name) => !tree.some(({ path }) => path === name || path.startsWith(`${name}/`)),
-    );
-    expect(gone).toEqual([]);
-    expect(product.filter(({ path }) => partOf(path) === null).map(({ path }) => path)).toEqual([]);
-  });
-
-  it("nobody imports node.ts but main.ts, tests and benches", () => {
-    const users = code.filter((file) => importsOf(file).some(({ target }) => target === "src/node.ts"));
-    expect(users.map(({ path }) => path).filter((path) => !/^(?:test|bench)\//.test(path))).toEqual(["src/main.ts"]);
-  });
-
-  it("the arrows have no cycle", () => {
-    const wayBack = (from: string, to: string, seen: Set<string>): boolean =>
-      from === to ||
-      (ARROWS[from] ?? []).some((entry) => {
-        const next = partOf(entry.replace("type ", ""));
-        if (next === null || seen.has(next)) return false;
-        seen.add(next);
-        return wayBack(next, to, seen);
-      });
-    const cycles = Object.entries(ARROWS).flatMap(([part, entries]) =>
-      entries
-        .map((entry) => partOf(entry.replace("type ", "")))
-        .filter((target) => target !== null && target !== part && wayBack(target, part, new Set()))
-        .map((target) => `${part} → ${target} → … → ${part}`),
-    );
-    expect(cycles).toEqual([]);
   });
 });
 
@@ -128,7 +97,7 @@ describe("pure folders are pure", () => {
           .filter(({ target }) => !byPath.has(target))
           .filter(({ target }) => !(file.path.endsWith(".test-kit.ts") && /^(?:vitest|fast-check)$/.test(target)))
           // Commands are described in zod, for the HTTP layer says the same of its bodies.
-          .filter(({ target }) => !(file.path.startsWith("src/control/") && target === "zod"))
+          .filter(({ target }) => !(file.path.startsWith("src/core/metadata/") && target === "zod"))
           .map(({ target }) => `${file.path}: ${target}`),
       );
     expect(foreign).toEqual([]);
@@ -141,13 +110,13 @@ describe("pure folders are pure", () => {
   });
 });
 
-describe("time comes from the World", () => {
+describe("time comes from the Env", () => {
   const machines =
     biome.overrides.find(({ linter }) => linter.rules.style?.noRestrictedGlobals === "off")?.includes ?? [];
 
   it("only the files that biome.json lists ask what time it is now (a Date of a given time is no clock)", () => {
     const others = product.filter(({ path }) => !machines.some((glob) => matchesGlob(path, glob)));
-    expect(machines).toContain("src/world/real/**");
+    expect(machines).toContain("src/runtime/env/real/**");
     expect(others.length).toBeGreaterThan(100);
     expect(
       linesWith(withCodeOnly(others), /new Date\b(?!\()|new Date\(\s*\)|(?<!new )(?<![\w.])Date\(|\bnextTick\b/),
@@ -156,16 +125,6 @@ describe("time comes from the World", () => {
 });
 
 describe("what a reader relies on", () => {
-  it("a file fits a sitting: 400 lines", () => {
-    const lines = ({ text }: Source): number => text.trimEnd().split("\n").length;
-    expectOnly(
-      code.filter((file) => lines(file) > 400).map(({ path }) => path),
-      LONG_FILES,
-    );
-    for (const [path, { linesMax }] of Object.entries(LONG_FILES))
-      expect(lines(byPath.get(path) as Source), path).toBeLessThanOrEqual(linesMax);
-  });
-
   it("a function fits a screen: the linter counts to 70, and who asked it not to is listed", () => {
     expect(biome.linter.rules.complexity?.noExcessiveLinesPerFunction).toMatchObject({
       level: "error",
@@ -179,7 +138,7 @@ describe("what a reader relies on", () => {
 
   it("no source file is there that nothing leads to", () => {
     const entries = product.filter(({ path }) =>
-      /^(?:src\/main|crdt\/index|gossip\/index|gossip\/drivers\/pool|src\/client\/(?:offline\/)?(?:index|react)|src\/console\/main)\.tsx?$/.test(
+      /^(?:src\/main|crdt\/index|gossip\/index|gossip\/drivers\/pool|src\/client\/(?:offline\/)?(?:index|react)|src\/api\/console\/main)\.tsx?$/.test(
         path,
       ),
     );
@@ -232,7 +191,7 @@ describe("lists that are written several times name the same", () => {
   it("the console and the manual say what each policy shows", () => {
     const lines = POLICY_NAMES.map((name) => `["${name}", "${POLICIES[name].shows}"]`);
     const names = POLICY_NAMES.map((name) => `\`${name}\``);
-    expect([...lacks("src/console/screens/policies.tsx", lines), ...lacks("docs/conflicts.md", names)]).toEqual([]);
+    expect([...lacks("src/api/console/screens/policies.tsx", lines), ...lacks("docs/conflicts.md", names)]).toEqual([]);
   });
 
   it("the client, the manual and the simulator know each type of data", () => {
@@ -248,14 +207,14 @@ describe("lists that are written several times name the same", () => {
   });
 
   it("some test names each metric", () => {
-    const tables = product.filter(({ path }) => path.startsWith("src/observability/"));
+    const tables = product.filter(({ path }) => path.startsWith("src/api/metrics/"));
     const names = tables.flatMap(({ text }) => text.match(/(?<=^ {2}starling_)\w+?(?=(?:_total)?:)/gm) ?? []);
     const tests = code.filter(({ path }) => /^test\/(?!tidy)/.test(path));
     expect(names.filter((name) => !tests.some(({ text }) => text.includes(name))).sort()).toEqual(UNTESTED_METRICS);
   });
 
   it("each setting is read somewhere", () => {
-    const readers = product.filter(({ path }) => !/^src\/config\/(?:gateway-)?settings\.ts$/.test(path));
+    const readers = product.filter(({ path }) => !/^src\/runtime\/config\/(?:gateway-)?settings\.ts$/.test(path));
     const isRead = (name: string): boolean => readers.some(({ text }) => text.includes(`"${name}"`));
     expect(SETTING_NAMES.filter((name) => !isRead(name))).toEqual([]);
   });

@@ -1,5 +1,5 @@
-import { InputError } from "../../src/kernel/assert.ts";
-import { splitHostPort } from "../../src/kernel/host-port.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import { splitHostPort } from "../../src/core/kernel/host-port.ts";
 import { canonicalHost, type Endpoint, ipToBytes } from "../wire/address.ts";
 
 /** A place to look for the first members. `text` is its only spelling: people see it, and the log uses it as the source's

@@ -1,8 +1,8 @@
-import { InputError } from "../../src/kernel/assert.ts";
-import type { Timer, World } from "../../src/world/world.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import type { Env, Timer } from "../../src/runtime/env/env.ts";
 import { canonicalHost, ipToBytes, isLoopback } from "../index.ts";
 
-type LookupWorld = Pick<World, "timers" | "network" | "log">;
+type LookupEnv = Pick<Env, "timers" | "network" | "log">;
 
 const LOOKUP_MS = 5_000;
 /** DNS may know a container's name only some seconds after the container has started. */
@@ -15,16 +15,16 @@ const LOOK_AGAIN_MS = 30_000;
 export class AdvertisedHost {
   readonly #host: string;
   readonly #isHere: boolean;
-  readonly #world: LookupWorld;
+  readonly #env: LookupEnv;
   readonly #ending = new AbortController();
   #timer: Timer | null = null;
   #ip: string;
 
   /** @param bind the host that the member listens on */
-  constructor(host: string, bind: string, world: LookupWorld) {
+  constructor(host: string, bind: string, env: LookupEnv) {
     this.#host = host;
     this.#isHere = isLoopback(bind);
-    this.#world = world;
+    this.#env = env;
     this.#ip = canonicalHost(host);
   }
 
@@ -45,11 +45,11 @@ export class AdvertisedHost {
         this.#ip = found[0];
         return;
       }
-      if (tries === 1) this.#world.log.warn("gossip.own-name-unknown", { name: this.#host, reason: found });
+      if (tries === 1) this.#env.log.warn("gossip.own-name-unknown", { name: this.#host, reason: found });
       if (tries >= TRIES)
         throw new InputError("gossip-own-name-unknown", `gossip.advertise names ${this.#host}, but ${found}`);
       await new Promise<void>((resolve) => {
-        this.#world.timers.after(RETRY_MS, resolve);
+        this.#env.timers.after(RETRY_MS, resolve);
       });
     }
   }
@@ -57,11 +57,11 @@ export class AdvertisedHost {
   /** Calls `onChange` when the name no longer has the address that members were told, but has another one. */
   watch(onChange: () => void): void {
     if (!this.#isName || this.#ending.signal.aborted) return;
-    this.#timer = this.#world.timers.after(LOOK_AGAIN_MS, () => {
+    this.#timer = this.#env.timers.after(LOOK_AGAIN_MS, () => {
       void this.#lookUp().then((found) => {
         if (this.#ending.signal.aborted) return;
         if (typeof found !== "string" && !found.includes(this.#ip)) {
-          this.#world.log.info("gossip.own-address-changed", { name: this.#host, before: this.#ip, now: found[0] });
+          this.#env.log.info("gossip.own-address-changed", { name: this.#host, before: this.#ip, now: found[0] });
           this.#ip = found[0];
           onChange();
         }
@@ -79,7 +79,7 @@ export class AdvertisedHost {
   async #lookUp(): Promise<readonly [string, ...string[]] | string> {
     const { signal } = this.#ending;
     try {
-      const all = await this.#world.network.resolve(this.#host, { timeoutMs: LOOKUP_MS, signal });
+      const all = await this.#env.network.resolve(this.#host, { timeoutMs: LOOKUP_MS, signal });
       const hosts = all.filter((host) => ipToBytes(host) !== undefined).map(canonicalHost);
       // Many machines have their own name in their hosts file, with an address on loopback.
       const [first, ...others] = hosts.filter((host) => this.#isHere || !isLoopback(host));

@@ -1,6 +1,6 @@
-import { assertNever, InputError, present } from "../../src/kernel/assert.ts";
-import type { Address, DatagramSocket, Listener } from "../../src/world/world.ts";
-import { formatAddress } from "../../src/world/world.ts";
+import { assertNever, InputError, present } from "../../src/core/kernel/assert.ts";
+import type { Address, DatagramSocket, Listener } from "../../src/runtime/env/env.ts";
+import { formatAddress } from "../../src/runtime/env/env.ts";
 import { type AskedSource, parseSeed, type SeedSource } from "../discovery/notation.ts";
 import {
   canonicalHost,
@@ -24,7 +24,7 @@ import { LateTimers } from "./late-timers.ts";
 import { SeedFinder, type SeedSourceView } from "./seed-finder.ts";
 
 export type { KeyOperation, Member, MemberEvent } from "../index.ts";
-export type { GossipConfig, GossipOptions, GossipWorld } from "./gossip-options.ts";
+export type { GossipConfig, GossipEnv, GossipOptions } from "./gossip-options.ts";
 export type { LookupConfig, SeedSourceView } from "./seed-finder.ts";
 export type KeyReport = Pick<Extract<Effect, { kind: "key-report" }>, "members" | "answers">;
 
@@ -85,11 +85,11 @@ const STALL_WARN_MS = 500;
 /** Starts a member, and goes on trying to join its seeds in the background. Rejects with InputError if an option is unusable or
  *  an address can't be bound. */
 export async function startGossip(options: GossipOptions): Promise<GossipHost> {
-  const { config, world } = options;
+  const { config, env } = options;
   checkConfig(config);
   const seeds = config.seeds.map(parseSeed);
   const { bind, advertise = bind } = config;
-  const advertised = new AdvertisedHost(advertise.host, bind.host, world);
+  const advertised = new AdvertisedHost(advertise.host, bind.host, env);
   await advertised.find();
   const host = new Host(options, advertised);
   await host.listen();
@@ -99,7 +99,7 @@ export async function startGossip(options: GossipOptions): Promise<GossipHost> {
     await host.close(); // or the port stays taken
     throw error;
   }
-  world.log.info("gossip.started", { name: config.name, local: formatAddress(host.local), seeds: config.seeds });
+  env.log.info("gossip.started", { name: config.name, local: formatAddress(host.local), seeds: config.seeds });
   return host;
 }
 
@@ -137,15 +137,15 @@ class Host implements GossipHost {
     this.#options = options;
     this.#advertised = advertised;
     this.#envelope = envelopeOf(options);
-    const { world } = options;
-    this.#timers = new LateTimers(world, (byMs) => {
-      world.log[byMs >= STALL_WARN_MS ? "warn" : "debug"]("gossip.stalled", { byMs });
+    const { env } = options;
+    this.#timers = new LateTimers(env, (byMs) => {
+      env.log[byMs >= STALL_WARN_MS ? "warn" : "debug"]("gossip.stalled", { byMs });
       this.#traffic.stalls += 1;
       this.#traffic.stalledMs += byMs;
       this.#step({ kind: "stalled", byMs });
     });
     this.#streams = new GossipStreams({
-      world,
+      env,
       timers: this.#timers,
       envelope: this.#envelope,
       nodesMax: MEMBERS_MAX,
@@ -157,7 +157,7 @@ class Host implements GossipHost {
   /** Binds UDP and TCP on one port. */
   async listen(): Promise<void> {
     const { bind } = this.#options.config;
-    const { network, log } = this.#options.world;
+    const { network, log } = this.#options.env;
     for (let attempt = 1; ; attempt++) {
       const socket = await network.bindDatagrams(bind, (bytes, from) => this.#onPacket(bytes, from));
       try {
@@ -174,18 +174,18 @@ class Host implements GossipHost {
   }
 
   run(sources: readonly SeedSource[], remembered: readonly Address[]): void {
-    const { config, meta, world } = this.#options;
+    const { config, meta, env } = this.#options;
     const { profile, name } = config;
-    const self = { name, address: this.local, meta, incarnation: incarnationOfStart(startOf(meta, world)) };
+    const self = { name, address: this.local, meta, incarnation: incarnationOfStart(startOf(meta, env)) };
     const packetBytes = roomForMessages(this.#envelope);
     const swim = {
       profile,
       packetBytes,
       membersMax: MEMBERS_MAX,
       keyring: this.#envelope.keyring,
-      sha256: world.sha256,
+      sha256: env.sha256,
     };
-    this.#machine = new Swim(swim, self, world.rng.fork());
+    this.#machine = new Swim(swim, self, env.rng.fork());
     this.#step({ kind: "start" });
     this.#advertised.watch(() => this.#step({ kind: "update-address", address: this.local }));
     const fixed = sources.flatMap((source) => (source.kind === "static" ? [source.address] : []));
@@ -194,7 +194,7 @@ class Host implements GossipHost {
     const asked = sources.filter((source): source is AskedSource => source.kind !== "static");
     if (asked.length === 0) return;
     const { lookups } = config;
-    this.#finder = new SeedFinder({ world, lookups, fixed, sources: asked, onSeeds: join });
+    this.#finder = new SeedFinder({ env, lookups, fixed, sources: asked, onSeeds: join });
     this.#finder.start();
   }
 
@@ -304,7 +304,7 @@ class Host implements GossipHost {
 
   #step(event: SwimEvent): void {
     if (this.#closed) return;
-    this.#effects.push(...this.#running().step(event, this.#options.world.clock.monotonicMs()));
+    this.#effects.push(...this.#running().step(event, this.#options.env.clock.monotonicMs()));
     if (this.#performing) return;
     this.#performing = true;
     try {
@@ -322,7 +322,7 @@ class Host implements GossipHost {
   }
 
   #perform(effect: Effect): void {
-    const { log } = this.#options.world;
+    const { log } = this.#options.env;
     switch (effect.kind) {
       case "send":
         this.#send(effect);

@@ -1,7 +1,7 @@
-import { InputError } from "../../src/kernel/assert.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { parseActorId, startOfActor } from "../../src/kernel/ids.ts";
-import type { Address, World } from "../../src/world/world.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { parseActorId, startOfActor } from "../../src/core/kernel/ids.ts";
+import type { Address, Env } from "../../src/runtime/env/env.ts";
 import { isName, parseSeed } from "../discovery/notation.ts";
 import {
   Envelope,
@@ -15,8 +15,8 @@ import {
 } from "../index.ts";
 import type { LookupConfig } from "./seed-finder.ts";
 
-/** The parts of a World that gossip needs. */
-export type GossipWorld = Pick<World, "clock" | "timers" | "rng" | "network" | "disk" | "aead" | "sha256" | "log">;
+/** The parts of an Env that gossip needs. */
+export type GossipEnv = Pick<Env, "clock" | "timers" | "rng" | "network" | "disk" | "aead" | "sha256" | "log">;
 
 export interface GossipConfig {
   /** This member's name in the pool: the node's id. */
@@ -45,7 +45,7 @@ export interface GossipConfig {
 }
 
 export interface GossipOptions {
-  readonly world: GossipWorld;
+  readonly env: GossipEnv;
   readonly config: GossipConfig;
   /** This member's tags, at most 512 bytes when encoded. If there is an `actor`, it gives the start time from which incarnations
    *  count. */
@@ -76,9 +76,9 @@ export function checkConfig(config: GossipConfig): void {
     throw new InputError("too-many-seeds", `${seeds.length} gossip seeds; at most ${SEEDS_MAX} are of use`);
 }
 
-export function envelopeOf({ world, config }: GossipOptions): Envelope {
+export function envelopeOf({ env, config }: GossipOptions): Envelope {
   const { label, compress, keys, verifyIncoming, verifyOutgoing } = config;
-  const keyring = keys.length > 0 ? new Keyring(world.aead, keys) : undefined;
+  const keyring = keys.length > 0 ? new Keyring(env.aead, keys) : undefined;
   return new Envelope({ label, compress, keyring, verifyIncoming, verifyOutgoing });
 }
 
@@ -93,7 +93,7 @@ export function usableAddress(text: string): Address[] {
 }
 
 /** When this run started: the time in the `actor` tag, if there is one. Throws InputError for a malformed actor. */
-export function startOf(meta: ReadonlyMap<string, string>, world: GossipWorld): number {
+export function startOf(meta: ReadonlyMap<string, string>, env: GossipEnv): number {
   const actor = meta.get("actor");
-  return actor === undefined ? world.clock.wallMs() : startOfActor(parseActorId(actor));
+  return actor === undefined ? env.clock.wallMs() : startOfActor(parseActorId(actor));
 }

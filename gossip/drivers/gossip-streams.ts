@@ -1,5 +1,5 @@
-import { InputError } from "../../src/kernel/assert.ts";
-import type { Stream, Timer } from "../../src/world/world.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import type { Stream, Timer } from "../../src/runtime/env/env.ts";
 import {
   canonicalHost,
   type Envelope,
@@ -9,7 +9,7 @@ import {
   type SwimEvent,
 } from "../index.ts";
 import type { Effect } from "../swim/protocol.ts";
-import type { GossipWorld } from "./gossip-options.ts";
+import type { GossipEnv } from "./gossip-options.ts";
 import type { LateTimers } from "./late-timers.ts";
 
 /** A full table of the largest rows takes 7 MiB, and serf's messages about them another 4 MiB. */
@@ -21,7 +21,7 @@ const STREAM_MS_MAX = 10_000;
 const INBOUND_MAX = 32;
 
 export interface StreamsOptions {
-  readonly world: GossipWorld;
+  readonly env: GossipEnv;
   readonly timers: LateTimers;
   readonly envelope: Envelope;
   readonly nodesMax: number;
@@ -127,17 +127,17 @@ export class GossipStreams {
 
   async #ask(effect: OpenStream): Promise<void> {
     const { id, to, timeoutMs } = effect;
-    const { world, step } = this.#options;
-    const startMs = world.clock.monotonicMs();
+    const { env, step } = this.#options;
+    const startMs = env.clock.monotonicMs();
     let stream: Stream;
     try {
-      stream = await world.network.connect(to, timeoutMs);
+      stream = await env.network.connect(to, timeoutMs);
     } catch (error) {
       step({ kind: "stream-failed", id, reason: error instanceof Error ? error.message : String(error) });
       return;
     }
     if (this.#closed) stream.close();
-    else this.#exchange(stream, effect, timeoutMs - (world.clock.monotonicMs() - startMs));
+    else this.#exchange(stream, effect, timeoutMs - (env.clock.monotonicMs() - startMs));
   }
 
   #exchange(stream: Stream, effect: OpenStream, timeoutMs: number): void {

@@ -1,4 +1,4 @@
-import type { Timer, World } from "../../src/world/world.ts";
+import type { Env, Timer } from "../../src/runtime/env/env.ts";
 
 /** If a timer is at least this late, the process stood still. Larger: a probe may be judged while its ack still waits in our own
  *  socket. Smaller: ordinary jitter costs a few more turns of the event loop. */
@@ -14,7 +14,7 @@ const QUIET_TURNS = 2;
  *  meanwhile wait until the sockets have been read, so that no member is judged by our own sleep (docs/internals.md, Traps of
  *  gossip). */
 export class LateTimers {
-  readonly #world: Pick<World, "clock" | "timers">;
+  readonly #env: Pick<Env, "clock" | "timers">;
   readonly #onStall: (byMs: number) => void;
   readonly #open = new Set<Timer>();
   #stalledMs = 0;
@@ -24,18 +24,18 @@ export class LateTimers {
   #closed = false;
 
   /** @param onStall called once for each stall, before any timer that became due during it */
-  constructor(world: Pick<World, "clock" | "timers">, onStall: (byMs: number) => void) {
-    this.#world = world;
+  constructor(env: Pick<Env, "clock" | "timers">, onStall: (byMs: number) => void) {
+    this.#env = env;
     this.#onStall = onStall;
   }
 
   /** Calls `call` once, at least `delayMs` from now and after the packets that arrived meanwhile. */
   after(delayMs: number, call: () => void): Timer {
-    const dueMs = this.#world.clock.monotonicMs() + delayMs;
+    const dueMs = this.#env.clock.monotonicMs() + delayMs;
     const stalledBeforeMs = this.#stalledMs;
-    const timer = this.#world.timers.after(delayMs, () => {
+    const timer = this.#env.timers.after(delayMs, () => {
       this.#open.delete(timer);
-      const lateMs = this.#world.clock.monotonicMs() - dueMs - (this.#stalledMs - stalledBeforeMs);
+      const lateMs = this.#env.clock.monotonicMs() - dueMs - (this.#stalledMs - stalledBeforeMs);
       this.#due(lateMs, call);
     });
     this.#open.add(timer);
@@ -73,7 +73,7 @@ export class LateTimers {
   }
 
   #awakeMs(): number {
-    return this.#world.clock.monotonicMs() - this.#stalledMs;
+    return this.#env.clock.monotonicMs() - this.#stalledMs;
   }
 
   #due(lateMs: number, call: () => void): void {
@@ -93,7 +93,7 @@ export class LateTimers {
   }
 
   #drain(): void {
-    const { clock, timers } = this.#world;
+    const { clock, timers } = this.#env;
     const endMs = clock.monotonicMs() + DRAIN_MS_MAX;
     const first = this.#arrivals;
     let seen = first;

@@ -1,13 +1,13 @@
 // Everything that other code may use of gossip: `starlingdb/gossip`. The machine alone, without clock and sockets, is
 // `starlingdb/gossip/machine`.
 
-import { parseAesKey } from "../../src/kernel/aead.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import { type Log, parseAddress } from "../../src/world/world.ts";
+import { parseAesKey } from "../../src/core/kernel/aead.ts";
+import { type Log, parseAddress } from "../../src/runtime/env/env.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { PROFILES, type Profile, type ProfileName } from "../index.ts";
 import { type GossipHost, type LookupConfig, type MemberEvent, startGossip } from "./gossip-host.ts";
 
-export { InputError } from "../../src/kernel/assert.ts";
+export { InputError } from "../../src/core/kernel/assert.ts";
 export { estimatedRttMs, PROFILES, type Profile, type ProfileName } from "../index.ts";
 export type {
   GossipFigures,
@@ -53,7 +53,7 @@ export async function joinPool(options: PoolOptions): Promise<GossipHost> {
   const { name, bind = "127.0.0.1:7946", advertise, seeds = [], tags = {}, label = "", keys = [] } = options;
   const { profile = "lan", onEvent = () => {}, log = SILENT, lookups } = options;
   return startGossip({
-    world: makeRealWorld({ log }),
+    env: makeRealEnv({ log }),
     config: {
       name,
       bind: parseAddress(bind),

@@ -1,5 +1,5 @@
-import { assertNever } from "../../src/kernel/assert.ts";
-import { type Address, formatAddress, type HttpAnswer, type Timer, type World } from "../../src/world/world.ts";
+import { assertNever } from "../../src/core/kernel/assert.ts";
+import { type Address, type Env, formatAddress, type HttpAnswer, type Timer } from "../../src/runtime/env/env.ts";
 import { consulAddresses, consulPath } from "../discovery/consul.ts";
 import { sliceAddresses, slicesPath, statusMessage } from "../discovery/kubernetes.ts";
 import {
@@ -13,7 +13,7 @@ import type { AskedSource, ConsulSource, KubernetesSource } from "../discovery/n
 import { srvTargets } from "../discovery/srv.ts";
 import { canonicalHost, ipToBytes } from "../index.ts";
 
-export type FinderWorld = Pick<World, "clock" | "timers" | "rng" | "network" | "disk" | "log">;
+export type FinderEnv = Pick<Env, "clock" | "timers" | "rng" | "network" | "disk" | "log">;
 
 /** How to reach registries and DNS. */
 export interface LookupConfig {
@@ -32,7 +32,7 @@ export interface SeedSourceView extends SourceView {
 }
 
 export interface SeedFinderOptions {
-  readonly world: FinderWorld;
+  readonly env: FinderEnv;
   readonly lookups: LookupConfig;
   /** Seeds that need no request. */
   readonly fixed: readonly Address[];
@@ -59,7 +59,7 @@ export class SeedFinder {
 
   constructor(options: SeedFinderOptions) {
     this.#options = options;
-    this.#machine = new Discovery(options.fixed, options.sources.length, options.world.rng.fork());
+    this.#machine = new Discovery(options.fixed, options.sources.length, options.env.rng.fork());
   }
 
   start(): void {
@@ -79,12 +79,12 @@ export class SeedFinder {
 
   #step(event: DiscoveryEvent): void {
     if (this.#ending.signal.aborted) return;
-    const effects = this.#machine.step(event, this.#options.world.clock.monotonicMs());
+    const effects = this.#machine.step(event, this.#options.env.clock.monotonicMs());
     for (const effect of effects) this.#perform(effect);
   }
 
   #perform(effect: DiscoveryEffect): void {
-    const { world, sources, onSeeds } = this.#options;
+    const { env, sources, onSeeds } = this.#options;
     const nameOf = (source: number): string => sources[source]?.text ?? "";
     switch (effect.kind) {
       case "ask":
@@ -98,12 +98,12 @@ export class SeedFinder {
         break;
       case "answered": {
         const addresses = effect.addresses.map(formatAddress);
-        world.log.info("gossip.seeds-found", { source: nameOf(effect.source), addresses });
+        env.log.info("gossip.seeds-found", { source: nameOf(effect.source), addresses });
         break;
       }
       case "unanswered": {
         const { source, reason, kept } = effect;
-        world.log.warn("gossip.seeds-not-found", { source: nameOf(source), reason, kept });
+        env.log.warn("gossip.seeds-not-found", { source: nameOf(source), reason, kept });
         break;
       }
       default:
@@ -116,7 +116,7 @@ export class SeedFinder {
       this.#timers.delete(token);
       this.#step({ kind: "timer", token });
     };
-    this.#timers.set(token, this.#options.world.timers.after(delayMs, fire));
+    this.#timers.set(token, this.#options.env.timers.after(delayMs, fire));
   }
 
   #ask(ask: number, source: AskedSource): void {
@@ -148,7 +148,7 @@ export class SeedFinder {
   async #addressesOf(name: string, port: number): Promise<readonly Address[]> {
     if (ipToBytes(name) !== undefined) return [{ host: canonicalHost(name), port }];
     const server = this.#options.lookups.dnsServer ?? undefined;
-    const hosts = await this.#options.world.network.resolve(name, { ...this.#limits, server });
+    const hosts = await this.#options.env.network.resolve(name, { ...this.#limits, server });
     // Addresses with a zone (fe80::1%eth0) mean something on one link of one machine only.
     return hosts.filter((host) => ipToBytes(host) !== undefined).map((host) => ({ host: canonicalHost(host), port }));
   }
@@ -156,7 +156,7 @@ export class SeedFinder {
   /** Looks up the targets' addresses, even if the SRV answer had them: resolvers don't pass those on. */
   async #services(name: string): Promise<Ranked> {
     const server = this.#options.lookups.dnsServer ?? undefined;
-    const records = await this.#options.world.network.resolveServices(name, { ...this.#limits, server });
+    const records = await this.#options.env.network.resolveServices(name, { ...this.#limits, server });
     const targets = srvTargets(records);
     const answers = await Promise.allSettled(targets.map((target) => this.#addressesOf(target.name, target.port)));
     const found = answers.flatMap((answer) => (answer.status === "fulfilled" ? [answer.value] : []));
@@ -170,7 +170,7 @@ export class SeedFinder {
 
   async #consul(source: ConsulSource): Promise<Ranked> {
     const { consulToken } = this.#options.lookups;
-    const answer = await this.#options.world.network.httpGet({
+    const answer = await this.#options.env.network.httpGet({
       ...this.#limits,
       secure: source.secure,
       server: source.server,
@@ -184,7 +184,7 @@ export class SeedFinder {
 
   /** Reads token and certificate anew for each request, because a pod's token is replaced about every hour. */
   async #kubernetes(source: KubernetesSource): Promise<Ranked> {
-    const { network, disk } = this.#options.world;
+    const { network, disk } = this.#options.env;
     const { kubernetesApi, kubernetesCredentials } = this.#options.lookups;
     const token = (await disk.readText(`${kubernetesCredentials}/token`, CREDENTIAL_BYTES_MAX)).trim();
     const ca = await disk.readText(`${kubernetesCredentials}/ca.crt`, CREDENTIAL_BYTES_MAX);

@@ -1,4 +1,4 @@
-import { splitHostPort } from "../../src/kernel/host-port.ts";
+import { splitHostPort } from "../../src/core/kernel/host-port.ts";
 import { canonicalHost, type Endpoint, ipToBytes } from "../wire/address.ts";
 
 /** Name of the tag with the address at which members of a region reach this member, if it differs from the address that all

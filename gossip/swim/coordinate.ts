@@ -1,4 +1,4 @@
-import type { Rng } from "../../src/kernel/rng.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
 import { type Coordinate, DIMENSIONS } from "../wire/serf.ts";
 
 // Serf's constants (coordinate.DefaultConfig): members of one pool must move alike.

@@ -1,4 +1,4 @@
-import { EMPTY_BYTES } from "../../src/kernel/bytes.ts";
+import { EMPTY_BYTES } from "../../src/core/kernel/bytes.ts";
 import { Envelope } from "../wire/envelope.ts";
 import type { Message } from "../wire/messages.ts";
 import { encodePacket } from "../wire/packet.ts";
@@ -59,7 +59,7 @@ class ByteMeter implements PoolMeter {
   }
 }
 
-/** A node's tags (metaOf in src/members.ts). */
+/** A node's tags (metaOf in src/node/member-meta.ts). */
 function metaOf(name: string): Record<string, string> {
   const n = Number(name.slice(1));
   const host = `10.${n >> 16}.${(n >> 8) & 255}.${n & 255}`;

@@ -1,4 +1,4 @@
-import { isLoopbackHost } from "../../src/kernel/host-port.ts";
+import { isLoopbackHost } from "../../src/core/kernel/host-port.ts";
 
 /** The address of a member. `host` is a literal IP in its canonical text form once it was sent or received. */
 export interface Endpoint {

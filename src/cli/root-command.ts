@@ -1,7 +1,7 @@
 import { Command, Option } from "commander";
-import { DEFAULT_NODE } from "./context.ts";
-import { Output, printNotes } from "./output.ts";
-import { useCertificates } from "./trust.ts";
+import { DEFAULT_NODE } from "./framework/context.ts";
+import { useCertificates } from "./framework/tls-trust.ts";
+import { Output, printNotes } from "./output/output.ts";
 
 const EXIT_CODES = `
 Exit codes: 0 done · 1 failed, or a claim did not hold · 2 wrong arguments or configuration · 3 not found

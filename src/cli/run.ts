@@ -1,10 +1,10 @@
 import { inspect } from "node:util";
 import { CommanderError } from "commander";
-import { InputError } from "../kernel/assert.ts";
-import { Ended } from "./ending.ts";
-import { CliError, EXIT, linesOfProblem } from "./exit.ts";
-import { nodeCommand } from "./node-command.ts";
-import { printNotes } from "./output.ts";
+import { InputError } from "../core/kernel/assert.ts";
+import { CliError, EXIT, linesOfProblem } from "./framework/exit.ts";
+import { Ended } from "./framework/signals.ts";
+import { nodeCommand } from "./node/node-command.ts";
+import { printNotes } from "./output/output.ts";
 import type { ProgramParts } from "./program.ts";
 import { passSettingsDown, rootCommand } from "./root-command.ts";
 
@@ -33,7 +33,10 @@ async function run(argv: readonly string[], parts: ProgramParts): Promise<unknow
     const program = rootCommand(parts.version).addCommand(nodeCommand(parts.runNode, parts.waitFor));
     return passSettingsDown(program).parseAsync([...argv]);
   }
-  const [{ makeProgram }, { runWithNotes }] = await Promise.all([import("./program.ts"), import("./named-things.ts")]);
+  const [{ makeProgram }, { runWithNotes }] = await Promise.all([
+    import("./program.ts"),
+    import("./framework/name-checks.ts"),
+  ]);
   return runWithNotes(makeProgram(parts), argv);
 }
 

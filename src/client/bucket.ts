@@ -5,7 +5,7 @@ import { Record } from "./record.ts";
 import { recorder } from "./recorder.ts";
 import type { ReadOptions, Transport } from "./transport.ts";
 import type { ChangesOptions, RecordOptions, WriteOptions } from "./types.ts";
-import { conditionOf, WITHOUT_VALUE, write } from "./writing.ts";
+import { conditionOf, WITHOUT_VALUE, write } from "./write.ts";
 
 type Change = (at: (key: string, options?: RecordOptions) => object) => unknown;
 

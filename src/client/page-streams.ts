@@ -1,6 +1,6 @@
 // Carries all streams that a page follows at a node over one WebSocket. Without TLS, a browser has only six connections to a node for all its
 // tabs. If each of them carried a stream, the next tab and its writes would wait for ever. WebSockets don't count among these six.
-// src/http/streams/stream-socket.ts describes the messages.
+// src/api/http/streams/stream-socket.ts describes the messages.
 
 // Browsers wait for up to 5 s before they try again what failed often.
 const OPEN_MS = 10_000;

@@ -1,6 +1,6 @@
 // `starlingdb/client/query`: SQL over a cluster's tables. It is a separate entry point, because most applications don't need it.
 
-import { lastingLines, type Sender } from "./lasting.ts";
+import { lastingLines, type Sender } from "./reconnect.ts";
 import type { Ask } from "./transport.ts";
 
 export type Param = string | number | boolean | null;

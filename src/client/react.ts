@@ -1,8 +1,8 @@
 // `starlingdb/client/react`: React hooks for the records of a bucket and the rows of a query.
 
 import { useCallback, useRef, useSyncExternalStore } from "react";
-import type { Sender } from "./lasting.ts";
 import { live, type Param, type Row } from "./query.ts";
+import type { Sender } from "./reconnect.ts";
 import { type Follower, follow, type Seen } from "./streams.ts";
 import type { Bucket, Under, ValueOf, Watched } from "./types.ts";
 

@@ -3,7 +3,7 @@ import { checkReturned, checkValue, toJson } from "./json.ts";
 import { type Op, recorder, takenBy } from "./recorder.ts";
 import type { Ask, ReadOptions, Transport } from "./transport.ts";
 import type { EditOptions, Snapshot, WriteOptions } from "./types.ts";
-import { WITHOUT_VALUE, write } from "./writing.ts";
+import { WITHOUT_VALUE, write } from "./write.ts";
 
 const SIBLINGS_TYPE = "application/vnd.starling.siblings+json";
 

@@ -1,10 +1,10 @@
-import type { GossipHost, MemberEvent } from "../gossip/drivers/gossip-host.ts";
-import { CHUNKS_TAG, type Chunks } from "./chunks/chunks.ts";
-import type { GossipMemory } from "./gossip-memory.ts";
-import type { NodeId } from "./kernel/ids.ts";
-import type { Members } from "./members.ts";
-import type { Hearsay } from "./replication/holders/readiness.ts";
-import type { Conditions } from "./replication/neighbours/conditions.ts";
+import type { GossipHost, MemberEvent } from "../../gossip/drivers/gossip-host.ts";
+import type { NodeId } from "../core/kernel/ids.ts";
+import { CHUNKS_TAG, type Chunks } from "../replica/chunks/chunks.ts";
+import type { Hearsay } from "../replica/peers/readiness.ts";
+import type { Conditions } from "../replica/status/health-reports.ts";
+import type { GossipMemory } from "./gossip-state.ts";
+import type { Members } from "./member-meta.ts";
 
 // What the parts of a node hear from gossip.
 

@@ -1,10 +1,10 @@
-import { KEYS_MAX } from "../gossip/index.ts";
-import type { Config } from "./config/types.ts";
-import { parseAesKey } from "./kernel/aead.ts";
-import { InputError } from "./kernel/assert.ts";
-import { equalBytes, toBase64 } from "./kernel/bytes.ts";
-import type { Notebook } from "./replication/api.ts";
-import type { Timer, World } from "./world/world.ts";
+import { KEYS_MAX } from "../../gossip/index.ts";
+import { parseAesKey } from "../core/kernel/aead.ts";
+import { InputError } from "../core/kernel/assert.ts";
+import { equalBytes, toBase64 } from "../core/kernel/bytes.ts";
+import type { LocalState } from "../replica/api.ts";
+import type { Config } from "../runtime/config/types.ts";
+import type { Env, Timer } from "../runtime/env/env.ts";
 
 /** Most addresses that are saved. A restarted node needs only one that answers. */
 const ADDRESSES_MAX = 32;
@@ -16,15 +16,15 @@ const KEYS = "gossip.keys";
 /** What gossip must remember over a restart: the addresses of members, in case no seed answers, and keys that were changed since
  *  the configuration was written. */
 export class GossipMemory {
-  readonly #notebook: Notebook;
-  readonly #world: Pick<World, "timers" | "log">;
+  readonly #notebook: LocalState;
+  readonly #env: Pick<Env, "timers" | "log">;
   readonly #configured: readonly Uint8Array[];
   #timer: Timer | null = null;
   #saved = "";
 
-  constructor(notebook: Notebook, world: Pick<World, "timers" | "log">, gossip: Config["gossip"]) {
+  constructor(notebook: LocalState, env: Pick<Env, "timers" | "log">, gossip: Config["gossip"]) {
     this.#notebook = notebook;
-    this.#world = world;
+    this.#env = env;
     this.#configured = gossip.keys;
   }
 
@@ -48,7 +48,7 @@ export class GossipMemory {
       return [...this.#configured, ...others].slice(0, KEYS_MAX);
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
-      this.#world.log.warn("gossip.keys-unreadable", { reason: error.message });
+      this.#env.log.warn("gossip.keys-unreadable", { reason: error.message });
       return this.#configured;
     }
   }
@@ -60,7 +60,7 @@ export class GossipMemory {
 
   /** @param addresses called later, when the burst of changes is over */
   membersChanged(addresses: () => readonly string[]): void {
-    this.#timer ??= this.#world.timers.after(SAVE_AFTER_MS, () => {
+    this.#timer ??= this.#env.timers.after(SAVE_AFTER_MS, () => {
       this.#timer = null;
       const text = addresses().slice(0, ADDRESSES_MAX).join(" ");
       // Nobody left: who was there last is still the best that is known.
@@ -78,9 +78,9 @@ export class GossipMemory {
   #remember(name: string, value: string): void {
     this.#notebook.remember(name, value).then(
       (kept) => {
-        if (!kept) this.#world.log.warn("gossip.not-remembered", { name, reason: "the disk is full" });
+        if (!kept) this.#env.log.warn("gossip.not-remembered", { name, reason: "the disk is full" });
       },
-      (error: unknown) => this.#world.log.warn("gossip.not-remembered", { name, reason: String(error) }),
+      (error: unknown) => this.#env.log.warn("gossip.not-remembered", { name, reason: String(error) }),
     );
   }
 }

@@ -1,11 +1,11 @@
-import type { GossipHost } from "../gossip/drivers/gossip-host.ts";
-import type { SecurityKeeper } from "./authority/keeper.ts";
-import { differingVoters } from "./config/election.ts";
-import type { Config } from "./config/types.ts";
-import type { MemberEvents } from "./http/deps.ts";
-import type { ControlPlane } from "./plane/plane.ts";
-import type { Closer } from "./storage/closing.ts";
-import type { Log, Timer, World } from "./world/world.ts";
+import type { GossipHost } from "../../gossip/drivers/gossip-host.ts";
+import type { MemberEvents } from "../api/http/deps.ts";
+import type { ControlPlane } from "../cluster/control-plane/control-plane.ts";
+import { differingVoters } from "../runtime/config/election.ts";
+import type { Config } from "../runtime/config/types.ts";
+import type { Env, Log, Timer } from "../runtime/env/env.ts";
+import type { SecurityKeeper } from "../security/pki/rotation.ts";
+import type { Closer } from "../storage/close-all.ts";
 
 /** Delay before news of the control plane is sent, because it comes in bursts and goes to every member. */
 const TELL_AFTER_MS = 200;
@@ -14,7 +14,7 @@ const TELL_AFTER_MS = 200;
 export function tellOf(
   plane: ControlPlane,
   keeper: SecurityKeeper | undefined,
-  world: World,
+  env: Env,
   meta: ReadonlyMap<string, string>,
   gossip: GossipHost,
 ): Closer {
@@ -29,7 +29,7 @@ export function tellOf(
     gossip.updateMeta(new Map([...meta, ...tags]));
   };
   const later = (): void => {
-    timer ??= world.timers.after(TELL_AFTER_MS, tell);
+    timer ??= env.timers.after(TELL_AFTER_MS, tell);
   };
   const end = plane.onChange(later);
   if (keeper) keeper.onLearnt = later;

@@ -1,15 +1,15 @@
-import type { GossipConfig, GossipHost, MemberEvent } from "../gossip/drivers/gossip-host.ts";
-import { contactTag, estimatedRttMs } from "../gossip/index.ts";
-import { ELECTION_TAG, electionTag } from "./config/election.ts";
-import type { Config } from "./config/types.ts";
-import type { MemberChange, MemberEvents, MemberView, SeedSourceState } from "./http/deps.ts";
-import { InputError } from "./kernel/assert.ts";
-import { toHex, utf8 } from "./kernel/bytes.ts";
-import type { Sha256 } from "./kernel/hashing.ts";
-import { type ActorId, NAME, type NodeId, type Region } from "./kernel/ids.ts";
-import { type Neighbour, parseSeat, parseTag } from "./plane/neighbours.ts";
-import type { Address, Listener, World } from "./world/world.ts";
-import { formatAddress, parseAddress } from "./world/world.ts";
+import type { GossipConfig, GossipHost, MemberEvent } from "../../gossip/drivers/gossip-host.ts";
+import { contactTag, estimatedRttMs } from "../../gossip/index.ts";
+import type { MemberChange, MemberEvents, MemberView, SeedSourceState } from "../api/http/deps.ts";
+import { type Neighbour, parseSeat, parseTag } from "../cluster/control-plane/gossip-tags.ts";
+import { InputError } from "../core/kernel/assert.ts";
+import { toHex, utf8 } from "../core/kernel/bytes.ts";
+import type { Sha256 } from "../core/kernel/hashing.ts";
+import { type ActorId, NAME, type NodeId, type Region } from "../core/kernel/ids.ts";
+import { ELECTION_TAG, electionTag } from "../runtime/config/election.ts";
+import type { Config } from "../runtime/config/types.ts";
+import type { Address, Env, Listener } from "../runtime/env/env.ts";
+import { formatAddress, parseAddress } from "../runtime/env/env.ts";
 
 /** What this node says about itself in gossip, at most 512 bytes: its place and its addresses. */
 export function metaOf(
@@ -114,13 +114,13 @@ export class Regions {
 /** The members as the HTTP API shows them. Listeners can subscribe to changes. */
 export class Members implements MemberEvents {
   readonly #gossip: () => GossipHost | null;
-  readonly #world: World;
+  readonly #env: Env;
   readonly #regions: Regions;
   readonly #listeners = new Set<(member: MemberView, change: MemberChange) => void>();
 
-  constructor(gossip: () => GossipHost | null, world: World, regions: Regions) {
+  constructor(gossip: () => GossipHost | null, env: Env, regions: Regions) {
     this.#gossip = gossip;
-    this.#world = world;
+    this.#env = env;
     this.#regions = regions;
   }
 
@@ -129,7 +129,7 @@ export class Members implements MemberEvents {
   }
 
   seedSources(): SeedSourceState[] {
-    const nowMs = this.#world.clock.monotonicMs();
+    const nowMs = this.#env.clock.monotonicMs();
     return (this.#gossip()?.seedSources() ?? []).map(({ nextTryMs, addresses, ...rest }) => ({
       ...rest,
       addresses: addresses.map(formatAddress),
@@ -145,7 +145,7 @@ export class Members implements MemberEvents {
   }
 
   #view(member: ReturnType<GossipHost["members"]>[number]): MemberView {
-    const ageMs = this.#world.clock.monotonicMs() - member.stateChangedMs;
+    const ageMs = this.#env.clock.monotonicMs() - member.stateChangedMs;
     const view: MemberView = {
       id: member.name as NodeId,
       region: (member.meta.get("region") ?? "unknown") as Region,
@@ -157,7 +157,7 @@ export class Members implements MemberEvents {
       estimatedRttMs: this.estimateRttMs(this.#gossip()?.self.name ?? "", member.name),
       directLoss: member.directLoss,
       accusers: member.accusers,
-      sinceMs: this.#world.clock.wallMs() - ageMs,
+      sinceMs: this.#env.clock.wallMs() - ageMs,
     };
     this.#regions.learn(view);
     return view;
@@ -173,10 +173,9 @@ export class Members implements MemberEvents {
 
   onEvent(event: MemberEvent): void {
     const member = this.#gossip()?.member(event.name);
-    this.#world.log[event.kind === "member-dead" || event.kind === "conflict" ? "warn" : "info"](
-      `gossip.${event.kind}`,
-      { member: event.name },
-    );
+    this.#env.log[event.kind === "member-dead" || event.kind === "conflict" ? "warn" : "info"](`gossip.${event.kind}`, {
+      member: event.name,
+    });
     if (!member) return;
     const view = this.#view(member);
     const change = { kind: event.kind, ...("by" in event && { by: event.by }) };

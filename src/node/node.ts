@@ -1,55 +1,55 @@
-import type { GossipHost } from "../gossip/drivers/gossip-host.ts";
-import { startGossip } from "../gossip/drivers/gossip-host.ts";
-import { listen } from "./audit/hearing.ts";
-import { AuditLog } from "./audit/log.ts";
-import { MemoryFiles } from "./audit/memory-files.ts";
-import { SecurityKeeper } from "./authority/keeper.ts";
-import { hostsOf, type Keychain } from "./authority/keychain.ts";
-import { openBackups } from "./backup/making/of-node.ts";
-import { Chunks } from "./chunks/chunks.ts";
-import { electionTimes } from "./config/election.ts";
-import type { Values } from "./config/settings.ts";
-import type { Config, Reloaded } from "./config/types.ts";
-import { Policies } from "./conflicts/policy.ts";
-import type { RaftSettings } from "./consensus/driver/settings.ts";
-import type { Member } from "./control/schemas.ts";
-import type { Engines } from "./documents/engines.ts";
-import { Gateways } from "./gateways/gateways.ts";
-import { GossipMemory } from "./gossip-memory.ts";
-import { hear, hearsayOf } from "./hearing.ts";
-import { type App, makeApp } from "./http/app.ts";
-import { conditionOf } from "./http/cluster/health.ts";
-import type { HttpDeps, Others } from "./http/deps.ts";
-import { serveClients } from "./http/listener.ts";
-import type { Invitations } from "./joining/invitations.ts";
-import type { NodeId } from "./kernel/ids.ts";
-import { gossipConfig, Members, metaOf, neighboursOf, peerAddressOf, Regions } from "./members.ts";
-import { openEditing } from "./placement/holding/editing.ts";
-import { keysOf } from "./placement/holding/keys.ts";
-import { Portions } from "./placement/holding/portions.ts";
-import { EVERYWHERE } from "./placement/map.ts";
-import { openPlacement, type Placement } from "./placement/placement.ts";
-import { ControlPlane } from "./plane/plane.ts";
-import { servePostgres } from "./postgres/listener.ts";
-import { ClusterQueries } from "./queries/homes/cluster-queries.ts";
-import type { QueryMachine } from "./queries/machine.ts";
-import { type Asking, reloadOf } from "./reloading.ts";
-import { Conditions } from "./replication/neighbours/conditions.ts";
-import { Forwarding } from "./replication/neighbours/forwarding.ts";
-import { handOver } from "./replication/neighbours/hand-over.ts";
-import type { ReplicaOptions, Tuning } from "./replication/parts.ts";
-import { Replica } from "./replication/replica.ts";
-import { LateRows } from "./replication/rows/late-rows.ts";
-import { BucketKeys } from "./replication/sealing/bucket-keys.ts";
-import { Settler } from "./replication/settling/settler.ts";
-import { Owners } from "./replication/terms/owners.ts";
-import { type Closer, closeAll } from "./storage/closing.ts";
-import { tellOf, watchElectionTimes } from "./telling.ts";
-import { Issuers } from "./users/issuers.ts";
-import { type ShapedNetwork, shapeWorld } from "./world/shaping.ts";
-import { within } from "./world/within.ts";
-import type { Address, LineFiles, World } from "./world/world.ts";
-import { formatAddress } from "./world/world.ts";
+import type { GossipHost } from "../../gossip/drivers/gossip-host.ts";
+import { startGossip } from "../../gossip/drivers/gossip-host.ts";
+import { Gateways } from "../api/gateway/gateways.ts";
+import { type App, makeApp } from "../api/http/app.ts";
+import { conditionOf } from "../api/http/cluster/health.ts";
+import type { HttpDeps, Others } from "../api/http/deps.ts";
+import { serveClients } from "../api/http/listener.ts";
+import { servePostgres } from "../api/postgres/listener.ts";
+import { openBackups } from "../cluster/backup/create/node-backups.ts";
+import type { Invitations } from "../cluster/bootstrap/invitations.ts";
+import { ControlPlane } from "../cluster/control-plane/control-plane.ts";
+import { openPlacement, type Placement } from "../cluster/placement/placement.ts";
+import { EVERYWHERE } from "../cluster/placement/shard-map.ts";
+import { keysOf } from "../cluster/placement/shards/bucket-keys.ts";
+import { Portions } from "../cluster/placement/shards/memory-budget.ts";
+import { openEditing } from "../cluster/placement/shards/open-documents.ts";
+import type { RaftSettings } from "../cluster/raft-driver/settings.ts";
+import { Policies } from "../core/conflicts/policy.ts";
+import type { NodeId } from "../core/kernel/ids.ts";
+import type { Member } from "../core/metadata/schemas.ts";
+import type { QueryMachine } from "../db/sql/backend.ts";
+import { ClusterQueries } from "../db/sql/homes/cluster-queries.ts";
+import { Chunks } from "../replica/chunks/chunks.ts";
+import type { Engines } from "../replica/documents/engines.ts";
+import { BucketKeys } from "../replica/encryption/bucket-keys.ts";
+import { Replica } from "../replica/replica.ts";
+import { Settler } from "../replica/resolver/resolver.ts";
+import { LateRows } from "../replica/rows/delta-rows.ts";
+import { handOver } from "../replica/status/final-handoff.ts";
+import { Conditions } from "../replica/status/health-reports.ts";
+import { Forwarding } from "../replica/status/read-forwarding.ts";
+import { ReplicaSet } from "../replica/types/replica-set.ts";
+import type { ReplicaOptions, Tuning } from "../replica/wiring.ts";
+import { electionTimes } from "../runtime/config/election.ts";
+import type { Values } from "../runtime/config/settings.ts";
+import type { Config, Reloaded } from "../runtime/config/types.ts";
+import type { Address, Env, LineFiles } from "../runtime/env/env.ts";
+import { formatAddress } from "../runtime/env/env.ts";
+import { type ShapedNetwork, shapeEnv } from "../runtime/env/network-shaping.ts";
+import { within } from "../runtime/env/timeout.ts";
+import { listen } from "../security/audit/cluster-events.ts";
+import { AuditLog } from "../security/audit/log.ts";
+import { MemoryFiles } from "../security/audit/memory-files.ts";
+import { Issuers } from "../security/oidc/issuers.ts";
+import { hostsOf, type Keychain } from "../security/pki/keychain.ts";
+import { SecurityKeeper } from "../security/pki/rotation.ts";
+import { type Closer, closeAll } from "../storage/close-all.ts";
+import { hear, hearsayOf } from "./gossip-events.ts";
+import { GossipMemory } from "./gossip-state.ts";
+import { tellOf, watchElectionTimes } from "./gossip-tags.ts";
+import { gossipConfig, Members, metaOf, neighboursOf, peerAddressOf, Regions } from "./member-meta.ts";
+import { type Asking, reloadOf } from "./reload.ts";
 
 /** How long a stop waits for the news about it to spread. */
 const LEAVE_MS = 5_000;
@@ -66,7 +66,7 @@ export interface RunningNode {
   readonly gone: Promise<string>;
   /** Resolves with a reason when the node had to stop by itself (storage failed, or a state was impossible). */
   readonly failed: Promise<string>;
-  /** Reads the settings again (src/reloading.ts). */
+  /** Reads the settings again (src/node/reload.ts). */
   readonly reload: (asking: Asking) => Reloaded;
   /** Leaves the pool, ends all connections, saves what the next start would have to compute, and releases the disk. */
   stop(): Promise<void>;
@@ -97,16 +97,16 @@ export interface NodeExtras {
 }
 
 /** The only place where all parts are connected: (configuration, world) → node. The simulator runs the same function. */
-export async function startNode(config: Config, outerWorld: World, extras: NodeExtras = {}): Promise<RunningNode> {
-  const owners = new Owners(config.node.id, config.cluster.owners);
-  const store = new LateRows(await outerWorld.disk.openStore(config.node.dataDir), owners);
+export async function startNode(config: Config, outerEnv: Env, extras: NodeExtras = {}): Promise<RunningNode> {
+  const owners = new ReplicaSet(config.node.id, config.cluster.owners);
+  const store = new LateRows(await outerEnv.disk.openStore(config.node.dataDir), owners);
   const regions = new Regions(config);
-  const shaped = config.dev ? shapeWorld(outerWorld, config.node.region, (at) => regions.of(at)) : undefined;
-  const world: World = { ...outerWorld, network: shaped?.network ?? outerWorld.network };
-  const [failed, fail] = word();
-  const [gone, leave] = word();
+  const shaped = config.dev ? shapeEnv(outerEnv, config.node.region, (at) => regions.of(at)) : undefined;
+  const env: Env = { ...outerEnv, network: shaped?.network ?? outerEnv.network };
+  const [failed, fail] = deferred();
+  const [gone, leave] = deferred();
   const closers: Closer[] = [() => store.close()];
-  const bucketKeys = new BucketKeys(world, fail);
+  const bucketKeys = new BucketKeys(env, fail);
   try {
     let gossip: GossipHost | null = null;
     let reached: () => Member["addresses"] | null = () => null;
@@ -114,59 +114,59 @@ export async function startNode(config: Config, outerWorld: World, extras: NodeE
     const portions = new Portions(config);
     const reach = reachBy(() => gossip, shaped);
     const replica = await Replica.open({
-      ...{ config: portions.everywhere, owners, policies, world, ...reach, onFailure: fail },
+      ...{ config: portions.everywhere, owners, policies, env, ...reach, onFailure: fail },
       store: bucketKeys.over(store),
       ...(extras.tuning && { tuning: extras.tuning }),
     });
     closers.push(() => replica.stop());
-    const peer = await world.network.listen(config.peer.bind, (stream) => replica.door.accept(stream), "peers");
+    const peer = await env.network.listen(config.peer.bind, (stream) => replica.door.accept(stream), "peers");
     closers.push(() => peer.close());
-    const members = new Members(() => gossip, world, regions);
-    const onGone = (why: string): void => void handOver(world, replica, why).then(leave);
+    const members = new Members(() => gossip, env, regions);
+    const onGone = (why: string): void => void handOver(env, replica, why).then(leave);
     const askNode: Others["askNode"] = (...asked) => app.api.others.askNode(...asked);
-    const chunks = new Chunks({ config, world, replica, askNode, blobs: world.disk.openBlobs(config.node.dataDir) });
+    const chunks = new Chunks({ config, env, replica, askNode, blobs: env.disk.openBlobs(config.node.dataDir) });
     closers.push(async () => chunks.stop());
-    const plane = await openPlane(config, world, {
+    const plane = await openPlane(config, env, {
       ...{ replica, chunks, extras, fail, onGone },
       gossip: () => gossip,
       addresses: () => reached(),
       hasShards: () => !served.placement.shards.isEmpty,
     });
-    obey(policies, plane, replica, world, closers);
-    const below = { config, world, extras, replica, plane, bucketKeys, gossip: () => gossip };
+    startResolver(policies, plane, replica, env, closers);
+    const below = { config, env, extras, replica, plane, bucketKeys, gossip: () => gossip };
     const served: Served = openServed({ ...below, policies, portions, reach, store, fail }, closers);
     const { placement } = served;
-    const audit = await openAudit({ config, world, extras }, closers);
+    const audit = await openAudit({ config, env, extras }, closers);
     const backups = openBackups({ ...below, config: portions.everywhere, store, placement, chunks }, closers);
-    const reload = reloadOf({ config, reread: extras.reread, audit, log: world.log });
+    const reload = reloadOf({ config, reread: extras.reread, audit, log: env.log });
     const parts = { ...below, ...served, audit, backups, members, shaped, reload, chunks };
     const keeper = keepSecurity(parts, onGone, closers);
     const { app, conditions, gateways } = openApi({ ...parts, keeper }, closers);
-    const client = await serveClients(config, world, app);
+    const client = await serveClients(config, env, app);
     closers.push(listen(audit, { ...parts, conditions }), () => client.close());
-    closers.push(await servePostgres(config.postgres, world, served.queries, app.api.access));
-    const memory = new GossipMemory(replica, world, config.gossip);
+    closers.push(await servePostgres(config.postgres, env, served.queries, app.api.access));
+    const memory = new GossipMemory(replica, env, config.gossip);
     closers.push(async () => memory.stop());
-    const meta = metaOf(config, replica.actor(), { client, peer }, world.sha256).set("version", versionOf(extras));
+    const meta = metaOf(config, replica.actor(), { client, peer }, env.sha256).set("version", versionOf(extras));
     for (const tag of [...(await gateways.open(closers)), ...(await chunks.open())]) meta.set(...tag);
     gossip = await startGossip({
-      world,
+      env,
       config: gossipConfig(config, memory),
       meta,
       onEvent: (event) => hear(event, { ...parts, memory, diallers: [replica, placement.shards], fail }),
     });
     const started = gossip;
-    closers.push(() => started.close(), tellOf(plane, keeper, world, meta, started));
-    closers.push(watchElectionTimes(config, { plane, members, gossip: started }, world.log));
+    closers.push(() => started.close(), tellOf(plane, keeper, env, meta, started));
+    closers.push(watchElectionTimes(config, { plane, members, gossip: started }, env.log));
     replica.readiness.hearsay = hearsayOf(started, conditions);
     replica.start();
     conditions.start();
     conditions.tellWhenReady();
     reached = () => ({ ...reachedAt(meta), gossip: formatAddress(started.local) });
     const addresses = { client: client.local, gossip: started.local, peer: peer.local };
-    world.log.info("node.started", written(addresses));
+    env.log.info("node.started", written(addresses));
     // Others hear of it within a gossip round or two; whoever doesn't will find out by probing.
-    closers.push(() => within(world, LEAVE_MS, started.leave()));
+    closers.push(() => within(env, LEAVE_MS, started.leave()));
     const stop = (): Promise<void> => closeAll(closers.splice(0).reverse());
     return { addresses, replica, chunks, placement, gossip: started, plane, gone, failed, reload, stop };
   } catch (error) {
@@ -192,23 +192,23 @@ const written = ({ client, gossip, peer }: RunningNode["addresses"]): Record<str
 const versionOf = ({ version = "0.0.0" }: NodeExtras): string => version;
 
 async function openAudit(
-  { config, world, extras }: Pick<HttpParts, "config" | "world" | "extras">,
+  { config, env, extras }: Pick<HttpParts, "config" | "env" | "extras">,
   closers: Closer[],
 ): Promise<AuditLog> {
-  const audit = await AuditLog.open(extras.auditFiles ?? new MemoryFiles(), config.node.id, world);
+  const audit = await AuditLog.open(extras.auditFiles ?? new MemoryFiles(), config.node.id, env);
   closers.push(() => audit.stop());
   return audit;
 }
 
 /** Opens what serves clients besides plain records: documents, the shards of homes, and tables. */
 function openServed(parts: ServedParts, closers: Closer[]): Served {
-  const { config, world, extras, policies, replica, plane, bucketKeys, reach, portions, gossip, fail } = parts;
+  const { config, env, extras, policies, replica, plane, bucketKeys, reach, portions, gossip, fail } = parts;
   const { engines, tuning } = extras;
   bucketKeys.serve(replica, keysOf(plane, EVERYWHERE.home, closers));
   closers.push(() => engines?.stop?.());
-  const editing = openEditing({ config, world, replica, plane, engines }, closers);
+  const editing = openEditing({ config, env, replica, plane, engines }, closers);
   const isAlive = (node: NodeId): boolean => gossip()?.member(node)?.state === "alive";
-  const shared = { world, plane, policies, portions, engines, isAlive, ...reach, ...(tuning && { tuning }) };
+  const shared = { env, plane, policies, portions, engines, isAlive, ...reach, ...(tuning && { tuning }) };
   const placement = openPlacement(
     { ...shared, everywhere: replica, usage: () => parts.store.usage(), onFailure: fail },
     closers,
@@ -225,7 +225,7 @@ type Served = Pick<HttpParts, "documents" | "hub" | "queries" | "placement">;
 type Reach = Pick<ReplicaOptions, "gossipedAddress" | "gossipedLoss" | "attribute">;
 
 interface ServedParts
-  extends Pick<HttpParts, "config" | "world" | "extras" | "replica" | "plane" | "bucketKeys" | "gossip"> {
+  extends Pick<HttpParts, "config" | "env" | "extras" | "replica" | "plane" | "bucketKeys" | "gossip"> {
   readonly policies: Policies;
   readonly portions: Portions;
   readonly reach: Reach;
@@ -234,15 +234,15 @@ interface ServedParts
 }
 
 /** Connects the policies to the agreed state, and settles conflicts that they can decide. */
-function obey(policies: Policies, plane: ControlPlane, replica: Replica, world: World, closers: Closer[]): void {
+function startResolver(policies: Policies, plane: ControlPlane, replica: Replica, env: Env, closers: Closer[]): void {
   policies.agreed = () => plane.state;
-  const settler = new Settler({ replica, policies, world });
+  const settler = new Settler({ replica, policies, env });
   closers.push(async () => settler.stop());
   closers.push(() => plane.stop());
 }
 
 /** A promise for one text, and the function that resolves it. */
-function word(): [Promise<string>, (text: string) => void] {
+function deferred(): [Promise<string>, (text: string) => void] {
   let say: (text: string) => void = () => {};
   const said = new Promise<string>((resolve) => {
     say = resolve;
@@ -259,26 +259,26 @@ function openApi(
   parts: Omit<HttpParts, "others">,
   closers: Closer[],
 ): { readonly app: App; readonly conditions: Conditions; readonly gateways: Gateways } {
-  const { world, replica, chunks } = parts;
-  const conditions = new Conditions(world, replica, () => conditionOf(deps, app.load));
+  const { env, replica, chunks } = parts;
+  const conditions = new Conditions(env, replica, () => conditionOf(deps, app.load));
   const forwarding = new Forwarding(
     replica,
     (request) => gateways.answer(request) ?? chunks.answer(request) ?? app.read(request),
   );
   const { told, lastHour } = conditions;
   const others = { told, lastHour, ...forwarding.asOthers() };
-  const issuers = new Issuers(parts.plane, world, replica);
+  const issuers = new Issuers(parts.plane, env, replica);
   closers.push(async () => issuers.stop());
   const deps: HttpDeps = { ...depsOf({ ...parts, others }), issuers, services: (name) => gateways.services.list(name) };
   const app: App = makeApp(deps);
-  const gateways: Gateways = new Gateways(app.api, world, chunks);
+  const gateways: Gateways = new Gateways(app.api, env, chunks);
   closers.push(async () => conditions.stop());
   return { app, conditions, gateways };
 }
 
 interface HttpParts extends Pick<HttpDeps, "documents" | "hub" | "queries" | "backups"> {
   readonly config: Config;
-  readonly world: World;
+  readonly env: Env;
   readonly replica: Replica;
   readonly plane: ControlPlane;
   readonly chunks: Chunks;
@@ -324,11 +324,11 @@ interface PlaneParts {
   readonly fail: (reason: string) => void;
 }
 
-function openPlane(config: Config, world: World, parts: PlaneParts): Promise<ControlPlane> {
+function openPlane(config: Config, env: Env, parts: PlaneParts): Promise<ControlPlane> {
   const { replica, gossip, addresses, hasShards, extras, onGone, fail } = parts;
   return ControlPlane.open({
     config,
-    world,
+    env,
     partitionBits: replica.layout.partitionBits,
     owners: replica.owners,
     door: replica.door,
@@ -347,7 +347,7 @@ function openPlane(config: Config, world: World, parts: PlaneParts): Promise<Con
 
 /** Undefined if certificates are made elsewhere. */
 function keepSecurity(
-  { config, world, replica, plane, extras, gossip }: Omit<HttpParts, "others" | "keeper">,
+  { config, env, replica, plane, extras, gossip }: Omit<HttpParts, "others" | "keeper">,
   onGone: PlaneParts["onGone"],
   closers: Closer[],
 ): SecurityKeeper | undefined {
@@ -357,7 +357,7 @@ function keepSecurity(
   const lifeMs = settings["security.certificate_life"];
   const { door } = replica;
   const keeper = new SecurityKeeper({
-    ...{ world, door, plane, keychain, lifeMs, gossip, onGone },
+    ...{ env, door, plane, keychain, lifeMs, gossip, onGone },
     hosts: hostsOf(client),
     isLinked: (id) => replica.readiness.peers().some(({ node, isUp }) => node === id && isUp),
     gossipedAddress: (node) => peerAddressOf(gossip(), node as NodeId),

@@ -1,8 +1,8 @@
-import type { AuditLog } from "./audit/log.ts";
-import { takeOver } from "./config/reload.ts";
-import type { Values } from "./config/settings.ts";
-import type { Changed, Config, Reloaded } from "./config/types.ts";
-import type { Log } from "./world/world.ts";
+import { takeOver } from "../runtime/config/reload.ts";
+import type { Values } from "../runtime/config/settings.ts";
+import type { Changed, Config, Reloaded } from "../runtime/config/types.ts";
+import type { Log } from "../runtime/env/env.ts";
+import type { AuditLog } from "../security/audit/log.ts";
 
 /** Who asked for a reload. */
 export interface Asking {

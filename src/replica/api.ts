@@ -1,13 +1,12 @@
 import type { Cell, Dot, Entry, Layout } from "../../crdt/index.ts";
-import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
+import type { ActorId, NodeId, Region } from "../core/kernel/ids.ts";
 import type { JournalRecord, KeyRange, OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../storage/store.ts";
-import type { Ends } from "./ends/ends.ts";
-import type { Durability } from "./holders/durability.ts";
-import type { ChangedKeys, Reached } from "./reading/changes.ts";
-import type { DocumentStore } from "./reading/documents.ts";
-import type { ReplicaEvent } from "./reading/telling.ts";
-import type { Loss } from "./terms/loss.ts";
-import type { Owners } from "./terms/owners.ts";
+import type { Ends } from "./expiry/expired-keys.ts";
+import type { Durability } from "./peers/durability.ts";
+import type { ChangedKeys, Reached } from "./read/changed-keys.ts";
+import type { DocumentStore } from "./read/documents.ts";
+import type { ReplicaEvent } from "./read/event-bus.ts";
+import type { Loss } from "./types/loss.ts";
 import type {
   Deletion,
   Page,
@@ -16,26 +15,27 @@ import type {
   ReadResult,
   WriteRequest,
   WriteResult,
-} from "./terms/records.ts";
-import type { PeerSync, Ready, RepairProgress, ReplicaSizes, ReplicaStatus } from "./terms/status.ts";
-import type { Received } from "./writing/jobs.ts";
+} from "./types/records.ts";
+import type { ReplicaSet } from "./types/replica-set.ts";
+import type { PeerSync, Ready, RepairProgress, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
+import type { Received } from "./write/jobs.ts";
 
 export { StoreFailedError } from "../storage/store.ts";
-export type { Ends } from "./ends/ends.ts";
-export { levelOf as roomLevelOf } from "./limits/disk-room.ts";
-export type { ChangedKeys, Reached } from "./reading/changes.ts";
-export { dotsIn } from "./reading/log-places.ts";
-export type { ReplicaEvent } from "./reading/telling.ts";
-export { EndedRuns, type RunsBefore } from "./terms/ended-runs.ts";
-export { isMet, type Level, levelName, levelOf } from "./terms/levels.ts";
-export { type Loss, totalLoss } from "./terms/loss.ts";
-export { ignorePassing, isPassing } from "./terms/passing.ts";
-export type { Waiting } from "./terms/pauses.ts";
-export * from "./terms/records.ts";
-export type * from "./terms/status.ts";
-export type { GrayReason } from "./terms/status.ts";
-export { Unavailable } from "./terms/unavailable.ts";
-export type { ConflictChange } from "./writing/conflict-book.ts";
+export type { Ends } from "./expiry/expired-keys.ts";
+export { levelOf as roomLevelOf } from "./limits/disk-space.ts";
+export type { ChangedKeys, Reached } from "./read/changed-keys.ts";
+export type { ReplicaEvent } from "./read/event-bus.ts";
+export { dotsIn } from "./read/log-positions.ts";
+export type { Waiting } from "./types/backoff.ts";
+export { type Loss, totalLoss } from "./types/loss.ts";
+export * from "./types/records.ts";
+export { EndedRuns, type RunsBefore } from "./types/retired-actors.ts";
+export type * from "./types/status.ts";
+export type { GrayReason } from "./types/status.ts";
+export { ignorePassing, isPassing } from "./types/transient-errors.ts";
+export { Unavailable } from "./types/unavailable.ts";
+export { isMet, type Level, levelName, levelOf } from "./types/write-levels.ts";
+export type { ConflictChange } from "./write/conflict-tracker.ts";
 
 /** What a replica offers to the HTTP API and to other parts of the node. A method that takes user input rejects with InputError (a slug,
  *  and what to do) and has then changed nothing; with `Unavailable` if it can't do it now; and with `StoreFailedError` if it never will
@@ -44,7 +44,7 @@ export interface ReplicaApi {
   readonly node: NodeId;
   readonly region: Region;
   readonly layout: Layout;
-  readonly owners: Owners;
+  readonly owners: ReplicaSet;
   /** Knows which nodes have a write on disk, and waits until enough of them do. */
   readonly durability: Pick<
     Durability,
@@ -71,7 +71,7 @@ export interface ReplicaApi {
   /** The row as of the last commit. A damaged row is healed from a peer first; rejects with Unavailable if nobody can. */
   read(key: RowKey): Promise<ReadResult>;
   /** Rows in key order.
-   *  @param withMarks here and below: true if the marks of devices count as records (kernel/mark-keys.ts) */
+   *  @param withMarks here and below: true if the marks of devices count as records (core/kernel/device-mark-keys.ts) */
   scan(range: KeyRange, withMarks?: boolean): Promise<Page>;
   buckets(): Promise<{ bucket: string; rows: number }[]>;
   /** Who deleted an absent key last, as far as this node remembers. */
@@ -127,5 +127,5 @@ export interface ReplicaApi {
   subscribe(listener: (event: ReplicaEvent) => void, withMarks?: boolean): () => void;
 }
 
-export { type JournalEntry, readJournalRecord } from "./writing/journal.ts";
+export { type JournalEntry, readJournalRecord } from "./write/conflict-journal.ts";
 export type { Cell };

@@ -1,12 +1,12 @@
-import { present } from "../kernel/assert.ts";
+import { present } from "../core/kernel/assert.ts";
 import { RefusedItem, type WriteRequest, type WriteResult } from "./api.ts";
+import { mayNeedShares } from "./escrow/share-transfers.ts";
 import { checkRequest } from "./limits/admission.ts";
-import type { Parts, ReplicaOptions } from "./parts.ts";
-import type { ShownElsewhere } from "./reading/shown-elsewhere.ts";
-import { mayNeedShares } from "./shares/sharing.ts";
-import type { Accepted } from "./writing/jobs.ts";
-import { isLacking, writeAgain } from "./writing/patient-writes.ts";
-import { resultOf } from "./writing/write-result.ts";
+import type { ShownElsewhere } from "./read/forwarded-reads.ts";
+import type { Parts, ReplicaOptions } from "./wiring.ts";
+import { isLacking, writeAgain } from "./write/causal-wait.ts";
+import type { Accepted } from "./write/jobs.ts";
+import { resultOf } from "./write/write-result.ts";
 
 type Options = Pick<ReplicaOptions, "owners" | "config">;
 

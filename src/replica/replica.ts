@@ -1,7 +1,7 @@
 import type { Dot, Entry, Layout, VersionVector } from "../../crdt/index.ts";
-import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
-import { isMarkKey } from "../kernel/mark-keys.ts";
-import type { PeerDoor } from "../peer/door.ts";
+import { isMarkKey } from "../core/kernel/device-mark-keys.ts";
+import type { ActorId, NodeId, Region } from "../core/kernel/ids.ts";
+import type { PeerDoor } from "../runtime/transport/listener.ts";
 import type { JournalRecord, KeyRange, OpeningCount, OpeningRange, RowKey, StoreState } from "../storage/store.ts";
 import type {
   Deletion,
@@ -16,30 +16,30 @@ import type {
   WriteRequest,
   WriteResult,
 } from "./api.ts";
-import { Carrying } from "./carrying/carrying.ts";
 import { ClientWrites } from "./client-writes.ts";
-import { StoredData, type StoredOptions } from "./copy/stored.ts";
-import { Ends } from "./ends/ends.ts";
-import type { Durability } from "./holders/durability.ts";
-import type { Peers } from "./holders/peers.ts";
-import { Readiness } from "./holders/readiness.ts";
-import { openStored } from "./opening.ts";
-import type { OfNode, Parts, ReplicaOptions } from "./parts.ts";
-import { connectReadiness, makeParts } from "./parts.ts";
-import { BucketCounts } from "./reading/bucket-counts.ts";
-import { ChangedKeys } from "./reading/changes.ts";
-import { DocumentStore } from "./reading/documents.ts";
-import { seenAtDots } from "./reading/log-places.ts";
-import { readWrites } from "./reading/past.ts";
-import { ShownElsewhere } from "./reading/shown-elsewhere.ts";
-import { Telling } from "./reading/telling.ts";
+import { Ends } from "./expiry/expired-keys.ts";
+import { EndingRuns } from "./gc/actor-retirement.ts";
+import { BucketBytes } from "./gc/bucket-bytes.ts";
+import { Carrying } from "./migration/bucket-transfer.ts";
+import type { Durability } from "./peers/durability.ts";
+import type { Peers } from "./peers/peers.ts";
+import { Readiness } from "./peers/readiness.ts";
+import { BucketCounts } from "./read/bucket-counts.ts";
+import { ChangedKeys } from "./read/changed-keys.ts";
+import { DocumentStore } from "./read/documents.ts";
+import { Telling } from "./read/event-bus.ts";
+import { ShownElsewhere } from "./read/forwarded-reads.ts";
+import { readWrites } from "./read/history.ts";
+import { seenAtDots } from "./read/log-positions.ts";
 import { Repairs } from "./repair/repairs.ts";
 import type { Partition } from "./rows/partitions.ts";
+import { StoredData, type StoredOptions } from "./snapshot/raw-data.ts";
+import { openStored } from "./startup.ts";
 import { sizesOf, statusOf } from "./status.ts";
-import type { Owners } from "./terms/owners.ts";
-import { BucketBytes } from "./upkeep/bucket-bytes.ts";
-import { EndingRuns } from "./upkeep/ending-runs.ts";
-import type { Published } from "./writing/pipeline.ts";
+import type { ReplicaSet } from "./types/replica-set.ts";
+import type { OfNode, Parts, ReplicaOptions } from "./wiring.ts";
+import { connectReadiness, makeParts } from "./wiring.ts";
+import type { Published } from "./write/pipeline.ts";
 
 /** 64 partitions of 1,024 leaves: 65,536 leaves a node (docs/internals.md, Keys and partitions). */
 export const LAYOUT: Layout = { partitionBits: 6, leafBits: 10 };
@@ -49,7 +49,7 @@ export class Replica implements ReplicaApi {
   readonly node: NodeId;
   readonly region: Region;
   readonly layout: Layout;
-  readonly owners: Owners;
+  readonly owners: ReplicaSet;
   /** What `remember` kept before this start. */
   readonly remembered: ReadonlyMap<string, string>;
   readonly documents: DocumentStore;
@@ -78,7 +78,7 @@ export class Replica implements ReplicaApi {
 
   private constructor(options: ReplicaOptions, partitions: readonly Partition[], saved: StoreState) {
     this.#o = options;
-    this.#telling = new Telling(options.config.node.id, () => this.#parts.lives, options.world.clock);
+    this.#telling = new Telling(options.config.node.id, () => this.#parts.lives, options.env.clock);
     this.node = options.config.node.id;
     this.region = options.config.node.region;
     this.owners = options.owners;
@@ -99,7 +99,7 @@ export class Replica implements ReplicaApi {
       onOver: (key, partition, row) => this.#telling.over(key, partition, row),
     });
     this.#parts = parts;
-    this.#shownElsewhere = new ShownElsewhere(parts.waiting, options.world.clock);
+    this.#shownElsewhere = new ShownElsewhere(parts.waiting, options.env.clock);
     this.#writes = new ClientWrites(options, parts, this.#shownElsewhere);
     this.#buckets = new BucketCounts({ store: options.store, alone: (run) => parts.pipeline.alone(run) });
     this.bucketBytes = new BucketBytes({ ...options, rules: this.owners.rules });
@@ -110,7 +110,7 @@ export class Replica implements ReplicaApi {
     const others = (): Peers["outgoing"] => parts.peers.outgoing;
     this.endingRuns = new EndingRuns({ node: this.node, partitions, endedRuns, pipeline: parts.pipeline, others });
     this.readiness = new Readiness({
-      world: options.world,
+      env: options.env,
       peers: () => parts.peers.nearestFirst(),
       partitions,
       owners: this.owners,
@@ -125,7 +125,7 @@ export class Replica implements ReplicaApi {
       // The caller may have refused this node's link a moment ago, because it had not opened the shard yet.
       if (options.shard) this.seen(node as NodeId);
     };
-    const pause = (): Promise<void> => new Promise((resolve) => options.world.timers.soon(resolve));
+    const pause = (): Promise<void> => new Promise((resolve) => options.env.timers.soon(resolve));
     this.documents = new DocumentStore({
       store: options.store,
       owners: this.owners,
@@ -277,8 +277,8 @@ export class Replica implements ReplicaApi {
   }
 
   changes(...[wants, seen, more, withMarks]: Parameters<ReplicaApi["changes"]>): ChangedKeys {
-    const [{ store }, { world }] = [this.#parts, this.#o];
-    const options = { store, partitions: this.#partitions, owners: this.owners, clock: world.clock, ends: this.ends };
+    const [{ store }, { env }] = [this.#parts, this.#o];
+    const options = { store, partitions: this.#partitions, owners: this.owners, clock: env.clock, ends: this.ends };
     const isWanted = (key: RowKey): boolean =>
       this.owners.isListed(key) && wants(key) && (withMarks || !isMarkKey(key.key));
     return new ChangedKeys(options, isWanted, seen, more);
@@ -373,7 +373,7 @@ export class Replica implements ReplicaApi {
   }
 
   #onFailure(reason: string): void {
-    this.#o.world.log.error("replica.failed", { reason });
+    this.#o.env.log.error("replica.failed", { reason });
     this.#telling.emit({ kind: "failed", reason });
     this.#o.onFailure(reason);
   }
@@ -381,13 +381,13 @@ export class Replica implements ReplicaApi {
   /** Called while a batch reads rows: the leaf is marked before that batch goes on. */
   #onBadRow(partition: number, leaf: number): void {
     this.#parts.repair.quarantine(partition, leaf);
-    this.#o.world.timers.soon(() => void this.#parts.reading.heal(partition, [leaf]));
+    this.#o.env.timers.soon(() => void this.#parts.reading.heal(partition, [leaf]));
   }
 
   #onLink(peer: NodeId, state: PeerSync["link"], reason: string | undefined): void {
     if (state === "up") this.readiness.linked(peer);
     const link = { peer, state, ...(reason !== undefined && { reason }) };
-    this.#o.world.log[state === "up" ? "info" : "warn"]("peer.link", link);
+    this.#o.env.log[state === "up" ? "info" : "warn"]("peer.link", link);
     this.#telling.emit({ kind: "link", ...link });
   }
 }

@@ -1,11 +1,11 @@
 import type { Layout } from "../../crdt/index.ts";
 import type { StoreState } from "../storage/store.ts";
-import type { Parts, ReplicaOptions } from "./parts.ts";
+import { restoreOpenings } from "./gc/conflict-index-rebuild.ts";
+import { restoreSums } from "./repair/digest-recovery.ts";
 import { loadRepairing } from "./repair/log-repair.ts";
-import { restoreSums } from "./repair/lost-sums.ts";
 import type { Partition } from "./rows/partitions.ts";
-import { ignorePassing } from "./terms/passing.ts";
-import { restoreOpenings } from "./upkeep/openings.ts";
+import { ignorePassing } from "./types/transient-errors.ts";
+import type { Parts, ReplicaOptions } from "./wiring.ts";
 
 export interface Opened {
   readonly saved: StoreState;

@@ -1,18 +1,18 @@
-import { toHex } from "../kernel/bytes.ts";
-import type { NodeId } from "../kernel/ids.ts";
+import { toHex } from "../core/kernel/bytes.ts";
+import type { NodeId } from "../core/kernel/ids.ts";
 import type { Store } from "../storage/store.ts";
-import type { CatchUp } from "./copy/catch-up.ts";
-import type { CopyServer } from "./copy/serving.ts";
-import type { OutgoingPeer } from "./exchange/outgoing.ts";
-import { lackedHere, lackedInAll, lackedThere } from "./holders/lag.ts";
-import { digestOfAll, type Peers } from "./holders/peers.ts";
-import type { Readiness } from "./holders/readiness.ts";
-import type { DiskRoom } from "./limits/disk-room.ts";
+import type { Retention } from "./gc/log-retention.ts";
+import type { DiskRoom } from "./limits/disk-space.ts";
+import { lackedHere, lackedInAll, lackedThere } from "./peers/lag.ts";
+import { digestOfAll, type Peers } from "./peers/peers.ts";
+import type { Readiness } from "./peers/readiness.ts";
 import { isBeyondHealing, type Partition } from "./rows/partitions.ts";
-import type { PeerSync, ReplicaSizes, ReplicaStatus } from "./terms/status.ts";
-import type { Retention } from "./upkeep/retention.ts";
-import type { Pipeline } from "./writing/pipeline.ts";
-import type { Stamping } from "./writing/stamping.ts";
+import type { CatchUp } from "./snapshot/catch-up.ts";
+import type { CopyServer } from "./snapshot/server.ts";
+import type { OutgoingPeer } from "./sync/outbound-peer.ts";
+import type { PeerSync, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
+import type { Pipeline } from "./write/pipeline.ts";
+import type { Stamping } from "./write/timestamps.ts";
 
 export interface StatusSources {
   readonly partitions: readonly Partition[];

@@ -1,37 +1,37 @@
 import type { Layout, Row, VersionVector } from "../../crdt/index.ts";
-import type { Config } from "../config/types.ts";
-import type { Policies } from "../conflicts/policy.ts";
-import type { NodeId } from "../kernel/ids.ts";
-import { HEARTBEAT_MS } from "../peer/link.ts";
+import type { Policies } from "../core/conflicts/policy.ts";
+import type { NodeId } from "../core/kernel/ids.ts";
+import type { Config } from "../runtime/config/types.ts";
+import type { Address, Env, Stream } from "../runtime/env/env.ts";
+import { HEARTBEAT_MS } from "../runtime/transport/link.ts";
 import type { RowKey, Store, StoreState } from "../storage/store.ts";
-import type { Address, Stream, World } from "../world/world.ts";
-import { CatchUp } from "./copy/catch-up.ts";
-import { CopyServer } from "./copy/serving.ts";
-import { ClockCheck, watchEnds } from "./ends/clock-check.ts";
-import { Lives } from "./ends/lives.ts";
-import { Sure } from "./ends/sure.ts";
-import { COPY_SIZES, type CopySizes } from "./exchange/copy-sizes.ts";
-import { OtherRegions } from "./exchange/other-regions.ts";
-import { Durability } from "./holders/durability.ts";
-import { Peers, type PeersOptions } from "./holders/peers.ts";
-import type { Readiness } from "./holders/readiness.ts";
-import { DiskRoom } from "./limits/disk-room.ts";
-import { Reading } from "./reading/reading.ts";
-import { Accepting } from "./repair/accepting.ts";
+import { Sharing } from "./escrow/share-transfers.ts";
+import { ClockCheck, watchEnds } from "./expiry/clock-check.ts";
+import { Lives } from "./expiry/expiry-filter.ts";
+import { Sure } from "./expiry/expiry-horizon.ts";
+import { Sweeper } from "./gc/expiry-reaper.ts";
+import { Retention } from "./gc/log-retention.ts";
+import { Upkeep } from "./gc/scheduler.ts";
+import { DiskRoom } from "./limits/disk-space.ts";
+import { Durability } from "./peers/durability.ts";
+import { Peers, type PeersOptions } from "./peers/peers.ts";
+import type { Readiness } from "./peers/readiness.ts";
+import { Reading } from "./read/reader.ts";
+import { Accepting } from "./repair/accept-loss.ts";
 import { LogRepair } from "./repair/log-repair.ts";
-import { Repair } from "./repair/repair.ts";
+import { Repair } from "./repair/merkle-repair.ts";
 import type { Partition } from "./rows/partitions.ts";
-import { Sharing } from "./shares/sharing.ts";
-import type { Owners } from "./terms/owners.ts";
-import type { PeerHint } from "./terms/records.ts";
-import type { PeerSync } from "./terms/status.ts";
-import { Waiters, Waiting } from "./terms/waiting.ts";
-import { Retention } from "./upkeep/retention.ts";
-import { Sweeper } from "./upkeep/sweeper.ts";
-import { Upkeep } from "./upkeep/upkeep.ts";
-import type { Published } from "./writing/pipeline.ts";
-import { Pipeline } from "./writing/pipeline.ts";
-import { Stamping } from "./writing/stamping.ts";
+import { CatchUp } from "./snapshot/catch-up.ts";
+import { CopyServer } from "./snapshot/server.ts";
+import { COPY_SIZES, type CopySizes } from "./sync/snapshot-sizes.ts";
+import { OtherRegions } from "./sync/wan-compression.ts";
+import type { PeerHint } from "./types/records.ts";
+import type { ReplicaSet } from "./types/replica-set.ts";
+import type { PeerSync } from "./types/status.ts";
+import { Waiters, Waiting } from "./types/waiters.ts";
+import type { Published } from "./write/pipeline.ts";
+import { Pipeline } from "./write/pipeline.ts";
+import { Stamping } from "./write/timestamps.ts";
 
 const TAIL_BYTES = 16 * 2 ** 20;
 /** A node has many shards. */
@@ -39,9 +39,9 @@ const SHARD_TAIL_BYTES = 2 ** 20;
 
 export interface ReplicaOptions {
   readonly config: Config;
-  readonly owners: Owners;
+  readonly owners: ReplicaSet;
   readonly policies: Pick<Policies, "of">;
-  readonly world: World;
+  readonly env: Env;
   readonly store: Store;
   /** The newest gossiped peer address of a node. */
   readonly gossipedAddress: (node: NodeId) => Address | null;
@@ -64,7 +64,7 @@ export interface OfNode {
   readonly clockCheck: ClockCheck;
   readonly otherRegions: OtherRegions;
   /** All nodes that own data. Their clocks confirm this node's clock, also for a shard with one holder. */
-  readonly owners: Pick<Owners, "others">;
+  readonly owners: Pick<ReplicaSet, "others">;
 }
 
 /** Settings that must be the same on all nodes of a cluster. */
@@ -115,13 +115,13 @@ export interface Parts {
   readonly ofNode: OfNode;
 }
 
-function ofNodeIn({ shard, world, config, owners }: ReplicaOptions): OfNode {
+function ofNodeIn({ shard, env, config, owners }: ReplicaOptions): OfNode {
   if (shard) return shard.ofNode;
-  const stamping = new Stamping(world, config.clock.maxDriftMs);
+  const stamping = new Stamping(env, config.clock.maxDriftMs);
   return {
     stamping,
-    clockCheck: new ClockCheck({ world, owners, stamping }),
-    otherRegions: new OtherRegions(world, config),
+    clockCheck: new ClockCheck({ env, owners, stamping }),
+    otherRegions: new OtherRegions(env, config),
     owners,
   };
 }
@@ -145,9 +145,9 @@ function makePeers(
   served: Pick<PeersOptions, Served>,
   told: PartEvents & { readonly stamping: Stamping; readonly waiters: Waiters },
 ): Peers {
-  const { config, owners, world } = options;
+  const { config, owners, env } = options;
   return new Peers({
-    ...{ config, owners, world, ...served },
+    ...{ config, owners, env, ...served },
     shard: options.shard?.number,
     heartbeatMs: options.tuning?.heartbeatMs ?? HEARTBEAT_MS,
     addressOf: (node) => options.gossipedAddress(node) ?? owners.find(node)?.peer ?? null,
@@ -169,14 +169,14 @@ export function makeParts(
   saved: StoreState,
   events: PartEvents,
 ): Parts {
-  const { config, owners, policies, world } = options;
+  const { config, owners, policies, env } = options;
   const { limits, replication } = config;
   const [{ salt }, { maxDriftMs }] = [config.cluster, config.clock];
   const ofNode = ofNodeIn(options);
   const { stamping, otherRegions } = ofNode;
   const lives = new Lives(() => stamping.nowMs(), owners);
-  const context = { partitions, sha256: world.sha256, salt, layout, limits, maxDriftMs, owners, policies, lives };
-  const room = new DiskRoom(world, options.store);
+  const context = { partitions, sha256: env.sha256, salt, layout, limits, maxDriftMs, owners, policies, lives };
+  const room = new DiskRoom(env, options.store);
   const pipeline = new Pipeline({
     ...context,
     nextStamp: (last) => stamping.next(last),
@@ -185,19 +185,19 @@ export function makeParts(
     node: config.node.id,
     isReplaying: options.isReplaying ?? false,
     store: options.store,
-    world,
+    env,
     saved,
     onCommit: events.onCommit,
     onFailure: events.onFailure,
     onDamage: events.onBadRow,
   });
-  const waiting = new Waiting(world, (partition) => pipeline.partition(partition).state.vector);
-  const waiters = new Waiters(world);
+  const waiting = new Waiting(env, (partition) => pipeline.partition(partition).state.vector);
+  const waiters = new Waiters(env);
   const logRepair = new LogRepair({ ...options, pipeline, partitions, scrub: (id) => repair.scrub(id) });
   const store = logRepair.waiting(options.store);
   const repairOptions = {
     ...context,
-    world,
+    env,
     store: logRepair.refusing(options.store),
     pipeline,
     sizes: options.tuning?.copySizes ?? COPY_SIZES,
@@ -214,10 +214,10 @@ export function makeParts(
   const retention = new Retention({ ...repairOptions, replication, owners, room }, repair);
   const served = { store, partitions, layout, otherRegions, pipeline, repair, catchUp, copies };
   const peers: Peers = makePeers(options, served, { ...events, stamping, waiters });
-  const durability = new Durability({ world, store, config, owners, partitions, peers, waiting, waiters });
+  const durability = new Durability({ env, store, config, owners, partitions, peers, waiting, waiters });
   const reading = new Reading({
     ...context,
-    world,
+    env,
     store,
     pipeline,
     repair,
@@ -235,9 +235,9 @@ export function makeParts(
     reading,
     saved,
   });
-  const clocks = { ...context, world, sureMs: () => stamping.sureMs(ofNode.owners.others.length === 0) };
+  const clocks = { ...context, env, sureMs: () => stamping.sureMs(ofNode.owners.others.length === 0) };
   const sure = new Sure({ ...clocks, replication });
-  const sweeper = new Sweeper({ ...context, world, store, pipeline, sure, clocks, onOver: events.onOver });
+  const sweeper = new Sweeper({ ...context, env, store, pipeline, sure, clocks, onOver: events.onOver });
   const upkeep = new Upkeep({ ...repairOptions, ...clocks, peers, reading, retention, replication, sweeper, room });
   const times = { sure, sureMs: clocks.sureMs };
   const seen = { sharing, reading, waiting, durability, lives, store, logRepair, accepting };

@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
-import { assert } from "../kernel/assert.ts";
-import { EMPTY_BYTES } from "../kernel/bytes.ts";
+import { assert } from "../core/kernel/assert.ts";
+import { EMPTY_BYTES } from "../core/kernel/bytes.ts";
 import { DamagedError } from "./store-errors.ts";
 
 // Each row of each table, and each Raft record, ends in a "sealed" column: 4 bytes of CRC-32 (little-endian), then the body. The CRC covers

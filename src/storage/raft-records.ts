@@ -1,3 +1,5 @@
+import { assert, InputError } from "../core/kernel/assert.ts";
+import { Reader, Writer } from "../core/kernel/bytes.ts";
 import {
   malformed,
   readFlag,
@@ -7,13 +9,11 @@ import {
   writeFlag,
   writePayload,
   writeSnapshot,
-} from "../consensus/core/codec.ts";
-import type { HardState, Saved } from "../consensus/core/core.ts";
-import type { Entry, Snapshot } from "../consensus/core/log.ts";
-import { assert, InputError } from "../kernel/assert.ts";
-import { Reader, Writer } from "../kernel/bytes.ts";
+} from "../core/raft/codec.ts";
+import type { HardState, Saved } from "../core/raft/core.ts";
+import type { Entry, Snapshot } from "../core/raft/log.ts";
+import { checksum, SEAL_BYTES, unseal } from "./checksum.ts";
 import type { RaftIdentity, RaftLoad, RaftSave } from "./raft-store.ts";
-import { checksum, SEAL_BYTES, unseal } from "./seal.ts";
 
 // The records in which every store keeps a member's durable state: one state record, at most one snapshot, and one record for each entry.
 // Each record has a CRC over itself and its place. The state record says how far the others reach, so none can be missing unnoticed.

@@ -1,6 +1,6 @@
-import { NOTHING_SAVED, type Saved } from "../consensus/core/core.ts";
-import type { Entry, SavedGroup, Snapshot } from "../consensus/core/log.ts";
-import { utf8 } from "../kernel/bytes.ts";
+import { utf8 } from "../core/kernel/bytes.ts";
+import { NOTHING_SAVED, type Saved } from "../core/raft/core.ts";
+import type { Entry, SavedGroup, Snapshot } from "../core/raft/log.ts";
 import type { RaftIdentity, RaftLoad, RaftSave, RaftStore } from "./raft-store.ts";
 
 /** A kind of Raft store, and the means to look at it from outside. */

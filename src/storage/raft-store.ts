@@ -1,6 +1,6 @@
-import type { HardState, Saved } from "../consensus/core/core.ts";
-import type { Entry, Snapshot } from "../consensus/core/log.ts";
-import { InputError } from "../kernel/assert.ts";
+import { InputError } from "../core/kernel/assert.ts";
+import type { HardState, Saved } from "../core/raft/core.ts";
+import type { Entry, Snapshot } from "../core/raft/log.ts";
 
 /** Says whose log this is. If a log were copied to another node, that node would otherwise keep promises that it never gave. */
 export interface RaftIdentity {

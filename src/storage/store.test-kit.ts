@@ -1,7 +1,7 @@
 import { describe } from "vitest";
+import { openingClaims } from "./store-conflict-index.test-kit.ts";
 import { copyClaims } from "./store-copies.test-kit.ts";
 import { logClaims } from "./store-log.test-kit.ts";
-import { openingClaims } from "./store-openings.test-kit.ts";
 import { randomClaims } from "./store-random.test-kit.ts";
 import { rowClaims } from "./store-rows.test-kit.ts";
 import { stateClaims } from "./store-state.test-kit.ts";

@@ -1,4 +1,4 @@
-import type { ActorId, NodeId } from "../kernel/ids.ts";
+import type { ActorId, NodeId } from "../core/kernel/ids.ts";
 
 export { DamagedError, damagedCopy, damagedLog, StoreFailedError } from "./store-errors.ts";
 
@@ -22,7 +22,7 @@ export interface Store {
    *  there is any. All parts of a document share a slot, so a page may end within a slot. */
   pageSlots(slots: SlotRange, after: SlotPlace | null, maxBytes: number): Promise<SlotPage>;
   /** Returns each bucket that has rows, sorted, with the number of its rows, and how many of them are marks of devices, if any
-   *  (kernel/mark-keys.ts). This may count rows, so it is not for hot paths. */
+   *  (core/kernel/device-mark-keys.ts). This may count rows, so it is not for hot paths. */
   buckets(): Promise<{ bucket: string; rows: number; marks?: number }[]>;
   /** Returns rows with a conflict mark after the row `after`, sorted by bucket and key. */
   scanConflicts(range: ConflictRange): Promise<RowRead[]>;

@@ -1,13 +1,13 @@
 import { expect, it } from "vitest";
-import { listen } from "../../src/audit/hearing.ts";
-import { AuditLog } from "../../src/audit/log.ts";
-import { MemoryFiles } from "../../src/audit/memory-files.ts";
-import { Verifier } from "../../src/audit/verify.ts";
-import { Feed } from "../../src/control/feed.ts";
-import type { Condition, ReplicaApi } from "../../src/replication/api.ts";
+import { Feed } from "../../src/core/metadata/watch-feed.ts";
+import type { Condition, ReplicaApi } from "../../src/replica/api.ts";
+import { listen } from "../../src/security/audit/cluster-events.ts";
+import { AuditLog } from "../../src/security/audit/log.ts";
+import { MemoryFiles } from "../../src/security/audit/memory-files.ts";
+import { Verifier } from "../../src/security/audit/verify.ts";
 import { Cluster, instanceOf } from "../control/cluster.ts";
 import { ALONE_MS, type RealNode, realNode } from "../http/real-node.ts";
-import { makeTestWorld } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-world.ts";
 
 /** Two values side by side: the second writer had seen neither. Returns the conflict's id. */
 async function conflictAt(node: RealNode, key: string): Promise<string> {
@@ -21,10 +21,10 @@ async function conflictAt(node: RealNode, key: string): Promise<string> {
 it("a write that settles a conflict by the way is noted once and then counted; one that was asked to says so itself", async () => {
   const node = await realNode();
   node.advance(ALONE_MS);
-  const { world } = makeTestWorld();
-  const log = new AuditLog(new MemoryFiles(), "eu", world);
+  const { env } = makeTestEnv();
+  const log = new AuditLog(new MemoryFiles(), "eu", env);
   const plane = { feed: new Feed(null), onChange: () => () => {} };
-  const end = listen(log, { plane, conditions: { onTold: () => {} }, replica: node.replica, world, extras: {} });
+  const end = listen(log, { plane, conditions: { onTold: () => {} }, replica: node.replica, env, extras: {} });
   const ids: string[] = [];
   for (const key of ["one", "two", "three"]) {
     ids.push(await conflictAt(node, key));
@@ -45,7 +45,7 @@ it("a write that settles a conflict by the way is noted once and then counted; o
 
 /** A node's audit log with what it hears, and another node's to compare with. */
 class Listener {
-  readonly world = makeTestWorld().world;
+  readonly env = makeTestEnv().env;
   readonly log: AuditLog;
   readonly conditions = { onTold: (_node: string, _condition: Condition): void => {} };
   readonly end: () => Promise<void>;
@@ -78,7 +78,7 @@ class Listener {
         },
         readiness: { peers: () => [peer] },
       },
-      world: this.world,
+      env: this.env,
       extras: { auditFiles: "kept" },
     });
   }
@@ -95,10 +95,10 @@ class Listener {
 }
 
 it("lines that were taken from the end while the node was off are missed at its start, though new ones follow", async () => {
-  const { world } = makeTestWorld();
+  const { env } = makeTestEnv();
   const files = new MemoryFiles();
-  const before = await AuditLog.open(files, "eu", world);
-  const us = new Listener(new AuditLog(new MemoryFiles(), "us", world), new Feed(null));
+  const before = await AuditLog.open(files, "eu", env);
+  const us = new Listener(new AuditLog(new MemoryFiles(), "us", env), new Feed(null));
   for (const what of ["export", "export", "deletion"]) {
     before.note({ what, by: "eve" });
     await before.settled();
@@ -111,7 +111,7 @@ it("lines that were taken from the end while the node was off are missed at its 
   await files.write(name, text.indexOf("\n") + 1, new Uint8Array(0));
 
   const starts = async (): Promise<Listener> => {
-    const eu = new Listener(await AuditLog.open(files, "eu", world), new Feed(null), us);
+    const eu = new Listener(await AuditLog.open(files, "eu", env), new Feed(null), us);
     for (let i = 0; i < 4; i++) eu.log.note({ what: "export", by: "ada" });
     await eu.log.settled();
     us.conditions.onTold("eu", { ready: true, checks: [], disk: "ample", behindEntries: 0, audit: eu.log.head });
@@ -125,7 +125,7 @@ it("lines that were taken from the end while the node was off are missed at its 
   await eu.end();
   const again = (await (await starts()).said()).filter(({ what }) => what.startsWith("log."));
   expect(again, "it is told once").toHaveLength(1);
-  const verifier = new Verifier(world.sha256);
+  const verifier = new Verifier(env.sha256);
   for (const [i, line] of (await files.read(name)).trimEnd().split("\n").entries()) verifier.take(name, i + 1, line);
   expect(verifier.end()).toMatchObject([{ kind: "missing", detail: expect.stringContaining("us had heard of") }]);
 });
@@ -133,8 +133,8 @@ it("lines that were taken from the end while the node was off are missed at its 
 it("a destroyed key and a recovery have names of their own, with who did it", async () => {
   const cluster = new Cluster("eu", "us", "ap");
   const feed = new Feed(cluster.state);
-  const { world } = makeTestWorld();
-  const log = new AuditLog(new MemoryFiles(), "eu", world);
+  const { env } = makeTestEnv();
+  const log = new AuditLog(new MemoryFiles(), "eu", env);
   log.version = feed.version;
   const eu = new Listener(log, feed);
   const patients = { bucket: "patients", fingerprint: "0".repeat(64) };

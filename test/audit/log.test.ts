@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
-import { AuditLog } from "../../src/audit/log.ts";
-import { MemoryFiles } from "../../src/audit/memory-files.ts";
-import { type Finding, Verifier } from "../../src/audit/verify.ts";
-import { makeTestWorld } from "../http/test-world.ts";
+import { AuditLog } from "../../src/security/audit/log.ts";
+import { MemoryFiles } from "../../src/security/audit/memory-files.ts";
+import { type Finding, Verifier } from "../../src/security/audit/verify.ts";
+import { makeTestEnv } from "../http/test-world.ts";
 
-const test = makeTestWorld();
-const { world } = test;
+const test = makeTestEnv();
+const { env } = test;
 
 async function linesOf(log: AuditLog): Promise<string[]> {
   const lines: string[] = [];
@@ -14,13 +14,13 @@ async function linesOf(log: AuditLog): Promise<string[]> {
 }
 
 async function tenLines(): Promise<{ lines: string[]; log: AuditLog }> {
-  const log = new AuditLog(new MemoryFiles(), "eu", world);
+  const log = new AuditLog(new MemoryFiles(), "eu", env);
   for (let i = 1; i <= 10; i++) log.note({ what: "export", by: `user ${i}`, request: `r-${i}` });
   return { lines: await linesOf(log), log };
 }
 
 function verify(lines: readonly string[], told: ReadonlyMap<number, string> = new Map()): readonly Finding[] {
-  const verifier = new Verifier(world.sha256, told);
+  const verifier = new Verifier(env.sha256, told);
   for (const [i, line] of lines.entries()) verifier.take("log", i + 1, line);
   return verifier.end();
 }
@@ -60,7 +60,7 @@ describe("a log that was tampered with says where", () => {
 
   it("an invented line: made up, copied, or written with the right hashes", async () => {
     const { lines } = await tenLines();
-    const other = new AuditLog(new MemoryFiles(), "eu", world);
+    const other = new AuditLog(new MemoryFiles(), "eu", env);
     for (let i = 1; i <= 5; i++) other.note({ what: "export", by: `user ${i}`, request: `r-${i}` });
     other.note({ what: "export", by: "somebody else" });
     const forged = (await linesOf(other))[5] as string;
@@ -81,13 +81,13 @@ describe("the log on disk", () => {
     const files = new MemoryFiles();
     const bounds = { fileBytes: 2_000, files: 3 };
     for (let start = 0; start < 3; start++) {
-      const log = await AuditLog.open(files, "eu", world, bounds);
+      const log = await AuditLog.open(files, "eu", env, bounds);
       for (let i = 0; i < 30; i++) log.note({ what: "export", by: "ann" });
       await log.stop();
     }
     expect(files.files.size).toBe(3);
     for (const bytes of files.files.values()) expect(bytes.length).toBeLessThanOrEqual(2_000);
-    const log = await AuditLog.open(files, "eu", world, bounds);
+    const log = await AuditLog.open(files, "eu", env, bounds);
     const lines = await linesOf(log);
     expect(log.head.line).toBeGreaterThan(90);
     expect(verify(lines)).toEqual([]);
@@ -99,7 +99,7 @@ describe("the log on disk", () => {
     const files = new MemoryFiles();
     const write = files.write.bind(files);
     files.write = () => Promise.reject(new Error("ENOSPC: no space left on device"));
-    const log = new AuditLog(files, "eu", world, { fileBytes: 10_000, files: 3, waiting: 5 });
+    const log = new AuditLog(files, "eu", env, { fileBytes: 10_000, files: 3, waiting: 5 });
     for (let i = 0; i < 8; i++) log.note({ what: "export", by: "ann" });
     await log.settled();
     expect(log.trouble).toContain("ENOSPC");
@@ -117,7 +117,7 @@ describe("the log on disk", () => {
   });
 
   it("counts refusals that are alike, and tells no more than some kinds of them apart", async () => {
-    const log = new AuditLog(new MemoryFiles(), "eu", world);
+    const log = new AuditLog(new MemoryFiles(), "eu", env);
     const refusal = { why: "unauthorized", by: null, request: "r", method: "GET", path: "/v1/kv/a/b" };
     for (let i = 0; i < 500; i++) log.refused({ ...refusal, from: "10.0.0.1" });
     expect(await linesOf(log)).toHaveLength(1);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { type Circumstances, dutiesOf, type Held } from "../../src/authority/duties.ts";
-import type { Security } from "../../src/control/schemas.ts";
+import type { Security } from "../../src/core/metadata/schemas.ts";
+import { type Circumstances, dutiesOf, type Held } from "../../src/security/pki/reconcile.ts";
 
 const DAY_MS = 86_400_000;
 const authority = (key: string, trusted = true) => ({ key, certificate: "", bridge: null, trusted });

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { makeKeyPair } from "../../src/authority/authority.ts";
-import { openSealed, sealFor } from "../../src/authority/secrets.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { makeKeyPair } from "../../src/security/pki/authority.ts";
+import { openSealed, sealFor } from "../../src/security/pki/key-exchange.ts";
 
 it("what is sealed for a key opens with it, and with no other", () => {
   const [mine, other] = [makeKeyPair(), makeKeyPair()];

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { MessageSocket } from "../../src/world/world.ts";
+import type { MessageSocket } from "../../src/runtime/env/env.ts";
 import { makeNode } from "../http/harness.ts";
 
 test("an editor's connection ends soon that never says whose it is", async () => {

@@ -1,11 +1,11 @@
 import { expect, it } from "vitest";
-import { Archive, FILE_BYTES_MAX, timeOfManifest } from "../../src/backup/archive/archive.ts";
-import { decodeControl, decodeLog, decodeRows, encodeRows } from "../../src/backup/archive/contents.ts";
-import { parseBackupKey } from "../../src/backup/archive/sealing.ts";
-import { InputError } from "../../src/kernel/assert.ts";
-import { fromUtf8, toBase64, utf8 } from "../../src/kernel/bytes.ts";
+import { Archive, FILE_BYTES_MAX, timeOfManifest } from "../../src/cluster/backup/archive/archive.ts";
+import { decodeControl, decodeLog, decodeRows, encodeRows } from "../../src/cluster/backup/archive/contents.ts";
+import { parseBackupKey } from "../../src/cluster/backup/archive/encryption.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import { fromUtf8, toBase64, utf8 } from "../../src/core/kernel/bytes.ts";
 import type { Places } from "../sim/archives.ts";
-import { archiveWorld, manifestOf, T0, threeBackups } from "./archives.ts";
+import { archiveEnv, manifestOf, T0, threeBackups } from "./archives.ts";
 
 const KEY = new Uint8Array(32).fill(9);
 const OTHER_KEY = new Uint8Array(32).fill(8);
@@ -14,8 +14,8 @@ const SECRET = "the eagle lands at noon ".repeat(50);
 it("equal content is one file, whoever stores it and however often", async () => {
   const places: Places = new Map();
   for (const key of [null, KEY]) {
-    const [one, two] = [archiveWorld(places), archiveWorld(places)].map(
-      (world) => new Archive(world, world.archives.open(`place ${key}`), "birds-1", key),
+    const [one, two] = [archiveEnv(places), archiveEnv(places)].map(
+      (env) => new Archive(env, env.archives.open(`place ${key}`), "birds-1", key),
     ) as [Archive, Archive];
     const file = await one.put("rows", utf8(SECRET), [1, 2]);
     expect(await two.put("rows", utf8(SECRET), [1, 2])).toEqual(file);
@@ -26,13 +26,13 @@ it("equal content is one file, whoever stores it and however often", async () =>
 
 it("a sealed file shows nothing, and opens with its key alone, as the kind of file that it is", async () => {
   const places: Places = new Map();
-  const world = archiveWorld(places);
-  const { folder } = new Archive(world, world.archives.open("p"), "birds-1", KEY);
-  const of = (key: Uint8Array | null): Archive => new Archive(world, world.archives.open("p"), "birds-1", key, folder);
+  const env = archiveEnv(places);
+  const { folder } = new Archive(env, env.archives.open("p"), "birds-1", KEY);
+  const of = (key: Uint8Array | null): Archive => new Archive(env, env.archives.open("p"), "birds-1", key, folder);
   const file = await of(KEY).put("log", utf8(SECRET));
   const stored = places.get("p")?.get(of(KEY).pathOf(file))?.bytes ?? new Uint8Array();
   expect(Buffer.from(stored).includes("eagle")).toBe(false);
-  await expect(world.archives.expand(stored, 1000)).rejects.toThrow();
+  await expect(env.archives.expand(stored, 1000)).rejects.toThrow();
   await expect(of(OTHER_KEY).get(file)).rejects.toThrow(`log/${file.name} is not sealed with the key`);
   await expect(of(null).get(file)).rejects.toThrow("is sealed: set backup.key_file");
   places.get("p")?.set(of(KEY).pathOf({ ...file, kind: "rows" }), { bytes: stored, changedMs: 0 });
@@ -40,11 +40,11 @@ it("a sealed file shows nothing, and opens with its key alone, as the kind of fi
 });
 
 it("each key has an archive of its own: nobody without the key can add backups, and a new key begins anew", async () => {
-  const world = archiveWorld();
-  const sealed = await threeBackups(world, KEY);
+  const env = archiveEnv();
+  const sealed = await threeBackups(env, KEY);
   for (const key of [OTHER_KEY, null])
-    expect(await new Archive(world, sealed.target, "birds-1", key).newest(), String(key)).toBeNull();
-  const plain = await threeBackups(world, null);
+    expect(await new Archive(env, sealed.target, "birds-1", key).newest(), String(key)).toBeNull();
+  const plain = await threeBackups(env, null);
   const name = (await plain.names())[0] ?? "";
   await sealed.target.put(
     sealed.pathOfManifest(name),
@@ -58,8 +58,8 @@ it("each key has an archive of its own: nobody without the key can add backups, 
 });
 
 it("manifests are sorted by the times in their names, and a later format is refused by its number", async () => {
-  const world = archiveWorld();
-  const archive = await threeBackups(world, null);
+  const env = archiveEnv();
+  const archive = await threeBackups(env, null);
   const names = await archive.names();
   expect(names.map(timeOfManifest)).toEqual([T0, T0 + 900_000, T0 + 1_800_000]);
   expect((await archive.newest())?.name).toBe(names[2]);
@@ -77,19 +77,19 @@ it("manifests are sorted by the times in their names, and a later format is refu
 });
 
 it("a place shows which clusters have backups in it, the newest first, whatever their ids are", async () => {
-  const world = archiveWorld();
-  const target = world.archives.open("p");
+  const env = archiveEnv();
+  const target = env.archives.open("p");
   const parts = [
     { from: {}, to: {} },
     { from: {}, to: {} },
   ] as const;
   for (const [i, id] of ["a", "../b c/ü", ".."].entries())
     for (const ms of [0, 1000])
-      await new Archive(world, target, id, KEY).putManifest(
+      await new Archive(env, target, id, KEY).putManifest(
         manifestOf(T0 + i + ms, parts, { cluster: { id, name: `n${i}` }, files: [] }),
       );
   await target.put("notes/manifest/readme.txt", utf8("not ours"));
-  expect(await Archive.clusters(world, target)).toEqual([
+  expect(await Archive.clusters(env, target)).toEqual([
     { id: "..", folder: expect.stringMatching(/^%2E%2E\+[0-9a-f]{8}$/), name: "n2", lastMs: T0 + 1002 },
     { id: "../b c/ü", folder: expect.stringContaining("%2F"), name: "n1", lastMs: T0 + 1001 },
     { id: "a", folder: expect.stringMatching(/^a\+/), name: "n0", lastMs: T0 + 1000 },
@@ -98,11 +98,11 @@ it("a place shows which clusters have backups in it, the newest first, whatever 
 });
 
 it("what is too large or malformed is refused", async () => {
-  const world = archiveWorld();
-  const archive = new Archive(world, world.archives.open("p"), "a", null);
+  const env = archiveEnv();
+  const archive = new Archive(env, env.archives.open("p"), "a", null);
   await expect(archive.put("rows", new Uint8Array(FILE_BYTES_MAX + 1))).rejects.toThrow("at most 67108864 bytes");
-  const bomb = await world.archives.compress(new Uint8Array(1001));
-  await expect(world.archives.expand(bomb, 1000)).rejects.toThrow();
+  const bomb = await env.archives.compress(new Uint8Array(1001));
+  await expect(env.archives.expand(bomb, 1000)).rejects.toThrow();
   const rows = encodeRows([{ partition: 1, vector: utf8("vector"), rows: [] }]);
   for (const decode of [decodeRows, decodeLog, decodeControl])
     expect(() => decode(rows.subarray(2))).toThrow(InputError);

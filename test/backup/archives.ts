@@ -1,20 +1,20 @@
 import type { VersionVector } from "../../crdt/index.ts";
 import { VersionVector as Vector } from "../../crdt/index.ts";
-import { Archive } from "../../src/backup/archive/archive.ts";
-import { encodeControl, encodeLog, encodeRows } from "../../src/backup/archive/contents.ts";
-import type { BackedUpPartition, BackupFile, Manifest } from "../../src/backup/archive/manifest.ts";
-import type { ArchiveWorld } from "../../src/backup/archive/sealing.ts";
-import { toBase64, utf8 } from "../../src/kernel/bytes.ts";
-import type { ActorId } from "../../src/kernel/ids.ts";
-import { makeAead } from "../../src/world/real/aead.ts";
-import { sha256 } from "../../src/world/real/world.ts";
+import { Archive } from "../../src/cluster/backup/archive/archive.ts";
+import { encodeControl, encodeLog, encodeRows } from "../../src/cluster/backup/archive/contents.ts";
+import type { ArchiveEnv } from "../../src/cluster/backup/archive/encryption.ts";
+import type { BackedUpPartition, BackupFile, Manifest } from "../../src/cluster/backup/archive/manifest.ts";
+import { toBase64, utf8 } from "../../src/core/kernel/bytes.ts";
+import type { ActorId } from "../../src/core/kernel/ids.ts";
+import { makeAead } from "../../src/runtime/env/real/aead.ts";
+import { sha256 } from "../../src/runtime/env/real/env.ts";
 import { memoryArchives, type Places } from "../sim/archives.ts";
 
 export const DAY_MS = 86_400_000;
 export const T0 = Date.parse("2026-03-02T10:00:00Z");
 
-/** A World with places for backups in memory. */
-export function archiveWorld(places: Places = new Map(), nowMs: () => number = () => T0): ArchiveWorld {
+/** An Env with places for backups in memory. */
+export function archiveEnv(places: Places = new Map(), nowMs: () => number = () => T0): ArchiveEnv {
   let nonces = 0;
   const nonce = (): Uint8Array => new Uint8Array(12).fill(++nonces);
   return { sha256, aead: makeAead(nonce), archives: memoryArchives(places, nowMs) };
@@ -96,8 +96,8 @@ export async function backUp(archive: Archive, atMs: number, parts: readonly [Pa
 }
 
 /** Three backups of an hour: all rows, then twice the log alone. */
-export async function threeBackups(world: ArchiveWorld, key: Uint8Array | null): Promise<Archive> {
-  const archive = new Archive(world, world.archives.open("memory"), "birds-1", key);
+export async function threeBackups(env: ArchiveEnv, key: Uint8Array | null): Promise<Archive> {
+  const archive = new Archive(env, env.archives.open("memory"), "birds-1", key);
   const steps = [{ eu: 5 }, { eu: 8, us: 2 }, { eu: 9, us: 4 }];
   let before: string | null = null;
   for (const [i, to] of steps.entries()) {

@@ -1,6 +1,10 @@
 import { expect, it } from "vitest";
-import { type AwsSettings, awsSettingsOf, type Environment } from "../../src/world/real/archives/aws-settings.ts";
-import { checkNoRole } from "../../src/world/real/archives/s3.ts";
+import {
+  type AwsSettings,
+  awsSettingsOf,
+  type Environment,
+} from "../../src/runtime/env/real/backup-targets/aws-settings.ts";
+import { checkNoRole } from "../../src/runtime/env/real/backup-targets/s3.ts";
 
 // No test here makes a request.
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { chainFor, chainTo, firstWhole, gapsIn } from "../../src/backup/archive/chain.ts";
-import type { BackupFile } from "../../src/backup/archive/manifest.ts";
+import { chainFor, chainTo, firstWhole, gapsIn } from "../../src/cluster/backup/archive/chain.ts";
+import type { BackupFile } from "../../src/cluster/backup/archive/manifest.ts";
 import { encoded, manifestOf, type Part, T0 } from "./archives.ts";
 
 const names = (files: readonly BackupFile[]): string[] => files.map(({ name }) => name);

@@ -3,14 +3,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, describe, expect, it } from "vitest";
-import { Archive } from "../../src/backup/archive/archive.ts";
-import { parseBackupKey } from "../../src/backup/archive/sealing.ts";
-import { verifyArchive } from "../../src/backup/archive/verify.ts";
-import { Restoring } from "../../src/backup/restoring/restoring.ts";
-import { startNode } from "../../src/node.ts";
-import { realArchives } from "../../src/world/real/archives/archives.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import type { Log } from "../../src/world/world.ts";
+import { Archive } from "../../src/cluster/backup/archive/archive.ts";
+import { parseBackupKey } from "../../src/cluster/backup/archive/encryption.ts";
+import { verifyArchive } from "../../src/cluster/backup/archive/verify.ts";
+import { Restoring } from "../../src/cluster/backup/restore/restorer.ts";
+import { startNode } from "../../src/node/node.ts";
+import type { Log } from "../../src/runtime/env/env.ts";
+import { realArchives } from "../../src/runtime/env/real/backup-targets/targets.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 
 const silentLog: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => silentLog };
 const FIXTURE = fileURLToPath(new URL("format-1", import.meta.url));
@@ -28,13 +28,13 @@ describe.each([
 ])("the $cluster archive of format 1", ({ cluster, backup, bucket, records }) => {
   const home = mkdtempSync(join(tmpdir(), "starling-backups-"));
   afterAll(() => rmSync(home, { recursive: true }));
-  const world = {
-    ...makeRealWorld({ log: silentLog, keySource: { file: join(FIXTURE, "buckets") } }),
+  const env = {
+    ...makeRealEnv({ log: silentLog, keySource: { file: join(FIXTURE, "buckets") } }),
     archives: realArchives,
   };
   const key = cluster === "sealed" ? parseBackupKey(readFileSync(join(FIXTURE, "backup.key"), "utf8")) : null;
-  const archive = new Archive(world, realArchives.open(FIXTURE), cluster, key);
-  const restoring = new Restoring(world, startNode);
+  const archive = new Archive(env, realArchives.open(FIXTURE), cluster, key);
+  const restoring = new Restoring(env, startNode);
 
   it("is whole, and makes the data that its cluster had", async () => {
     const verified = await verifyArchive(archive, (from, chain) =>

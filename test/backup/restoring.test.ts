@@ -2,13 +2,13 @@ import { appendFileSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Archive } from "../../src/backup/archive/archive.ts";
-import type { RestoredDirectory } from "../../src/backup/restoring/directory.ts";
-import { type PrivateNode, startPrivately } from "../../src/backup/restoring/private-node.ts";
-import { configFor, Restoring } from "../../src/backup/restoring/restoring.ts";
-import type { Config } from "../../src/config/types.ts";
-import { startNode } from "../../src/node.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
+import { Archive } from "../../src/cluster/backup/archive/archive.ts";
+import type { RestoredDirectory } from "../../src/cluster/backup/restore/directory.ts";
+import { type PrivateNode, startPrivately } from "../../src/cluster/backup/restore/private-node.ts";
+import { configFor, Restoring } from "../../src/cluster/backup/restore/restorer.ts";
+import { startNode } from "../../src/node/node.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { json, until } from "../e2e/cluster.ts";
 
 const home = mkdtempSync(join(tmpdir(), "starling-restoring-"));
@@ -16,12 +16,12 @@ afterAll(() => rmSync(home, { recursive: true }));
 
 const none = (): void => {};
 const log = { debug: none, info: none, warn: none, error: none, child: () => log };
-const world = makeRealWorld({ log });
-const restoring = new Restoring(world, startNode);
+const env = makeRealEnv({ log });
+const restoring = new Restoring(env, startNode);
 const salt = new Uint8Array(16).fill(7);
-const archives = world.archives;
+const archives = env.archives;
 if (!archives) throw new Error("the real World has archives");
-const archive = new Archive({ ...world, archives }, archives.open(join(home, "archive")), "restore", null);
+const archive = new Archive({ ...env, archives }, archives.open(join(home, "archive")), "restore", null);
 
 /** Like a node's first start after a restore, which makes another id. */
 function configOf(name: string, id = name): Config {
@@ -32,7 +32,7 @@ function configOf(name: string, id = name): Config {
 /** A private node has no network, so it asks nobody for keys. */
 const ISSUER = "https://login.test";
 
-const start = (config: Config): Promise<PrivateNode> => startPrivately(config, world, startNode);
+const start = (config: Config): Promise<PrivateNode> => startPrivately(config, env, startNode);
 
 async function take(node: PrivateNode, by: number): Promise<number> {
   const response = await node.ask("/v1/ops/shop/tickets", json("POST", { ops: [{ op: "decrement", by }] }));

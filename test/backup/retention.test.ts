@@ -1,18 +1,18 @@
 import { expect, it } from "vitest";
-import { Archive } from "../../src/backup/archive/archive.ts";
-import { chainFor } from "../../src/backup/archive/chain.ts";
-import { isFullDue, removeOld } from "../../src/backup/archive/retention.ts";
-import { verifyArchive } from "../../src/backup/archive/verify.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
+import { Archive } from "../../src/cluster/backup/archive/archive.ts";
+import { chainFor } from "../../src/cluster/backup/archive/chain.ts";
+import { isFullDue, removeOld } from "../../src/cluster/backup/archive/retention.ts";
+import { verifyArchive } from "../../src/cluster/backup/archive/verify.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
 import type { Places } from "../sim/archives.ts";
-import { archiveWorld, backUp, DAY_MS, type Part, T0 } from "./archives.ts";
+import { archiveEnv, backUp, DAY_MS, type Part, T0 } from "./archives.ts";
 
 /** Two backups a day for `days` days, with all rows when they are due. */
 async function made(days: number): Promise<{ archive: Archive; places: Places; nowMs: () => number }> {
   const places: Places = new Map();
   let nowMs = T0;
-  const world = archiveWorld(places, () => nowMs);
-  const archive = new Archive(world, world.archives.open("p"), "birds-1", null);
+  const env = archiveEnv(places, () => nowMs);
+  const archive = new Archive(env, env.archives.open("p"), "birds-1", null);
   for (let i = 0; i < 2 * days; i++, nowMs += DAY_MS / 2) {
     const newest = await archive.newest();
     const [from, to] = [{ eu: Math.max(1, i) }, { eu: i + 1 }];
@@ -48,7 +48,7 @@ it("whoever verifies meanwhile misses nothing", async () => {
     }
     yield* target.list(folder);
   };
-  const watched = new Archive(archiveWorld(), { ...target, list }, "birds-1", null);
+  const watched = new Archive(archiveEnv(), { ...target, list }, "birds-1", null);
   expect(await verifyArchive(watched, null)).toMatchObject({ findings: [] });
   expect(isFirst).toBe(false);
 });

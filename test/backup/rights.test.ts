@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import { mayWithdrawRights } from "../../src/backup/making/configuration.ts";
-import { rightsAfterRestore } from "../../src/backup/restoring/rights.ts";
-import type { Issuer } from "../../src/control/issuers.ts";
-import type { AccessRole } from "../../src/control/schemas.ts";
-import type { ControlState } from "../../src/control/state.ts";
+import { mayWithdrawRights } from "../../src/cluster/backup/create/configuration.ts";
+import { rightsAfterRestore } from "../../src/cluster/backup/restore/rights.ts";
+import type { Issuer } from "../../src/core/metadata/issuers.ts";
+import type { AccessRole } from "../../src/core/metadata/schemas.ts";
+import type { ControlState } from "../../src/core/metadata/state.ts";
 import { FULL_STATE } from "../kinds-and-events/full-state.ts";
 
 const NOW_MS = 1_000;

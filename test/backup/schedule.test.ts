@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { intervalOf, lastOf, lateAfterMs, turnOf } from "../../src/backup/making/schedule.ts";
+import { intervalOf, lastOf, lateAfterMs, turnOf } from "../../src/cluster/backup/create/schedule.ts";
 
 const MINUTE = 60_000;
 const EVERY = { everyMs: 10 * MINUTE, nodes: ["us", "eu", "ap"] };

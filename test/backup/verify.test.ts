@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { Archive } from "../../src/backup/archive/archive.ts";
-import { verifyArchive } from "../../src/backup/archive/verify.ts";
+import { Archive } from "../../src/cluster/backup/archive/archive.ts";
+import { verifyArchive } from "../../src/cluster/backup/archive/verify.ts";
 import type { Places } from "../sim/archives.ts";
-import { archiveWorld, backUp, T0, threeBackups } from "./archives.ts";
+import { archiveEnv, backUp, T0, threeBackups } from "./archives.ts";
 
 /** The data that the backups make is what the node had. */
 const same = async (): Promise<string[]> => ["00", "00"];
@@ -13,14 +13,14 @@ describe.each([
   ["sealed", KEY],
 ] as const)("an archive whose files are %s", (_, key) => {
   it("is whole, and says between which times data can be restored", async () => {
-    const archive = await threeBackups(archiveWorld(), key);
+    const archive = await threeBackups(archiveEnv(), key);
     const verified = await verifyArchive(archive, same);
     expect(verified).toMatchObject({ backups: 3, files: 5, fromMs: T0, toMs: T0 + 1_800_000, findings: [] });
   });
 
   it("whichever file has one flipped byte: a deep check names it", async () => {
     const places: Places = new Map();
-    const archive = await threeBackups(archiveWorld(places), key);
+    const archive = await threeBackups(archiveEnv(places), key);
     const files = places.get("memory") ?? new Map();
     expect(files.size).toBe(8);
     for (const [name, whole] of [...files])
@@ -40,9 +40,9 @@ describe.each([
 
   it("whichever file is missing: a check names it, without the key, too", async () => {
     const places: Places = new Map();
-    const world = archiveWorld(places);
-    const { folder } = await threeBackups(world, key);
-    const archive = new Archive(world, world.archives.open("memory"), "birds-1", null, folder);
+    const env = archiveEnv(places);
+    const { folder } = await threeBackups(env, key);
+    const archive = new Archive(env, env.archives.open("memory"), "birds-1", null, folder);
     const files = places.get("memory") ?? new Map();
     const newest = [...files.keys()].filter((name) => name.includes("/manifest/")).at(-1);
     for (const [name, whole] of [...files]) {
@@ -57,7 +57,7 @@ describe.each([
 });
 
 it("data that differs from what the node had is found", async () => {
-  const archive = await threeBackups(archiveWorld(), null);
+  const archive = await threeBackups(archiveEnv(), null);
   const { findings } = await verifyArchive(archive, async () => ["00", "01"]);
   expect(findings).toEqual([
     {
@@ -69,7 +69,7 @@ it("data that differs from what the node had is found", async () => {
 });
 
 it("verify names the times that a cut log has lost, and finds no damage in that", async () => {
-  const archive = await threeBackups(archiveWorld(), null);
+  const archive = await threeBackups(archiveEnv(), null);
   expect(await verifyArchive(archive, null)).toMatchObject({ lost: [], findings: [] });
   const anew = { rowsAt: { eu: 20, us: 4 }, from: { eu: 20, us: 4 }, to: { eu: 20, us: 4 } };
   await backUp(archive, T0 + 2_700_000, [anew, anew], (await archive.names()).at(-1) ?? null);

@@ -1,26 +1,26 @@
 import { expect, it } from "vitest";
-import { Archive } from "../../src/backup/archive/archive.ts";
-import { chainFor } from "../../src/backup/archive/chain.ts";
-import type { StoredManifest } from "../../src/backup/archive/manifest.ts";
-import { makeBackup } from "../../src/backup/making/backup.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { readableOf } from "../../src/replication/sealing/bodies.ts";
+import { Archive } from "../../src/cluster/backup/archive/archive.ts";
+import { chainFor } from "../../src/cluster/backup/archive/chain.ts";
+import type { StoredManifest } from "../../src/cluster/backup/archive/manifest.ts";
+import { makeBackup } from "../../src/cluster/backup/create/backup.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { readableOf } from "../../src/replica/encryption/envelope.ts";
 import { realNode } from "../http/real-node.ts";
-import { makeTestWorld } from "../http/test-world.ts";
-import { archiveWorld, DAY_MS, encoded, T0 } from "./archives.ts";
+import { makeTestEnv } from "../http/test-world.ts";
+import { archiveEnv, DAY_MS, encoded, T0 } from "./archives.ts";
 
 /** A node with one record, and its first backup. */
 async function scene() {
   const { replica, store, call } = await realNode();
-  const world = archiveWorld();
-  const archive = new Archive(world, world.archives.open("p"), "birds-1", null);
-  const { timers, log } = makeTestWorld().world;
+  const env = archiveEnv();
+  const archive = new Archive(env, env.archives.open("p"), "birds-1", null);
+  const { timers, log } = makeTestEnv().env;
   const backUp = async (atMs: number, before: StoredManifest | null) =>
     makeBackup({
       data: replica.stored({ store, readable: readableOf }),
       layout: replica.layout,
       archive,
-      world: {
+      env: {
         clock: { wallMs: () => atMs, monotonicMs: () => 0 },
         timers: { ...timers, soon: (call) => void Promise.resolve().then(call) },
         log,

@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, test } from "vitest";
-import type { City } from "../../src/cli/cities.ts";
+import type { City } from "../../src/cli/demo/cities.ts";
 import {
   cityKey,
   cityLine,
@@ -10,7 +10,7 @@ import {
   REGION_SITES,
   SAMPLE_SIZE,
   sampleCities,
-} from "../../src/cli/cities.ts";
+} from "../../src/cli/demo/cities.ts";
 
 let cities: readonly City[] = [];
 

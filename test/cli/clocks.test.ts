@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { whyBehind, whyNotNow, whyOff } from "../../src/cli/clocks.ts";
+import { whyBehind, whyNotNow, whyOff } from "../../src/cli/node/clock-check.ts";
 
 const NOON_MS = Date.UTC(2026, 11, 22, 12);
 const HOUR_MS = 3_600_000;

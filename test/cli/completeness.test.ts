@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { Completeness, type Look } from "../../src/cli/completeness.ts";
-import type { NodeView } from "../../src/cli/nodes.ts";
+import { Completeness, type Look } from "../../src/cli/cluster/readiness.ts";
+import type { NodeView } from "../../src/cli/framework/node-discovery.ts";
 
 const at = (second: number): string => new Date(1_700_000_000_000 + 1_000 * second).toISOString();
 

@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { CliError, EXIT } from "../../src/cli/exit.ts";
-import { NodeClient } from "../../src/cli/http-client.ts";
-import { Output } from "../../src/cli/output.ts";
+import { CliError, EXIT } from "../../src/cli/framework/exit.ts";
+import { NodeClient } from "../../src/cli/framework/http-client.ts";
+import { Output } from "../../src/cli/output/output.ts";
 import { runProgram } from "../../src/cli/run.ts";
 
 const EVIL = "a\nFORGED\t\r\u001b]0;title\u0007\u001b[8m\u007f\u009b31m\u202e\u2066\u2028é";

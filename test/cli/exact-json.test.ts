@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { exactText, parseExact, sendable } from "../../src/cli/exact-json.ts";
+import { exactText, parseExact, sendable } from "../../src/cli/framework/exact-json.ts";
 import { exactLine } from "../../src/cli/import/numbers.ts";
 
 describe("JSON on the command line", () => {

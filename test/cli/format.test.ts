@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { formatBytes, formatCount, formatEnd, formatRate, formatSpan, shortId } from "../../src/cli/format.ts";
-import { Output, preview } from "../../src/cli/output.ts";
+import { formatBytes, formatCount, formatEnd, formatRate, formatSpan, shortId } from "../../src/cli/output/format.ts";
+import { Output, preview } from "../../src/cli/output/output.ts";
 
 describe("numbers for eyes", () => {
   test.each([

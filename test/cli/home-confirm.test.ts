@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
-import type { Context } from "../../src/cli/context.ts";
-import { CliError, EXIT } from "../../src/cli/exit.ts";
-import { confirm } from "../../src/cli/home-confirm.ts";
+import type { Context } from "../../src/cli/framework/context.ts";
+import { CliError, EXIT } from "../../src/cli/framework/exit.ts";
+import { confirm } from "../../src/cli/homes/home-confirm.ts";
 
 const LEAVES = Promise.resolve({ regionChanges: ["the records leave eu"] });
 const note = vi.fn();

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { TableOptions } from "../../src/cli/import/csv/options.ts";
 import { planOf } from "../../src/cli/import/csv/plan.ts";
 import { columnsNote, linesOf, notesOn } from "../../src/cli/import/csv/records.ts";
-import type { Ask } from "../../src/cli/terminal.ts";
+import type { Ask } from "../../src/cli/output/prompt.ts";
 
 // A price list as spreadsheets, Windows and people save it: each file gives the same records, or a question.
 

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { NodeClient } from "../../src/cli/http-client.ts";
+import { NodeClient } from "../../src/cli/framework/http-client.ts";
 import { blocksOfLines } from "../../src/cli/import/lines.ts";
 import { importBlocks } from "../../src/cli/import/stream.ts";
 

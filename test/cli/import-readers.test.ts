@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { CliError } from "../../src/cli/exit.ts";
+import { CliError } from "../../src/cli/framework/exit.ts";
 import { entriesIn } from "../../src/cli/import/formats/rdb/entries.ts";
 import { listpack, unpack } from "../../src/cli/import/formats/rdb/packed.ts";
 import { ANY_RATIO_BYTES, gunzipped } from "../../src/cli/import/gzip.ts";

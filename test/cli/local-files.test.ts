@@ -12,8 +12,9 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { parseLatency } from "../../src/cli/dev-command.ts";
-import { ensurePlan, nodeToml, readPlan } from "../../src/cli/dev-plan.ts";
+import { parseLatency } from "../../src/cli/demo/dev-command.ts";
+import { ensurePlan, nodeToml, readPlan } from "../../src/cli/demo/dev-plan.ts";
+import { checkPortsFree } from "../../src/cli/demo/ports.ts";
 import {
   keepConfirmedCluster,
   keepOthers,
@@ -22,11 +23,10 @@ import {
   mustBeFresh,
   ownCluster,
   readOwnCluster,
-} from "../../src/cli/own-cluster.ts";
-import { keepPast, pastOfEmpty, pastPath } from "../../src/cli/past.ts";
-import { checkPortsFree } from "../../src/cli/ports.ts";
-import { makeConfig, type OwnCluster } from "../../src/config/config.ts";
-import { resolveSettings } from "../../src/config/resolve.ts";
+} from "../../src/cli/node/cluster-file.ts";
+import { keepPast, pastOfEmpty, pastPath } from "../../src/cli/node/last-run.ts";
+import { makeConfig, type OwnCluster } from "../../src/runtime/config/config.ts";
+import { resolveSettings } from "../../src/runtime/config/resolve.ts";
 
 const SALT = "00112233445566778899aabbccddeeff";
 let folder = "";

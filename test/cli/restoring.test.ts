@@ -2,15 +2,15 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { columnsOf, type Difference, differences } from "../../src/cli/differences.ts";
-import { CliError, EXIT } from "../../src/cli/exit.ts";
-import { NodeClient } from "../../src/cli/http-client.ts";
-import { keepOwnCluster, makeOwnCluster } from "../../src/cli/own-cluster.ts";
+import { CliError, EXIT } from "../../src/cli/framework/exit.ts";
+import { NodeClient } from "../../src/cli/framework/http-client.ts";
+import { SealedLines } from "../../src/cli/framework/temporary.ts";
+import { keepOwnCluster, makeOwnCluster } from "../../src/cli/node/cluster-file.ts";
+import { columnsOf, type Difference, differences } from "../../src/cli/restore/export-diff.ts";
 import { timeOf } from "../../src/cli/restore/options.ts";
 import { RestorePlan } from "../../src/cli/restore/plan.ts";
 import { restoreSettings } from "../../src/cli/restore/settings.ts";
-import { SealedLines } from "../../src/cli/temporary.ts";
-import { beginRestore, endRestore, mustBeWhole, undoRestore } from "../../src/cli/unfinished.ts";
+import { beginRestore, endRestore, mustBeWhole, undoRestore } from "../../src/cli/restore/unfinished-marker.ts";
 
 let folder = "";
 beforeEach(() => {

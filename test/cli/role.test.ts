@@ -2,10 +2,10 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { NodeClient } from "../../src/cli/http-client.ts";
+import { NodeClient } from "../../src/cli/framework/http-client.ts";
 import { runProgram } from "../../src/cli/run.ts";
-import { levelNeeded } from "../../src/control/commands.ts";
-import { MAX } from "../../src/control/schemas.ts";
+import { levelNeeded } from "../../src/core/metadata/commands.ts";
+import { MAX } from "../../src/core/metadata/schemas.ts";
 import type { Json } from "../http/harness.ts";
 import { DISK, grantsOf, Shop } from "../rules/shop.ts";
 

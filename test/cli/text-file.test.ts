@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { fileValue, tomlOf } from "../../src/cli/text-file.ts";
+import { fileValue, tomlOf } from "../../src/cli/framework/text-file.ts";
 
 const text = '[node]\nid = "eu"\nzone = "Müller"\n';
 const utf16 = (value: string): Buffer => Buffer.from(`\ufeff${value}`, "utf16le");

@@ -1,11 +1,11 @@
 import { describe, expect, test } from "vitest";
 import { PROFILES } from "../../gossip/index.ts";
-import { makeConfig, needsOwnCluster, type OwnCluster, problemsOf } from "../../src/config/config.ts";
-import type { Effective, Sources } from "../../src/config/resolve.ts";
-import { resolveSettings } from "../../src/config/resolve.ts";
-import type { SettingName } from "../../src/config/settings.ts";
-import { environmentName, SETTING_NAMES } from "../../src/config/settings.ts";
-import type { Config } from "../../src/config/types.ts";
+import { makeConfig, needsOwnCluster, type OwnCluster, problemsOf } from "../../src/runtime/config/config.ts";
+import type { Effective, Sources } from "../../src/runtime/config/resolve.ts";
+import { resolveSettings } from "../../src/runtime/config/resolve.ts";
+import type { SettingName } from "../../src/runtime/config/settings.ts";
+import { environmentName, SETTING_NAMES } from "../../src/runtime/config/settings.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 
 const OWN: OwnCluster = { id: "own", salt: new Uint8Array(16), name: null, role: "founder", seeds: [], label: "" };
 const SALT = "00112233445566778899aabbccddeeff";

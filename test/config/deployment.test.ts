@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { environmentName, SETTING_NAMES, SETTINGS, type SettingName } from "../../src/config/settings.ts";
+import { environmentName, SETTING_NAMES, SETTINGS, type SettingName } from "../../src/runtime/config/settings.ts";
 
 const FOLDERS = ["examples/containers", "examples/kubernetes/chart", "examples/systemd"];
 const byVariable = new Map<string, SettingName>(SETTING_NAMES.map((name) => [environmentName(name), name]));

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { problemsOf } from "../../src/config/config.ts";
-import { differingVoters, electionTag, electionTimes } from "../../src/config/election.ts";
+import { problemsOf } from "../../src/runtime/config/config.ts";
+import { differingVoters, electionTag, electionTimes } from "../../src/runtime/config/election.ts";
 import { settingsOf } from "./settings-of.ts";
 
 it("elections take longer where the nodes are far apart, and the settings override that", () => {

@@ -1,14 +1,14 @@
 import { describe, expect, it } from "vitest";
 import { PROFILES } from "../../gossip/index.ts";
-import { GossipMemory } from "../../src/gossip-memory.ts";
+import { GossipMemory } from "../../src/node/gossip-state.ts";
 import { CLEAR, keyOf } from "../gossip/envelopes.ts";
-import { makeTestWorld } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-world.ts";
 
 const [K1, K2, K3] = [keyOf(1), keyOf(2), keyOf(3)];
 const bind = { host: "127.0.0.1", port: 1 };
 
 function memory(keys: readonly Uint8Array[], remembered = new Map<string, string>()) {
-  const test = makeTestWorld();
+  const test = makeTestEnv();
   let saves = 0;
   const notebook = {
     remembered,
@@ -28,7 +28,7 @@ function memory(keys: readonly Uint8Array[], remembered = new Map<string, string
     keys,
   } as const;
   return {
-    memory: new GossipMemory(notebook, test.world, gossip),
+    memory: new GossipMemory(notebook, test.env, gossip),
     remembered,
     advance: test.advance,
     saves: () => saves,

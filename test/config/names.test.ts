@@ -9,9 +9,9 @@ import {
   METRICS,
   STRANGE_VARIABLES,
   VARIABLES,
-} from "../../src/config/names.ts";
-import { namesInUse, unreadWarning } from "../../src/config/names-in-use.ts";
-import { resolveSettings } from "../../src/config/resolve.ts";
+} from "../../src/runtime/config/aliases.ts";
+import { namesInUse, unreadWarning } from "../../src/runtime/config/aliases-in-use.ts";
+import { resolveSettings } from "../../src/runtime/config/resolve.ts";
 
 const ALL = {
   CLUSTER_ENABLED: "true",

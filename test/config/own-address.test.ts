@@ -2,10 +2,10 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { nodeCommand } from "../../src/cli/node-command.ts";
-import { addressesToTell, type MachineAddress } from "../../src/config/own-address.ts";
-import type { SettingName } from "../../src/config/settings.ts";
-import type { Config } from "../../src/config/types.ts";
+import { nodeCommand } from "../../src/cli/node/node-command.ts";
+import { addressesToTell, type MachineAddress } from "../../src/runtime/config/advertised-address.ts";
+import type { SettingName } from "../../src/runtime/config/settings.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import { settingsOf } from "./settings-of.ts";
 
 const ETH0: MachineAddress = { host: "10.0.0.5", link: "eth0" };

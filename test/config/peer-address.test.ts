@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { GossipHost } from "../../gossip/drivers/gossip-host.ts";
-import { parseNodeId } from "../../src/kernel/ids.ts";
-import { peerAddressOf } from "../../src/members.ts";
+import { parseNodeId } from "../../src/core/kernel/ids.ts";
+import { peerAddressOf } from "../../src/node/member-meta.ts";
 
 function gossipThatSays(meta: Record<string, string>, state = "alive"): GossipHost {
   const self = { meta: new Map([["region", "eu"]]) };

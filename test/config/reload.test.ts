@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { configOfNode } from "../../src/config/config.ts";
-import { takeOver } from "../../src/config/reload.ts";
-import type { Config } from "../../src/config/types.ts";
+import { configOfNode } from "../../src/runtime/config/config.ts";
+import { takeOver } from "../../src/runtime/config/reload.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import { settingsOf } from "./settings-of.ts";
 
 function running(flags: Parameters<typeof settingsOf>[0] = {}): Config {

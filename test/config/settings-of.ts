@@ -1,5 +1,5 @@
-import { resolveSettings } from "../../src/config/resolve.ts";
-import type { SettingName, Values } from "../../src/config/settings.ts";
+import { resolveSettings } from "../../src/runtime/config/resolve.ts";
+import type { SettingName, Values } from "../../src/runtime/config/settings.ts";
 
 /** All settings: these as on the command line, the others at their defaults. */
 export function settingsOf(flags: Partial<Record<SettingName, string>> = {}): Values {

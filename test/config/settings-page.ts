@@ -1,5 +1,5 @@
-import type { Setting } from "../../src/config/setting.ts";
-import { environmentName, SETTING_NAMES, SETTINGS, type SettingName } from "../../src/config/settings.ts";
+import type { Setting } from "../../src/runtime/config/setting.ts";
+import { environmentName, SETTING_NAMES, SETTINGS, type SettingName } from "../../src/runtime/config/settings.ts";
 
 const INTRODUCTION = `# All settings
 

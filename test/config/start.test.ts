@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-import { makeConfig, mayFoundAlone, type OwnCluster } from "../../src/config/config.ts";
-import { type Effective, resolveSettings } from "../../src/config/resolve.ts";
-import type { Config } from "../../src/config/types.ts";
+import { makeConfig, mayFoundAlone, type OwnCluster } from "../../src/runtime/config/config.ts";
+import { type Effective, resolveSettings } from "../../src/runtime/config/resolve.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 
 const OWN: OwnCluster = { id: "own", salt: new Uint8Array(16), name: null, role: "founder", seeds: [], label: "" };
 const SALT = "00112233445566778899aabbccddeeff";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { configOfNode, problemsOf } from "../../src/config/config.ts";
+import { configOfNode, problemsOf } from "../../src/runtime/config/config.ts";
 import { settingsOf } from "./settings-of.ts";
 
 const TLS = { "security.tls_cert": "n.crt", "security.tls_key": "n.key", "security.tls_ca": "ca.crt" } as const;

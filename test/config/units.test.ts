@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { nearestName } from "../../src/config/nearest.ts";
-import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "../../src/config/units.ts";
+import { nearestName } from "../../src/runtime/config/did-you-mean.ts";
+import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "../../src/runtime/config/units.ts";
 
 describe("durations", () => {
   test.each([

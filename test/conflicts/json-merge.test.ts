@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type DotKey, EMPTY_ROW, type Row } from "../../crdt/index.ts";
-import { conflictsOf } from "../../src/conflicts/conflict.ts";
+import { conflictsOf } from "../../src/core/conflicts/conflict.ts";
 import { policy, rowOf, shownText, sideBySide, write } from "./rows.ts";
 
 const MERGE = policy("json-merge");

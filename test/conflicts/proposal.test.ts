@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { type Json, propose } from "../../src/conflicts/proposal.ts";
+import { type Json, propose } from "../../src/core/conflicts/three-way-merge.ts";
 
 type Plain = null | boolean | number | string | readonly Plain[] | { readonly [name: string]: Plain };
 

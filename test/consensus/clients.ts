@@ -1,5 +1,5 @@
-import type { Id } from "../../src/consensus/core/quorum.ts";
-import type { Rng } from "../../src/kernel/rng.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Id } from "../../src/core/raft/quorum.ts";
 import type { Agenda } from "./agenda.ts";
 import type { Operation } from "./history.ts";
 import { encodeCommand, type Outcome } from "./machine.ts";
@@ -7,7 +7,7 @@ import { isRefusal, type SimNode } from "./node.ts";
 import type { Plan } from "./plan.ts";
 
 /** What clients share: the history they write, and the nodes they ask. */
-export interface World {
+export interface Env {
   readonly plan: Plan;
   readonly agenda: Agenda;
   readonly nodes: ReadonlyMap<Id, SimNode>;
@@ -21,7 +21,7 @@ export interface World {
  *  know. */
 export class Client {
   readonly #number: number;
-  readonly #world: World;
+  readonly #env: Env;
   readonly #rng: Rng;
   readonly #lastSeen = new Map<number, number>();
   #seq = 0;
@@ -30,9 +30,9 @@ export class Client {
   #open: Operation | null = null;
   isStopped = false;
 
-  constructor(number: number, world: World, rng: Rng) {
+  constructor(number: number, env: Env, rng: Rng) {
     this.#number = number;
-    this.#world = world;
+    this.#env = env;
     this.#rng = rng;
   }
 
@@ -42,12 +42,12 @@ export class Client {
 
   /** The run is over: what is open stays so. */
   end(): void {
-    if (this.#open && this.#open.kind !== "read") this.#world.operations.push(this.#open);
+    if (this.#open && this.#open.kind !== "read") this.#env.operations.push(this.#open);
   }
 
   #think(): void {
     this.#open = null;
-    this.#world.agenda.after(10 + this.#rng.unit() * this.#world.plan.thinkMs, () => {
+    this.#env.agenda.after(10 + this.#rng.unit() * this.#env.plan.thinkMs, () => {
       if (!this.isStopped) this.#call();
     });
   }
@@ -55,26 +55,26 @@ export class Client {
   #call(): void {
     const kind = (["write", "swap", "read", "read"] as const)[this.#rng.below(4)] ?? "read";
     this.#seq += 1;
-    const key = 1 + this.#rng.below(this.#world.plan.keys);
+    const key = 1 + this.#rng.below(this.#env.plan.keys);
     const op: Operation = {
       kind,
       key,
       // No value is written twice: what is read says which write it was.
       value: this.#seq * 16 + this.#number,
       from: this.#lastSeen.get(key) ?? 0,
-      calledAt: this.#world.moment(),
+      calledAt: this.#env.moment(),
       returnedAt: Number.POSITIVE_INFINITY,
       seen: 0,
     };
     this.#open = op;
-    this.#world.record("call", { client: this.#number, seq: this.#seq, kind, key, value: op.value, from: op.from });
+    this.#env.record("call", { client: this.#number, seq: this.#seq, kind, key, value: op.value, from: op.from });
     this.#try(op, this.#seq, 3, false);
   }
 
   /** @param mayHavePassed an earlier try was taken by somebody */
   #try(op: Operation, seq: number, tries: number, mayHavePassed: boolean): void {
     if (tries === 0) {
-      if (mayHavePassed && op.kind !== "read") this.#world.operations.push(op);
+      if (mayHavePassed && op.kind !== "read") this.#env.operations.push(op);
       this.#favourite = null;
       this.#think();
       return;
@@ -86,8 +86,8 @@ export class Client {
       this.#answered(op, seen);
     };
     const wasTaken = this.#ask(op, seq, done);
-    const waitMs = wasTaken ? this.#world.plan.patienceMs : 100 + this.#rng.unit() * 200;
-    this.#world.agenda.after(waitMs, () => {
+    const waitMs = wasTaken ? this.#env.plan.patienceMs : 100 + this.#rng.unit() * 200;
+    this.#env.agenda.after(waitMs, () => {
       if (isOver) return;
       isOver = true;
       this.#favourite = null;
@@ -97,12 +97,12 @@ export class Client {
   }
 
   #answered(op: Operation, seen: number): void {
-    op.returnedAt = this.#world.moment();
+    op.returnedAt = this.#env.moment();
     op.seen = seen;
     const after = op.kind === "write" || (op.kind === "swap" && seen === op.from) ? op.value : seen;
     this.#lastSeen.set(op.key, after);
-    this.#world.operations.push(op);
-    this.#world.record("answer", { client: this.#number, key: op.key, seen });
+    this.#env.operations.push(op);
+    this.#env.record("answer", { client: this.#number, key: op.key, seen });
     this.#think();
   }
 
@@ -113,7 +113,7 @@ export class Client {
     this.#favourite = node;
     const client = this.#number;
     try {
-      if (op.kind === "read") node.read(this.#world.moment(), (machine) => done(machine.read(op.key)));
+      if (op.kind === "read") node.read(this.#env.moment(), (machine) => done(machine.read(op.key)));
       else {
         const data = encodeCommand(
           { client, seq, kind: op.kind, key: op.key, value: op.value, from: op.from },
@@ -129,7 +129,7 @@ export class Client {
   }
 
   #pick(): SimNode | null {
-    const up = [...this.#world.nodes.values()].filter((node) => node.isUp);
+    const up = [...this.#env.nodes.values()].filter((node) => node.isUp);
     return up[this.#rng.below(up.length)] ?? null;
   }
 }

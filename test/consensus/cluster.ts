@@ -1,9 +1,9 @@
-import { memberIds, voteOf } from "../../src/consensus/core/configuration.ts";
-import { founded, NOTHING_SAVED } from "../../src/consensus/core/core.ts";
-import type { Message } from "../../src/consensus/core/messages.ts";
-import type { Id } from "../../src/consensus/core/quorum.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { type Rng, seededRng } from "../../src/kernel/rng.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { memberIds, voteOf } from "../../src/core/raft/configuration.ts";
+import { founded, NOTHING_SAVED } from "../../src/core/raft/core.ts";
+import type { Message } from "../../src/core/raft/messages.ts";
+import type { Id } from "../../src/core/raft/quorum.ts";
 import { type EventKind, hashText, NOBODY, Trace } from "../sim/trace.ts";
 import { Agenda } from "./agenda.ts";
 import { Client } from "./clients.ts";
@@ -77,8 +77,8 @@ class Cluster {
     this.#rng = seededRng(plan.seed + 0x5eed);
     this.network = new Network(plan.network, this.agenda, this.#rng.fork(), (message) => this.#deliver(message));
     this.#nemesis = new Nemesis(this, this.#rng.fork());
-    const world = { ...this.#forClients(), moment: () => ++this.#moments };
-    this.#clients = Array.from({ length: plan.clients }, (_, i) => new Client(i + 1, world, this.#rng.fork()));
+    const env = { ...this.#forClients(), moment: () => ++this.#moments };
+    this.#clients = Array.from({ length: plan.clients }, (_, i) => new Client(i + 1, env, this.#rng.fork()));
   }
 
   #forClients(): Pick<Cluster, "plan" | "agenda" | "nodes" | "operations"> & {

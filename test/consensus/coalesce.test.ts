@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { sizeOf } from "../../src/consensus/core/log.ts";
-import type { Append, AppendReply, Message } from "../../src/consensus/core/messages.ts";
-import { coalesced } from "../../src/consensus/driver/coalesce.ts";
+import { coalesced } from "../../src/cluster/raft-driver/coalesce.ts";
+import { sizeOf } from "../../src/core/raft/log.ts";
+import type { Append, AppendReply, Message } from "../../src/core/raft/messages.ts";
 
 const BYTES_MAX = 1_000;
 

@@ -1,5 +1,6 @@
 import { basename } from "node:path";
 import { describe, expect, it } from "vitest";
+import { InputError } from "../../src/core/kernel/assert.ts";
 import {
   enterJoint,
   type Group,
@@ -7,9 +8,8 @@ import {
   type MemberChange,
   NOBODY,
   simple,
-} from "../../src/consensus/core/configuration.ts";
-import { jointCommitted, jointVote, majorityCommitted, majorityVote } from "../../src/consensus/core/quorum.ts";
-import { InputError } from "../../src/kernel/assert.ts";
+} from "../../src/core/raft/configuration.ts";
+import { jointCommitted, jointVote, majorityCommitted, majorityVote } from "../../src/core/raft/quorum.ts";
 import { type Directive, directiveFiles, parseDirectives } from "./directives.ts";
 
 /** Ids are names here: with leading zeros they sort as the numbers do. */

@@ -2,19 +2,19 @@ import { cp, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, describe, expect, it } from "vitest";
-import { RaftHost } from "../../src/consensus/driver/host.ts";
-import { OutcomeUnknown, RaftRefusal } from "../../src/consensus/driver/refusal.ts";
-import { RAFT_SETTINGS } from "../../src/consensus/driver/settings.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import type { Address, Log } from "../../src/world/world.ts";
-import { wait } from "../../src/world/world-claims.test-kit.ts";
+import { RaftHost } from "../../src/cluster/raft-driver/host.ts";
+import { OutcomeUnknown, RaftRefusal } from "../../src/cluster/raft-driver/refusal.ts";
+import { RAFT_SETTINGS } from "../../src/cluster/raft-driver/settings.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import type { Address, Log } from "../../src/runtime/env/env.ts";
+import { wait } from "../../src/runtime/env/env-claims.test-kit.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { INSTANCE, Ledger, type Member, startMember } from "./members.ts";
 
 const silentLog: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => silentLog };
-const world = makeRealWorld({ log: silentLog });
+const env = makeRealEnv({ log: silentLog });
 const NAMES = ["n1", "n2", "n3"];
 
 const made: string[] = [];
@@ -37,7 +37,7 @@ async function newDir(): Promise<string> {
 async function start(node: string, dataDir: string): Promise<Member> {
   const member = await startMember({
     node,
-    world,
+    env,
     bind: { host: "127.0.0.1", port: 0 },
     dataDir,
     settings: { tickMs: 20, compactEntries: 20 },
@@ -49,7 +49,7 @@ async function start(node: string, dataDir: string): Promise<Member> {
 }
 
 async function until(isTrue: () => boolean): Promise<void> {
-  while (!isTrue()) await wait(world, 5);
+  while (!isTrue()) await wait(env, 5);
 }
 
 /** Proposes, again if it was refused for now; false when nobody can say what became of it. */
@@ -61,7 +61,7 @@ async function say(member: Member, word: string): Promise<boolean> {
     } catch (error) {
       if (error instanceof OutcomeUnknown) return false;
       if (!(error instanceof RaftRefusal) || error.retryAfterMs === null) throw error;
-      await wait(world, 20);
+      await wait(env, 20);
     }
   }
 }
@@ -194,9 +194,9 @@ async function stateIn(dataDir: string): Promise<string[] | string> {
   const machine = new Ledger();
   try {
     const host = await RaftHost.open({
-      world,
+      env,
       identity: { cluster: "c-1", node: "n1" },
-      store: await world.disk.openRaftStore(dataDir),
+      store: await env.disk.openRaftStore(dataDir),
       machine,
       settings: { ...RAFT_SETTINGS, tickMs: 20 },
       send: () => {},

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import type { LogInHand } from "../../src/consensus/driver/host.ts";
-import { OutcomeUnknown } from "../../src/consensus/driver/refusal.ts";
-import { encodeMessage } from "../../src/consensus/driver/wire.ts";
-import { InputError, present } from "../../src/kernel/assert.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
+import type { LogInHand } from "../../src/cluster/raft-driver/host.ts";
+import { OutcomeUnknown } from "../../src/cluster/raft-driver/refusal.ts";
+import { encodeMessage } from "../../src/cluster/raft-driver/wire.ts";
+import { InputError, present } from "../../src/core/kernel/assert.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
 import type { RaftImage } from "../../src/storage/memory/raft-store.ts";
 import { readRecords } from "../../src/storage/raft-records.ts";
 import { INSTANCE, type Member, type MemberOptions } from "./members.ts";

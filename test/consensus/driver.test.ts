@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { OutcomeUnknown, RaftRefusal } from "../../src/consensus/driver/refusal.ts";
-import { RAFT_SETTINGS } from "../../src/consensus/driver/settings.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
+import { OutcomeUnknown, RaftRefusal } from "../../src/cluster/raft-driver/refusal.ts";
+import { RAFT_SETTINGS } from "../../src/cluster/raft-driver/settings.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { EVERYONE } from "../sim/links.ts";
 import { INSTANCE } from "./members.ts";
 import { NAMES, SimGroup, watch, withGroup } from "./sim-group.ts";

@@ -1,14 +1,14 @@
 import { describe, expect, it } from "vitest";
-import type { Message } from "../../src/consensus/core/messages.ts";
-import { ASK_BYTES_MAX } from "../../src/consensus/driver/asks.ts";
-import { RaftLinks } from "../../src/consensus/driver/links.ts";
-import { decodeMessage } from "../../src/consensus/driver/wire.ts";
-import { InputError } from "../../src/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
-import { PeerDoor } from "../../src/peer/door.ts";
-import type { Hello } from "../../src/peer/frames.ts";
-import { makeHello } from "../../src/peer/hello.ts";
-import { LinkError } from "../../src/peer/link.ts";
+import { RaftLinks } from "../../src/cluster/raft-driver/links.ts";
+import { ASK_BYTES_MAX } from "../../src/cluster/raft-driver/rpc.ts";
+import { decodeMessage } from "../../src/cluster/raft-driver/wire.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
+import type { Message } from "../../src/core/raft/messages.ts";
+import type { Hello } from "../../src/runtime/transport/frames.ts";
+import { makeHello } from "../../src/runtime/transport/handshake.ts";
+import { LinkError } from "../../src/runtime/transport/link.ts";
+import { PeerDoor } from "../../src/runtime/transport/listener.ts";
 import { SimKernel, type SimNode } from "../sim/world.ts";
 import { SNAPSHOT } from "./messages.ts";
 
@@ -27,17 +27,17 @@ const HOSTS: Readonly<Record<string, string>> = { a: "10.1.0.1", b: "10.1.0.2" }
 
 async function endOf(kernel: SimKernel, name: string, refuses = false, epoch = { now: 1 }): Promise<End> {
   const host = HOSTS[name] ?? "";
-  const node = kernel.makeWorld({ name, region: name, host });
-  const { world } = node;
+  const node = kernel.makeEnv({ name, region: name, host });
+  const { env } = node;
   const cluster = { id: "c", salt: utf8("a salt of sixteen bytes or more") };
   const layout = { partitionBits: 6, leafBits: 10 };
-  const hello = makeHello({ cluster, node: { id: name, region: "eu" }, layout }, world.sha256);
-  const door = new PeerDoor({ world, mine: hello, heartbeatMs: 1_000, attribute: () => {} });
+  const hello = makeHello({ cluster, node: { id: name, region: "eu" }, layout }, env.sha256);
+  const door = new PeerDoor({ env, mine: hello, heartbeatMs: 1_000, attribute: () => {} });
   const received: { from: string; message: Message }[] = [];
   const broken: string[] = [];
   const ended: { to: string; arrived: boolean }[] = [];
   const links = new RaftLinks({
-    world,
+    env,
     hello,
     heartbeatMs: 1_000,
     door,
@@ -52,7 +52,7 @@ async function endOf(kernel: SimKernel, name: string, refuses = false, epoch = {
     answer: (op, body, caller) => answerOf(name, op, body, caller),
   });
   let open = 0;
-  await world.network.listen({ host, port: 7003 }, (stream) => {
+  await env.network.listen({ host, port: 7003 }, (stream) => {
     open += 1;
     const opening = stream.open.bind(stream);
     stream.open = (handlers) => {

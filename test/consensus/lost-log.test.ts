@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import { founded, type Saved } from "../../src/consensus/core/core.ts";
-import { type Entry, LostLogError } from "../../src/consensus/core/log.ts";
-import type { Message } from "../../src/consensus/core/messages.ts";
-import { Raft } from "../../src/consensus/core/raft.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import { founded, type Saved } from "../../src/core/raft/core.ts";
+import { type Entry, LostLogError } from "../../src/core/raft/log.ts";
+import type { Message } from "../../src/core/raft/messages.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 import { LIMITS } from "./stage.ts";
 import { textBytes } from "./words.ts";
 

@@ -1,13 +1,13 @@
-import type { Message } from "../../src/consensus/core/messages.ts";
-import { RaftHost, type RaftHostOptions } from "../../src/consensus/driver/host.ts";
-import { RaftLinks } from "../../src/consensus/driver/links.ts";
-import { RAFT_SETTINGS, type RaftSettings } from "../../src/consensus/driver/settings.ts";
-import type { Applied, StateMachine } from "../../src/consensus/driver/state-machine.ts";
-import { InputError } from "../../src/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
-import { PeerDoor } from "../../src/peer/door.ts";
-import { makeHello } from "../../src/peer/hello.ts";
-import type { Address, Listener, World } from "../../src/world/world.ts";
+import { RaftHost, type RaftHostOptions } from "../../src/cluster/raft-driver/host.ts";
+import { RaftLinks } from "../../src/cluster/raft-driver/links.ts";
+import { RAFT_SETTINGS, type RaftSettings } from "../../src/cluster/raft-driver/settings.ts";
+import type { Applied, StateMachine } from "../../src/cluster/raft-driver/state-machine.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
+import type { Message } from "../../src/core/raft/messages.ts";
+import type { Address, Env, Listener } from "../../src/runtime/env/env.ts";
+import { makeHello } from "../../src/runtime/transport/handshake.ts";
+import { PeerDoor } from "../../src/runtime/transport/listener.ts";
 
 /** What a group agrees on in these tests: a list of words. Its answer to a word is its place. */
 export class Ledger implements StateMachine<number> {
@@ -45,7 +45,7 @@ export const INSTANCE = "0123456789abcdef".repeat(2);
 
 export interface MemberOptions {
   readonly node: string;
-  readonly world: World;
+  readonly env: Env;
   readonly bind: Address;
   readonly dataDir: string;
   readonly settings?: Partial<RaftSettings>;
@@ -69,15 +69,15 @@ export interface Member {
 }
 
 export async function startMember(options: MemberOptions): Promise<Member> {
-  const { node, world, bind, dataDir, addressOf, allow = () => true } = options;
+  const { node, env, bind, dataDir, addressOf, allow = () => true } = options;
   const layout = { partitionBits: 6, leafBits: 10 };
   const cluster = { id: "c-1", salt: utf8(options.salt ?? "a salt of sixteen bytes or more") };
-  const hello = makeHello({ cluster, node: { id: node, region: "eu" }, layout }, world.sha256);
-  const door = new PeerDoor({ world, mine: hello, heartbeatMs: 1_000, attribute: () => {} });
+  const hello = makeHello({ cluster, node: { id: node, region: "eu" }, layout }, env.sha256);
+  const door = new PeerDoor({ env, mine: hello, heartbeatMs: 1_000, attribute: () => {} });
   const ledger = new Ledger();
   const failures: string[] = [];
   const links: RaftLinks = new RaftLinks({
-    world,
+    env,
     hello,
     heartbeatMs: 1_000,
     door,
@@ -93,9 +93,9 @@ export async function startMember(options: MemberOptions): Promise<Member> {
   });
   let member: Member | undefined;
   const host = await RaftHost.open({
-    world,
+    env,
     identity: { cluster: cluster.id, node },
-    store: await world.disk.openRaftStore(dataDir),
+    store: await env.disk.openRaftStore(dataDir),
     machine: ledger,
     settings: { ...RAFT_SETTINGS, ...options.settings },
     send: (message) => {
@@ -106,7 +106,7 @@ export async function startMember(options: MemberOptions): Promise<Member> {
     mayTakePart: options.mayTakePart ?? (() => true),
     onFailure: (reason) => failures.push(reason),
   });
-  const listener = await world.network.listen(bind, (stream) => door.accept(stream));
+  const listener = await env.network.listen(bind, (stream) => door.accept(stream));
   const stop = async (): Promise<void> => {
     links.stop();
     door.stop();

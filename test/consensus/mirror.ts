@@ -1,6 +1,6 @@
-import type { HardState, Saved } from "../../src/consensus/core/core.ts";
-import type { Entry } from "../../src/consensus/core/log.ts";
-import type { Ready } from "../../src/consensus/core/raft.ts";
+import type { HardState, Saved } from "../../src/core/raft/core.ts";
+import type { Entry } from "../../src/core/raft/log.ts";
+import type { Ready } from "../../src/core/raft/raft.ts";
 
 /** A node's log as it showed itself: what it began with, and what its batches said since. */
 export class Mirror {

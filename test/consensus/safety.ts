@@ -1,9 +1,9 @@
-import { type Configuration, voteOf } from "../../src/consensus/core/configuration.ts";
-import { type HardState, type Saved, savedGroup } from "../../src/consensus/core/core.ts";
-import type { Entry } from "../../src/consensus/core/log.ts";
-import type { Message } from "../../src/consensus/core/messages.ts";
-import type { Id } from "../../src/consensus/core/quorum.ts";
-import type { Raft, Ready } from "../../src/consensus/core/raft.ts";
+import { type Configuration, voteOf } from "../../src/core/raft/configuration.ts";
+import { type HardState, type Saved, savedGroup } from "../../src/core/raft/core.ts";
+import type { Entry } from "../../src/core/raft/log.ts";
+import type { Message } from "../../src/core/raft/messages.ts";
+import type { Id } from "../../src/core/raft/quorum.ts";
+import type { Raft, Ready } from "../../src/core/raft/raft.ts";
 import { isSame, Mirror } from "./mirror.ts";
 
 export class Violation extends Error {

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from "vitest";
-import type { Append, Message } from "../../src/consensus/core/messages.ts";
-import { Sender } from "../../src/consensus/driver/sender.ts";
+import { Sender } from "../../src/cluster/raft-driver/sender.ts";
+import type { Append, Message } from "../../src/core/raft/messages.ts";
 
 /** `last` is the entry that it brings after `prevIndex`; without one it only says what is committed. */
 function append(to: string, prevIndex: number, committed: number, last = prevIndex): Append {

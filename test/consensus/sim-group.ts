@@ -1,9 +1,9 @@
 import { expect } from "vitest";
-import type { Message } from "../../src/consensus/core/messages.ts";
-import { RaftRefusal } from "../../src/consensus/driver/refusal.ts";
-import type { RaftSettings } from "../../src/consensus/driver/settings.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
+import { RaftRefusal } from "../../src/cluster/raft-driver/refusal.ts";
+import type { RaftSettings } from "../../src/cluster/raft-driver/settings.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import type { Message } from "../../src/core/raft/messages.ts";
 import type { RaftImage } from "../../src/storage/memory/raft-store.ts";
 import { readRecords } from "../../src/storage/raft-records.ts";
 import { SimKernel, type SimNode } from "../sim/world.ts";
@@ -54,11 +54,11 @@ export class SimGroup {
 
   async start(name: string, more: Partial<MemberOptions> = {}): Promise<Member> {
     const host = this.#hosts.get(name) ?? "";
-    const node = this.kernel.makeWorld({ name, region: name, host });
+    const node = this.kernel.makeEnv({ name, region: name, host });
     this.nodes.set(name, node);
     const member = await startMember({
       node: name,
-      world: node.world,
+      env: node.env,
       bind: { host, port: PORT },
       dataDir: DATA_DIR,
       settings: this.#settings,

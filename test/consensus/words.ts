@@ -1,8 +1,8 @@
 // How stories write what is sent and stored.
 
-import type { GroupChange } from "../../src/consensus/core/configuration.ts";
-import type { Entry, Payload, SavedGroup } from "../../src/consensus/core/log.ts";
-import type { Message } from "../../src/consensus/core/messages.ts";
+import type { GroupChange } from "../../src/core/raft/configuration.ts";
+import type { Entry, Payload, SavedGroup } from "../../src/core/raft/log.ts";
+import type { Message } from "../../src/core/raft/messages.ts";
 
 export function textBytes(text: string): Uint8Array {
   return Uint8Array.from(text, (character) => character.charCodeAt(0));

@@ -2,9 +2,9 @@ import { mkdtemp, readdir, rm, utimes, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
+import { blobFiles } from "../../src/runtime/env/real/blob-files.ts";
 import { BlobError, type BlobStore } from "../../src/storage/blobs/blob-store.ts";
 import { BlobImage, memoryBlobs } from "../../src/storage/blobs/memory.ts";
-import { blobFiles } from "../../src/world/real/blob-files.ts";
 
 const root = await mkdtemp(join(tmpdir(), "starling-blobs-"));
 afterAll(() => rm(root, { recursive: true }));

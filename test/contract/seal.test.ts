@@ -1,7 +1,7 @@
 import { crc32 } from "node:zlib";
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { checksum } from "../../src/storage/seal.ts";
+import { checksum } from "../../src/storage/checksum.ts";
 
 test("a checksum is CRC-32 of numbers and lengths, texts and bytes, however large they are", () => {
   const text = fc.oneof(fc.constant("bucket"), fc.string({ unit: "grapheme", maxLength: 40 }));

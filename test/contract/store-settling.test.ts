@@ -2,14 +2,14 @@ import { copyFile, mkdtemp, rm, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { fnv1a } from "../../src/kernel/hashing.ts";
-import type { ActorId } from "../../src/kernel/ids.ts";
+import { fnv1a } from "../../src/core/kernel/hashing.ts";
+import type { ActorId } from "../../src/core/kernel/ids.ts";
 import { Connection } from "../../src/storage/sqlite/connection.ts";
 import { openSqliteStore } from "../../src/storage/sqlite/store.ts";
 import { commitOf, type LogRecord, type Store, type VectorEntry } from "../../src/storage/store.ts";
 import { EU, recordOf, rowOf, US } from "../../src/storage/store-subject.test-kit.ts";
 
-// What only the SQLite store has: commits that lie together at first (src/storage/sqlite/recent.ts) and are sorted into runs later.
+// What only the SQLite store has: commits that lie together at first (src/storage/sqlite/memtable.ts) and are sorted into runs later.
 
 const made: string[] = [];
 afterAll(async () => {

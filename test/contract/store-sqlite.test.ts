@@ -2,9 +2,9 @@ import { mkdir, mkdtemp, open as openFile, readdir, rm, stat, writeFile } from "
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
+import { OPENING_SQL } from "../../src/storage/sqlite/conflict-index.ts";
 import { Connection } from "../../src/storage/sqlite/connection.ts";
 import { LOG_SQL } from "../../src/storage/sqlite/log.ts";
-import { OPENING_SQL } from "../../src/storage/sqlite/openings.ts";
 import { READ_SQL } from "../../src/storage/sqlite/reads.ts";
 import { openSqliteStore } from "../../src/storage/sqlite/store.ts";
 import { commitOf, type Store } from "../../src/storage/store.ts";

@@ -4,9 +4,9 @@ import { Agent, type RequestOptions, request } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Authority, issue, makeAuthority, makeKeyPair } from "../../src/authority/authority.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import type { Connection, Listener, Log } from "../../src/world/world.ts";
+import type { Connection, Listener, Log } from "../../src/runtime/env/env.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
+import { type Authority, issue, makeAuthority, makeKeyPair } from "../../src/security/pki/authority.ts";
 import { tries } from "../e2e/tried-clients.ts";
 
 // What a node knows of its clients' connections, by HTTP/1.1 and HTTP/2.
@@ -46,7 +46,7 @@ function filesFor(authority: string): { cert: string; key: string; ca: string; c
 }
 
 beforeAll(async () => {
-  const { network } = makeRealWorld({ log: silentLog, tls: filesFor(clients.certificate) });
+  const { network } = makeRealEnv({ log: silentLog, tls: filesFor(clients.certificate) });
   listener = await network.serveHttp(
     { host: "127.0.0.1", port: 0 },
     (asked, _, by) => {
@@ -91,7 +91,7 @@ test("a certificate says who asks when it is of clients' authority, and else why
 
 test("the authority of nodes can't be that of clients", () => {
   const tls = filesFor(`${clients.certificate}${nodes.certificate}`);
-  expect(() => makeRealWorld({ log: silentLog, tls })).toThrow(/it is the authority of nodes/);
+  expect(() => makeRealEnv({ log: silentLog, tls })).toThrow(/it is the authority of nodes/);
   writeFileSync(tls.clients, clients.certificate);
 });
 

@@ -2,15 +2,15 @@ import { connect } from "node:net";
 import { setTimeout } from "node:timers/promises";
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { toHex, utf8 } from "../../src/kernel/bytes.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import type { HttpHandler, Listener, Log, WholeHandler } from "../../src/world/world.ts";
+import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
+import type { BufferedHandler, HttpHandler, Listener, Log } from "../../src/runtime/env/env.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 
 // Two readers of one protocol that understand one request differently are how requests are smuggled past a guard (RFC 9112,
 // 11.2). So whatever is sent gets the same answer from Node's server as from the reader of whole requests before it.
 
 const silentLog: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => silentLog };
-const world = makeRealWorld({ log: silentLog });
+const env = makeRealEnv({ log: silentLog });
 const LIMITS = { requestTimeoutMs: 10_000, headerBytes: 1_024, connections: 100 };
 const LARGE = toHex(utf8("large"));
 const SLOW = toHex(utf8("slow"));
@@ -30,7 +30,7 @@ const handler: HttpHandler = async (request, atHand) => {
 };
 
 let readWhole = 0;
-const whole: WholeHandler = async ({ method, target, headers, body }) => {
+const whole: BufferedHandler = async ({ method, target, headers, body }) => {
   readWhole += 1;
   const headersOfAnswer = { "content-type": "text/plain;charset=UTF-8" };
   const asUrl = target.replace(/^([^?]*)\?$/, "$1"); // an empty search is none
@@ -42,8 +42,8 @@ let both: Listener;
 
 beforeAll(async () => {
   const here = { host: "127.0.0.1", port: 0 };
-  nodes = await world.network.serveHttp(here, handler, LIMITS);
-  both = await world.network.serveHttp(here, handler, LIMITS, whole);
+  nodes = await env.network.serveHttp(here, handler, LIMITS);
+  both = await env.network.serveHttp(here, handler, LIMITS, whole);
 });
 
 afterAll(async () => {
@@ -171,8 +171,8 @@ test("each request on a connection gets its answer, in turn, however they are cu
 });
 
 test("an answer with a line break in a header is a failure of ours, and not sent", async () => {
-  const broken: WholeHandler = async () => ({ status: 200, headers: { "x-a": "a\r\nx-b: b" }, body: "" });
-  const listener = await world.network.serveHttp({ host: "127.0.0.1", port: 0 }, handler, LIMITS, broken);
+  const broken: BufferedHandler = async () => ({ status: 200, headers: { "x-a": "a\r\nx-b: b" }, body: "" });
+  const listener = await env.network.serveHttp({ host: "127.0.0.1", port: 0 }, handler, LIMITS, broken);
   try {
     const answer = await ask(listener, Buffer.from("PUT /k HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n"));
     expect(answer).toMatch(/^HTTP\/1\.1 500 /);

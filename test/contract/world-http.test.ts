@@ -1,9 +1,9 @@
 import { connect, type Socket } from "node:net";
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { fromUtf8 } from "../../src/kernel/bytes.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import type { Listener, Log, WholeAnswer, WholeRequest } from "../../src/world/world.ts";
-import { wait } from "../../src/world/world-claims.test-kit.ts";
+import { fromUtf8 } from "../../src/core/kernel/bytes.ts";
+import type { BufferedRequest, BufferedResponse, Listener, Log } from "../../src/runtime/env/env.ts";
+import { wait } from "../../src/runtime/env/env-claims.test-kit.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 
 // The real server against clients that do everything wrong. Limits are short so that the tests are.
 
@@ -40,7 +40,7 @@ function recordingLog(): Log {
   };
 }
 
-const world = makeRealWorld({ log: recordingLog() });
+const env = makeRealEnv({ log: recordingLog() });
 
 async function handle(request: Request, given?: Uint8Array): Promise<Response> {
   const { pathname } = new URL(request.url);
@@ -61,7 +61,7 @@ async function handle(request: Request, given?: Uint8Array): Promise<Response> {
 }
 
 /** As `handle`, of plain data. */
-async function handleWhole({ method, target, body }: WholeRequest): Promise<WholeAnswer> {
+async function handleWhole({ method, target, body }: BufferedRequest): Promise<BufferedResponse> {
   const request = new Request(`http://a${target}`, { method, ...(method !== "GET" && { body: body.slice() }) });
   const response = await handle(request, method === "GET" ? undefined : body);
   return { status: response.status, headers: Object.fromEntries(response.headers), body: await response.text() };
@@ -79,7 +79,7 @@ beforeEach(async () => {
   released = new Promise((resolve) => {
     release = resolve;
   });
-  listener = await world.network.serveHttp({ host: "127.0.0.1", port: 0 }, handle, LIMITS, first);
+  listener = await env.network.serveHttp({ host: "127.0.0.1", port: 0 }, handle, LIMITS, first);
 });
 
 afterEach(async () => {
@@ -112,7 +112,7 @@ const GOOD = "GET /good HTTP/1.1\r\nHost: a\r\n\r\n";
 
 /** What the test has caused comes, but not at once. */
 async function until(isTrue: () => boolean): Promise<void> {
-  while (!isTrue()) await wait(world, 2);
+  while (!isTrue()) await wait(env, 2);
 }
 
 async function expectBrokenOff(): Promise<void> {
@@ -241,7 +241,7 @@ describe.each([
 
     test("nor is one whose answer takes long", async () => {
       const answer = talk((socket) => socket.write("GET /held HTTP/1.1\r\nHost: a\r\n\r\n"), /0 bytes/);
-      await wait(world, 2 * LIMITS.idleTimeoutMs);
+      await wait(env, 2 * LIMITS.idleTimeoutMs);
       release();
       expect(await answer).toMatch(/^HTTP\/1\.1 200 /);
     });
@@ -256,7 +256,7 @@ describe.each([
     test("one that has shut its sending side still gets its answer", async () => {
       const talking = talk((socket) => socket.end("GET /held HTTP/1.1\r\nHost: a\r\n\r\n"));
       await until(() => handled.length > 0);
-      await wait(world, 20); // long enough for the end of its sending to arrive
+      await wait(env, 20); // long enough for the end of its sending to arrive
       release();
       const answer = await talking;
       expect(answer).toMatch(/^HTTP\/1\.1 200 .*0 bytes$/s);
@@ -341,8 +341,8 @@ describe.each([
       });
       await until(() => handled.length === 1);
       socket.write(held);
-      await wait(world, 20); // long enough for it to arrive
-      const late = wait(world, 1_000).then(() => "late");
+      await wait(env, 20); // long enough for it to arrive
+      const late = wait(env, 1_000).then(() => "late");
       const closed = listener.close().then(() => "closed");
       release();
       expect(await Promise.race([closed, late])).toBe("closed");
@@ -354,7 +354,7 @@ describe.each([
       const idle = talk((socket) => socket.write(GOOD));
       const silent = talk(() => {});
       await until(() => handled.length > 0);
-      const late = wait(world, 1_000).then(() => "late");
+      const late = wait(env, 1_000).then(() => "late");
       expect(await Promise.race([listener.close().then(() => "closed"), late])).toBe("closed");
       expect(await Promise.all([idle, silent])).toEqual([expect.stringContaining("0 bytes"), ""]);
     });

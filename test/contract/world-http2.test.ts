@@ -9,9 +9,9 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { issue, makeAuthority, makeKeyPair } from "../../src/authority/authority.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import type { Listener, Log } from "../../src/world/world.ts";
+import type { Listener, Log } from "../../src/runtime/env/env.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
+import { issue, makeAuthority, makeKeyPair } from "../../src/security/pki/authority.ts";
 import { tries } from "../e2e/tried-clients.ts";
 
 // The client port with certificates, asked by HTTP/2 as browsers do: all in one connection.
@@ -34,7 +34,7 @@ beforeAll(async () => {
   writeFileSync(tls.key, privateKey);
   writeFileSync(tls.cert, await issue(authority, { node: "n1", publicKey, hosts: [], lifeMs: 86_400_000 }));
   writeFileSync(tls.ca, authority.certificate);
-  const { network } = makeRealWorld({ log: silentLog, tls });
+  const { network } = makeRealEnv({ log: silentLog, tls });
   listener = await network.serveHttp(
     { host: "127.0.0.1", port: 0 },
     async (asked) => {

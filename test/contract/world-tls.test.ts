@@ -4,21 +4,21 @@ import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { type Authority, issue, makeAuthority, makeKeyPair } from "../../src/authority/authority.ts";
-import { keyOf } from "../../src/authority/certificates.ts";
-import { fromUtf8 } from "../../src/kernel/bytes.ts";
-import { nodesIn } from "../../src/world/real/tls.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import type { CertificateFiles, Listener, Log, Stream, World } from "../../src/world/world.ts";
-import { type Claim, poll } from "../../src/world/world-claims.test-kit.ts";
-import { claimStreamEnds, claimStreams } from "../../src/world/world-streams.test-kit.ts";
+import { fromUtf8 } from "../../src/core/kernel/bytes.ts";
+import type { CertificateFiles, Env, Listener, Log, Stream } from "../../src/runtime/env/env.ts";
+import { type Claim, poll } from "../../src/runtime/env/env-claims.test-kit.ts";
+import { claimStreamEnds, claimStreams } from "../../src/runtime/env/env-streams.test-kit.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
+import { nodesIn } from "../../src/runtime/env/real/tls.ts";
+import { type Authority, issue, makeAuthority, makeKeyPair } from "../../src/security/pki/authority.ts";
+import { keyOf } from "../../src/security/pki/certificates.ts";
 
-// The real World with certificates: what streams promise holds, and strangers are told why they are none of us.
+// The real Env with certificates: what streams promise holds, and strangers are told why they are none of us.
 
 const silentLog: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => silentLog };
 const directory = mkdtempSync(join(tmpdir(), "starling-tls-"));
 afterAll(() => rmSync(directory, { recursive: true }));
-const world = makeRealWorld({ log: silentLog });
+const env = makeRealEnv({ log: silentLog });
 const here = { host: "127.0.0.1", port: 0 };
 let ours: Authority;
 let files: CertificateFiles;
@@ -33,10 +33,10 @@ async function writeFiles(name: string, authority: Authority, node = name): Prom
 }
 
 /** All its streams are between peers. */
-function ofPeers(world: World): World {
-  const { network } = world;
+function ofPeers(env: Env): Env {
+  const { network } = env;
   return {
-    ...world,
+    ...env,
     network: {
       ...network,
       listen: (local, onStream) => network.listen(local, onStream, "peers"),
@@ -57,9 +57,9 @@ describe("streams with certificates", () => {
   });
   const claim: Claim = (what, body) =>
     test(what, () => {
-      const world = ofPeers(makeRealWorld({ log: silentLog, tls: files }));
-      const worlds = { left: world, right: world, rightHost: "127.0.0.1", silent: here, dataDir: directory };
-      return body({ ...worlds, fetch: (asked) => fetch(asked), run: (run) => run() }, (undo) => cleanups.push(undo));
+      const env = ofPeers(makeRealEnv({ log: silentLog, tls: files }));
+      const envs = { left: env, right: env, rightHost: "127.0.0.1", silent: here, dataDir: directory };
+      return body({ ...envs, fetch: (asked) => fetch(asked), run: (run) => run() }, (undo) => cleanups.push(undo));
     });
   claimStreams(claim);
   claimStreamEnds(claim);
@@ -71,17 +71,17 @@ describe("two nodes with certificates", () => {
 
   beforeAll(async () => {
     accepted = [];
-    const { network } = makeRealWorld({ log: silentLog, tls: files });
+    const { network } = makeRealEnv({ log: silentLog, tls: files });
     listener = await network.listen(here, (stream) => void accepted.push(stream), "peers");
   });
   afterAll(() => listener.close());
 
   const dial = (tls?: CertificateFiles): Promise<Stream> =>
-    makeRealWorld({ log: silentLog, tls }).network.connect(listener.local, 2_000, "peers");
+    makeRealEnv({ log: silentLog, tls }).network.connect(listener.local, 2_000, "peers");
 
   test("each knows the other by the name in its certificate", async () => {
     const near = await dial(await writeFiles("n2", ours));
-    await poll(world, () => accepted.length === 1);
+    await poll(env, () => accepted.length === 1);
     const [far] = accepted;
     expect([near.whyNot?.("n1"), far?.whyNot?.("n2")]).toEqual([null, null]);
     expect([near.whyNot?.("n2"), far?.whyNot?.("n1")]).toEqual([
@@ -97,7 +97,7 @@ describe("two nodes with certificates", () => {
     accepted.length = 0;
     // It trusts us; its own certificate is still a stranger's.
     const near = await dial({ ...stranger, ca: files.ca });
-    await poll(world, () => accepted.length === 1);
+    await poll(env, () => accepted.length === 1);
     expect(accepted[0]?.whyNot?.("n3")).toMatch(/not of the authority that this node trusts/);
     near.close();
   });
@@ -105,13 +105,13 @@ describe("two nodes with certificates", () => {
 
 test("who slept is known by its key, whatever became of its certificate; a key that was replaced is refused", async () => {
   const old = await writeFiles("n7", await makeAuthority("birds"));
-  const own = makeRealWorld({ log: silentLog, tls: files });
+  const own = makeRealEnv({ log: silentLog, tls: files });
   const accepted: Stream[] = [];
   const listener = await own.network.listen(here, (stream) => void accepted.push(stream), "peers");
   const meet = async (tls: CertificateFiles): Promise<Stream> => {
     accepted.length = 0;
-    const near = await makeRealWorld({ log: silentLog, tls }).network.connect(listener.local, 2_000, "peers");
-    await poll(world, () => accepted.length === 1);
+    const near = await makeRealEnv({ log: silentLog, tls }).network.connect(listener.local, 2_000, "peers");
+    await poll(env, () => accepted.length === 1);
     near.close();
     return accepted[0] as Stream;
   };
@@ -136,20 +136,20 @@ test("files that change are used from the next connection on; those that don't f
   const own = await writeFiles("n5", ours);
   const events: string[] = [];
   const note = (event: string): void => void events.push(event);
-  const { network } = makeRealWorld({ log: { ...silentLog, info: note, warn: note }, tls: own });
+  const { network } = makeRealEnv({ log: { ...silentLog, info: note, warn: note }, tls: own });
   const listener = await network.listen(here, (stream) => stream.close(), "peers");
   const names = async (node: string): Promise<boolean> => {
-    const { network: others } = makeRealWorld({ log: silentLog, tls: files });
+    const { network: others } = makeRealEnv({ log: silentLog, tls: files });
     const near = await others.connect(listener.local, 2_000, "peers");
     near.close();
     return near.whyNot?.(node) === null;
   };
   const renewed = await writeFiles("n6", ours);
   copyFileSync(renewed.cert, own.cert); // the key is still the old one's
-  await poll(world, () => events.includes("tls.not-renewed"));
+  await poll(env, () => events.includes("tls.not-renewed"));
   expect(await names("n5")).toBe(true);
   copyFileSync(renewed.key, own.key);
-  await poll(world, () => events.includes("tls.renewed"));
+  await poll(env, () => events.includes("tls.renewed"));
   expect(await names("n6")).toBe(true);
   await listener.close();
 }, 30_000);
@@ -165,7 +165,7 @@ describe("the client port with certificates", () => {
 
   beforeAll(async () => {
     const own = await writeFiles("n4", ours);
-    const { network } = makeRealWorld({ log: silentLog, tls: own });
+    const { network } = makeRealEnv({ log: silentLog, tls: own });
     const limits = { requestTimeoutMs: 5_000, headerBytes: 4_096, connections: 10 };
     listener = await network.serveHttp(
       here,

@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll } from "vitest";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import { describeWorld } from "../../src/world/world.test-kit.ts";
-import type { Log } from "../../src/world/world.ts";
+import { describeEnv } from "../../src/runtime/env/env.test-kit.ts";
+import type { Log } from "../../src/runtime/env/env.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { SimKernel } from "../sim/world.ts";
 
 const silentLog: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => silentLog };
@@ -13,9 +13,9 @@ const directory = mkdtempSync(join(tmpdir(), "starling-world-"));
 afterAll(() => rmSync(directory, { recursive: true }));
 let count = 0;
 
-describeWorld("the real World", () => ({
-  left: makeRealWorld({ log: silentLog }),
-  right: makeRealWorld({ log: silentLog }),
+describeEnv("the real World", () => ({
+  left: makeRealEnv({ log: silentLog }),
+  right: makeRealEnv({ log: silentLog }),
   rightHost: "127.0.0.1",
   silent: { host: "192.0.2.1", port: 7001 }, // TEST-NET-1
   dataDir: join(directory, String(count++)),
@@ -25,12 +25,12 @@ describeWorld("the real World", () => ({
 
 let seed = 1;
 
-describeWorld("the simulated World", () => {
+describeEnv("the simulated World", () => {
   const kernel = new SimKernel({ seed: seed++ });
-  const right = kernel.makeWorld({ name: "right", region: "us" });
+  const right = kernel.makeEnv({ name: "right", region: "us" });
   return {
-    left: kernel.makeWorld({ name: "left", region: "eu" }).world,
-    right: right.world,
+    left: kernel.makeEnv({ name: "left", region: "eu" }).env,
+    right: right.env,
     rightHost: right.host,
     silent: { host: "192.0.2.1", port: 7001 },
     dataDir: "data",

@@ -1,7 +1,7 @@
 import fc from "fast-check";
-import type { Command, Kind } from "../../src/control/commands.ts";
-import type { Policy } from "../../src/control/schemas.ts";
-import type { ControlState } from "../../src/control/state.ts";
+import type { Command, Kind } from "../../src/core/metadata/commands.ts";
+import type { Policy } from "../../src/core/metadata/schemas.ts";
+import type { ControlState } from "../../src/core/metadata/state.ts";
 import {
   Cluster,
   type Fields,

@@ -1,10 +1,10 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { type Decision, type Situation, slackOf } from "../../src/control/group.ts";
-import { votersFor, votersWanted } from "../../src/control/state.ts";
-import { present } from "../../src/kernel/assert.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { type Decision, type Situation, slackOf } from "../../src/core/metadata/raft-roles.ts";
+import { votersFor, votersWanted } from "../../src/core/metadata/state.ts";
 import { Cluster, nodeNamed } from "./cluster.ts";
-import { GroupWorld } from "./group-world.ts";
+import { GroupEnv } from "./group-world.ts";
 
 // What autopilot promises, over random groups (the comment at its head).
 
@@ -32,57 +32,56 @@ const plan = fc.record({
 });
 type Plan = typeof plan extends fc.Arbitrary<infer P> ? P : never;
 
-function planned({ founders, joiners, votersMax: max }: Plan): GroupWorld {
+function planned({ founders, joiners, votersMax: max }: Plan): GroupEnv {
   const cluster = new Cluster().found(...founders).ok("set-placement", { minOwners: 1 });
   cluster.ok("set-autopilot", { settings: { ...cluster.state.autopilot, votersMax: max } });
   for (const [i, region] of joiners.entries()) cluster.joinUnclaimed(nodeNamed(`n${founders.length + i + 1}`, region));
-  return new GroupWorld(cluster);
+  return new GroupEnv(cluster);
 }
 
-const hasMajority = (world: GroupWorld): boolean => {
-  const { incoming, outgoing } = world.configuration;
+const hasMajority = (env: GroupEnv): boolean => {
+  const { incoming, outgoing } = env.configuration;
   return [incoming, outgoing].every(
-    (half) =>
-      half.size === 0 || 2 * [...half].filter((id) => world.isAlive(id) && world.isWhole(id)).length > half.size,
+    (half) => half.size === 0 || 2 * [...half].filter((id) => env.isAlive(id) && env.isWhole(id)).length > half.size,
   );
 };
 
 /** By an empty node of the same id. */
-function replace(world: GroupWorld, id: string): void {
-  const { state } = world.cluster;
-  if (!state.members.has(id) || id === world.leader || world.dead.has(id) || votersWanted(state).length === 1) return;
-  world.kill(id);
-  if (hasMajority(world) && state.members.size > 1) {
-    world.cluster.joinUnclaimed(nodeNamed(id, world.cluster.memberOf(id).region), { replace: { id, heardAtMs: 0 } });
+function replace(env: GroupEnv, id: string): void {
+  const { state } = env.cluster;
+  if (!state.members.has(id) || id === env.leader || env.dead.has(id) || votersWanted(state).length === 1) return;
+  env.kill(id);
+  if (hasMajority(env) && state.members.size > 1) {
+    env.cluster.joinUnclaimed(nodeNamed(id, env.cluster.memberOf(id).region), { replace: { id, heardAtMs: 0 } });
     // At once, or later (`claims`).
-    if (world.nowMs % 2_000 === 0) world.cluster.claim(id, world.nowMs);
+    if (env.nowMs % 2_000 === 0) env.cluster.claim(id, env.nowMs);
   }
-  world.dead.delete(id);
+  env.dead.delete(id);
 }
 
 /** One death or order, unless the truth says that it would end the group: machines do not lie to operators here. */
-function disturb(world: GroupWorld, { deaths, orders, losses, claims }: Plan, at: number): void {
-  const ids = [...world.cluster.state.members.keys()].sort();
+function disturb(env: GroupEnv, { deaths, orders, losses, claims }: Plan, at: number): void {
+  const ids = [...env.cluster.state.members.keys()].sort();
   for (const [i, id] of ids.entries())
-    if (at >= (claims[i] ?? 0) && world.cluster.memberOf(id).instance === null) world.cluster.claim(id, 1 + at);
+    if (at >= (claims[i] ?? 0) && env.cluster.memberOf(id).instance === null) env.cluster.claim(id, 1 + at);
   for (const { who } of losses.filter((one) => one.at === at)) {
     const id = ids[who % ids.length] ?? "";
-    const others = world.voters.filter((other) => other !== id && world.isAlive(other) && world.isWhole(other)).length;
-    const isOut = !world.voters.includes(id);
-    if (world.isAlive(id) && (isOut || 2 * others > world.voters.length)) world.lose(id, 1_000 + at);
+    const others = env.voters.filter((other) => other !== id && env.isAlive(other) && env.isWhole(other)).length;
+    const isOut = !env.voters.includes(id);
+    if (env.isAlive(id) && (isOut || 2 * others > env.voters.length)) env.lose(id, 1_000 + at);
   }
   for (const { who } of deaths.filter((one) => one.at === at)) {
     const id = ids[who % ids.length] ?? "";
-    if (id === world.leader || world.dead.has(id)) continue;
-    world.kill(id);
-    if (!hasMajority(world)) world.dead.delete(id);
+    if (id === env.leader || env.dead.has(id)) continue;
+    env.kill(id);
+    if (!hasMajority(env)) env.dead.delete(id);
   }
   for (const { who, what } of orders.filter((one) => one.at === at)) {
     const id = ids[who % ids.length] ?? "";
-    if (what === "drain") world.cluster.try("drain", { member: id });
-    else if (what === "replace") replace(world, id);
-    else if (what === "remove") world.cluster.try("remove", { member: id, cluster: "birds" });
-    else world.cluster.try("maintenance", { member: id, on: true });
+    if (what === "drain") env.cluster.try("drain", { member: id });
+    else if (what === "replace") replace(env, id);
+    else if (what === "remove") env.cluster.try("remove", { member: id, cluster: "birds" });
+    else env.cluster.try("maintenance", { member: id, on: true });
   }
 }
 
@@ -102,11 +101,11 @@ function checkLogs({ state, group }: Situation, decision: Decision): void {
 }
 
 /** Whoever would take part in the group, by its role and its log, has the log that the group took in. */
-function checkSeats(world: GroupWorld): void {
-  const { incoming, outgoing, learners } = world.configuration;
+function checkSeats(env: GroupEnv): void {
+  const { incoming, outgoing, learners } = env.configuration;
   for (const id of new Set([...incoming, ...outgoing, ...learners])) {
-    const member = world.cluster.state.members.get(id);
-    if (member && member.role !== "none" && member.instance !== null) expect(world.isWhole(id), id).toBe(true);
+    const member = env.cluster.state.members.get(id);
+    if (member && member.role !== "none" && member.instance !== null) expect(env.isWhole(id), id).toBe(true);
   }
 }
 
@@ -144,27 +143,24 @@ describe("autopilot, whatever gossip says", () => {
     let [changes, repaired] = [0, 0];
     fc.assert(
       fc.property(plan, (some) => {
-        const world = planned(some);
+        const env = planned(some);
         for (let at = 0; at < 150; at++) {
-          disturb(world, some, at);
+          disturb(env, some, at);
           const lies = some.lies[at % some.lies.length] ?? [];
-          const ids = [...world.cluster.state.members.keys()].sort();
+          const ids = [...env.cluster.state.members.keys()].sort();
           const rumours = new Map(
-            ids.map((id, i) => [
-              id,
-              { isAlive: lies[i]?.isAlive ?? true, sinceMs: world.nowMs - (lies[i]?.ageMs ?? 0) },
-            ]),
+            ids.map((id, i) => [id, { isAlive: lies[i]?.isAlive ?? true, sinceMs: env.nowMs - (lies[i]?.ageMs ?? 0) }]),
           );
           // As `step` does it, looked at from outside.
-          checkSeats(world);
-          const before = world.configuration;
-          const lost = before.incoming.size - world.voters.filter((id) => world.isWhole(id)).length;
-          const decision = world.step(rumours);
+          checkSeats(env);
+          const before = env.configuration;
+          const lost = before.incoming.size - env.voters.filter((id) => env.isWhole(id)).length;
+          const decision = env.step(rumours);
           if (decision.kind === "group") changes += 1;
-          check({ ...world.lastSituation }, decision);
-          checkSeats(world);
-          expect(hasMajority(world), `${decision.kind}: ${decision.why}`).toBe(true);
-          if (lost > 0 && world.voters.every((id) => world.isWhole(id))) repaired += 1;
+          check({ ...env.lastSituation }, decision);
+          checkSeats(env);
+          expect(hasMajority(env), `${decision.kind}: ${decision.why}`).toBe(true);
+          if (lost > 0 && env.voters.every((id) => env.isWhole(id))) repaired += 1;
           expect(before.incoming.size).toBeLessThanOrEqual(6);
         }
       }),
@@ -177,13 +173,13 @@ describe("autopilot, whatever gossip says", () => {
   it("comes to rest, also when members are drained, removed and maintained meanwhile", LONG, () => {
     fc.assert(
       fc.property(plan, (some) => {
-        const world = planned(some);
+        const env = planned(some);
         for (let at = 0; at < 150; at++) {
-          disturb(world, some, at);
-          world.step();
+          disturb(env, some, at);
+          env.step();
         }
-        world.settle(1_000);
-        expect(hasMajority(world)).toBe(true);
+        env.settle(1_000);
+        expect(hasMajority(env)).toBe(true);
       }),
       { numRuns: Number(process.env.LAW_RUNS ?? 60) },
     );
@@ -192,20 +188,20 @@ describe("autopilot, whatever gossip says", () => {
   it("comes to the right number of living voters, spread over the regions, once gossip tells the truth", LONG, () => {
     fc.assert(
       fc.property(plan, (some) => {
-        const world = planned({ ...some, orders: [] });
+        const env = planned({ ...some, orders: [] });
         for (let at = 0; at < 150; at++) {
-          disturb(world, { ...some, orders: [] }, at);
-          world.step();
+          disturb(env, { ...some, orders: [] }, at);
+          env.step();
         }
-        world.settle(1_000);
-        const { state } = world.cluster;
-        const living = [...state.members.keys()].filter((id) => world.isAlive(id));
+        env.settle(1_000);
+        const { state } = env.cluster;
+        const living = [...state.members.keys()].filter((id) => env.isAlive(id));
         const target = votersFor(state.members.size, some.votersMax);
-        expect(world.voters).toEqual(votersWanted(state));
+        expect(env.voters).toEqual(votersWanted(state));
         if (living.length < target) return;
-        expect(world.voters.filter((id) => world.isAlive(id))).toHaveLength(target);
+        expect(env.voters.filter((id) => env.isAlive(id))).toHaveLength(target);
         const regions = new Set(living.map((id) => state.members.get(id)?.region)).size;
-        expect(new Set(world.voters.map((id) => state.members.get(id)?.region)).size).toBe(Math.min(regions, target));
+        expect(new Set(env.voters.map((id) => state.members.get(id)?.region)).size).toBe(Math.min(regions, target));
       }),
       { numRuns: Number(process.env.LAW_RUNS ?? 60) },
     );

@@ -1,19 +1,17 @@
 import { describe, expect, it } from "vitest";
-import { type Going, obstaclesTo } from "../../src/control/checks.ts";
-import { ANSWER_MS, slackOf } from "../../src/control/group.ts";
+import { ANSWER_MS, slackOf } from "../../src/core/metadata/raft-roles.ts";
+import { type Going, obstaclesTo } from "../../src/core/metadata/removal-checks.ts";
 import { Cluster, nodeNamed } from "./cluster.ts";
-import { GroupWorld } from "./group-world.ts";
+import { GroupEnv } from "./group-world.ts";
 
-const slugs = (cluster: Cluster, going: Going, id: string, world?: GroupWorld): string[] =>
-  obstaclesTo(going, cluster.state, id, world ? { group: world.view(), nowMs: world.nowMs } : null).map(
-    ({ slug }) => slug,
-  );
+const slugs = (cluster: Cluster, going: Going, id: string, env?: GroupEnv): string[] =>
+  obstaclesTo(going, cluster.state, id, env ? { group: env.view(), nowMs: env.nowMs } : null).map(({ slug }) => slug);
 const four = (): Cluster => new Cluster("eu", "us", "ap", "eu");
 
 describe("may a member go", () => {
   it("yes, of four, in every way", () => {
     for (const going of ["drain", "decommission", "leave", "remove"] as const)
-      expect(slugs(four(), going, "n4", new GroupWorld(four()))).toEqual([]);
+      expect(slugs(four(), going, "n4", new GroupEnv(four()))).toEqual([]);
   });
 
   it("all that speaks against it is told, the gravest first", () => {
@@ -36,30 +34,30 @@ describe("may a member go", () => {
   });
 
   it("not when the other voters that answer are no quorum", () => {
-    const world = new GroupWorld(four());
-    world.step();
-    expect(slugs(world.cluster, "drain", "n2", world)).toEqual([]);
-    world.kill("n3");
-    expect(slugs(world.cluster, "drain", "n2", world)).toEqual(["would-lose-quorum"]);
-    expect(slugs(world.cluster, "remove", "n2", world)).toEqual(["would-lose-quorum"]);
-    const [obstacle] = obstaclesTo("drain", world.cluster.state, "n2", { group: world.view(), nowMs: world.nowMs });
+    const env = new GroupEnv(four());
+    env.step();
+    expect(slugs(env.cluster, "drain", "n2", env)).toEqual([]);
+    env.kill("n3");
+    expect(slugs(env.cluster, "drain", "n2", env)).toEqual(["would-lose-quorum"]);
+    expect(slugs(env.cluster, "remove", "n2", env)).toEqual(["would-lose-quorum"]);
+    const [obstacle] = obstaclesTo("drain", env.cluster.state, "n2", { group: env.view(), nowMs: env.nowMs });
     expect(obstacle?.message).toMatch(/without n2 too few of the voters n1, n3 answer/);
     // The dead one itself may go, and who has no vote.
-    expect(slugs(world.cluster, "remove", "n3", world)).toEqual([]);
-    expect(slugs(world.cluster, "drain", "n4", world)).toEqual([]);
+    expect(slugs(env.cluster, "remove", "n3", env)).toEqual([]);
+    expect(slugs(env.cluster, "drain", "n4", env)).toEqual([]);
   });
 });
 
 describe("how many failures voters tolerate", () => {
   it("counts who answers, and the leader itself", () => {
-    const world = new GroupWorld(new Cluster("eu", "us", "ap", "eu", "us"));
-    const slack = (ids: readonly string[] = world.voters): number => slackOf(world.view(), ids, world.nowMs);
-    world.step();
+    const env = new GroupEnv(new Cluster("eu", "us", "ap", "eu", "us"));
+    const slack = (ids: readonly string[] = env.voters): number => slackOf(env.view(), ids, env.nowMs);
+    env.step();
     expect([slack(), slack(["n1"]), slack(["n1", "n2"]), slack(["n1", "n2", "n3"])]).toEqual([2, 0, 0, 1]);
-    world.kill("n2").kill("n3");
+    env.kill("n2").kill("n3");
     expect(slack()).toBe(0);
-    expect(world.kill("n4") && slack()).toBe(-1);
-    world.nowMs += ANSWER_MS + 1;
+    expect(env.kill("n4") && slack()).toBe(-1);
+    env.nowMs += ANSWER_MS + 1;
     expect(slack(["n1"])).toBe(0);
     expect(slack(["n5"])).toBe(-1);
   });

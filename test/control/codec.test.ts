@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { RECENT_MAX } from "../../src/control/apply.ts";
+import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
+import { RECENT_MAX } from "../../src/core/metadata/apply.ts";
 import {
   COMMAND_BYTES_MAX,
   canonicalJson,
@@ -11,14 +12,13 @@ import {
   encodeState,
   SNAPSHOT_BYTES_MAX,
   STATE_BYTES_MAX,
-} from "../../src/control/codec.ts";
-import { HOMES_MAX, SHARDS_MAX, SHARDS_OF_NODE_MAX } from "../../src/control/homes.ts";
-import { ISSUERS_MAX } from "../../src/control/issuers.ts";
-import { MAX } from "../../src/control/schemas.ts";
-import { type ControlState, LEVEL_KNOWN } from "../../src/control/state.ts";
-import { COLUMNS_MAX, PATH_CHARS_MAX, TABLES_MAX } from "../../src/control/tables.ts";
-import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../src/control/texts.ts";
-import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
+} from "../../src/core/metadata/codec.ts";
+import { HOMES_MAX, SHARDS_MAX, SHARDS_OF_NODE_MAX } from "../../src/core/metadata/homes.ts";
+import { ISSUERS_MAX } from "../../src/core/metadata/issuers.ts";
+import { MAX } from "../../src/core/metadata/schemas.ts";
+import { type ControlState, LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
+import { COLUMNS_MAX, PATH_CHARS_MAX, TABLES_MAX } from "../../src/core/metadata/tables.ts";
+import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../src/core/metadata/texts.ts";
 import { Cluster, FOUNDING, foundersOf, hashOfText, instanceOf, nodeNamed } from "./cluster.ts";
 
 const drain = (): Record<string, unknown> => {

@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { replay } from "../../src/control/diff.ts";
-import { FEED_CHANGES_MAX, FEED_EVENTS_MAX, Feed } from "../../src/control/feed.ts";
-import { type Tree, viewOf } from "../../src/control/view.ts";
+import { replay } from "../../src/core/metadata/diff.ts";
+import { type Tree, viewOf } from "../../src/core/metadata/view.ts";
+import { FEED_CHANGES_MAX, FEED_EVENTS_MAX, Feed } from "../../src/core/metadata/watch-feed.ts";
 import { history, lived } from "./arbitraries.ts";
 import { Cluster, instanceOf, nodeNamed } from "./cluster.ts";
 

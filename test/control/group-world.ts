@@ -1,9 +1,15 @@
-import { type Configuration, changed, isJoint, leaveJoint, NOBODY } from "../../src/consensus/core/configuration.ts";
-import { restored } from "../../src/consensus/core/core.ts";
-import { advise } from "../../src/control/autopilot.ts";
-import { ANSWER_MS, type Decision, type GroupView, type Hearsay, type Situation } from "../../src/control/group.ts";
-import { votersWanted } from "../../src/control/state.ts";
-import { present } from "../../src/kernel/assert.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { advise } from "../../src/core/metadata/autopilot.ts";
+import {
+  ANSWER_MS,
+  type Decision,
+  type GroupView,
+  type Hearsay,
+  type Situation,
+} from "../../src/core/metadata/raft-roles.ts";
+import { votersWanted } from "../../src/core/metadata/state.ts";
+import { type Configuration, changed, isJoint, leaveJoint, NOBODY } from "../../src/core/raft/configuration.ts";
+import { restored } from "../../src/core/raft/core.ts";
 import { type Cluster, instanceOf } from "./cluster.ts";
 
 const STEP_MS = 1_000;
@@ -12,7 +18,7 @@ const FAR = 1_000;
 /** A cluster, its Raft group and who truly lives. Each step takes a second, in which the leader carries out one advice.
  *  Raft is played by its rules for groups; whoever lives and is in the group answers and catches up in two steps, unless it
  *  has another log than the one that the group took in: it stays silent then. */
-export class GroupWorld {
+export class GroupEnv {
   readonly cluster: Cluster;
   readonly dead = new Set<string>();
   readonly decisions: Decision[] = [];

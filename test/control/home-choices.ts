@@ -1,6 +1,6 @@
 import fc from "fast-check";
-import type { Kind } from "../../src/control/commands.ts";
-import type { ControlState } from "../../src/control/state.ts";
+import type { Kind } from "../../src/core/metadata/commands.ts";
+import type { ControlState } from "../../src/core/metadata/state.ts";
 
 // Commands about homes, moves and drops. A report is taken only if it names the present change, so these commands read the state.
 

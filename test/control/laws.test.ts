@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { apply, RECENT_MAX, UNFOUNDED } from "../../src/control/apply.ts";
+import { equalBytes } from "../../src/core/kernel/bytes.ts";
+import { apply, RECENT_MAX, UNFOUNDED } from "../../src/core/metadata/apply.ts";
 import {
   decodeCommand,
   decodeControl,
@@ -9,14 +10,13 @@ import {
   encodeControl,
   encodeState,
   hashOf,
-} from "../../src/control/codec.ts";
-import { commandSchema } from "../../src/control/commands.ts";
-import { diff, replay } from "../../src/control/diff.ts";
-import { ControlMachine } from "../../src/control/machine.ts";
-import { MAX } from "../../src/control/schemas.ts";
-import { votersWanted } from "../../src/control/state.ts";
-import { viewOf } from "../../src/control/view.ts";
-import { equalBytes } from "../../src/kernel/bytes.ts";
+} from "../../src/core/metadata/codec.ts";
+import { commandSchema } from "../../src/core/metadata/commands.ts";
+import { diff, replay } from "../../src/core/metadata/diff.ts";
+import { MAX } from "../../src/core/metadata/schemas.ts";
+import { votersWanted } from "../../src/core/metadata/state.ts";
+import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
+import { viewOf } from "../../src/core/metadata/view.ts";
 import { history, lived, type Moment } from "./arbitraries.ts";
 import { Cluster, hashOfText, nodeNamed, sha256 } from "./cluster.ts";
 

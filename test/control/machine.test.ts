@@ -1,16 +1,16 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { apply, type Control, UNFOUNDED } from "../../src/control/apply.ts";
-import { canonicalJson, encodeCommand, encodeControl, encodeState, hashOf } from "../../src/control/codec.ts";
-import type { Command } from "../../src/control/commands.ts";
-import { replay } from "../../src/control/diff.ts";
-import { Feed } from "../../src/control/feed.ts";
-import { ControlMachine } from "../../src/control/machine.ts";
-import { decodeTold, encodeTold } from "../../src/control/past.ts";
-import { type ControlState, LEVEL_KNOWN } from "../../src/control/state.ts";
-import { type Tree, viewOf } from "../../src/control/view.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { apply, type Control, UNFOUNDED } from "../../src/core/metadata/apply.ts";
+import { canonicalJson, encodeCommand, encodeControl, encodeState, hashOf } from "../../src/core/metadata/codec.ts";
+import type { Command } from "../../src/core/metadata/commands.ts";
+import { replay } from "../../src/core/metadata/diff.ts";
+import { type ControlState, LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
+import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
+import { decodeTold, encodeTold } from "../../src/core/metadata/state-transfer.ts";
+import { type Tree, viewOf } from "../../src/core/metadata/view.ts";
+import { Feed } from "../../src/core/metadata/watch-feed.ts";
 import { history, lived, type Moment } from "./arbitraries.ts";
 import { Cluster, FOUNDING, foundersOf, instanceOf, nodeNamed, sha256 } from "./cluster.ts";
 

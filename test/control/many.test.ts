@@ -1,10 +1,10 @@
 import { expect, it, vi } from "vitest";
-import { decodeState, encodeState, STATE_BYTES_MAX } from "../../src/control/codec.ts";
-import { Feed } from "../../src/control/feed.ts";
-import { decodeTold, encodeTold } from "../../src/control/past.ts";
-import { MANY_BYTES_MAX, MANY_LEVEL, MANY_MAX, MAX } from "../../src/control/schemas.ts";
-import { jsonBytesOf, withRow } from "../../src/control/table-sizes.ts";
-import { present } from "../../src/kernel/assert.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { decodeState, encodeState, STATE_BYTES_MAX } from "../../src/core/metadata/codec.ts";
+import { MANY_BYTES_MAX, MANY_LEVEL, MANY_MAX, MAX } from "../../src/core/metadata/schemas.ts";
+import { decodeTold, encodeTold } from "../../src/core/metadata/state-transfer.ts";
+import { jsonBytesOf, withRow } from "../../src/core/metadata/table-sizes.ts";
+import { Feed } from "../../src/core/metadata/watch-feed.ts";
 import { Cluster, hashOfText, START_MS } from "./cluster.ts";
 
 const token = { hash: hashOfText("secret"), label: "", roles: ["reader"], expiresAtMs: START_MS + 1e9 };

@@ -1,5 +1,5 @@
-import type { Kind } from "../../src/control/commands.ts";
-import type { Slug } from "../../src/control/refusals.ts";
+import type { Kind } from "../../src/core/metadata/commands.ts";
+import type { Slug } from "../../src/core/metadata/refusals.ts";
 import { Cluster, type Envelope, type Fields, hashOfText, START_MS } from "./cluster.ts";
 
 export interface Case {

@@ -1,5 +1,5 @@
-import type { HomeSettings } from "../../src/control/homes.ts";
-import { MOVES_MAX } from "../../src/control/moves.ts";
+import type { HomeSettings } from "../../src/core/metadata/homes.ts";
+import { MOVES_MAX } from "../../src/core/metadata/moves.ts";
 import type { Cluster, Fields } from "./cluster.ts";
 import { type Case, filled, four, refused } from "./refusal-case.ts";
 

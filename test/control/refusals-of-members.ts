@@ -1,5 +1,5 @@
-import { RECENT_MAX } from "../../src/control/apply.ts";
-import { MAX } from "../../src/control/schemas.ts";
+import { RECENT_MAX } from "../../src/core/metadata/apply.ts";
+import { MAX } from "../../src/core/metadata/schemas.ts";
 import {
   Cluster,
   type Fields,

@@ -1,7 +1,7 @@
-import { ISSUERS_MAX } from "../../src/control/issuers.ts";
-import { MAX, TOKEN_LIFE_MS_MAX } from "../../src/control/schemas.ts";
-import { TABLES_MAX } from "../../src/control/tables.ts";
-import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../src/control/texts.ts";
+import { ISSUERS_MAX } from "../../src/core/metadata/issuers.ts";
+import { MAX, TOKEN_LIFE_MS_MAX } from "../../src/core/metadata/schemas.ts";
+import { TABLES_MAX } from "../../src/core/metadata/tables.ts";
+import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../src/core/metadata/texts.ts";
 import { Cluster, MINUTE_MS, nodeNamed, START_MS } from "./cluster.ts";
 import { type Case, DAY_MS, filled, four, HASH, refused, three, tokenFields, withToken } from "./refusal-case.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { REFUSALS, type Slug } from "../../src/control/refusals.ts";
+import { REFUSALS, type Slug } from "../../src/core/metadata/refusals.ts";
 import type { Case } from "./refusal-case.ts";
 import { ofHomes } from "./refusals-of-homes.ts";
 import { ofJoining, ofLife, ofTheFounding } from "./refusals-of-members.ts";

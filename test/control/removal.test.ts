@@ -1,11 +1,11 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { levelNeeded } from "../../src/control/commands.ts";
-import type { Decision } from "../../src/control/group.ts";
-import type { HomeSettings } from "../../src/control/homes.ts";
-import { autopilotSchema } from "../../src/control/schemas.ts";
+import { levelNeeded } from "../../src/core/metadata/commands.ts";
+import type { HomeSettings } from "../../src/core/metadata/homes.ts";
+import type { Decision } from "../../src/core/metadata/raft-roles.ts";
+import { autopilotSchema } from "../../src/core/metadata/schemas.ts";
 import { Cluster, nodeNamed } from "./cluster.ts";
-import { GroupWorld } from "./group-world.ts";
+import { GroupEnv } from "./group-world.ts";
 
 // Members that are dead for days: autopilot removes them if the cluster wants that.
 
@@ -13,28 +13,28 @@ const DAY_MS = 86_400_000;
 const SETTINGS = { on: true, deadAfterMs: 60_000, stabiliseMs: 10_000, votersMax: 3 } as const;
 
 /** @param regions of n1, n2, …: the first three found the cluster, the others join it */
-function world(regions: readonly string[], removeAfterMs: number | null = 7 * DAY_MS): GroupWorld {
+function env(regions: readonly string[], removeAfterMs: number | null = 7 * DAY_MS): GroupEnv {
   const cluster = new Cluster(...regions.slice(0, 3));
   for (const [i, region] of regions.slice(3).entries())
     cluster.join(nodeNamed(`n${i + 4}`, region)).ok("activate", { member: `n${i + 4}` });
   cluster.ok("set-autopilot", { settings: { ...SETTINGS, ...(removeAfterMs !== null && { removeAfterMs }) } });
-  return new GroupWorld(cluster).settle();
+  return new GroupEnv(cluster).settle();
 }
 
-function later(some: GroupWorld, days: number): GroupWorld {
+function later(some: GroupEnv, days: number): GroupEnv {
   some.nowMs += days * DAY_MS;
   return some.settle();
 }
 
-const membersOf = ({ cluster }: GroupWorld): string[] => [...cluster.state.members.keys()].sort();
-const whyOf = ({ decisions }: GroupWorld): string | undefined => decisions.at(-1)?.why;
+const membersOf = ({ cluster }: GroupEnv): string[] => [...cluster.state.members.keys()].sort();
+const whyOf = ({ decisions }: GroupEnv): string | undefined => decisions.at(-1)?.why;
 const isRemoval = (decision: Decision): boolean => decision.kind === "command" && decision.command.kind === "remove";
 
 const FIVE = ["eu", "us", "ap", "eu", "us"] as const;
 
 describe("a member that is silent for days", () => {
   it("is removed after the agreed time, and autopilot says what it waits for", () => {
-    const some = world(FIVE);
+    const some = env(FIVE);
     some.kill("n5");
     later(some, 5);
     expect(whyOf(some)).toBe("n5 has been silent for 5 days, and is removed after 7 days");
@@ -47,7 +47,7 @@ describe("a member that is silent for days", () => {
   });
 
   it("stays while the other holders of one of its shards may lack writes that were confirmed at w=quorum", () => {
-    const some = world(["eu", "eu", "eu", "eu", "eu"]);
+    const some = env(["eu", "eu", "eu", "eu", "eu"]);
     const regions = [{ region: "eu", copies: 3 }];
     const settings: HomeSettings = { buckets: ["b"], regions, shards: 1, outside: "send-on", together: null };
     some.cluster.ok("set-home", { home: "eu", settings, holders: [["n3", "n4", "n5"]] });
@@ -59,20 +59,20 @@ describe("a member that is silent for days", () => {
   });
 
   it("stays where nobody asked for that", () => {
-    const some = world(FIVE, null);
+    const some = env(FIVE, null);
     some.kill("n5");
     expect(membersOf(later(some, 300))).toContain("n5");
   });
 
   it("first gives its vote to another one", () => {
-    const some = world(FIVE);
+    const some = env(FIVE);
     some.kill("n2");
     expect(membersOf(later(some, 8))).toEqual(["n1", "n3", "n4", "n5"]);
     expect(some.voters).toEqual(["n1", "n3", "n5"]);
   });
 
   it("stays while nobody else in its region is heard: that may be a cut", () => {
-    const some = world(["eu", "us", "ap", "eu", "us", "ap"]);
+    const some = env(["eu", "us", "ap", "eu", "us", "ap"]);
     some.kill("n3").kill("n6");
     later(some, 30);
     expect(whyOf(some)).toMatch(/has been silent for 30 days, but isn't removed: nobody in region ap is heard/);
@@ -81,14 +81,14 @@ describe("a member that is silent for days", () => {
   });
 
   it("stays while its copy is needed, and in maintenance", () => {
-    const few = world(["eu", "eu", "eu"]);
+    const few = env(["eu", "eu", "eu"]);
     few.kill("n3");
     // A voter that nobody can replace is the first thing to say.
     expect(membersOf(later(few, 30))).toEqual(["n1", "n2", "n3"]);
-    const four = world(["eu", "eu", "eu", "eu", "eu"]);
+    const four = env(["eu", "eu", "eu", "eu", "eu"]);
     four.kill("n4").kill("n5");
     expect(membersOf(later(four, 30))).toEqual(["n1", "n2", "n3"]);
-    const cared = world(FIVE);
+    const cared = env(FIVE);
     cared.cluster.ok("maintenance", { member: "n5", on: true });
     cared.kill("n5");
     expect(membersOf(later(cared, 30))).toContain("n5");
@@ -115,7 +115,7 @@ describe("whoever dies, and for however long", () => {
     });
     fc.assert(
       fc.property(plan, ({ regions, deaths, heals }) => {
-        const some = world(regions);
+        const some = env(regions);
         const check = (): void => {
           const { members } = some.cluster.state;
           const ids = [...members.keys()];

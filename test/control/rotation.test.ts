@@ -5,8 +5,8 @@ import {
   withAuthority,
   withGossipKey,
   withoutOldAuthorities,
-} from "../../src/control/rotation.ts";
-import type { Security } from "../../src/control/schemas.ts";
+} from "../../src/core/metadata/key-rotation.ts";
+import type { Security } from "../../src/core/metadata/schemas.ts";
 import { Cluster, hashOfText } from "./cluster.ts";
 
 const [K, L, A, B] = ["K", "L", "A", "B"].map(hashOfText) as [string, string, string, string];

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { parseSeed } from "../../gossip/discovery/notation.ts";
-import { type FinderWorld, SeedFinder } from "../../gossip/drivers/seed-finder.ts";
-import { type Address, formatAddress } from "../../src/world/world.ts";
+import { type FinderEnv, SeedFinder } from "../../gossip/drivers/seed-finder.ts";
+import { type Address, formatAddress } from "../../src/runtime/env/env.ts";
 import { LOOKUPS } from "../gossip/envelopes.ts";
 import { simulated } from "../gossip/hosts.ts";
 
@@ -14,10 +14,10 @@ interface Finding {
   readonly timers: ReadonlySet<object>;
 }
 
-function finding(world: FinderWorld, resolve: (name: string) => Promise<readonly string[]>): Finding {
+function finding(env: FinderEnv, resolve: (name: string) => Promise<readonly string[]>): Finding {
   const timers = new Set<object>();
   const after = (delayMs: number, call: () => void) => {
-    const timer = world.timers.after(delayMs, () => {
+    const timer = env.timers.after(delayMs, () => {
       timers.delete(timer);
       call();
     });
@@ -27,10 +27,10 @@ function finding(world: FinderWorld, resolve: (name: string) => Promise<readonly
   const lists: string[][] = [];
   const source = parseSeed("pool.example:7002");
   const finder = new SeedFinder({
-    world: {
-      ...world,
-      timers: { ...world.timers, after },
-      network: Object.create(world.network, { resolve: { value: resolve } }),
+    env: {
+      ...env,
+      timers: { ...env.timers, after },
+      network: Object.create(env.network, { resolve: { value: resolve } }),
     },
     lookups: LOOKUPS,
     fixed: [],
@@ -44,8 +44,8 @@ function finding(world: FinderWorld, resolve: (name: string) => Promise<readonly
 it(
   "addresses that mean something on one machine only, with their zone, are left out",
   simulated(async (kernel) => {
-    const { world } = kernel.makeWorld({ name: "a", region: "eu" });
-    const { finder, lists } = finding(world, async () => ["fe80::1%eth0", "10.0.0.9", "2001:DB8::1"]);
+    const { env } = kernel.makeEnv({ name: "a", region: "eu" });
+    const { finder, lists } = finding(env, async () => ["fe80::1%eth0", "10.0.0.9", "2001:DB8::1"]);
     await kernel.sleep(100);
     expect(lists).toEqual([["10.0.0.9:7002", "[2001:db8::1]:7002"]]);
     finder.close();
@@ -55,8 +55,8 @@ it(
 it(
   "a close leaves no timer behind that would keep a process from ending",
   simulated(async (kernel) => {
-    const { world } = kernel.makeWorld({ name: "a", region: "eu" });
-    const { finder, timers } = finding(world, async () => ["10.0.0.9"]);
+    const { env } = kernel.makeEnv({ name: "a", region: "eu" });
+    const { finder, timers } = finding(env, async () => ["10.0.0.9"]);
     await kernel.sleep(100);
     expect(timers.size).toBe(1);
     finder.close();

@@ -4,13 +4,13 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, test } from "vitest";
 import { parseSeed } from "../../gossip/discovery/notation.ts";
 import { type LookupConfig, SeedFinder } from "../../gossip/drivers/seed-finder.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import { type Address, formatAddress, type Log, type World } from "../../src/world/world.ts";
+import { type Address, type Env, formatAddress, type Log } from "../../src/runtime/env/env.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { Authority } from "./real-certificates.ts";
 import { DnsServer } from "./real-dns-server.ts";
 import { answering, fixture, Registry } from "./real-registries.ts";
 
-// The finder of seeds on the real World against servers that speak the protocols.
+// The finder of seeds on the real Env against servers that speak the protocols.
 
 /** Pauses of up to 30 s are looked at in a tenth of a second. */
 const HASTE = 300;
@@ -55,14 +55,14 @@ class Finding {
   readonly finder: SeedFinder;
 
   constructor(sources: readonly string[], lookups: Partial<LookupConfig> = {}) {
-    const real = makeRealWorld({ log: recordingLog() });
-    const world: World = {
+    const real = makeRealEnv({ log: recordingLog() });
+    const env: Env = {
       ...real,
       timers: { ...real.timers, after: (ms, call) => real.timers.after(ms / HASTE, call) },
     };
     const parsed = sources.map(parseSeed);
     this.finder = new SeedFinder({
-      world,
+      env,
       lookups: {
         dnsServer: null,
         consulToken: "",

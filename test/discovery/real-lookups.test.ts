@@ -4,16 +4,16 @@ import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, test } from "vitest";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import type { HttpGet, Log, ResolveLimits } from "../../src/world/world.ts";
+import type { HttpGet, Log, ResolveLimits } from "../../src/runtime/env/env.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { Authority } from "./real-certificates.ts";
 import { DnsServer } from "./real-dns-server.ts";
 import { answering, Registry } from "./real-registries.ts";
 
-// The World's doors to DNS, to registries and to the platform's files, against servers that speak these protocols.
+// The Env's doors to DNS, to registries and to the platform's files, against servers that speak these protocols.
 
 const silentLog: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => silentLog };
-const { network, disk } = makeRealWorld({ log: silentLog });
+const { network, disk } = makeRealEnv({ log: silentLog });
 const NEVER = new AbortController().signal;
 
 describe("DNS", () => {

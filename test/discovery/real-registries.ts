@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { createServer as createPlain, type IncomingMessage, type ServerResponse } from "node:http";
 import { createServer as createSecure } from "node:https";
 import type { AddressInfo } from "node:net";
-import type { Address } from "../../src/world/world.ts";
+import type { Address } from "../../src/runtime/env/env.ts";
 import type { ServerIdentity } from "./real-certificates.ts";
 
 /** What Consul and Kubernetes answer; `fixtures/SOURCES.md` says where it is from. */

@@ -2,8 +2,8 @@ import { createHash } from "node:crypto";
 import * as A from "@automerge/automerge";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { automerge } from "../../src/documents/automerge.ts";
-import type { PastEdit } from "../../src/documents/engine.ts";
+import { automerge } from "../../src/replica/documents/automerge.ts";
+import type { PastEdit } from "../../src/replica/documents/engine.ts";
 
 type Doc = A.Doc<Record<string, unknown>>;
 

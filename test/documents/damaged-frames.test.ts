@@ -4,8 +4,8 @@ import { encode } from "cbor-x";
 import { createEncoder, toUint8Array, writeUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
 import { expect, test } from "vitest";
 import * as Y from "yjs";
-import { type Rng, seededRng } from "../../src/kernel/rng.ts";
-import type { MessageSocket } from "../../src/world/world.ts";
+import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import type { MessageSocket } from "../../src/runtime/env/env.ts";
 import { mutateBytes } from "../fuzz/mutate.ts";
 import { makeNode, type Node } from "../http/harness.ts";
 

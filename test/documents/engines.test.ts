@@ -3,10 +3,10 @@ import * as A from "@automerge/automerge";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import * as Y from "yjs";
-import { automerge } from "../../src/documents/automerge.ts";
-import { textEdits } from "../../src/documents/text-diff.ts";
-import { yjs } from "../../src/documents/yjs.ts";
-import { isWellFormed } from "../../src/kernel/bytes.ts";
+import { isWellFormed } from "../../src/core/kernel/bytes.ts";
+import { automerge } from "../../src/replica/documents/automerge.ts";
+import { textEdits } from "../../src/replica/documents/text-diff.ts";
+import { yjs } from "../../src/replica/documents/yjs.ts";
 
 const sha256 = (bytes: Uint8Array): Uint8Array => new Uint8Array(createHash("sha256").update(bytes).digest());
 

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
 import * as Y from "yjs";
-import { Documents } from "../../src/documents/documents.ts";
-import { engineOf } from "../../src/documents/engines.ts";
-import { Housekeeping } from "../../src/documents/housekeeping.ts";
+import { Housekeeping } from "../../src/replica/documents/compaction.ts";
+import { Documents } from "../../src/replica/documents/documents.ts";
+import { engineOf } from "../../src/replica/documents/engines.ts";
 // Loaded before virtual time begins: nodes load it when they first need it.
-import "../../src/documents/yjs.ts";
+import "../../src/replica/documents/yjs.ts";
 import { del, MIB, ReplicaCluster } from "../replication/cluster.ts";
 
 const KEY = { bucket: "test", key: "log" };
@@ -17,7 +17,7 @@ describe("parts of documents", () => {
       await cluster.startAll();
       const { node, replica } = cluster.members.get("eu") as NonNullable<ReturnType<typeof cluster.members.get>>;
       const limits = { documentBytes: 8 * MIB, openDocuments: 9 };
-      const documents = new Documents({ replica, timers: node.world.timers, limits, mayEdit: () => {} });
+      const documents = new Documents({ replica, timers: node.env.timers, limits, mayEdit: () => {} });
       const room = await documents.open(KEY, "yjs");
       const doc = new Y.Doc();
       doc.on("update", (update: Uint8Array) => void room.edit(update, { author: "ann" }));
@@ -27,7 +27,7 @@ describe("parts of documents", () => {
         await cluster.kernel.sleep(5);
       }
       const house = new Housekeeping({
-        ...node.world,
+        ...node.env,
         replica,
         replication: { historyMs: DAY_MS },
         engines: { engineOf },
@@ -48,12 +48,12 @@ describe("parts of documents", () => {
       await cluster.startAll();
       const at = (name: string, historyMs: number): Housekeeping => {
         const { node, replica } = cluster.members.get(name) as NonNullable<ReturnType<typeof cluster.members.get>>;
-        const { clock, timers, log } = node.world;
+        const { clock, timers, log } = node.env;
         return new Housekeeping({ replica, clock, timers, log, replication: { historyMs }, engines: { engineOf } });
       };
       const { node, replica } = cluster.members.get("eu") as NonNullable<ReturnType<typeof cluster.members.get>>;
       const limits = { documentBytes: 8 * MIB, openDocuments: 9 };
-      const documents = new Documents({ replica, timers: node.world.timers, limits, mayEdit: () => {} });
+      const documents = new Documents({ replica, timers: node.env.timers, limits, mayEdit: () => {} });
       const room = await documents.open(KEY, "yjs");
       const doc = new Y.Doc();
       const type = async (text: string, author: string, reason?: string): Promise<void> => {

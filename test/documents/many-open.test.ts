@@ -1,13 +1,13 @@
 import { createEncoder, toUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
 import { expect, test } from "vitest";
-import { serveHocuspocus } from "../../src/gateways/editors/hocuspocus.ts";
-import { Hub } from "../../src/gateways/editors/hub.ts";
-import type { MessageSocket } from "../../src/world/world.ts";
+import { serveHocuspocus } from "../../src/api/editors/hocuspocus.ts";
+import { Hub } from "../../src/replica/documents/hub.ts";
+import type { MessageSocket } from "../../src/runtime/env/env.ts";
 import { makeNode } from "../http/harness.ts";
 
 test("one connection may open so many documents, and the next is denied alone", async () => {
-  const { deps, replica, world } = makeNode();
-  const hub = new Hub({ documents: deps.documents, replica, clock: world.clock, documentsMax: 2 });
+  const { deps, replica, env } = makeNode();
+  const hub = new Hub({ documents: deps.documents, replica, clock: env.clock, documentsMax: 2 });
   let say: (message: Uint8Array) => void = () => {};
   const heard: string[] = [];
   const closed: string[] = [];

@@ -1,8 +1,8 @@
 import * as A from "@automerge/automerge";
 import { decode, encode } from "cbor-x";
 import { expect, test } from "vitest";
-import { serveAutomergeRepo } from "../../src/gateways/editors/automerge-repo.ts";
-import type { MessageSocket } from "../../src/world/world.ts";
+import { serveAutomergeRepo } from "../../src/api/editors/automerge-repo.ts";
+import type { MessageSocket } from "../../src/runtime/env/env.ts";
 import { makeNode, type Node } from "../http/harness.ts";
 
 type Doc = A.Doc<{ text: string }>;

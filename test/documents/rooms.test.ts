@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
 import * as Y from "yjs";
-import { Documents } from "../../src/documents/documents.ts";
+import { Documents } from "../../src/replica/documents/documents.ts";
 // Loaded before virtual time begins: nodes load it when they first need it.
-import "../../src/documents/yjs.ts";
-import type { Room, Viewer } from "../../src/documents/room.ts";
+import "../../src/replica/documents/yjs.ts";
+import type { Room, Viewer } from "../../src/replica/documents/room.ts";
 import { del, type Member, MIB, ReplicaCluster } from "../replication/cluster.ts";
 
 const KEY = { bucket: "test", key: "notes/today" };
@@ -68,7 +68,7 @@ describe("documents of Yjs in three regions", () => {
       await cluster.startAll();
       for (const [name, { node, replica }] of cluster.members) {
         const mayEdit = (): void => {};
-        services.set(name, new Documents({ replica, timers: node.world.timers, limits: LIMITS, mayEdit }));
+        services.set(name, new Documents({ replica, timers: node.env.timers, limits: LIMITS, mayEdit }));
       }
       await body();
     });
@@ -172,7 +172,7 @@ describe("documents of Yjs in three regions", () => {
       await (await new Client().connect(at("ap"))).type("new");
       await cluster.converged();
       const { node, replica } = cluster.members.get("ap") as Member;
-      const again = new Documents({ replica, timers: node.world.timers, limits: LIMITS, mayEdit: () => {} });
+      const again = new Documents({ replica, timers: node.env.timers, limits: LIMITS, mayEdit: () => {} });
       await idle.connect(again);
       expect((await new Client().connect(again)).text).toBe("new");
     }));

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import * as Y from "yjs";
 import { dotKey, foldChain, type Part } from "../../crdt/index.ts";
-import type { Replica } from "../../src/replication/replica.ts";
+import type { Replica } from "../../src/replica/replica.ts";
 import { damageRow } from "../../src/storage/memory/store.ts";
 import { ReplicaCluster } from "../replication/cluster.ts";
 

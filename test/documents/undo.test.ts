@@ -3,14 +3,14 @@ import * as A from "@automerge/automerge";
 import { expect, test, vi } from "vitest";
 import * as Y from "yjs";
 // Loaded before virtual time begins: nodes load them when they first need them.
-import "../../src/documents/automerge.ts";
-import "../../src/documents/yjs.ts";
-import { Documents } from "../../src/documents/documents.ts";
-import { engineOf } from "../../src/documents/engines.ts";
-import { Housekeeping } from "../../src/documents/housekeeping.ts";
-import type { Viewer } from "../../src/documents/room.ts";
-import { Hub } from "../../src/gateways/editors/hub.ts";
-import { type App, makeApp } from "../../src/http/app.ts";
+import "../../src/replica/documents/automerge.ts";
+import "../../src/replica/documents/yjs.ts";
+import { type App, makeApp } from "../../src/api/http/app.ts";
+import { Housekeeping } from "../../src/replica/documents/compaction.ts";
+import { Documents } from "../../src/replica/documents/documents.ts";
+import { engineOf } from "../../src/replica/documents/engines.ts";
+import { Hub } from "../../src/replica/documents/hub.ts";
+import type { Viewer } from "../../src/replica/documents/room.ts";
 import { makeNode } from "../http/harness.ts";
 import { type Member, ReplicaCluster } from "../replication/cluster.ts";
 
@@ -73,12 +73,12 @@ test.each([
         const { deps } = makeNode();
         const documents = new Documents({
           replica,
-          timers: node.world.timers,
+          timers: node.env.timers,
           limits: deps.config.limits,
           mayEdit: () => {},
         });
-        const hub = new Hub({ documents, replica, clock: node.world.clock });
-        nodes.set(name, { documents, app: makeApp({ ...deps, replica, documents, hub, world: node.world }) });
+        const hub = new Hub({ documents, replica, clock: node.env.clock });
+        nodes.set(name, { documents, app: makeApp({ ...deps, replica, documents, hub, env: node.env }) });
       }
       const edit = async (at: string, author: string): Promise<Editor & { saved: () => Promise<unknown> }> => {
         const room = await nodes.get(at)?.documents.open(KEY, engine);
@@ -101,7 +101,7 @@ test.each([
       ann.splice(0, 0, "Plan. ");
       await met(6);
       await cluster.kernel.sleep(60_000);
-      const from = new Date(cluster.members.get("eu")?.node.world.clock.wallMs() ?? 0).toISOString();
+      const from = new Date(cluster.members.get("eu")?.node.env.clock.wallMs() ?? 0).toISOString();
       ben.splice(6, 0, "Ben: tea. ");
       await met(16);
       ann.splice(16, 0, "Ann: none. ");
@@ -135,11 +135,11 @@ test.each([
       await cluster.kernel.sleep(5_000);
       const { node, replica } = cluster.members.get("us") as Member;
       const { documents } = nodes.get("us") as { documents: Documents };
-      const { world } = node;
-      await new Housekeeping({ ...world, replica, replication: { historyMs: 0 }, engines: { engineOf } }).fold(KEY);
+      const { env } = node;
+      await new Housekeeping({ ...env, replica, replication: { historyMs: 0 }, engines: { engineOf } }).fold(KEY);
       const { deps } = makeNode();
       const config = { ...deps.config, replication: { ...deps.config.replication, historyMs: 0 } };
-      const app = makeApp({ ...deps, replica, documents, world, config });
+      const app = makeApp({ ...deps, replica, documents, env, config });
       const history = await app.fetch(new Request("http://localhost/v1/documents/notes/today/history"));
       expect(await history.json()).toMatchObject({ edits: [{ author: null, region: null }] });
     });

@@ -3,9 +3,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, describe, expect, it } from "vitest";
-import { Archive } from "../../src/backup/archive/archive.ts";
-import { realArchives } from "../../src/world/real/archives/archives.ts";
-import { archiveWorld, manifestOf, T0 } from "../backup/archives.ts";
+import { Archive } from "../../src/cluster/backup/archive/archive.ts";
+import { realArchives } from "../../src/runtime/env/real/backup-targets/targets.ts";
+import { archiveEnv, manifestOf, T0 } from "../backup/archives.ts";
 import { type Ended, starlingNow, starlingWith } from "./command.ts";
 
 // Nodes are never asked here: the cluster may be gone.
@@ -43,7 +43,7 @@ describe("starling backup ls", () => {
   });
 
   it("says whose writes a backup lacks", async () => {
-    const world = { ...archiveWorld(), archives: realArchives };
+    const env = { ...archiveEnv(), archives: realArchives };
     const place = join(home, "cut");
     const us = { node: "us", region: "us", isLinked: false, behindEntries: null, heardMs: T0 - 3_480_000 };
     const ap = { node: "ap", region: "ap", isLinked: true, behindEntries: 7, heardMs: T0 };
@@ -55,7 +55,7 @@ describe("starling backup ls", () => {
       [0, [us, ap]],
       [86_400_000, [us, { ...ap, behindEntries: 0 }]],
     ] as const)
-      await new Archive(world, realArchives.open(place), "a", null).putManifest(
+      await new Archive(env, realArchives.open(place), "a", null).putManifest(
         manifestOf(T0 + ms, parts, { owners, files: [] }),
       );
     expect(

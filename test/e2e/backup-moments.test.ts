@@ -2,12 +2,12 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { Archive } from "../../src/backup/archive/archive.ts";
-import { makeData } from "../../src/backup/restoring/data.ts";
-import { planRestore } from "../../src/backup/restoring/plan.ts";
-import { configFor } from "../../src/backup/restoring/restoring.ts";
-import { realArchives } from "../../src/world/real/archives/archives.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
+import { Archive } from "../../src/cluster/backup/archive/archive.ts";
+import { makeData } from "../../src/cluster/backup/restore/data.ts";
+import { planRestore } from "../../src/cluster/backup/restore/plan.ts";
+import { configFor } from "../../src/cluster/backup/restore/restorer.ts";
+import { realArchives } from "../../src/runtime/env/real/backup-targets/targets.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { ANSWER_MS, json, RealCluster, until } from "./cluster.ts";
 import { pause } from "./faults.ts";
 
@@ -108,13 +108,13 @@ test("random moments are restored with the digests that the nodes had", { timeou
 
   const none = (): void => {};
   const log = { debug: none, info: none, warn: none, error: none, child: () => log };
-  const world = makeRealWorld({ log });
-  const archive = new Archive({ ...world, archives: realArchives }, realArchives.open(place), "e2e", null);
+  const env = makeRealEnv({ log });
+  const archive = new Archive({ ...env, archives: realArchives }, realArchives.open(place), "e2e", null);
   const restored = [];
   for (const { atMs } of moments) {
     const plan = await planRestore(archive, atMs);
     const dataDir = mkdtempSync(join(home, "data-"));
-    restored.push({ atMs, digest: (await makeData(plan, { config: configFor(dataDir, plan), world })).digest });
+    restored.push({ atMs, digest: (await makeData(plan, { config: configFor(dataDir, plan), env })).digest });
     rmSync(dataDir, { recursive: true });
   }
   expect(restored).toEqual(moments);

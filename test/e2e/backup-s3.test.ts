@@ -7,9 +7,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { type S3Place, s3PlaceOf, s3Target } from "../../src/world/real/archives/s3.ts";
-import { digestsOf, signS3 } from "../../src/world/real/archives/s3-signature.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { type S3Place, s3PlaceOf, s3Target } from "../../src/runtime/env/real/backup-targets/s3.ts";
+import { digestsOf, signS3 } from "../../src/runtime/env/real/backup-targets/s3-signature.ts";
 import { targetClaims } from "../backup/target-claims.ts";
 
 // One has no types, and types of the other would be needed to build the rest.

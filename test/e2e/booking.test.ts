@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Bookings, openDay } from "../../examples/booking/bookings.ts";
 import { connect } from "../../src/client/index.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
 import { Customers, regionsOf, surely } from "./booking-customers.ts";
 import { MailWorker } from "./booking-worker.ts";
 import { RealCluster, until } from "./cluster.ts";

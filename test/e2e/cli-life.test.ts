@@ -4,7 +4,7 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { keepPast } from "../../src/cli/past.ts";
+import { keepPast } from "../../src/cli/node/last-run.ts";
 import { freePorts, MAIN, RealCluster, until } from "./cluster.ts";
 import { type Ended, starlingWith } from "./command.ts";
 

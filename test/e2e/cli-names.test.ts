@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { lineOf, whenChecked } from "../../src/cli/named-things.ts";
+import { lineOf, whenChecked } from "../../src/cli/framework/name-checks.ts";
 import { makeProgram, type ProgramParts } from "../../src/cli/program.ts";
 import { MAIN, RealCluster } from "./cluster.ts";
 import { type Ended, starlingWith } from "./command.ts";

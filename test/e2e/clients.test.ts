@@ -5,7 +5,7 @@ import { request } from "node:https";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import WebSocket from "ws";
-import { issue, makeAuthority, makeKeyPair } from "../../src/authority/authority.ts";
+import { issue, makeAuthority, makeKeyPair } from "../../src/security/pki/authority.ts";
 import { json, RealCluster, type RealNode } from "./cluster.ts";
 import { type Ended, starlingWith } from "./command.ts";
 import { KINDS, ProxyProcess, type ProxyTls, programOf } from "./proxy-programs.ts";

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import Consul from "consul";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { STREAMS_MAX } from "../../src/gateways/services/dns.ts";
+import { STREAMS_MAX } from "../../src/api/consul/dns.ts";
 import { ClientRecord, versionOf } from "./client-record.ts";
 import { freePorts, MAIN, RealCluster, until } from "./cluster.ts";
 import { starlingNow } from "./command.ts";

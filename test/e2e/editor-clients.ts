@@ -4,19 +4,19 @@ import { HocuspocusProvider, HocuspocusProviderWebsocket } from "@hocuspocus/pro
 import WebSocket from "ws";
 import { WebsocketProvider } from "y-websocket";
 import * as Y from "yjs";
-import type { Config } from "../../src/config/types.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import type { Log } from "../../src/world/world.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
+import type { Log } from "../../src/runtime/env/env.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { type Json, makeNode, type Node } from "../http/harness.ts";
-import { makeTestWorld } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-world.ts";
 
 // The clients that people have, unchanged, at a node whose disk and clock a test has in its hands.
 
 const silentLog: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => silentLog };
 
 const ADMIN_TOKEN = "disk.0123456789abcdef0123456789abcdef";
-export const ADMIN = { diskTokenHash: () => makeTestWorld().world.sha256(utf8(ADMIN_TOKEN)) };
+export const ADMIN = { diskTokenHash: () => makeTestEnv().env.sha256(utf8(ADMIN_TOKEN)) };
 
 export interface AutomergeClient {
   readonly repo: Repo;
@@ -74,7 +74,7 @@ export class Served {
     const served = new Served(makeNode(0, { ...options, limits }));
     const { app, config } = served.node;
     const messageBytes = 4 * config.limits.documentBytes;
-    const { network } = makeRealWorld({ log: silentLog });
+    const { network } = makeRealEnv({ log: silentLog });
     const here = { host: "127.0.0.1", port: 0 };
     const listener = await network.serveHttp(
       here,

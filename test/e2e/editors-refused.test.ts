@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import type { DocHandle } from "@automerge/automerge-repo";
 import { afterEach, expect, test } from "vitest";
-import { Unavailable } from "../../src/replication/api.ts";
+import { Unavailable } from "../../src/replica/api.ts";
 import { ADMIN, Served } from "./editor-clients.ts";
 import { tries } from "./tried-clients.ts";
 

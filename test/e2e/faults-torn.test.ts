@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import sqlite3 from "sqlite3";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import type { Rng } from "../../src/kernel/rng.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
 import { emptyAsAdvised, json, RealCluster, type RealNode, until } from "./cluster.ts";
 import { expectKept, pause, ROUNDS, someNode, startLoad, underLoad } from "./faults.ts";
 import type { Shown } from "./history.ts";

@@ -5,10 +5,10 @@ import { RealCluster } from "./cluster.ts";
 
 // Loaded code stays in memory, whether it runs or not. A text stands for each part, because the package has other files than the sources.
 const TEXTS = {
-  "src/cli/node-command.ts": "run a node until SIGTERM or SIGINT",
+  "src/cli/node/node-command.ts": "run a node until SIGTERM or SIGINT",
   "src/cli/program.ts": "print the version of this program, as --version does",
-  "src/http/openapi.ts": "Any node: all nodes answer the same calls.",
-  "src/postgres/settings.ts": "standard_conforming_strings",
+  "src/api/http/openapi.ts": "Any node: all nodes answer the same calls.",
+  "src/api/postgres/settings.ts": "standard_conforming_strings",
 };
 
 /** The files that a process has loaded, from what V8 wrote about its coverage. */
@@ -28,5 +28,5 @@ test("a node loads no other command, no description of the API and no Postgres p
   await cluster.kill("eu", "SIGTERM");
   const code = loadedCodeIn(folder);
   const loaded = Object.entries(TEXTS).flatMap(([file, text]) => (code.includes(text) ? [file] : []));
-  expect(loaded).toEqual(["src/cli/node-command.ts"]);
+  expect(loaded).toEqual(["src/cli/node/node-command.ts"]);
 });

@@ -1,7 +1,7 @@
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { LEVEL_KNOWN } from "../../src/control/state.ts";
+import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import { MAIN } from "./cluster.ts";
 
 export const NEXT_BUILD = "20200101.fffffff";
@@ -14,7 +14,7 @@ export function nextVersion(dir: string): string {
   for (const name of ["dist/src", "dist/crdt", "dist/gossip", "package.json"])
     cpSync(join(root, name), join(next, name), { recursive: true });
   symlinkSync(join(root, "node_modules"), join(next, "node_modules"));
-  const path = join(next, "dist/src/control/state.js");
+  const path = join(next, "dist/src/core/metadata/state.js");
   const [text, now] = [readFileSync(path, "utf8"), /LEVEL_KNOWN = \d+;/];
   expect(text).toMatch(now);
   writeFileSync(path, text.replace(now, `LEVEL_KNOWN = ${LEVEL_KNOWN + 1};`));

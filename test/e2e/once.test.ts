@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { seededRng } from "../../src/kernel/rng.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
 import { RealCluster } from "./cluster.ts";
 import { ALL_SECURED } from "./secured.ts";
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import WebSocket from "ws";
 import * as Y from "yjs";
-import { type ServedIssuer, serveTrialIssuer, TRIAL_AUDIENCE } from "../../src/cli/trial-issuer.ts";
+import { type ServedIssuer, serveTrialIssuer, TRIAL_AUDIENCE } from "../../src/cli/demo/trial-issuer.ts";
 import { RealCluster, until } from "./cluster.ts";
 
 // One node with a heap of 512 MB. PERSONS_AT_LIMITS=1 is the acceptance run: it has the manual's limits, needs Linux and 11,000 open

@@ -5,7 +5,7 @@ import pg from "pg";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import WebSocket from "ws";
 import * as Y from "yjs";
-import { type ServedIssuer, serveTrialIssuer, TRIAL_AUDIENCE } from "../../src/cli/trial-issuer.ts";
+import { type ServedIssuer, serveTrialIssuer, TRIAL_AUDIENCE } from "../../src/cli/demo/trial-issuer.ts";
 import type { Json } from "../http/harness.ts";
 import { bearer, CUSTOMER } from "../users/persons.ts";
 import { ANSWER_MS, freePorts, until } from "./cluster.ts";

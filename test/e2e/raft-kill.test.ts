@@ -5,7 +5,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { seededRng } from "../../src/kernel/rng.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
 import { freePorts } from "./cluster.ts";
 
 const NAMES = ["n1", "n2", "n3"];

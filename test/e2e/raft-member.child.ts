@@ -1,8 +1,8 @@
 import { writeSync } from "node:fs";
-import { OutcomeUnknown, RaftRefusal } from "../../src/consensus/driver/refusal.ts";
-import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import type { Log } from "../../src/world/world.ts";
+import { OutcomeUnknown, RaftRefusal } from "../../src/cluster/raft-driver/refusal.ts";
+import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
+import type { Log } from "../../src/runtime/env/env.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { INSTANCE, startMember } from "../consensus/members.ts";
 
 /** A member of a group of three, as a process: takes words on its input, a line each, and answers each with a line: `yes` and
@@ -14,7 +14,7 @@ const silentLog: Log = { info() {}, warn() {}, error() {}, debug() {}, child: ()
 const at = (name: string) => ({ host: "127.0.0.1", port: Number(ports[NAMES.indexOf(name)]) });
 const member = await startMember({
   node,
-  world: makeRealWorld({ log: silentLog }),
+  env: makeRealEnv({ log: silentLog }),
   bind: at(node),
   dataDir,
   settings: { tickMs: 20, compactEntries: 25 },

@@ -4,12 +4,12 @@ import { Envelope } from "../../gossip/wire/envelope.ts";
 import { Keyring } from "../../gossip/wire/keyring.ts";
 import { decodePacket, encodePacket } from "../../gossip/wire/packet.ts";
 import { encodeStream } from "../../gossip/wire/stream.ts";
-import { EMPTY_BYTES, fromBase64 } from "../../src/kernel/bytes.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import { type Address, type Log, parseAddress } from "../../src/world/world.ts";
+import { EMPTY_BYTES, fromBase64 } from "../../src/core/kernel/bytes.ts";
+import { type Address, type Log, parseAddress } from "../../src/runtime/env/env.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 
 const silent: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => silent };
-const { aead } = makeRealWorld({ log: silent });
+const { aead } = makeRealEnv({ log: silent });
 
 /** As whoever has these keys speaks, in base64; none: in plain text. */
 function envelopeWith(keys: readonly string[]): Envelope {

@@ -3,12 +3,12 @@ import { request } from "node:https";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { certificatesIn, isFor } from "../../src/authority/certificates.ts";
-import { EMPTY_BYTES } from "../../src/kernel/bytes.ts";
-import { dial } from "../../src/peer/dial.ts";
-import { makeHello } from "../../src/peer/hello.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import { type Log, parseAddress } from "../../src/world/world.ts";
+import { EMPTY_BYTES } from "../../src/core/kernel/bytes.ts";
+import { type Log, parseAddress } from "../../src/runtime/env/env.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
+import { dial } from "../../src/runtime/transport/dial.ts";
+import { makeHello } from "../../src/runtime/transport/handshake.ts";
+import { certificatesIn, isFor } from "../../src/security/pki/certificates.ts";
 import { ANSWER_MS, freePorts, json, STARTED, until } from "./cluster.ts";
 import { LifeCluster, type LifeNode, put, QUICK } from "./life.ts";
 import { answered } from "./secure-gossip.ts";
@@ -139,15 +139,15 @@ class Load {
 async function asOldMember(files: string, { flags }: LifeNode): Promise<unknown> {
   const silent: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => silent };
   const [pem, ca] = [join(files, "node.pem"), join(files, "authority.crt")];
-  const world = makeRealWorld({ log: silent, tls: { cert: pem, key: pem, ca } });
+  const env = makeRealEnv({ log: silent, tls: { cert: pem, key: pem, ca } });
   const address = parseAddress(flags[flags.lastIndexOf("--peer.bind") + 1] ?? "");
   const parts = {
     cluster: { id: "", salt: EMPTY_BYTES },
     node: { id: "ap", region: "ap" },
     layout: { partitionBits: 0, leafBits: 0 },
   };
-  const hello = { ...makeHello(parts, world.sha256), traffic: "delta" } as const;
-  return dial({ world, address, node: "eu", hello, heartbeatMs: 1_000, handlers: { onClose() {} } });
+  const hello = { ...makeHello(parts, env.sha256), traffic: "delta" } as const;
+  return dial({ env, address, node: "eu", hello, heartbeatMs: 1_000, handlers: { onClose() {} } });
 }
 
 async function letIn(id: string, at: LifeNode): Promise<LifeNode> {

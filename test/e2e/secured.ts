@@ -3,7 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import https, { type RequestOptions } from "node:https";
 import { join } from "node:path";
 import { Agent, setGlobalDispatcher } from "undici";
-import { issue, makeAuthority, makeKeyPair } from "../../src/authority/authority.ts";
+import { issue, makeAuthority, makeKeyPair } from "../../src/security/pki/authority.ts";
 
 /** Runs every cluster of the tests with TLS, gossip keys and tokens, as if its file had asked for it. */
 export const ALL_SECURED = process.env.STARLING_SECURE === "1";

@@ -1,5 +1,5 @@
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync, writeSync } from "node:fs";
-import type { Rng } from "../../src/kernel/rng.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
 
 const PAGE_BYTES = 4_096;
 const WAL_HEADER_BYTES = 32;

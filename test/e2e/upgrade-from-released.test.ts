@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterAll, describe, expect, test } from "vitest";
-import { LEVEL_KNOWN } from "../../src/control/state.ts";
+import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import { json, MAIN, until } from "./cluster.ts";
 import type { Ended } from "./command.ts";
 import { earlierRelease, whyNotBuildable } from "./earlier-release.ts";

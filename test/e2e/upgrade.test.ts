@@ -1,5 +1,5 @@
 import { afterAll, expect, test } from "vitest";
-import { LEVEL_KNOWN } from "../../src/control/state.ts";
+import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import { MAIN, until } from "./cluster.ts";
 import { get, LifeCluster, type LifeNode, put, setPolicy } from "./life.ts";
 import { nextVersion } from "./next-version.ts";

@@ -1,6 +1,6 @@
-import { present } from "../../src/kernel/assert.ts";
-import type { Message } from "../../src/peer/channels.ts";
-import { LinkError } from "../../src/peer/link.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import type { Message } from "../../src/runtime/transport/channels.ts";
+import { LinkError } from "../../src/runtime/transport/link.ts";
 import { SimCluster } from "../sim/cluster.ts";
 import { founded, newestState, nodesIn, runningAt, setHome } from "../sim/homes.ts";
 import { claim } from "./target.ts";

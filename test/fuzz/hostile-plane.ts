@@ -1,18 +1,18 @@
-import type { Saved } from "../../src/consensus/core/core.ts";
-import { encodeCommand } from "../../src/control/codec.ts";
-import { ControlMachine } from "../../src/control/machine.ts";
-import { LEVEL_KNOWN } from "../../src/control/state.ts";
-import { parseNodeId, parseRegion } from "../../src/kernel/ids.ts";
-import { PeerDoor } from "../../src/peer/door.ts";
-import type { Hello } from "../../src/peer/frames.ts";
-import { makeHello } from "../../src/peer/hello.ts";
-import { commandOf } from "../../src/plane/command-of.ts";
-import { foundingOf } from "../../src/plane/founding.ts";
-import { ControlPlane } from "../../src/plane/plane.ts";
-import { Owners } from "../../src/replication/terms/owners.ts";
+import { ControlPlane } from "../../src/cluster/control-plane/control-plane.ts";
+import { foundingOf } from "../../src/cluster/control-plane/init-cluster.ts";
+import { commandOf } from "../../src/cluster/control-plane/make-command.ts";
+import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
+import { encodeCommand } from "../../src/core/metadata/codec.ts";
+import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
+import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
+import type { Saved } from "../../src/core/raft/core.ts";
+import { ReplicaSet } from "../../src/replica/types/replica-set.ts";
+import type { Hello } from "../../src/runtime/transport/frames.ts";
+import { makeHello } from "../../src/runtime/transport/handshake.ts";
+import { PeerDoor } from "../../src/runtime/transport/listener.ts";
 import { MemoryRaftStore } from "../../src/storage/memory/raft-store.ts";
 import { testConfig } from "../http/harness.ts";
-import { HostileWorld } from "./hostile-world.ts";
+import { HostileEnv } from "./hostile-world.ts";
 
 export const SELF = "a";
 export const MEMBERS = ["a", "b", "c"] as const;
@@ -27,16 +27,16 @@ export type SeatKind = (typeof SEATS)[number];
 
 const SALT = new Uint8Array(16).fill(7);
 
-export function helloOf(node: string, world: HostileWorld["world"], more: Partial<Hello> = {}): Hello {
+export function helloOf(node: string, env: HostileEnv["env"], more: Partial<Hello> = {}): Hello {
   const parts = { cluster: { id: "c-1", salt: SALT }, node: { id: node, region: "eu" } };
-  const hello = makeHello({ ...parts, layout: { partitionBits: 6, leafBits: 10 } }, world.sha256);
+  const hello = makeHello({ ...parts, layout: { partitionBits: 6, leafBits: 10 } }, env.sha256);
   return { ...hello, traffic: "control", epoch: 1, ...more };
 }
 
 /** A node's whole part in the control plane, over the links that callers open, with nothing around it. */
 export class HostilePlane {
   readonly kind: SeatKind;
-  readonly hostile: HostileWorld;
+  readonly hostile: HostileEnv;
   readonly door: PeerDoor;
   plane!: ControlPlane;
   /** Why it would have stopped the process. */
@@ -44,30 +44,30 @@ export class HostilePlane {
 
   static async open(kind: SeatKind): Promise<HostilePlane> {
     const raft = new MemoryRaftStore();
-    const one = new HostilePlane(kind, new HostileWorld(raft));
+    const one = new HostilePlane(kind, new HostileEnv(raft));
     const instance = kind === "aside" ? "f".repeat(32) : INSTANCE_OF(SELF);
     await raft.create({ cluster: "c-1", node: SELF, instance }, one.#saved());
     await one.#open();
     return one;
   }
 
-  private constructor(kind: SeatKind, hostile: HostileWorld) {
+  private constructor(kind: SeatKind, hostile: HostileEnv) {
     this.kind = kind;
     this.hostile = hostile;
-    const { world } = hostile;
-    const mine = helloOf(SELF, world);
-    this.door = new PeerDoor({ world, mine, heartbeatMs: 1_000, attribute: () => {} });
+    const { env } = hostile;
+    const mine = helloOf(SELF, env);
+    this.door = new PeerDoor({ env, mine, heartbeatMs: 1_000, attribute: () => {} });
   }
 
   async #open(): Promise<void> {
-    const { world } = this.hostile;
+    const { env } = this.hostile;
     const base = testConfig();
     const owners = [{ id: parseNodeId(SELF), region: parseRegion("eu") }];
     const opened = ControlPlane.open({
       config: { ...base, node: { ...base.node, id: parseNodeId(SELF) }, cluster: { ...base.cluster, owners } },
-      world,
+      env,
       partitionBits: 6,
-      owners: new Owners(parseNodeId(SELF), owners),
+      owners: new ReplicaSet(parseNodeId(SELF), owners),
       door: this.door,
       notebook: { remembered: new Map(), remember: () => Promise.resolve(true) },
       copy: {
@@ -97,12 +97,12 @@ export class HostilePlane {
 
   /** A log at whose start a, b and c are members, `gone` was one, and all have claimed their logs. */
   #saved(): Saved {
-    const { world } = this.hostile;
-    const machine = new ControlMachine(world.sha256);
+    const { env } = this.hostile;
+    const machine = new ControlMachine(env.sha256);
     const founders = [...MEMBERS, REMOVED].map((id) => ({ id, region: "eu", zone: "", peer: null }));
     const founding = { instance: INSTANCE_OF(SELF), partitionBits: 6, atMs: 0 };
     const cluster = { id: "c-1", name: "test", salt: SALT };
-    machine.restore(foundingOf({ cluster, self: SELF }, founders, founding, world.sha256));
+    machine.restore(foundingOf({ cluster, self: SELF }, founders, founding, env.sha256));
     const by = { by: "test", reason: null, ifVersion: null };
     const addresses = { client: null, gossip: null, peer: null };
     const protocol = { min: 1, max: LEVEL_KNOWN };
@@ -123,7 +123,7 @@ export class HostilePlane {
       { kind: "remove", member: REMOVED, cluster: "test", ...by },
     ];
     for (const [i, wish] of wishes.entries())
-      machine.apply({ index: 2 + i, bytes: encodeCommand(commandOf(wish, 1 + i, world)) });
+      machine.apply({ index: 2 + i, bytes: encodeCommand(commandOf(wish, 1 + i, env)) });
     const incoming = this.kind === "leader" ? [SELF] : [...MEMBERS];
     const learners = this.kind === "leader" ? ["b", "c"] : [];
     const group = { incoming, outgoing: [], learners, learnersNext: [], autoLeave: false };

@@ -1,8 +1,8 @@
-import { InputError, present } from "../../src/kernel/assert.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
+import { InputError, present } from "../../src/core/kernel/assert.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import type { Env, Log, Stream, StreamHandlers } from "../../src/runtime/env/env.ts";
+import { sha256 } from "../../src/runtime/env/real/env.ts";
 import type { MemoryRaftStore } from "../../src/storage/memory/raft-store.ts";
-import { sha256 } from "../../src/world/real/world.ts";
-import type { Log, Stream, StreamHandlers, World } from "../../src/world/world.ts";
 
 const SILENT: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => SILENT };
 
@@ -11,11 +11,11 @@ interface Pending {
   readonly call: () => void;
 }
 
-/** A World for one part that is fed by hand: nobody can be reached, the disk is memory, time stands still until told. */
-export class HostileWorld {
+/** An Env for one part that is fed by hand: nobody can be reached, the disk is memory, time stands still until told. */
+export class HostileEnv {
   nowMs = 1_800_000_000_000;
   readonly raft: MemoryRaftStore;
-  readonly world: World;
+  readonly env: Env;
   #soon: (() => void)[] = [];
   readonly #timers = new Set<Pending>();
   /** Tries to reach somebody: whoever is aside makes none. */
@@ -26,7 +26,7 @@ export class HostileWorld {
     const never = (): never => {
       throw new Error("this world has no such thing");
     };
-    this.world = {
+    this.env = {
       cryptography: { hasher: never, verify: never, verifyJws: never },
       clock: { wallMs: () => this.nowMs, monotonicMs: () => this.nowMs },
       timers: {
@@ -59,7 +59,7 @@ export class HostileWorld {
         readText: never,
       },
       sha256,
-      aead: { seal: never, open: never } as unknown as World["aead"],
+      aead: { seal: never, open: never } as unknown as Env["aead"],
       secretBytes: (length) => new Uint8Array(length).fill(7),
       log: SILENT,
     };

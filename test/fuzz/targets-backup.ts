@@ -5,9 +5,9 @@ import {
   encodeControl,
   encodeLog,
   encodeRows,
-} from "../../src/backup/archive/contents.ts";
-import { decodeManifest, encodeManifest } from "../../src/backup/archive/manifest.ts";
-import { equalBytes, utf8 } from "../../src/kernel/bytes.ts";
+} from "../../src/cluster/backup/archive/contents.ts";
+import { decodeManifest, encodeManifest } from "../../src/cluster/backup/archive/manifest.ts";
+import { equalBytes, utf8 } from "../../src/core/kernel/bytes.ts";
 import { manifestOf, T0 } from "../backup/archives.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
 

@@ -1,9 +1,9 @@
-import { answerOn, wholeOf } from "../../src/http/homes/carried.ts";
-import { concatBytes, EMPTY_BYTES, utf8 } from "../../src/kernel/bytes.ts";
-import type { Rng } from "../../src/kernel/rng.ts";
-import { CHANNELS_MAX, type Channel, type Message } from "../../src/peer/channels.ts";
-import { decodeBody, encodeBody } from "../../src/peer/frames.ts";
-import { LinkError } from "../../src/peer/link.ts";
+import { answerOn, bufferResponse } from "../../src/api/http/homes/carried.ts";
+import { concatBytes, EMPTY_BYTES, utf8 } from "../../src/core/kernel/bytes.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
+import { CHANNELS_MAX, type Channel, type Message } from "../../src/runtime/transport/channels.ts";
+import { decodeBody, encodeBody } from "../../src/runtime/transport/frames.ts";
+import { LinkError } from "../../src/runtime/transport/link.ts";
 import { HeldLink } from "../homes/channel-pair.ts";
 import { HostileHolder, PRESENT } from "./hostile-holder.ts";
 import { pick } from "./mutate.ts";
@@ -82,7 +82,7 @@ async function takeAnswer(body: unknown): Promise<boolean> {
   const isNote = unlessRefused(() => [channels.note({ ...(body as object), id: 1 })]);
   channels.note({ id: 1, isLast: true });
   try {
-    const answer = isNote && (await wholeOf(answerOn(channel, await channel.next())));
+    const answer = isNote && (await bufferResponse(answerOn(channel, await channel.next())));
     if (answer) void new Response(answer.body, answer);
     return answer !== undefined;
   } catch (error) {

@@ -1,9 +1,9 @@
-import { makeConfig } from "../../src/config/config.ts";
-import { resolveSettings, type Sources } from "../../src/config/resolve.ts";
-import type { Setting } from "../../src/config/setting.ts";
-import { environmentName, SETTING_NAMES, SETTINGS } from "../../src/config/settings.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import type { Rng } from "../../src/kernel/rng.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
+import { makeConfig } from "../../src/runtime/config/config.ts";
+import { resolveSettings, type Sources } from "../../src/runtime/config/resolve.ts";
+import type { Setting } from "../../src/runtime/config/setting.ts";
+import { environmentName, SETTING_NAMES, SETTINGS } from "../../src/runtime/config/settings.ts";
 import { pick } from "./mutate.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
 import { mutated, toJsonText, treeOf } from "./tree.ts";

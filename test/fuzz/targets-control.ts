@@ -1,4 +1,7 @@
-import { apply, type Control } from "../../src/control/apply.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { fromUtf8, utf8, Writer } from "../../src/core/kernel/bytes.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
+import { apply, type Control } from "../../src/core/metadata/apply.ts";
 import {
   decodeCommand,
   decodeControl,
@@ -6,15 +9,12 @@ import {
   encodeCommand,
   encodeControl,
   encodeState,
-} from "../../src/control/codec.ts";
-import { diff, replay } from "../../src/control/diff.ts";
-import { Feed } from "../../src/control/feed.ts";
-import { decodeTold, encodeTold } from "../../src/control/past.ts";
-import type { ControlState } from "../../src/control/state.ts";
-import { viewOf } from "../../src/control/view.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { fromUtf8, utf8, Writer } from "../../src/kernel/bytes.ts";
-import type { Rng } from "../../src/kernel/rng.ts";
+} from "../../src/core/metadata/codec.ts";
+import { diff, replay } from "../../src/core/metadata/diff.ts";
+import type { ControlState } from "../../src/core/metadata/state.ts";
+import { decodeTold, encodeTold } from "../../src/core/metadata/state-transfer.ts";
+import { viewOf } from "../../src/core/metadata/view.ts";
+import { Feed } from "../../src/core/metadata/watch-feed.ts";
 import { history, lived } from "../control/arbitraries.ts";
 import { pick } from "./mutate.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";

@@ -1,14 +1,14 @@
-import { apply, type Control } from "../../src/control/apply.ts";
-import { decodeCommand, decodeState, encodeCommand, encodeState } from "../../src/control/codec.ts";
-import { type HomeSettings, nodesOf } from "../../src/control/homes.ts";
-import { withSoundHomes } from "../../src/control/sound-homes.ts";
-import type { ControlState } from "../../src/control/state.ts";
-import { viewOf } from "../../src/control/view.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
-import { allShards, holdersOf, shardNumbered, shardOfKey } from "../../src/placement/map.ts";
-import type { Wish } from "../../src/plane/api.ts";
-import { commandOf } from "../../src/plane/command-of.ts";
+import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import { commandOf } from "../../src/cluster/control-plane/make-command.ts";
+import { allShards, holdersOf, shardNumbered, shardOfKey } from "../../src/cluster/placement/shard-map.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import { apply, type Control } from "../../src/core/metadata/apply.ts";
+import { decodeCommand, decodeState, encodeCommand, encodeState } from "../../src/core/metadata/codec.ts";
+import { withSoundHomes } from "../../src/core/metadata/home-validation.ts";
+import { type HomeSettings, nodesOf } from "../../src/core/metadata/homes.ts";
+import type { ControlState } from "../../src/core/metadata/state.ts";
+import { viewOf } from "../../src/core/metadata/view.ts";
 import { Cluster, FOUNDING, foundersOf, nodeNamed, START_MS, sha256 } from "../control/cluster.ts";
 import { claim, type Target } from "./target.ts";
 import { jsonMutations } from "./targets-control.ts";
@@ -61,11 +61,11 @@ function lived(): readonly Moment[] {
     protocol: { min: 1, max: 3 },
   }));
   const cluster = new Cluster().ok("init", { ...FOUNDING, founders: foundersOf(...nodes) });
-  const world = { clock: { wallMs: () => START_MS, monotonicMs: () => 0 }, rng: seededRng(1) };
+  const env = { clock: { wallMs: () => START_MS, monotonicMs: () => 0 }, rng: seededRng(1) };
   moments = LIFE.map((fields) => {
     const [before, { version }] = [cluster.control, cluster.state];
     const wish = { ...fields(version), by: "ada", reason: null, ifVersion: null };
-    const command = commandOf(wish as Wish, version, world);
+    const command = commandOf(wish as Wish, version, env);
     const result = cluster.apply(command);
     if (!result.ok) throw new Error(result.message);
     return { before, command: encodeCommand(command), after: cluster.state };

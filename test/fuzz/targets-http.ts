@@ -1,7 +1,7 @@
-import { makeApp } from "../../src/http/app.ts";
-import { concatBytes, utf8 } from "../../src/kernel/bytes.ts";
-import type { Rng } from "../../src/kernel/rng.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
+import { makeApp } from "../../src/api/http/app.ts";
+import { concatBytes, utf8 } from "../../src/core/kernel/bytes.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { type Json, makeNode, type Node, slugOf } from "../http/harness.ts";
 import { pick } from "./mutate.ts";
 import { claim, type Target } from "./target.ts";
@@ -214,7 +214,7 @@ async function parseRequest(input: Uint8Array): Promise<boolean> {
   return false;
 }
 
-const { timers } = makeRealWorld({ log: makeNode().world.log });
+const { timers } = makeRealEnv({ log: makeNode().env.log });
 
 /** The answer; the node's time passes when nothing else can bring it about. */
 async function answered(node: Node, answer: Promise<Response>): Promise<Response> {

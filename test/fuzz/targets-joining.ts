@@ -1,8 +1,8 @@
-import { SharedSecret } from "../../src/joining/secret.ts";
-import type { Question } from "../../src/joining/words.ts";
-import { toHex, utf8 } from "../../src/kernel/bytes.ts";
-import { makeAead } from "../../src/world/real/aead.ts";
-import { sha256 } from "../../src/world/real/world.ts";
+import type { Question } from "../../src/cluster/bootstrap/messages.ts";
+import { SharedSecret } from "../../src/cluster/bootstrap/shared-secret.ts";
+import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
+import { makeAead } from "../../src/runtime/env/real/aead.ts";
+import { sha256 } from "../../src/runtime/env/real/env.ts";
 import { pick } from "./mutate.ts";
 import { claim, type Target } from "./target.ts";
 import { mutated, toJsonText, treeOf } from "./tree.ts";

@@ -1,7 +1,7 @@
-import { concatBytes, utf8 } from "../../src/kernel/bytes.ts";
-import type { Rng } from "../../src/kernel/rng.ts";
-import * as frames from "../../src/peer/frames.ts";
-import * as bodies from "../../src/replication/exchange/bodies.ts";
+import { concatBytes, utf8 } from "../../src/core/kernel/bytes.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
+import * as bodies from "../../src/replica/sync/messages.ts";
+import * as frames from "../../src/runtime/transport/frames.ts";
 import { mutateBytes, pick } from "./mutate.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
 import { mutated, toMsgpack, treeOf } from "./tree.ts";

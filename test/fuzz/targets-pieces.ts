@@ -1,19 +1,19 @@
 import { createHash } from "node:crypto";
 import { MAX_DEPTH, type Row, writeDots } from "../../crdt/index.ts";
-import { LWW, Policies } from "../../src/conflicts/policy.ts";
-import type { Call } from "../../src/http/call/call.ts";
-import { parseTags } from "../../src/http/call/etag.ts";
-import { parseJson } from "../../src/http/call/json.ts";
-import { linesOf } from "../../src/http/call/lines.ts";
-import { checkKey, targetOf } from "../../src/http/call/target.ts";
-import { Tokens } from "../../src/http/call/tokens.ts";
-import { mergePatchOps } from "../../src/http/records/merge-patch.ts";
-import { recordFrom } from "../../src/http/records/records.ts";
-import { InputError } from "../../src/kernel/assert.ts";
-import { concatBytes, isWellFormed, toBase64Url, utf8, Writer } from "../../src/kernel/bytes.ts";
-import { Mac } from "../../src/kernel/mac.ts";
-import type { Rng } from "../../src/kernel/rng.ts";
-import { SavedText } from "../../src/kernel/saved-text.ts";
+import { mergePatchOps } from "../../src/api/http/records/merge-patch.ts";
+import { recordFrom } from "../../src/api/http/records/records.ts";
+import { parseTags } from "../../src/api/http/request/etag.ts";
+import { parseJson } from "../../src/api/http/request/json.ts";
+import { linesOf } from "../../src/api/http/request/lines.ts";
+import type { HttpRequest } from "../../src/api/http/request/request.ts";
+import { checkKey, targetOf } from "../../src/api/http/request/target.ts";
+import { Tokens } from "../../src/api/http/request/tokens.ts";
+import { LWW, Policies } from "../../src/core/conflicts/policy.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import { concatBytes, isWellFormed, toBase64Url, utf8, Writer } from "../../src/core/kernel/bytes.ts";
+import { Mac } from "../../src/core/kernel/mac.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
+import { SavedText } from "../../src/core/kernel/text-encoding.ts";
 import { row, vector } from "../property/arbitraries.ts";
 import { mutateBytes, pick } from "./mutate.ts";
 import { claim, MILLION_DOTS_MS, type Target, unlessRefused } from "./target.ts";
@@ -184,7 +184,7 @@ const URLS = [
 
 function parseUrl(input: Uint8Array): boolean {
   const [path = "", search = ""] = latin1(input).split("?", 2);
-  const call = { path: `/v1/kv${path}`, search } as Call;
+  const call = { path: `/v1/kv${path}`, search } as HttpRequest;
   const target = unlessRefused(() => {
     const found = targetOf(call, "/v1/kv");
     if (found.key !== null) checkKey(found.key, 1024);

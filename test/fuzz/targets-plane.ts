@@ -1,12 +1,12 @@
-import type { GroupChange } from "../../src/consensus/core/configuration.ts";
-import type { Entry, Payload } from "../../src/consensus/core/log.ts";
-import type { Message } from "../../src/consensus/core/messages.ts";
-import { decodeMessage, encodeMessage } from "../../src/consensus/driver/wire.ts";
-import { encodeCommand } from "../../src/control/codec.ts";
-import { concatBytes, utf8, Writer } from "../../src/kernel/bytes.ts";
-import type { Rng } from "../../src/kernel/rng.ts";
-import { encodeFrame, FRAME, FrameReader, type Hello } from "../../src/peer/frames.ts";
-import { encodeSeen } from "../../src/plane/requests.ts";
+import { encodeSeen } from "../../src/cluster/control-plane/rpc-messages.ts";
+import { decodeMessage, encodeMessage } from "../../src/cluster/raft-driver/wire.ts";
+import { concatBytes, utf8, Writer } from "../../src/core/kernel/bytes.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
+import { encodeCommand } from "../../src/core/metadata/codec.ts";
+import type { GroupChange } from "../../src/core/raft/configuration.ts";
+import type { Entry, Payload } from "../../src/core/raft/log.ts";
+import type { Message } from "../../src/core/raft/messages.ts";
+import { encodeFrame, FRAME, FrameReader, type Hello } from "../../src/runtime/transport/frames.ts";
 import { MESSAGES } from "../consensus/messages.ts";
 import { HostilePlane, helloOf, MEMBERS, REMOVED, SEATS, SELF, STRANGER } from "./hostile-plane.ts";
 import { HostileStream } from "./hostile-world.ts";
@@ -78,12 +78,12 @@ function inputOf(bytes: Uint8Array): Input {
 }
 
 function helloFrom({ caller, epoch, said }: Input, { hostile }: HostilePlane): Hello {
-  const { world } = hostile;
-  if (caller === "b, without the salt") return helloOf("b", world, { epoch, proof: new Uint8Array(16) });
-  if (caller === "b, of another cluster") return helloOf("b", world, { epoch, cluster: "c-2" });
+  const { env } = hostile;
+  if (caller === "b, without the salt") return helloOf("b", env, { epoch, proof: new Uint8Array(16) });
+  if (caller === "b, of another cluster") return helloOf("b", env, { epoch, cluster: "c-2" });
   // Ever new names: nothing may be kept of them.
-  const name = caller === STRANGER ? `${STRANGER}-${said.length}-${world.rng.u32()}` : caller;
-  return helloOf(name, world, { epoch });
+  const name = caller === STRANGER ? `${STRANGER}-${said.length}-${env.rng.u32()}` : caller;
+  return helloOf(name, env, { epoch });
 }
 
 function framesOf({ kind, said }: Input): Uint8Array[] {

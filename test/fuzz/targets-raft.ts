@@ -1,9 +1,9 @@
-import { NOTHING_SAVED } from "../../src/consensus/core/core.ts";
-import { checkForwarded } from "../../src/consensus/driver/proposals.ts";
-import { decodeMessage, encodeMessage } from "../../src/consensus/driver/wire.ts";
-import { equalBytes } from "../../src/kernel/bytes.ts";
+import { checkForwarded } from "../../src/cluster/raft-driver/proposals.ts";
+import { decodeMessage, encodeMessage } from "../../src/cluster/raft-driver/wire.ts";
+import { equalBytes } from "../../src/core/kernel/bytes.ts";
+import { NOTHING_SAVED } from "../../src/core/raft/core.ts";
+import { checksum, SEAL_BYTES } from "../../src/storage/checksum.ts";
 import { firstState, readRecords, sealEntry, sealSnapshot, sealState } from "../../src/storage/raft-records.ts";
-import { checksum, SEAL_BYTES } from "../../src/storage/seal.ts";
 import { entriesFrom, MESSAGES, SNAPSHOT } from "../consensus/messages.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
 

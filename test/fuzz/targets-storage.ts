@@ -1,9 +1,9 @@
 import { addDigest, decodeEntry, encodeEntry, lastSeq } from "../../crdt/index.ts";
-import { InternalError } from "../../src/kernel/assert.ts";
-import { concatBytes, equalBytes, utf8 } from "../../src/kernel/bytes.ts";
-import type { ActorId } from "../../src/kernel/ids.ts";
-import { PartitionSums } from "../../src/replication/rows/sums.ts";
-import { checksum, SEAL_BYTES, unseal } from "../../src/storage/seal.ts";
+import { InternalError } from "../../src/core/kernel/assert.ts";
+import { concatBytes, equalBytes, utf8 } from "../../src/core/kernel/bytes.ts";
+import type { ActorId } from "../../src/core/kernel/ids.ts";
+import { PartitionSums } from "../../src/replica/rows/merkle-digests.ts";
+import { checksum, SEAL_BYTES, unseal } from "../../src/storage/checksum.ts";
 import { decodeRecords, encodeRecords } from "../../src/storage/sqlite/log-codec.ts";
 import { decodeRow, rowFields } from "../../src/storage/sqlite/row-codec.ts";
 import type { LogRecord } from "../../src/storage/store.ts";

@@ -1,8 +1,8 @@
-import { TRIAL_AUDIENCE, TrialIssuer } from "../../src/cli/trial-issuer.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { issuerOf, mustBeCurrent, readJwt } from "../../src/users/jwt.ts";
-import { nameOf, rolesOf } from "../../src/users/person.ts";
-import { sha256 } from "../../src/world/real/world.ts";
+import { TRIAL_AUDIENCE, TrialIssuer } from "../../src/cli/demo/trial-issuer.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { sha256 } from "../../src/runtime/env/real/env.ts";
+import { issuerOf, mustBeCurrent, readJwt } from "../../src/security/oidc/jwt.ts";
+import { nameOf, rolesOf } from "../../src/security/oidc/person.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
 import { mutated, toJsonText, treeOf } from "./tree.ts";
 

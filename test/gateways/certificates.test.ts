@@ -1,16 +1,11 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { packetBytesOf, withArmor } from "../../src/gateways/hkp/armor.ts";
-import {
-  CERTIFICATE_BYTES_MAX,
-  type Certificate,
-  encodeCertificate,
-  union,
-} from "../../src/gateways/hkp/certificate.ts";
-import { listingOf } from "../../src/gateways/hkp/listing.ts";
-import { atOnce } from "../../src/gateways/hkp/pace.ts";
-import { packetsOf } from "../../src/gateways/hkp/packets.ts";
-import { CHECKS_MAX } from "../../src/gateways/hkp/vetting.ts";
+import { packetBytesOf, withArmor } from "../../src/api/hkp/armor.ts";
+import { CERTIFICATE_BYTES_MAX, type Certificate, encodeCertificate, union } from "../../src/api/hkp/certificate.ts";
+import { listingOf } from "../../src/api/hkp/listing.ts";
+import { packetsOf } from "../../src/api/hkp/packets.ts";
+import { atOnce } from "../../src/api/hkp/throttle.ts";
+import { CHECKS_MAX } from "../../src/api/hkp/validation.ts";
 import { cryptography } from "../sim/cryptography.ts";
 import { field, Owner, packet, VERSION_6 } from "./owner.ts";
 import { vetted } from "./vetted.ts";

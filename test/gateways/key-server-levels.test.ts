@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { withArmor } from "../../src/gateways/hkp/armor.ts";
+import { withArmor } from "../../src/api/hkp/armor.ts";
 import { Owner } from "./owner.ts";
 import { askAt, withPorts } from "./ports.ts";
 

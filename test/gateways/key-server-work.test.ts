@@ -1,10 +1,10 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { armoring, packetBytesOf, unarmoring, withArmor } from "../../src/gateways/hkp/armor.ts";
-import { CERTIFICATES_MAX, certificatesIn, fieldIn, PACKETS_MAX } from "../../src/gateways/hkp/bodies.ts";
-import { readKey } from "../../src/gateways/hkp/keys.ts";
-import { atOnce, Pace, type Steps, TURN_BYTES } from "../../src/gateways/hkp/pace.ts";
-import { matches, searchOf } from "../../src/gateways/hkp/search.ts";
-import { Vetting } from "../../src/gateways/hkp/vetting.ts";
+import { armoring, packetBytesOf, unarmoring, withArmor } from "../../src/api/hkp/armor.ts";
+import { CERTIFICATES_MAX, certificatesIn, fieldIn, PACKETS_MAX } from "../../src/api/hkp/bodies.ts";
+import { readKey } from "../../src/api/hkp/keys.ts";
+import { matches, searchOf } from "../../src/api/hkp/search.ts";
+import { atOnce, Pace, type Steps, TURN_BYTES } from "../../src/api/hkp/throttle.ts";
+import { Vetting } from "../../src/api/hkp/validation.ts";
 import { cryptography } from "../sim/cryptography.ts";
 import { field, Owner, packet } from "./owner.ts";
 import { vetted } from "./vetted.ts";

@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
-import { packetBytesOf, withArmor } from "../../src/gateways/hkp/armor.ts";
-import { CERTIFICATES_MAX, SIGNATURE, UPLOAD } from "../../src/gateways/hkp/bodies.ts";
-import { HITS_MAX, OPS_AT_ONCE } from "../../src/gateways/hkp/keyring.ts";
-import { UNDER_WAY_MAX } from "../../src/gateways/hkp/uploads.ts";
+import { packetBytesOf, withArmor } from "../../src/api/hkp/armor.ts";
+import { CERTIFICATES_MAX, SIGNATURE, UPLOAD } from "../../src/api/hkp/bodies.ts";
+import { HITS_MAX, OPS_AT_ONCE } from "../../src/api/hkp/keyring.ts";
+import { UNDER_WAY_MAX } from "../../src/api/hkp/uploads.ts";
 import { bearer, type SimCluster } from "../sim/cluster.ts";
 import { sendJson, setHomeUnchecked } from "../sim/homes.ts";
 import { field, Owner, packet, VERSION_6 } from "./owner.ts";

@@ -1,5 +1,5 @@
-import type { SettingName } from "../../src/config/settings.ts";
-import type { Config } from "../../src/config/types.ts";
+import type { SettingName } from "../../src/runtime/config/settings.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import { settingsOf } from "../config/settings-of.ts";
 import { inCluster } from "../plane/clusters.ts";
 import type { SimCluster, SimClusterOptions } from "../sim/cluster.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { PROBES_MAX } from "../../src/gateways/services/check-queue.ts";
-import { registrationOf } from "../../src/gateways/services/registration.ts";
+import { PROBES_MAX } from "../../src/api/consul/check-queue.ts";
+import { registrationOf } from "../../src/api/consul/registration.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { withPorts } from "./ports.ts";
 import { CONSUL, ONE, passing, register } from "./services-kit.ts";

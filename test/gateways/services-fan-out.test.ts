@@ -1,18 +1,18 @@
 import { expect, it, vi } from "vitest";
-import { Catalog, judged, type Listed, withTags } from "../../src/gateways/services/catalog.ts";
-import { Answers, arrayOf, SLICE_CHARS } from "../../src/gateways/services/consul-answers.ts";
-import { LISTS } from "../../src/gateways/services/consul-lists.ts";
-import { Directory } from "../../src/gateways/services/directory.ts";
-import type { Instance } from "../../src/gateways/services/instance.ts";
-import { SharedRuns } from "../../src/gateways/services/shared-runs.ts";
-import { Watches } from "../../src/gateways/services/watches.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { fromUtf8 } from "../../src/kernel/bytes.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
-import { JOBS_PER_TURN } from "../../src/world/pace.ts";
+import { Watches } from "../../src/api/consul/blocking-queries.ts";
+import { Catalog, judged, type Listed, withTags } from "../../src/api/consul/catalog.ts";
+import { Directory } from "../../src/api/consul/catalog-sync.ts";
+import type { Instance } from "../../src/api/consul/instance.ts";
+import { LISTS } from "../../src/api/consul/lists.ts";
+import { Answers, arrayOf, SLICE_CHARS } from "../../src/api/consul/response-cache.ts";
+import { SharedRuns } from "../../src/api/consul/single-flight.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { fromUtf8 } from "../../src/core/kernel/bytes.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import { JOBS_PER_TURN } from "../../src/runtime/env/pace.ts";
 
 const soon: (() => void)[] = [];
-const world = {
+const env = {
   clock: { wallMs: () => 0, monotonicMs: () => 0 },
   timers: { after: () => ({ cancel() {} }), soon: (call: () => void) => void soon.push(call) },
   rng: seededRng(1),
@@ -34,7 +34,7 @@ async function inTurns<T>(work: Promise<T>): Promise<T> {
 }
 
 it("one change wakes its watchers over many turns", async () => {
-  const watches = new Watches(world, 7);
+  const watches = new Watches(env, 7);
   let woken = 0;
   const all = Array.from({ length: 1_000 }, () =>
     watches.wait("a", watches.indexOf("a"), 1, undefined).then(() => woken++),
@@ -46,7 +46,7 @@ it("one change wakes its watchers over many turns", async () => {
 });
 
 it("a list is encoded once for all its readers, and only as far as they have read", async () => {
-  const answers = new Answers(world);
+  const answers = new Answers(env);
   const items = Array.from({ length: 1_000 }, (_, n) => `${n}`.padEnd(1_000, "ü"));
   const listed: Listed[] = [];
   let encoded = 0;
@@ -71,7 +71,7 @@ const listedOf = (instances: readonly Instance[]): Listed[] =>
 
 /** The slices of the answer to `/v1/catalog/services`, for each of two readers. */
 async function slicesOfTags(instances: readonly Instance[]): Promise<string[][]> {
-  const [answers, listed] = [new Answers(world), listedOf(instances)];
+  const [answers, listed] = [new Answers(env), listedOf(instances)];
   const list = () => present(LISTS.get("catalog/services"), "it is offered").make({ all: judged(listed) } as never);
   const read = async (): Promise<string[]> => {
     const { body } = await answers.to("tags", { index: 1, listed, silenceMs: null }, list);
@@ -109,7 +109,7 @@ it("a question for a tag doesn't change the case of the other tags", () => {
 });
 
 it("instances for a starting node are encoded over several turns, and only while a link could carry them", async () => {
-  const directory = new Directory({ world, api: { replica: {}, config: { settings: {} } } } as never, {} as never);
+  const directory = new Directory({ env, api: { replica: {}, config: { settings: {} } } } as never, {} as never);
   const large = instanceOf("web", "1", ["x".repeat(2 ** 19)]);
   const textOf = (count: number): Promise<string | null> => {
     const listed = listedOf(Array.from({ length: count }, () => large));

@@ -1,9 +1,9 @@
 import { expect, it, onTestFinished, vi } from "vitest";
-import { textAnswer } from "../../src/gateways/port/port.ts";
-import { CODE, encodeName } from "../../src/gateways/services/dns-wire.ts";
-import { Orders } from "../../src/gateways/services/orders.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { concatBytes, fromHex } from "../../src/kernel/bytes.ts";
+import { Orders } from "../../src/api/consul/agent-routing.ts";
+import { CODE, encodeName } from "../../src/api/consul/dns-wire.ts";
+import { textAnswer } from "../../src/api/gateway/listener.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { concatBytes, fromHex } from "../../src/core/kernel/bytes.ts";
 import { settingsOf } from "../config/settings-of.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { sendJson } from "../sim/homes.ts";
@@ -126,7 +126,7 @@ it("a name with a slash can't take the record of another instance", () =>
 /** The code of the answer to a question of DNS that one node sends to another, or to itself. */
 async function dnsCodeAt(c: SimCluster, node: string): Promise<number | undefined> {
   const { host, node: process } = c.member(node);
-  const { network } = present(process, "the node runs").world;
+  const { network } = present(process, "the node runs").env;
   let code: number | undefined;
   const socket = await network.bindDatagrams({ host, port: 0 }, (bytes) => {
     code = (bytes[3] ?? 0) & 15;

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { OWNED_MAX } from "../../src/gateways/services/agent.ts";
-import { WATCHES_MAX, Watches } from "../../src/gateways/services/watches.ts";
-import { services } from "../../src/http/services/described.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
+import { OWNED_MAX } from "../../src/api/consul/agent.ts";
+import { WATCHES_MAX, Watches } from "../../src/api/consul/blocking-queries.ts";
+import { services } from "../../src/api/http/services/schemas.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
 import { bearer, type SimCluster } from "../sim/cluster.ts";
 import { nodesIn, sendJson } from "../sim/homes.ts";
 import { withPorts } from "./ports.ts";

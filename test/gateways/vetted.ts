@@ -1,9 +1,9 @@
-import { certificatesIn } from "../../src/gateways/hkp/bodies.ts";
-import { addTo, type Certificate, PRIMARY } from "../../src/gateways/hkp/certificate.ts";
-import { readKey } from "../../src/gateways/hkp/keys.ts";
-import { atOnce, Pace } from "../../src/gateways/hkp/pace.ts";
-import { malformed, packetsOf, TAG } from "../../src/gateways/hkp/packets.ts";
-import { Vetting } from "../../src/gateways/hkp/vetting.ts";
+import { certificatesIn } from "../../src/api/hkp/bodies.ts";
+import { addTo, type Certificate, PRIMARY } from "../../src/api/hkp/certificate.ts";
+import { readKey } from "../../src/api/hkp/keys.ts";
+import { malformed, packetsOf, TAG } from "../../src/api/hkp/packets.ts";
+import { atOnce, Pace } from "../../src/api/hkp/throttle.ts";
+import { Vetting } from "../../src/api/hkp/validation.ts";
 import { cryptography } from "../sim/cryptography.ts";
 
 const pace = new Pace(async () => {});

@@ -12,7 +12,7 @@ async function startNamed(
   found: (node: SimNode) => readonly string[],
   seed: SimNode,
 ): Promise<{ readonly node: SimNode; readonly host: GossipHost }> {
-  const node = kernel.makeWorld({ name: "named", region: "eu" });
+  const node = kernel.makeEnv({ name: "named", region: "eu" });
   const resolve = async (name: string): Promise<readonly string[]> => {
     expect(name).toBe("named.example");
     const addresses = found(node);
@@ -20,7 +20,7 @@ async function startNamed(
     return addresses;
   };
   const host = await startGossip({
-    world: withNetwork(node.world, { resolve }),
+    env: withNetwork(node.env, { resolve }),
     config: {
       name: "named",
       bind: { host: "0.0.0.0", port: PORT },
@@ -31,7 +31,7 @@ async function startNamed(
       lookups: LOOKUPS,
       seeds: [`${seed.host}:${PORT}`],
     },
-    meta: new Map([["actor", actor("named", Math.floor(node.world.clock.wallMs()))]]),
+    meta: new Map([["actor", actor("named", Math.floor(node.env.clock.wallMs()))]]),
     onEvent: () => undefined,
   });
   return { node, host };
@@ -63,7 +63,7 @@ describe("a member that tells others a name", () => {
       const a = await start(kernel, "a");
       let isMoved = false;
       // Nobody is at the first address any more: it was another machine's.
-      const gone = kernel.makeWorld({ name: "gone", region: "eu" });
+      const gone = kernel.makeEnv({ name: "gone", region: "eu" });
       gone.crash();
       const named = await startNamed(kernel, ({ host }) => [isMoved ? host : gone.host], a.node);
       expect(named.host.local.host).toBe(gone.host);

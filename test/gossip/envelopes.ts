@@ -1,6 +1,6 @@
 import { Envelope, type EnvelopeOptions } from "../../gossip/wire/envelope.ts";
 import { Keyring } from "../../gossip/wire/keyring.ts";
-import { makeAead } from "../../src/world/real/aead.ts";
+import { makeAead } from "../../src/runtime/env/real/aead.ts";
 
 /** Nothing around the messages. */
 export const BARE = labelled("");

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { startGossip } from "../../gossip/drivers/gossip-host.ts";
 import { encodePacket, encodeStream, PROFILES } from "../../gossip/index.ts";
-import type { Stream } from "../../src/world/world.ts";
+import type { Stream } from "../../src/runtime/env/env.ts";
 import { CLEAR, keyOf, LOOKUPS, labelled } from "./envelopes.ts";
 import { PORT, rejectsOf, sees, simulated, start, trio } from "./hosts.ts";
 import { NO_BYTES } from "./one-member.ts";
@@ -24,13 +24,13 @@ describe("gossip host: members", () => {
   it(
     "seeds that are addresses are not asked about, and cost no chance: runs stay what they were",
     simulated(async (kernel) => {
-      const { world, host } = kernel.makeWorld({ name: "x", region: "eu" });
+      const { env, host } = kernel.makeEnv({ name: "x", region: "eu" });
       let forks = 0;
       const rng = {
-        ...world.rng,
+        ...env.rng,
         fork: () => {
           forks++;
-          return world.rng.fork();
+          return env.rng.fork();
         },
       };
       const config = {
@@ -44,7 +44,7 @@ describe("gossip host: members", () => {
       const seeds = ["10.0.0.9:7002", "[2001:db8::1]:7002"];
       const meta = new Map<string, string>();
       const onEvent = (): void => undefined;
-      const x = await startGossip({ world: { ...world, rng }, config: { ...config, seeds }, meta, onEvent });
+      const x = await startGossip({ env: { ...env, rng }, config: { ...config, seeds }, meta, onEvent });
       expect([forks, x.seedSources()]).toEqual([1, []]);
       await x.close();
     }),
@@ -69,7 +69,7 @@ describe("gossip host: members", () => {
   it(
     "the start doesn't wait for seeds, and one that comes up later is found",
     simulated(async (kernel) => {
-      const late = kernel.makeWorld({ name: "late", region: "eu" });
+      const late = kernel.makeEnv({ name: "late", region: "eu" });
       late.crash();
       const a = await start(kernel, "a", [late]);
       await kernel.sleep(300_000);
@@ -137,15 +137,15 @@ describe("gossip host: after its close", () => {
   it(
     "a connection that comes about is ended without a word",
     simulated(async (kernel) => {
-      const { world, host, ...rest } = kernel.makeWorld({ name: "b", region: "eu" });
+      const { env, host, ...rest } = kernel.makeEnv({ name: "b", region: "eu" });
       const said: string[] = [];
-      await world.network.listen({ host, port: PORT }, (stream) => {
+      await env.network.listen({ host, port: PORT }, (stream) => {
         stream.open({
           onData: (bytes) => void said.push(`${bytes.length} bytes`),
           onClose: () => void said.push("closed"),
         });
       });
-      const a = await start(kernel, "a", [{ world, host, ...rest }]);
+      const a = await start(kernel, "a", [{ env, host, ...rest }]);
       await a.host.close();
       await kernel.sleep(20_000);
       expect(said).toEqual(["closed"]);
@@ -225,10 +225,10 @@ describe("gossip host: what others send", () => {
     "item 19: garbage on both ports is counted by kind and changes nothing",
     simulated(async (kernel) => {
       const [a, b] = await trio(kernel);
-      const { world, host } = kernel.makeWorld({ name: "attacker", region: "eu" });
+      const { env, host } = kernel.makeEnv({ name: "attacker", region: "eu" });
       const header = labelled("shop");
       const to = { host: a.node.host, port: PORT };
-      const socket = await world.network.bindDatagrams({ host, port: 9 }, () => undefined);
+      const socket = await env.network.bindDatagrams({ host, port: 9 }, () => undefined);
       const packets = [
         NO_BYTES,
         Uint8Array.of(1, 2, 3),
@@ -246,7 +246,7 @@ describe("gossip host: what others send", () => {
         Uint8Array.of(...header.header, 9),
         Uint8Array.of(...header.header, 6),
       ]) {
-        const stream = await world.network.connect(to, 1000);
+        const stream = await env.network.connect(to, 1000);
         stream.open({ onData: () => undefined, onClose: () => undefined });
         stream.write(bytes);
         await kernel.sleep(100);
@@ -271,9 +271,9 @@ describe("gossip host: what others send", () => {
     simulated(async (kernel) => {
       const keys = [keyOf(1)];
       const { node } = await start(kernel, "a", [], { keys, verifyIncoming: false });
-      const { world, host } = kernel.makeWorld({ name: "stranger", region: "eu" });
+      const { env, host } = kernel.makeEnv({ name: "stranger", region: "eu" });
       const answers: number[] = [];
-      const socket = await world.network.bindDatagrams({ host, port: 9 }, (bytes) => answers.push(bytes.length));
+      const socket = await env.network.bindDatagrams({ host, port: 9 }, (bytes) => answers.push(bytes.length));
       const named = { sourceAddr: host, sourcePort: 9, sourceNode: "stranger" };
       const unnamed = { sourceAddr: "", sourcePort: 0, sourceNode: "" };
       for (const source of [unnamed, named]) {
@@ -291,11 +291,11 @@ describe("gossip host: what others send", () => {
     "item 19: streams that say nothing are bounded in number and closed after ten seconds, and members still join",
     simulated(async (kernel) => {
       const a = await start(kernel, "a");
-      const { world } = kernel.makeWorld({ name: "attacker", region: "eu" });
+      const { env } = kernel.makeEnv({ name: "attacker", region: "eu" });
       let closed = 0;
       const streams: Stream[] = [];
       for (let i = 0; i < 40; i++) {
-        const stream = await world.network.connect({ host: a.node.host, port: PORT }, 1000);
+        const stream = await env.network.connect({ host: a.node.host, port: PORT }, 1000);
         stream.open({ onData: () => undefined, onClose: () => closed++ });
         streams.push(stream);
       }
@@ -312,8 +312,8 @@ describe("gossip host: what others send", () => {
     "item 19: what follows a whole request on its stream is not read",
     simulated(async (kernel) => {
       const a = await start(kernel, "a");
-      const { world } = kernel.makeWorld({ name: "attacker", region: "eu" });
-      const stream = await world.network.connect({ host: a.node.host, port: PORT }, 1000);
+      const { env } = kernel.makeEnv({ name: "attacker", region: "eu" });
+      const stream = await env.network.connect({ host: a.node.host, port: PORT }, 1000);
       let answers = 0;
       stream.open({ onData: () => (answers += 1), onClose: () => undefined });
       stream.write(encodeStream({ type: "push-pull", join: false, nodes: [], userState: NO_BYTES }, labelled("shop")));
@@ -330,8 +330,8 @@ describe("gossip host: what others send", () => {
     "item 19: a table larger than the stream's bound is refused while it comes",
     simulated(async (kernel) => {
       const a = await start(kernel, "a");
-      const { world } = kernel.makeWorld({ name: "attacker", region: "eu" });
-      const stream = await world.network.connect({ host: a.node.host, port: PORT }, 1000);
+      const { env } = kernel.makeEnv({ name: "attacker", region: "eu" });
+      const stream = await env.network.connect({ host: a.node.host, port: PORT }, 1000);
       let closed = false;
       stream.open({
         onData: () => undefined,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { type GossipConfig, type GossipHost, startGossip } from "../../gossip/drivers/gossip-host.ts";
 import { PROFILES } from "../../gossip/index.ts";
-import type { Address, Stream, World } from "../../src/world/world.ts";
+import type { Address, Env, Stream } from "../../src/runtime/env/env.ts";
 import { CLEAR, LOOKUPS } from "./envelopes.ts";
 import { PORT, simulated, start, withNetwork } from "./hosts.ts";
 
@@ -33,20 +33,20 @@ describe("gossip host: options", () => {
   it(
     "64 seeds are of use, and of remembered addresses those that are addresses",
     simulated(async (kernel) => {
-      const { host } = kernel.makeWorld({ name: "old", region: "eu" });
+      const { host } = kernel.makeEnv({ name: "old", region: "eu" });
       const seeds = Array.from({ length: 64 }, (_, i) => `10.9.0.${i}:1`);
       const remembered = ["junk", "old.example:7002", "dns://old:7002", `${host}:${PORT}`];
       const a = await start(kernel, "a", [], { seeds, remembered });
       await a.host.close();
-      const { world, host: at } = kernel.makeWorld({ name: "b", region: "eu" });
+      const { env, host: at } = kernel.makeEnv({ name: "b", region: "eu" });
       const tried = new Set<string>();
-      const connect: World["network"]["connect"] = ({ host: to }, timeoutMs) => {
+      const connect: Env["network"]["connect"] = ({ host: to }, timeoutMs) => {
         tried.add(to);
-        return world.network.connect({ host: to, port: PORT }, timeoutMs);
+        return env.network.connect({ host: to, port: PORT }, timeoutMs);
       };
       const bind = { host: at, port: PORT };
       const b = await startGossip({
-        world: withNetwork(world, { connect }),
+        env: withNetwork(env, { connect }),
         config: {
           ...{ name: "b", bind, label: "s", profile: PROFILES.lan, seeds: [] },
           ...CLEAR,
@@ -76,7 +76,7 @@ describe("gossip host: options", () => {
     "a port that is taken is refused, port 0 takes one that is free on UDP and TCP, and a close frees both",
     simulated(async (kernel) => {
       const a = await start(kernel, "a");
-      const { world } = a.node;
+      const { env } = a.node;
       const config = {
         name: "x",
         bind: { host: a.node.host, port: PORT },
@@ -88,7 +88,7 @@ describe("gossip host: options", () => {
       } as const;
       const again = (port: number, meta = new Map<string, string>()): Promise<GossipHost> =>
         startGossip({
-          world,
+          env,
           config: { ...config, bind: { host: a.node.host, port } },
           meta,
           onEvent: () => undefined,
@@ -107,13 +107,13 @@ describe("gossip host: options", () => {
   it(
     "a port that TCP has not free is given back on UDP; another is tried only where any will do, ten times at most",
     simulated(async (kernel) => {
-      const { world, host } = kernel.makeWorld({ name: "a", region: "eu" });
+      const { env, host } = kernel.makeEnv({ name: "a", region: "eu" });
       let [tries, taken] = [0, Number.POSITIVE_INFINITY];
       const open = new Set<number>();
-      const network: World["network"] = Object.create(world.network, {
+      const network: Env["network"] = Object.create(env.network, {
         bindDatagrams: {
           value: async (at: Address, onPacket: (bytes: Uint8Array, from: Address) => void) => {
-            const socket = await world.network.bindDatagrams(at, onPacket);
+            const socket = await env.network.bindDatagrams(at, onPacket);
             const { port } = socket.local;
             open.add(port);
             return Object.create(socket, {
@@ -126,7 +126,7 @@ describe("gossip host: options", () => {
         listen: {
           value: (at: Address, onStream: (stream: Stream) => void) => {
             tries += 1;
-            return tries <= taken ? Promise.reject(new Error("in use")) : world.network.listen(at, onStream);
+            return tries <= taken ? Promise.reject(new Error("in use")) : env.network.listen(at, onStream);
           },
         },
       });
@@ -134,7 +134,7 @@ describe("gossip host: options", () => {
         tries = 0;
         const bind = { host, port };
         const config = { name: "a", bind, label: "s", profile: PROFILES.lan, seeds: [], ...CLEAR, lookups: LOOKUPS };
-        return startGossip({ world: { ...world, network }, config, meta: new Map(), onEvent: () => undefined });
+        return startGossip({ env: { ...env, network }, config, meta: new Map(), onEvent: () => undefined });
       };
       await expect(startAt(0)).rejects.toThrow("in use");
       expect([tries, open.size]).toEqual([10, 0]);
@@ -152,10 +152,10 @@ describe("gossip host: options", () => {
     "a host that throws when it is told something is told so, and the member lives on",
     simulated(async (kernel) => {
       const a = await start(kernel, "a");
-      const thrower = kernel.makeWorld({ name: "b", region: "eu" });
+      const thrower = kernel.makeEnv({ name: "b", region: "eu" });
       let thrown = 0;
       const b = await startGossip({
-        world: thrower.world,
+        env: thrower.env,
         config: {
           name: "b",
           bind: { host: thrower.host, port: PORT },

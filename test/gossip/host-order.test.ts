@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { GossipHost } from "../../gossip/drivers/gossip-host.ts";
 import { startGossip } from "../../gossip/drivers/gossip-host.ts";
 import { encodePacket, encodeStream, PROFILES } from "../../gossip/index.ts";
-import type { Log, Stream, World } from "../../src/world/world.ts";
+import type { Env, Log, Stream } from "../../src/runtime/env/env.ts";
 import { CLEAR, LOOKUPS, labelled } from "./envelopes.ts";
 import { PORT, sees, simulated, start, withNetwork } from "./hosts.ts";
 import { NO_BYTES } from "./one-member.ts";
@@ -43,14 +43,14 @@ describe("after a stall (item 16)", () => {
   ): Promise<Stalled> {
     let seen: Stalled | undefined;
     return simulated(async (kernel) => {
-      const { world, host: at, stall } = kernel.makeWorld({ name: "a", region: "eu" });
+      const { env, host: at, stall } = kernel.makeEnv({ name: "a", region: "eu" });
       let turns = 0;
       const logged: string[] = [];
-      const timers: World["timers"] = {
-        after: (delayMs, call) => world.timers.after(delayMs, call),
+      const timers: Env["timers"] = {
+        after: (delayMs, call) => env.timers.after(delayMs, call),
         soon: (call) => {
           turns += 1;
-          world.timers.soon(call);
+          env.timers.soon(call);
         },
       };
       const line = (level: string) => (event: string) => void (event === "gossip.stalled" && logged.push(level));
@@ -61,15 +61,15 @@ describe("after a stall (item 16)", () => {
         debug: line("debug"),
         child: () => log,
       };
-      const other = kernel.makeWorld({ name: "other", region: "eu" });
+      const other = kernel.makeEnv({ name: "other", region: "eu" });
       let asker: Stream | undefined;
-      await other.world.network.listen({ host: other.host, port: PORT }, (stream) => {
+      await other.env.network.listen({ host: other.host, port: PORT }, (stream) => {
         stream.open({ onData: () => undefined, onClose: () => undefined });
         asker = stream;
       });
       const seeds = waiting === "an answer's bytes" ? [`${other.host}:${PORT}`] : [];
       const host = await startGossip({
-        world: { ...world, timers, log },
+        env: { ...env, timers, log },
         config: {
           ...{ name: "a", bind: { host: at, port: PORT }, label: "shop", profile: PROFILES.lan, seeds },
           ...{ ...CLEAR, lookups: LOOKUPS },
@@ -78,8 +78,8 @@ describe("after a stall (item 16)", () => {
         onEvent: () => undefined,
       });
       const to = { host: at, port: PORT };
-      const socket = await other.world.network.bindDatagrams({ host: other.host, port: 9 }, () => undefined);
-      const stream = await other.world.network.connect(to, 1000);
+      const socket = await other.env.network.bindDatagrams({ host: other.host, port: 9 }, () => undefined);
+      const stream = await other.env.network.connect(to, 1000);
       stream.open({ onData: () => undefined, onClose: () => undefined });
       await kernel.sleep(5000);
       turns = 0;
@@ -118,9 +118,9 @@ describe("after a stall (item 16)", () => {
 it(
   "a close ends what we had asked others, at once",
   simulated(async (kernel) => {
-    const silent = kernel.makeWorld({ name: "b", region: "eu" });
+    const silent = kernel.makeEnv({ name: "b", region: "eu" });
     const said: string[] = [];
-    await silent.world.network.listen({ host: silent.host, port: PORT }, (stream) => {
+    await silent.env.network.listen({ host: silent.host, port: PORT }, (stream) => {
       stream.open({ onData: () => void said.push("asked"), onClose: () => void said.push("closed") });
     });
     const a = await start(kernel, "a", [silent]);
@@ -150,20 +150,20 @@ it(
 it(
   "an exchange has ten seconds from its beginning: what connecting took is taken from it",
   simulated(async (kernel) => {
-    const silent = kernel.makeWorld({ name: "b", region: "eu" });
+    const silent = kernel.makeEnv({ name: "b", region: "eu" });
     const closedMs: number[] = [];
-    await silent.world.network.listen({ host: silent.host, port: PORT }, (stream) => {
+    await silent.env.network.listen({ host: silent.host, port: PORT }, (stream) => {
       stream.open({ onData: () => undefined, onClose: () => void closedMs.push(kernel.nowMs) });
     });
-    const { world, host } = kernel.makeWorld({ name: "a", region: "eu" });
-    const slow = withNetwork(world, {
+    const { env, host } = kernel.makeEnv({ name: "a", region: "eu" });
+    const slow = withNetwork(env, {
       connect: async (to, timeoutMs) => {
         await kernel.sleep(6000);
-        return world.network.connect(to, timeoutMs);
+        return env.network.connect(to, timeoutMs);
       },
     });
     const a = await startGossip({
-      world: slow,
+      env: slow,
       config: {
         ...{ name: "a", bind: { host, port: PORT }, label: "shop", profile: PROFILES.lan },
         ...{ ...CLEAR, lookups: LOOKUPS, seeds: [`${silent.host}:${PORT}`] },

@@ -1,6 +1,6 @@
 import { type GossipConfig, type GossipHost, type MemberEvent, startGossip } from "../../gossip/drivers/gossip-host.ts";
 import { PROFILES } from "../../gossip/index.ts";
-import type { World } from "../../src/world/world.ts";
+import type { Env } from "../../src/runtime/env/env.ts";
 import { SimKernel, type SimNode } from "../sim/world.ts";
 import { CLEAR, LOOKUPS } from "./envelopes.ts";
 import { actor } from "./one-member.ts";
@@ -20,10 +20,10 @@ export async function start(
   change: Partial<GossipConfig> = {},
   onEvent: (event: MemberEvent) => void = () => undefined,
 ): Promise<Started> {
-  const node = kernel.makeWorld({ name, region: "eu" });
+  const node = kernel.makeEnv({ name, region: "eu" });
   const events: MemberEvent[] = [];
   const host = await startGossip({
-    world: node.world,
+    env: node.env,
     config: {
       name,
       bind: { host: node.host, port: PORT },
@@ -36,7 +36,7 @@ export async function start(
     },
     meta: new Map([
       ["region", "eu"],
-      ["actor", actor(name, Math.floor(node.world.clock.wallMs()))],
+      ["actor", actor(name, Math.floor(node.env.clock.wallMs()))],
     ]),
     onEvent: (event) => {
       events.push(event);
@@ -78,9 +78,9 @@ export function simulated(body: (kernel: SimKernel) => Promise<void>): () => Pro
 }
 
 /** A world whose network does some things another way. */
-export function withNetwork(world: World, change: Partial<World["network"]>): World {
-  const { network } = world;
-  const own: World["network"] = {
+export function withNetwork(env: Env, change: Partial<Env["network"]>): Env {
+  const { network } = env;
+  const own: Env["network"] = {
     bindDatagrams: (...of) => network.bindDatagrams(...of),
     listen: (...of) => network.listen(...of),
     serveHttp: (...of) => network.serveHttp(...of),
@@ -89,5 +89,5 @@ export function withNetwork(world: World, change: Partial<World["network"]>): Wo
     resolveServices: (...of) => network.resolveServices(...of),
     httpGet: (...of) => network.httpGet(...of),
   };
-  return { ...world, network: { ...own, ...change } };
+  return { ...env, network: { ...own, ...change } };
 }

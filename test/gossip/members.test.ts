@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { parseNodeId, parseRegion } from "../../src/kernel/ids.ts";
-import { Members, Regions } from "../../src/members.ts";
-import type { Log } from "../../src/world/world.ts";
+import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
+import { Members, Regions } from "../../src/node/member-meta.ts";
+import type { Log } from "../../src/runtime/env/env.ts";
 import { memberOf, testConfig } from "../http/harness.ts";
 import type { SimKernel } from "../sim/world.ts";
 import { PORT, type Started, simulated, start, trio } from "./hosts.ts";
@@ -9,7 +9,7 @@ import { PORT, type Started, simulated, start, trio } from "./hosts.ts";
 // What the node makes of gossip's members, over real hosts.
 
 function membersOf({ host, node }: Started): Members {
-  return new Members(() => host, node.world, new Regions(testConfig()));
+  return new Members(() => host, node.env, new Regions(testConfig()));
 }
 
 async function isDead(kernel: SimKernel, { host }: Started, name: string): Promise<void> {
@@ -37,7 +37,7 @@ it(
 it(
   "who wants to hear of changes hears who was accused by whom, until it wants no more",
   simulated(async (kernel) => {
-    const node = kernel.makeWorld({ name: "quiet", region: "eu" });
+    const node = kernel.makeEnv({ name: "quiet", region: "eu" });
     let members: Members | undefined;
     const a = await start(kernel, "a", [node], {}, (event) => members?.onEvent(event));
     members = membersOf(a);
@@ -69,7 +69,7 @@ it(
       debug: line("debug"),
       child: () => log,
     };
-    const members = new Members(() => a.host, { ...a.node.world, log }, new Regions(testConfig()));
+    const members = new Members(() => a.host, { ...a.node.env, log }, new Regions(testConfig()));
     const at = a.host.local;
     members.onEvent({ kind: "conflict", name: "a", kept: at, refused: at, role: "observer" });
     members.onEvent({ kind: "member-dead", name: "a", member: a.host.self, by: "b" });
@@ -106,8 +106,8 @@ it(
     const [source] = membersOf(a).seedSources();
     expect(source?.nextTryInMs).toBeGreaterThan(0);
     expect(source?.nextTryInMs).toBeLessThanOrEqual(1000);
-    const { clock } = a.node.world;
-    const later = { ...a.node.world, clock: { ...clock, monotonicMs: () => clock.monotonicMs() + 5000 } };
+    const { clock } = a.node.env;
+    const later = { ...a.node.env, clock: { ...clock, monotonicMs: () => clock.monotonicMs() + 5000 } };
     const late = new Members(() => a.host, later, new Regions(testConfig()));
     expect(late.seedSources()[0]?.nextTryInMs).toBe(0);
   }),

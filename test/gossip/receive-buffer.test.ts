@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import { bindRealDatagrams } from "../../src/world/real/datagrams.ts";
-import type { Log } from "../../src/world/world.ts";
+import type { Log } from "../../src/runtime/env/env.ts";
+import { bindRealDatagrams } from "../../src/runtime/env/real/datagrams.ts";
 
 const RMEM_MAX = "/proc/sys/net/core/rmem_max";
 const ASKED_BYTES = 4 * 1024 * 1024;

@@ -2,8 +2,8 @@ import { existsSync } from "node:fs";
 import { afterAll, expect, it } from "vitest";
 import { type GossipHost, startGossip } from "../../gossip/drivers/gossip-host.ts";
 import { PROFILES } from "../../gossip/index.ts";
-import { makeLog } from "../../src/observability/log.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
+import { makeLog } from "../../src/runtime/logging/log.ts";
 import { until } from "../e2e/cluster.ts";
 import { CLEAR, LOOKUPS } from "./envelopes.ts";
 
@@ -12,7 +12,7 @@ afterAll(() => Promise.all(hosts.map((host) => host.close())));
 
 async function start(name: string, bound: string, told: string, seeds: readonly string[]): Promise<GossipHost> {
   const host = await startGossip({
-    world: makeRealWorld({ log: makeLog({ level: "silent", format: "json" }) }),
+    env: makeRealEnv({ log: makeLog({ level: "silent", format: "json" }) }),
     config: {
       name,
       bind: { host: bound, port: 0 },

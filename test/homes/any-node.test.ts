@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import * as Y from "yjs";
-import "../../src/documents/yjs.ts";
+import "../../src/replica/documents/yjs.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { settled } from "../sim/homes.ts";
 import { type Ask, clientAt, numbered, OUTSIDE, pagesOf, puts, type Reply, withHome } from "./records-kit.ts";

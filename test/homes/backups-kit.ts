@@ -1,13 +1,13 @@
-import type { Archive } from "../../src/backup/archive/archive.ts";
-import { allOf } from "../../src/backup/archive/places.ts";
-import { makeData } from "../../src/backup/restoring/data.ts";
-import type { Plan } from "../../src/backup/restoring/plan.ts";
-import { configFor, Restoring } from "../../src/backup/restoring/restoring.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { startNode } from "../../src/node.ts";
-import { allShards, type Shard } from "../../src/placement/map.ts";
-import type { Target } from "../../src/world/archives.ts";
-import type { World } from "../../src/world/world.ts";
+import type { Archive } from "../../src/cluster/backup/archive/archive.ts";
+import { allOf } from "../../src/cluster/backup/archive/merged-targets.ts";
+import { makeData } from "../../src/cluster/backup/restore/data.ts";
+import type { Plan } from "../../src/cluster/backup/restore/plan.ts";
+import { configFor, Restoring } from "../../src/cluster/backup/restore/restorer.ts";
+import { allShards, type Shard } from "../../src/cluster/placement/shard-map.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { startNode } from "../../src/node/node.ts";
+import type { Target } from "../../src/runtime/env/backup-target.ts";
+import type { Env } from "../../src/runtime/env/env.ts";
 import { inCluster } from "../plane/clusters.ts";
 import { memoryArchives } from "../sim/archives.ts";
 import { archiveOf } from "../sim/backups.ts";
@@ -77,21 +77,21 @@ export async function backUpNow(c: SimCluster, node: string): Promise<RunView> {
 
 /** A machine outside the cluster, on which somebody restores. */
 export class Restorer {
-  readonly world: World;
+  readonly env: Env;
   readonly restoring: Restoring;
   readonly #cluster: SimCluster;
   #folders = 0;
 
-  constructor(c: SimCluster, more: Partial<World> = {}, name = "restorer") {
-    this.world = { ...c.kernel.makeWorld({ name, region: "eu" }).world, ...more };
+  constructor(c: SimCluster, more: Partial<Env> = {}, name = "restorer") {
+    this.env = { ...c.kernel.makeEnv({ name, region: "eu" }).env, ...more };
     this.#cluster = c;
-    this.restoring = new Restoring(this.world, startNode);
+    this.restoring = new Restoring(this.env, startNode);
   }
 
   /** By the clocks of the nodes. */
   get nowMs(): number {
     const [first] = this.#cluster.members.values();
-    return Math.floor(present(first?.node, "it has run").world.clock.wallMs());
+    return Math.floor(present(first?.node, "it has run").env.clock.wallMs());
   }
 
   freshFolder(): string {
@@ -99,6 +99,6 @@ export class Restorer {
   }
 
   async digestOf(plan: Plan): Promise<string> {
-    return (await makeData(plan, { config: configFor(this.freshFolder(), plan), world: this.world })).digest;
+    return (await makeData(plan, { config: configFor(this.freshFolder(), plan), env: this.env })).digest;
   }
 }

@@ -1,14 +1,14 @@
 import { describe, expect, it } from "vitest";
-import { verifyCluster } from "../../src/backup/archive/verify-all.ts";
-import { SHARDS_AT_ONCE } from "../../src/backup/making/of-shards.ts";
-import { makeData } from "../../src/backup/restoring/data.ts";
-import type { Plan } from "../../src/backup/restoring/plan.ts";
-import { configFor } from "../../src/backup/restoring/restoring.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { parseNodeId } from "../../src/kernel/ids.ts";
-import type { Shard } from "../../src/placement/map.ts";
-import { TargetError } from "../../src/world/archives.ts";
-import type { World } from "../../src/world/world.ts";
+import { verifyCluster } from "../../src/cluster/backup/archive/verify-all.ts";
+import { SHARDS_AT_ONCE } from "../../src/cluster/backup/create/shard-backups.ts";
+import { makeData } from "../../src/cluster/backup/restore/data.ts";
+import type { Plan } from "../../src/cluster/backup/restore/plan.ts";
+import { configFor } from "../../src/cluster/backup/restore/restorer.ts";
+import type { Shard } from "../../src/cluster/placement/shard-map.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { parseNodeId } from "../../src/core/kernel/ids.ts";
+import { TargetError } from "../../src/runtime/env/backup-target.ts";
+import type { Env } from "../../src/runtime/env/env.ts";
 import { heldAt, holdersNow, sendJson, setHome, settled, takeSteps } from "../sim/homes.ts";
 import { moved } from "../sim/moves.ts";
 import { del, ops, put } from "../sim/scenarios/kit.ts";
@@ -30,8 +30,8 @@ const NEWEST = Number.POSITIVE_INFINITY;
 
 /** Lets a test watch or fail each request of a node to a place for backups. */
 function watching(onRequest: (verb: string, name: string) => (() => void) | undefined) {
-  return (world: World): object => {
-    const archives = present(world.archives, "simulated nodes have them");
+  return (env: Env): object => {
+    const archives = present(env.archives, "simulated nodes have them");
     const open = archives.open.bind(archives);
     archives.open = (place) => {
       const target = open(place);
@@ -57,7 +57,7 @@ describe("the backups of a shard", () => {
     withBackups(1, { eu: 3, us: 1 }, async (c) => {
       await setHome(c, "eu", EU);
       const restorer = new Restorer(c);
-      const { rng } = restorer.world;
+      const { rng } = restorer.env;
       const [shard] = shardsOf(c) as [Shard];
       const [first = "", second = ""] = holdersNow(c, shard).holds;
       const spare = c.names.find((name) => name.startsWith("eu") && ![first, second].includes(name)) ?? "";
@@ -197,7 +197,7 @@ describe("the backups of a shard", () => {
           );
           const metrics = await (await c.request("us1", { method: "GET", path: "/metrics" })).text();
           const value = (name: string): number => Number(new RegExp(`^${name}\\S* (.*)$`, "m").exec(metrics)?.[1]);
-          const nowMs = present(c.member("us1").node, "it runs").world.clock.wallMs();
+          const nowMs = present(c.member("us1").node, "it runs").env.clock.wallMs();
           const isOld = nowMs - 1_000 * value("starling_backup_last_seconds") > 2 * HOUR_MS;
           return [ok, value("starling_backup_late"), isOld, detail];
         };
@@ -215,11 +215,11 @@ describe("the backups of a shard", () => {
 describe("the data that backups make", () => {
   /** The digest after the restored replica had time for writes of its own. */
   async function digestAt(node: string, plan: Plan, restorer: Restorer): Promise<string> {
-    const { world } = restorer;
+    const { env } = restorer;
     const given = configFor(restorer.freshFolder(), plan);
     const config = { ...given, node: { ...given.node, id: parseNodeId(node) } };
-    const wait = (): Promise<void> => new Promise((resolve) => world.timers.after(1_000, resolve));
-    return (await makeData(plan, { config, world }, { finally: wait })).digest;
+    const wait = (): Promise<void> => new Promise((resolve) => env.timers.after(1_000, resolve));
+    return (await makeData(plan, { config, env }, { finally: wait })).digest;
   }
 
   it("is what the nodes had, after moves in both directions, a delete and a drop, whatever the restored node is called", () =>

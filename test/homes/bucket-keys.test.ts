@@ -1,8 +1,8 @@
 import { gunzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
-import { present } from "../../src/kernel/assert.ts";
-import { allShards, type Shard } from "../../src/placement/map.ts";
-import type { WrappingKeys } from "../../src/world/world.ts";
+import { allShards, type Shard } from "../../src/cluster/placement/shard-map.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import type { WrappingKeys } from "../../src/runtime/env/env.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { foldersAt, holdersNow, newestState, sendJson, setHome, settled, takeSteps } from "../sim/homes.ts";
 import { everywhere, get, put, said } from "../sim/scenarios/kit.ts";

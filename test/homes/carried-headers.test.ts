@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import { CARRIED_HEADERS } from "../../src/http/homes/carried.ts";
+import { CARRIED_HEADERS } from "../../src/api/http/homes/carried.ts";
 
-const HTTP = new URL("../../src/http/", import.meta.url);
+const HTTP = new URL("../../src/api/http/", import.meta.url);
 
 /** The code that runs only at the node that a client has asked: it admits the client, or answers about the cluster. */
 const AT_THE_DOOR = /^(?:door\/|security\/|cluster\/|placement\/|app\.ts|call\/proxies\.ts|api\/control\.ts)/;

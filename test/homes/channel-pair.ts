@@ -1,6 +1,6 @@
-import { type Channel, Channels } from "../../src/peer/channels.ts";
-import { decodeBody, encodeBody } from "../../src/peer/frames.ts";
-import type { Link } from "../../src/peer/link.ts";
+import { type Channel, Channels } from "../../src/runtime/transport/channels.ts";
+import { decodeBody, encodeBody } from "../../src/runtime/transport/frames.ts";
+import type { Link } from "../../src/runtime/transport/link.ts";
 import { realSetImmediate } from "../sim/guards.ts";
 
 /** As much of a link as channels use. Its notes wait until somebody passes them on. */

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { present } from "../../src/kernel/assert.ts";
-import { equalBytes } from "../../src/kernel/bytes.ts";
-import { CHANNELS_MAX, type Channel, ChannelRefused, UNREAD_BYTES_MAX } from "../../src/peer/channels.ts";
-import { LinkError } from "../../src/peer/link.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { equalBytes } from "../../src/core/kernel/bytes.ts";
+import { CHANNELS_MAX, type Channel, ChannelRefused, UNREAD_BYTES_MAX } from "../../src/runtime/transport/channels.ts";
+import { LinkError } from "../../src/runtime/transport/link.ts";
 import { ChannelPair } from "./channel-pair.ts";
 
 const KIB = 2 ** 10;

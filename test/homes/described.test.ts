@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { OPERATIONS } from "../../src/http/described.ts";
-import { jsonOf } from "../../src/http/openapi.ts";
+import { jsonOf } from "../../src/api/http/openapi.ts";
+import { OPERATIONS } from "../../src/api/http/response-schemas.ts";
 import { inCluster } from "../plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, nodesIn, sendJson, setHome } from "../sim/homes.ts";

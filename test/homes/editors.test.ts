@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it, vi } from "vitest";
-import { engineOf } from "../../src/documents/engines.ts";
-import { Channel } from "../../src/peer/channels.ts";
+import { engineOf } from "../../src/replica/documents/engines.ts";
+import { Channel } from "../../src/runtime/transport/channels.ts";
 import { YjsClient } from "../documents/yjs-client.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { heldAt, runningAt, sendJson, setHome, settled, takeSteps } from "../sim/homes.ts";

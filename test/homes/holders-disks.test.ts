@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import type { Config } from "../../src/config/types.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { allShards, type Shard } from "../../src/placement/map.ts";
+import { allShards, type Shard } from "../../src/cluster/placement/shard-map.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import { damageRow, type StoreImage } from "../../src/storage/memory/store.ts";
 import { agreed, inCluster, startOne } from "../plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";

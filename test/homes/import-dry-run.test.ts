@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import type { Config } from "../../src/config/types.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import { settled } from "../sim/homes.ts";
 import { clientAt, OUTSIDE, withHome } from "./records-kit.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { shardsOfBucket } from "../../src/placement/map.ts";
+import { shardsOfBucket } from "../../src/cluster/placement/shard-map.ts";
 import { holdersNow, newestState, setHome, settled } from "../sim/homes.ts";
 import { clientAt, holdersOfKey, keysIn, numbered, OUTSIDE, pagesOf, puts, withHome } from "./records-kit.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { type Entry, MergedScan, ROUNDS_MAX, type Scan } from "../../src/http/homes/records/merged-scan.ts";
-import { fnv1a } from "../../src/kernel/hashing.ts";
+import { type Entry, MergedScan, ROUNDS_MAX, type Scan } from "../../src/api/http/homes/records/merged-scan.ts";
+import { fnv1a } from "../../src/core/kernel/hashing.ts";
 import { numbered } from "./records-kit.ts";
 
 const ROOMY = 2 ** 22;

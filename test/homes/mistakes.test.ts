@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
-import { BUCKET_KEY } from "../../src/chunks/body.ts";
-import type { Config } from "../../src/config/types.ts";
-import { GATEWAY_BUCKETS } from "../../src/control/gateway-buckets.ts";
-import { BUCKET as KEY_SERVER } from "../../src/gateways/hkp/layout.ts";
-import { BUCKET as SERVICES } from "../../src/gateways/services/instance.ts";
+import { BUCKET as SERVICES } from "../../src/api/consul/instance.ts";
+import { BUCKET as KEY_SERVER } from "../../src/api/hkp/layout.ts";
+import { GATEWAY_BUCKETS } from "../../src/core/metadata/gateway-buckets.ts";
+import { BUCKET_KEY } from "../../src/replica/chunks/manifest.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import type { Json } from "../http/harness.ts";
 import { inCluster } from "../plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { expect, it } from "vitest";
-import { present } from "../../src/kernel/assert.ts";
-import { allShards, type Shard, shardIn } from "../../src/placement/map.ts";
+import { allShards, type Shard, shardIn } from "../../src/cluster/placement/shard-map.ts";
+import { present } from "../../src/core/kernel/assert.ts";
 import { inCluster, startOne } from "../plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { MemoryFiles } from "../../src/audit/memory-files.ts";
+import { MemoryFiles } from "../../src/security/audit/memory-files.ts";
 import { bearer } from "../sim/cluster.ts";
 import { clientAt, numbered, OUTSIDE, puts, withHome } from "./records-kit.ts";
 

@@ -1,5 +1,5 @@
-import { present } from "../../src/kernel/assert.ts";
-import type { Shard } from "../../src/placement/map.ts";
+import type { Shard } from "../../src/cluster/placement/shard-map.ts";
+import { present } from "../../src/core/kernel/assert.ts";
 import { inCluster } from "../plane/clusters.ts";
 import type { SimCluster, SimClusterOptions } from "../sim/cluster.ts";
 import { founded, holdersNow, nodesIn, runningAt, setHome } from "../sim/homes.ts";

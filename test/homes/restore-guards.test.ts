@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
-import { verifyArchive } from "../../src/backup/archive/verify.ts";
-import { configFor } from "../../src/backup/restoring/restoring.ts";
-import { CliError, EXIT } from "../../src/cli/exit.ts";
-import { coverMoment, type Freshening } from "../../src/cli/restore/fresh.ts";
-import { present } from "../../src/kernel/assert.ts";
+import { CliError, EXIT } from "../../src/cli/framework/exit.ts";
+import { coverMoment, type Freshening } from "../../src/cli/restore/fresh-backup.ts";
+import { verifyArchive } from "../../src/cluster/backup/archive/verify.ts";
+import { configFor } from "../../src/cluster/backup/restore/restorer.ts";
+import { present } from "../../src/core/kernel/assert.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { setHome } from "../sim/homes.ts";
 import { moved } from "../sim/moves.ts";

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
-import { verifyCluster } from "../../src/backup/archive/verify-all.ts";
-import { startPrivately } from "../../src/backup/restoring/private-node.ts";
-import { configFor } from "../../src/backup/restoring/restoring.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { parseRegion } from "../../src/kernel/ids.ts";
-import { startNode } from "../../src/node.ts";
+import { verifyCluster } from "../../src/cluster/backup/archive/verify-all.ts";
+import { startPrivately } from "../../src/cluster/backup/restore/private-node.ts";
+import { configFor } from "../../src/cluster/backup/restore/restorer.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { parseRegion } from "../../src/core/kernel/ids.ts";
+import { startNode } from "../../src/node/node.ts";
 import { runningAt, setHome, settled } from "../sim/homes.ts";
 import { moved } from "../sim/moves.ts";
 import { del, get, ops, put } from "../sim/scenarios/kit.ts";
@@ -101,7 +101,7 @@ describe("a restore with homes", () => {
           ["new.0", 1],
           ["old.0", 0],
         ]);
-        const node = await startPrivately(config, restorer.world, startNode);
+        const node = await startPrivately(config, restorer.env, startNode);
         await c.kernel.sleep(30_000);
         expect(await (await node.ask("/v1/kv/b/visits")).json()).toBe(3);
         await node.stop();

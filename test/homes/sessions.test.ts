@@ -1,9 +1,9 @@
 import { describe, expect, it, vi } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { ANSWER_SESSIONS_MAX, sessionList } from "../../src/http/call/session-list.ts";
-import { MAX_TOKEN_CHARS } from "../../src/http/call/tokens.ts";
-import { SHORT_CHARS } from "../../src/http/homes/long-sessions.ts";
-import type { PartitionSeen } from "../../src/replication/api.ts";
+import { SHORT_CHARS } from "../../src/api/http/homes/long-sessions.ts";
+import { ANSWER_SESSIONS_MAX, sessionList } from "../../src/api/http/request/session-list.ts";
+import { MAX_TOKEN_CHARS } from "../../src/api/http/request/tokens.ts";
+import type { PartitionSeen } from "../../src/replica/api.ts";
 import { put, ReplicaCluster } from "../replication/cluster.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { runningAt } from "../sim/homes.ts";

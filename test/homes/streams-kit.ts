@@ -1,7 +1,7 @@
 import { expect } from "vitest";
-import { present } from "../../src/kernel/assert.ts";
-import { EMPTY_BYTES, fromUtf8 } from "../../src/kernel/bytes.ts";
-import type { Shard } from "../../src/placement/map.ts";
+import type { Shard } from "../../src/cluster/placement/shard-map.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { EMPTY_BYTES, fromUtf8 } from "../../src/core/kernel/bytes.ts";
 import { inCluster } from "../plane/clusters.ts";
 import type { SimCluster, SimClusterOptions } from "../sim/cluster.ts";
 import { founded, nodesIn, runningAt, sendJson, setHome } from "../sim/homes.ts";
@@ -81,7 +81,7 @@ export async function openSocket(
   target: string,
   hear: (message: Uint8Array) => void,
 ): Promise<Socket> {
-  const { network, timers } = present(c.member(node).node, `${node} runs`).world;
+  const { network, timers } = present(c.member(node).node, `${node} runs`).env;
   const judge =
     network instanceof LifeNetwork ? network.socketsAt(runningAt(c, node).addresses.client.port) : undefined;
   const headers = new Map([["host", "localhost"]]);

@@ -1,9 +1,9 @@
 import { expect, it, vi } from "vitest";
-import { ShardLanes } from "../../src/http/homes/editors/shard-lanes.ts";
-import type { ShardCalls } from "../../src/http/homes/shard-calls.ts";
-import { Channel } from "../../src/peer/channels.ts";
-import { shardAt } from "../../src/placement/map.ts";
-import { Unavailable } from "../../src/replication/api.ts";
+import { ShardLanes } from "../../src/api/http/homes/editors/shard-lanes.ts";
+import type { ShardCalls } from "../../src/api/http/homes/shard-calls.ts";
+import { shardAt } from "../../src/cluster/placement/shard-map.ts";
+import { Unavailable } from "../../src/replica/api.ts";
+import { Channel } from "../../src/runtime/transport/channels.ts";
 import { runningAt } from "../sim/homes.ts";
 import { said } from "../sim/scenarios/kit.ts";
 import { shardOf, withHome } from "./streams-kit.ts";

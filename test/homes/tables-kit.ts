@@ -1,10 +1,10 @@
-import { homeOf } from "../../src/control/homes.ts";
-import { covers } from "../../src/http/call/covered-keys.ts";
-import { InputError, present } from "../../src/kernel/assert.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
-import { differences, type NamedRow, nameRows } from "../../src/queries/differences.ts";
-import { keepersOf } from "../../src/queries/homes/keepers.ts";
-import type { Ask, Engine } from "../../src/queries/machine.ts";
+import { covers } from "../../src/api/http/request/covered-keys.ts";
+import { InputError, present } from "../../src/core/kernel/assert.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import { homeOf } from "../../src/core/metadata/homes.ts";
+import type { Ask, Engine } from "../../src/db/sql/backend.ts";
+import { keepersOf } from "../../src/db/sql/homes/table-owners.ts";
+import { differences, type NamedRow, nameRows } from "../../src/db/sql/result-diff.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import type { KeyRange, RowRead } from "../../src/storage/store.ts";
 import { inCluster } from "../plane/clusters.ts";

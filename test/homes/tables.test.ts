@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { present } from "../../src/kernel/assert.ts";
-import { allShards, type Shard } from "../../src/placement/map.ts";
-import { LIVE_MAX } from "../../src/queries/live-room.ts";
+import { allShards, type Shard } from "../../src/cluster/placement/shard-map.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { LIVE_MAX } from "../../src/db/sql/live-query-limits.ts";
 import { agreed, startOne } from "../plane/clusters.ts";
 import { put as request } from "../replication/cluster.ts";
 import { bearer, type SimCluster } from "../sim/cluster.ts";

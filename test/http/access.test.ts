@@ -1,15 +1,15 @@
 import { describe, expect, test } from "vitest";
-import { type Network, parseNetwork } from "../../src/config/networks.ts";
-import { wayOf } from "../../src/http/call/proxies.ts";
-import { RIGHTS } from "../../src/http/security/rights.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import type { MessageSocket } from "../../src/world/world.ts";
+import { wayOf } from "../../src/api/http/request/proxies.ts";
+import { RIGHTS } from "../../src/api/http/security/rights.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { type Network, parseNetwork } from "../../src/runtime/config/networks.ts";
+import type { MessageSocket } from "../../src/runtime/env/env.ts";
 import { connectionFrom, exchange, type Json, makeNode, type Node, slugOf } from "./harness.ts";
 import { body } from "./life.ts";
-import { makeTestWorld } from "./test-world.ts";
+import { makeTestEnv } from "./test-world.ts";
 
 const DISK = "disk.0123456789abcdef0123456789abcdef";
-const { sha256 } = makeTestWorld().world;
+const { sha256 } = makeTestEnv().env;
 
 function guarded(index = 0, config: Json = {}): Node {
   return makeNode(index, {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { linesOf } from "../../src/http/call/lines.ts";
+import { linesOf } from "../../src/api/http/request/lines.ts";
 import { BAD_DATA, deepUpdate, OPS, opsBody } from "./bad-data.ts";
 import { BAD_REQUESTS } from "./bad-requests.ts";
 import { makeNode, type Node, slugOf } from "./harness.ts";

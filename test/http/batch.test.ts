@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { Unavailable } from "../../src/replication/api.ts";
+import { Unavailable } from "../../src/replica/api.ts";
 import { type Json, makeNode, type Node, slugOf, until } from "./harness.ts";
 
 describe("batch", () => {

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { makeApi } from "../../src/http/api/api.ts";
-import { makeRoutes } from "../../src/http/routes.ts";
+import { makeApi } from "../../src/api/http/handler/api.ts";
+import { makeRoutes } from "../../src/api/http/routes.ts";
 import { makeNode } from "./harness.ts";
 
 // What stands between clients and a node keeps what nobody forbids it to keep, and holds back what looks small.

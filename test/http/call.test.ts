@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { type Call, openCall, openWhole } from "../../src/http/call/call.ts";
-import { keyOf } from "../../src/http/call/target.ts";
+import { type HttpRequest, openCall, openWhole } from "../../src/api/http/request/request.ts";
+import { keyOf } from "../../src/api/http/request/target.ts";
 
 function heapBytes(): number {
   if (!globalThis.gc) throw new Error("Node runs without --expose-gc: nothing can be measured");
@@ -8,9 +8,9 @@ function heapBytes(): number {
   return process.memoryUsage().heapUsed;
 }
 
-const whole = (target: string): Call =>
+const whole = (target: string): HttpRequest =>
   openWhole({ method: "PUT", target, headers: new Headers(), body: new Uint8Array(0) }, "1");
-const viaNode = (target: string): Call => openCall(new Request(`http://localhost${target}`), "1");
+const viaNode = (target: string): HttpRequest => openCall(new Request(`http://localhost${target}`), "1");
 
 describe.each([
   ["in one piece", whole],

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { ReadRequest } from "../../src/replication/api.ts";
+import type { ReadRequest } from "../../src/replica/api.ts";
 import { type Json, makeNode, type Node, until } from "./harness.ts";
 
 // A node that came back with old data: what whole nodes make of it stands in test/sim/scenarios/returning.test.ts.

@@ -1,15 +1,15 @@
 import { describe, expect, test } from "vitest";
-import { type Network, parseNetwork } from "../../src/config/networks.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import type { ClientCertificate } from "../../src/world/world.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { type Network, parseNetwork } from "../../src/runtime/config/networks.ts";
+import type { ClientCertificate } from "../../src/runtime/env/env.ts";
 import { connectionFrom, type Json, makeNode, type Node } from "./harness.ts";
 import { body } from "./life.ts";
-import { makeTestWorld } from "./test-world.ts";
+import { makeTestEnv } from "./test-world.ts";
 
 // Clients that show a certificate in the place of a token.
 
 const DISK = "disk.0123456789abcdef0123456789abcdef";
-const diskTokenHash = () => makeTestWorld().world.sha256(utf8(DISK));
+const diskTokenHash = () => makeTestEnv().env.sha256(utf8(DISK));
 const PROXY = "10.1.2.3";
 const TILL: ClientCertificate = { name: "till", untilMs: Number.POSITIVE_INFINITY, wrong: null };
 

@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-import { makeApp } from "../../src/http/app.ts";
-import { CHECK_NAMES } from "../../src/http/cluster/health.ts";
-import type { NodeId } from "../../src/kernel/ids.ts";
+import { makeApp } from "../../src/api/http/app.ts";
+import { CHECK_NAMES } from "../../src/api/http/cluster/health.ts";
+import type { NodeId } from "../../src/core/kernel/ids.ts";
 import { exchange, type Json, makeNode, memberOf, type Node, OWNERS, SEED_SOURCES, slugOf, until } from "./harness.ts";
 
 test("the manual explains each health check", () => {
@@ -136,7 +136,7 @@ describe("the cluster as one node sees it", () => {
   test("a faulty SQLite shows in health, here and on others, and costs no readiness", async () => {
     const node = makeNode();
     const health = async (sqlite: { version: string; fault: string | null }): Promise<Json> => {
-      const app = makeApp({ ...node.deps, world: { ...node.deps.world, sqlite } });
+      const app = makeApp({ ...node.deps, env: { ...node.deps.env, sqlite } });
       expect((await app.fetch(new Request("http://localhost/readyz"))).status).toBe(200);
       return (await app.fetch(new Request("http://localhost/cluster/health"))).json();
     };

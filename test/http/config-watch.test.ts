@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { FEED_EVENTS_MAX } from "../../src/control/feed.ts";
+import { FEED_EVENTS_MAX } from "../../src/core/metadata/watch-feed.ts";
 import { type Json, makeNode, type Node, slugOf, until } from "./harness.ts";
 
 interface Watched {

@@ -179,7 +179,7 @@ describe("join tokens", () => {
     const [id, key] = made.secret.split(".");
     expect([id, key.length]).toEqual([made.token, 43]);
     const kept = node.plane.state?.joinTokens.get(made.token);
-    expect(kept?.hash).toBe(Buffer.from(node.world.sha256(Buffer.from(made.secret))).toString("hex"));
+    expect(kept?.hash).toBe(Buffer.from(node.env.sha256(Buffer.from(made.secret))).toString("hex"));
     const other = await node.json("POST", "/cluster/tokens", {});
     expect(other.secret).not.toBe(made.secret);
     const { tokens } = await node.json("GET", "/cluster/tokens");

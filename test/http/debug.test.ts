@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { RecentLines } from "../../src/observability/recent-lines.ts";
+import { RecentLines } from "../../src/runtime/logging/recent-lines.ts";
 import { makeNode, slugOf } from "./harness.ts";
 
 test("a node's debug page has its settings, health, metrics and last log lines; another node passes it on", async () => {

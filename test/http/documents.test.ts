@@ -2,8 +2,8 @@ import * as Automerge from "@automerge/automerge";
 import { describe, expect, test } from "vitest";
 import * as Y from "yjs";
 // Loaded before the first request: nodes load it when they first need it.
-import "../../src/documents/automerge.ts";
-import "../../src/documents/yjs.ts";
+import "../../src/replica/documents/automerge.ts";
+import "../../src/replica/documents/yjs.ts";
 import { exchange, exported, importText, type Json, makeNode, type Node, slugOf } from "./harness.ts";
 
 const UPDATE = "application/vnd.yjs.update";

@@ -15,7 +15,7 @@ beforeAll(async () => {
 
 describe("each operation of the API", () => {
   test.each([
-    ["src/cli/kv-ops.ts", '"'],
+    ["src/cli/records/kv-ops.ts", '"'],
     ["docs/semantics.md", "`"],
   ])("stands in %s", (path, quote) => {
     const text = readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");

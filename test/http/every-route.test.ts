@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
-import { makeApi } from "../../src/http/api/api.ts";
-import type { Route } from "../../src/http/api/route.ts";
-import { makeRoutes } from "../../src/http/routes.ts";
+import { makeApi } from "../../src/api/http/handler/api.ts";
+import type { Route } from "../../src/api/http/handler/route.ts";
+import { makeRoutes } from "../../src/api/http/routes.ts";
 import { type Json, makeNode, type Node, slugOf } from "./harness.ts";
 import { AP, makeSpare, tokenOf } from "./life.ts";
 

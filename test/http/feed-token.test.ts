@@ -1,13 +1,13 @@
 import { expect, test } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { Tokens } from "../../src/http/call/tokens.ts";
-import { feedToken, openFeedToken } from "../../src/http/records/feed-token.ts";
-import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
+import { feedToken, openFeedToken } from "../../src/api/http/records/feed-token.ts";
+import { Tokens } from "../../src/api/http/request/tokens.ts";
+import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
 import { type Json, makeNode, slugOf, until } from "./harness.ts";
 import { realNode } from "./real-node.ts";
-import { makeTestWorld } from "./test-world.ts";
+import { makeTestEnv } from "./test-world.ts";
 
-const { sha256 } = makeTestWorld().world;
+const { sha256 } = makeTestEnv().env;
 const tokens = new Tokens({ sha256, salt: new Uint8Array(16), clusterId: "c" });
 const scope = { bucket: "b", prefix: "p/" };
 const actor = makeActorId(parseNodeId("eu-1"), 1_700_000_000_000, 7);

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { describe, expect, test } from "vitest";
-import { makeApp } from "../../src/http/app.ts";
-import type { GossipKeyReport, MemberView } from "../../src/http/deps.ts";
+import { makeApp } from "../../src/api/http/app.ts";
+import type { GossipKeyReport, MemberView } from "../../src/api/http/deps.ts";
 import { type Json, makeNode } from "./harness.ts";
 
 describe("gossip keys", () => {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { writeRecords } from "../../src/http/records/import-record.ts";
-import type { ReplicaApi, WriteRequest, WriteResult } from "../../src/replication/api.ts";
+import { writeRecords } from "../../src/api/http/records/import-record.ts";
+import type { ReplicaApi, WriteRequest, WriteResult } from "../../src/replica/api.ts";
 import { exchange, exported, importLines, importText, makeNode, type Node } from "./harness.ts";
 
 /** `Starling-Context` of what is there. */

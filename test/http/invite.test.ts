@@ -1,13 +1,13 @@
 import { describe, expect, test } from "vitest";
-import type { ClusterSecurity } from "../../src/http/deps.ts";
-import { Invitations } from "../../src/joining/invitations.ts";
-import { SharedSecret } from "../../src/joining/secret.ts";
-import type { Answer, Question } from "../../src/joining/words.ts";
-import { toHex } from "../../src/kernel/bytes.ts";
-import { makeAead } from "../../src/world/real/aead.ts";
+import type { ClusterSecurity } from "../../src/api/http/deps.ts";
+import { Invitations } from "../../src/cluster/bootstrap/invitations.ts";
+import type { Answer, Question } from "../../src/cluster/bootstrap/messages.ts";
+import { SharedSecret } from "../../src/cluster/bootstrap/shared-secret.ts";
+import { toHex } from "../../src/core/kernel/bytes.ts";
+import { makeAead } from "../../src/runtime/env/real/aead.ts";
 import { connectionFrom, makeNode, type Node, slugOf } from "./harness.ts";
 import { AP, join } from "./life.ts";
-import { makeTestWorld } from "./test-world.ts";
+import { makeTestEnv } from "./test-world.ts";
 
 const SECRET = "0123456789abcdef0123456789abcdef";
 const FINGERPRINT = "f".repeat(43);
@@ -22,8 +22,8 @@ const security: ClusterSecurity = {
   makeAuthority: async () => null,
 };
 
-const { world } = makeTestWorld(9);
-const crypto = { ...world, aead: makeAead(() => world.secretBytes(12)) };
+const { env } = makeTestEnv(9);
+const crypto = { ...env, aead: makeAead(() => env.secretBytes(12)) };
 
 function member(): Node {
   const test = { clock: { wallMs: () => node.nowMs, monotonicMs: () => node.nowMs } };
@@ -36,7 +36,7 @@ function member(): Node {
 }
 
 async function ask(node: Node, who: string, wants: Question["wants"], text = SECRET): Promise<Answer | number | null> {
-  const question = { node: who, nonce: toHex(world.secretBytes(16)), atMs: node.nowMs, wants };
+  const question = { node: who, nonce: toHex(env.secretBytes(16)), atMs: node.nowMs, wants };
   const secret = new SharedSecret(text, crypto);
   const headers = { "content-type": "application/json" };
   const response = await node.call("POST", "/cluster/invite", { headers, body: new Uint8Array(secret.sign(question)) });

@@ -1,5 +1,5 @@
 import { expect } from "vitest";
-import type { Wish } from "../../src/plane/api.ts";
+import type { Wish } from "../../src/cluster/control-plane/api.ts";
 import { type Json, makeNode, type Node, slugOf } from "./harness.ts";
 
 // What tests of a cluster's life have in common.

@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import type { MessageSocket } from "../../src/world/world.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import type { MessageSocket } from "../../src/runtime/env/env.ts";
 import { connectionFrom, type Json, makeNode, type Node } from "./harness.ts";
 import { body } from "./life.ts";
-import { makeTestWorld } from "./test-world.ts";
+import { makeTestEnv } from "./test-world.ts";
 
 const DISK = "disk.0123456789abcdef0123456789abcdef";
-const diskTokenHash = () => makeTestWorld().world.sha256(utf8(DISK));
+const diskTokenHash = () => makeTestEnv().env.sha256(utf8(DISK));
 
 const as = (token: string, init: Json = {}): RequestInit => ({
   ...init,

@@ -1,10 +1,10 @@
 import { afterEach, expect, test, vi } from "vitest";
-import { opsSchema } from "../../src/http/api/ops.ts";
-import { check } from "../../src/http/call/check.ts";
-import { hasLongList } from "../../src/http/call/json.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { parseBody } from "../../src/peer/frames.ts";
-import { entriesReply } from "../../src/replication/exchange/bodies.ts";
+import { opsSchema } from "../../src/api/http/handler/ops.ts";
+import { check } from "../../src/api/http/request/check.ts";
+import { hasLongList } from "../../src/api/http/request/json.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { entriesReply } from "../../src/replica/sync/messages.ts";
+import { parseBody } from "../../src/runtime/transport/frames.ts";
 import { type Json, makeNode, slugOf } from "./harness.ts";
 
 afterEach(() => void vi.restoreAllMocks());

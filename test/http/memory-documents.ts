@@ -1,6 +1,6 @@
 import type { DotKey, Part } from "../../crdt/index.ts";
 import { documentValue, dotKey } from "../../crdt/index.ts";
-import type { ReadResult, ReplicaApi } from "../../src/replication/api.ts";
+import type { ReadResult, ReplicaApi } from "../../src/replica/api.ts";
 import type { RowKey } from "../../src/storage/store.ts";
 
 type Documents = ReplicaApi["documents"];

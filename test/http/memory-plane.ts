@@ -1,16 +1,16 @@
-import type { ClusterConfig } from "../../src/config/types.ts";
-import { NO_FIGURES, type RaftStatus } from "../../src/consensus/driver/status.ts";
-import type { Result } from "../../src/control/apply.ts";
-import { type Going, type Obstacle, obstaclesTo } from "../../src/control/checks.ts";
-import { encodeCommand } from "../../src/control/codec.ts";
-import type { GroupView } from "../../src/control/group.ts";
-import { ControlMachine } from "../../src/control/machine.ts";
-import { type ControlState, LEVEL_KNOWN, votersWanted } from "../../src/control/state.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { OutcomeUnknown, type PlaneApi, RaftRefusal, type Wish } from "../../src/plane/api.ts";
-import { commandOf } from "../../src/plane/command-of.ts";
-import { foundingOf } from "../../src/plane/founding.ts";
-import type { World } from "../../src/world/world.ts";
+import { OutcomeUnknown, type PlaneApi, RaftRefusal, type Wish } from "../../src/cluster/control-plane/api.ts";
+import { foundingOf } from "../../src/cluster/control-plane/init-cluster.ts";
+import { commandOf } from "../../src/cluster/control-plane/make-command.ts";
+import { NO_FIGURES, type RaftStatus } from "../../src/cluster/raft-driver/status.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import type { Result } from "../../src/core/metadata/apply.ts";
+import { encodeCommand } from "../../src/core/metadata/codec.ts";
+import type { GroupView } from "../../src/core/metadata/raft-roles.ts";
+import { type Going, type Obstacle, obstaclesTo } from "../../src/core/metadata/removal-checks.ts";
+import { type ControlState, LEVEL_KNOWN, votersWanted } from "../../src/core/metadata/state.ts";
+import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
+import type { ClusterConfig } from "../../src/runtime/config/types.ts";
+import type { Env } from "../../src/runtime/env/env.ts";
 
 /** The control plane of one node, without Raft: the real state machine, fed with each command as it comes. */
 export class MemoryPlane implements PlaneApi {
@@ -36,19 +36,17 @@ export class MemoryPlane implements PlaneApi {
   #index = 1;
   #snapshotIndex = 0;
   readonly #node: string;
-  readonly #world: Pick<World, "clock" | "rng" | "sha256">;
+  readonly #env: Pick<Env, "clock" | "rng" | "sha256">;
 
-  constructor(node: string, cluster: ClusterConfig, world: Pick<World, "clock" | "rng" | "sha256">) {
+  constructor(node: string, cluster: ClusterConfig, env: Pick<Env, "clock" | "rng" | "sha256">) {
     this.#node = node;
-    this.#world = world;
+    this.#env = env;
     this.leader = node;
-    this.machine = new ControlMachine(world.sha256, LEVEL_KNOWN + 1);
+    this.machine = new ControlMachine(env.sha256, LEVEL_KNOWN + 1);
     const [self] = cluster.owners.map((owner) => owner.id).sort();
     const founders = cluster.owners.map(({ id, region }) => ({ id, region, zone: "", peer: null }));
     const founding = { instance: "0".repeat(32), partitionBits: 6, atMs: 0 };
-    this.machine.restore(
-      foundingOf({ cluster, self: present(self, "somebody owns") }, founders, founding, world.sha256),
-    );
+    this.machine.restore(foundingOf({ cluster, self: present(self, "somebody owns") }, founders, founding, env.sha256));
   }
 
   get state(): ControlState | null {
@@ -119,7 +117,7 @@ export class MemoryPlane implements PlaneApi {
   }
 
   async propose(wish: Wish): Promise<Result> {
-    const command = commandOf(wish, this.state?.version ?? 0, this.#world);
+    const command = commandOf(wish, this.state?.version ?? 0, this.#env);
     this.#mustLead();
     if (this.mode === "unknown") throw new OutcomeUnknown("handed on, and nobody answered");
     this.#index += 1;
@@ -129,11 +127,11 @@ export class MemoryPlane implements PlaneApi {
   }
 
   preview(wish: Wish): Result {
-    return this.machine.preview(commandOf(wish, this.state?.version ?? 0, this.#world));
+    return this.machine.preview(commandOf(wish, this.state?.version ?? 0, this.#env));
   }
 
   obstacles(going: Going, id: string): readonly Obstacle[] {
-    const nowMs = this.#world.clock.monotonicMs();
+    const nowMs = this.#env.clock.monotonicMs();
     const group = this.leader === this.#node ? this.group : null;
     return obstaclesTo(going, present(this.state, "it was founded"), id, group && { group, nowMs });
   }

@@ -17,12 +17,11 @@ import {
   slotOf,
   tickHlc,
 } from "../../crdt/index.ts";
-import type { Config } from "../../src/config/types.ts";
-import { Policies } from "../../src/conflicts/policy.ts";
-import { withTraces } from "../../src/conflicts/tracing.ts";
-import { InternalError, present } from "../../src/kernel/assert.ts";
-import { compareBytes, equalBytes, utf8 } from "../../src/kernel/bytes.ts";
-import { makeActorId, type NodeId, nodeOfActor, type Region } from "../../src/kernel/ids.ts";
+import { withTraces } from "../../src/core/conflicts/field-provenance.ts";
+import { Policies } from "../../src/core/conflicts/policy.ts";
+import { InternalError, present } from "../../src/core/kernel/assert.ts";
+import { compareBytes, equalBytes, utf8 } from "../../src/core/kernel/bytes.ts";
+import { makeActorId, type NodeId, nodeOfActor, type Region } from "../../src/core/kernel/ids.ts";
 import type {
   ClockStatus,
   Deletion,
@@ -37,14 +36,15 @@ import type {
   Unavailable,
   WriteRequest,
   WriteResult,
-} from "../../src/replication/api.ts";
-import { Durability } from "../../src/replication/holders/durability.ts";
-import { checkGrowth, checkRequest, checkRowSize } from "../../src/replication/limits/admission.ts";
-import { ChangedKeys } from "../../src/replication/reading/changes.ts";
-import { Owners } from "../../src/replication/terms/owners.ts";
-import { Waiters, Waiting } from "../../src/replication/terms/waiting.ts";
-import { ConflictBook } from "../../src/replication/writing/conflict-book.ts";
-import { MemoryOpenings } from "../../src/storage/memory/openings.ts";
+} from "../../src/replica/api.ts";
+import { checkGrowth, checkRequest, checkRowSize } from "../../src/replica/limits/admission.ts";
+import { Durability } from "../../src/replica/peers/durability.ts";
+import { ChangedKeys } from "../../src/replica/read/changed-keys.ts";
+import { ReplicaSet } from "../../src/replica/types/replica-set.ts";
+import { Waiters, Waiting } from "../../src/replica/types/waiters.ts";
+import { ConflictBook } from "../../src/replica/write/conflict-tracker.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
+import { MemoryOpenings } from "../../src/storage/memory/conflict-index.ts";
 import type {
   JournalRecord,
   KeyRange,
@@ -55,7 +55,7 @@ import type {
 } from "../../src/storage/store.ts";
 import { MemoryDocuments } from "./memory-documents.ts";
 import { doneRepair, healthyPeer, IDLE, recordsOf, seenDots, sizesAt, unlogged } from "./memory-status.ts";
-import type { TestWorld } from "./test-world.ts";
+import type { TestEnv } from "./test-world.ts";
 
 interface Stored extends RowKey {
   readonly keyHash: Uint8Array;
@@ -69,11 +69,11 @@ export class MemoryReplica implements ReplicaApi {
   readonly node: NodeId;
   readonly region: Region;
   readonly layout = { partitionBits: 6, leafBits: 4 };
-  readonly owners: Owners;
+  readonly owners: ReplicaSet;
   /** Nobody else ever acknowledges anything. */
   readonly durability: Durability;
   readonly log: Entry[] = [];
-  readonly #test: TestWorld;
+  readonly #test: TestEnv;
   readonly #config: Config;
   readonly #partitions: PartitionState[] = Array.from({ length: 64 }, emptyPartition);
   readonly #rows = new Map<string, Stored>();
@@ -104,23 +104,23 @@ export class MemoryReplica implements ReplicaApi {
   waiting = 0;
   readonly #waiting: Waiting;
 
-  constructor(config: Config, test: TestWorld) {
+  constructor(config: Config, test: TestEnv) {
     this.node = config.node.id;
     this.region = config.node.region;
-    this.owners = new Owners(this.node, config.cluster.owners);
+    this.owners = new ReplicaSet(this.node, config.cluster.owners);
     this.#config = config;
     this.#test = test;
-    this.#actor = makeActorId(this.node, test.nowMs, test.world.rng.u32());
-    this.#waiting = new Waiting(test.world, (partition) => this.#partition(partition).vector);
+    this.#actor = makeActorId(this.node, test.nowMs, test.env.rng.u32());
+    this.#waiting = new Waiting(test.env, (partition) => this.#partition(partition).vector);
     this.durability = new Durability({
-      world: test.world,
+      env: test.env,
       store: { readLogOf: async () => [] },
       config,
       owners: this.owners,
       partitions: this.#partitions.map((state) => ({ state, acks: new Map() })),
       peers: { outgoing: [], acknowledge: () => {}, isLevelled: true },
       waiting: this.#waiting,
-      waiters: new Waiters(test.world),
+      waiters: new Waiters(test.env),
     });
   }
 
@@ -195,7 +195,7 @@ export class MemoryReplica implements ReplicaApi {
     return {
       row: stored.row,
       keyHash: stored.keyHash,
-      digest: rowDigest(this.#test.world.sha256, this.#config.cluster.salt, stored.keyHash, stored.row),
+      digest: rowDigest(this.#test.env.sha256, this.#config.cluster.salt, stored.keyHash, stored.row),
       partition: stored.partition,
       dots,
       isRepeated: false,
@@ -211,7 +211,7 @@ export class MemoryReplica implements ReplicaApi {
   #at({ bucket, key }: RowKey): Stored {
     const known = this.#rows.get(`${bucket}\0${key}`);
     if (known) return known;
-    const keyHash = hashKey(this.#test.world.sha256, this.#config.cluster.salt, bucket, key);
+    const keyHash = hashKey(this.#test.env.sha256, this.#config.cluster.salt, bucket, key);
     return { bucket, key, keyHash, partition: partitionOf(slotOf(keyHash), this.layout), row: EMPTY_ROW };
   }
 
@@ -233,8 +233,8 @@ export class MemoryReplica implements ReplicaApi {
       const node = nodeOfActor(entry.actor);
       this.#deletions.set(name, { author, node, atMs: hlc.ms, entry, ...(reason !== undefined && { reason }) });
     }
-    const { world, nowMs } = this.#test;
-    const book = new ConflictBook(world.sha256, (node) => this.owners.regions.get(node), nowMs);
+    const { env, nowMs } = this.#test;
+    const book = new ConflictBook(env.sha256, (node) => this.owners.regions.get(node), nowMs);
     book.note({ id: name, place: stored, row: before }, row, entry);
     const { journal, openings } = book.commit(() => this.#journal.length + 1);
     this.#journal.unshift(...journal);

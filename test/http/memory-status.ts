@@ -1,28 +1,22 @@
 import { dotKey, type PartitionState, type Row } from "../../crdt/index.ts";
-import { toHex, utf8 } from "../../src/kernel/bytes.ts";
-import { Histogram } from "../../src/kernel/histogram.ts";
-import type { NodeId, Region } from "../../src/kernel/ids.ts";
-import type {
-  RepairProgress,
-  ReplicaSizes,
-  ReplicaStatus,
-  WriteRequest,
-  WriteResult,
-} from "../../src/replication/api.ts";
-import type { ChangesOptions } from "../../src/replication/reading/changes.ts";
-import type { Owners } from "../../src/replication/terms/owners.ts";
-import type { TestWorld } from "./test-world.ts";
+import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
+import { Histogram } from "../../src/core/kernel/histogram.ts";
+import type { NodeId, Region } from "../../src/core/kernel/ids.ts";
+import type { RepairProgress, ReplicaSizes, ReplicaStatus, WriteRequest, WriteResult } from "../../src/replica/api.ts";
+import type { ChangesOptions } from "../../src/replica/read/changed-keys.ts";
+import type { ReplicaSet } from "../../src/replica/types/replica-set.ts";
+import type { TestEnv } from "./test-world.ts";
 
 /** What a status says of the records. */
 export function recordsOf(
   rows: readonly { readonly partition: number; readonly row: Row }[],
   partitions: readonly PartitionState[],
-  { world }: TestWorld,
+  { env }: TestEnv,
 ): Pick<ReplicaStatus, "records" | "digest" | "partitions"> {
   const dots = rows.flatMap(({ row }) => [...row.cells.values()].map(({ dot }) => dotKey(dot))).sort();
   return {
     records: rows.length,
-    digest: toHex(world.sha256(utf8(dots.join(" "))).slice(0, 16)),
+    digest: toHex(env.sha256(utf8(dots.join(" "))).slice(0, 16)),
     partitions: partitions.map(({ vector, floor }, partition) => ({
       partition,
       records: rows.filter((row) => row.partition === partition).length,
@@ -47,12 +41,12 @@ export const IDLE: Pick<
   disk: { level: "ample", freeBytes: null },
 };
 
-export function sizesAt({ nowMs }: TestWorld): ReplicaSizes {
+export function sizesAt({ nowMs }: TestEnv): ReplicaSizes {
   return { dataBytes: 4_096, logBytes: 512, logOldestMs: nowMs - 60_000 };
 }
 
 /** A peer that is reached and lacks nothing. */
-export function healthyPeer(node: NodeId, region: Region, { nowMs }: TestWorld): ReplicaStatus["peers"][number] {
+export function healthyPeer(node: NodeId, region: Region, { nowMs }: TestEnv): ReplicaStatus["peers"][number] {
   return {
     node,
     region,
@@ -74,7 +68,7 @@ export function healthyPeer(node: NodeId, region: Region, { nowMs }: TestWorld):
 }
 
 /** A repair that found nothing wrong. */
-export function doneRepair({ nowMs }: TestWorld): RepairProgress {
+export function doneRepair({ nowMs }: TestEnv): RepairProgress {
   return {
     id: "repair-1",
     state: "done",
@@ -96,8 +90,8 @@ export function seenDots(row: Row, seen: WriteRequest["seen"]): "blind" | WriteR
 }
 
 /** For changes as they come: nothing is told of what was before. */
-export function unlogged(states: readonly PartitionState[], owners: Owners, test: TestWorld): ChangesOptions {
+export function unlogged(states: readonly PartitionState[], owners: ReplicaSet, test: TestEnv): ChangesOptions {
   const partitions = states.map((state) => ({ state, shown: new Map() }));
   const ends = { nowMs: () => test.nowMs, async *between() {} };
-  return { store: { readLogOf: async () => [] }, partitions, owners, clock: test.world.clock, ends };
+  return { store: { readLogOf: async () => [] }, partitions, owners, clock: test.env.clock, ends };
 }

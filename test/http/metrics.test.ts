@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
-import { type Metric, textOf } from "../../src/observability/metric.ts";
-import { METRICS } from "../../src/observability/metrics.ts";
-import { RequestFigures } from "../../src/observability/request-figures.ts";
+import { type Metric, textOf } from "../../src/api/metrics/metric.ts";
+import { METRICS } from "../../src/api/metrics/metrics.ts";
+import { RequestFigures } from "../../src/api/metrics/request-stats.ts";
 import { exchange, makeNode } from "./harness.ts";
 
 /** Metrics of released versions, without `starling_`. Those that only rise have two names. */

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { CALLS, METRICS } from "../../src/config/names.ts";
+import { CALLS, METRICS } from "../../src/runtime/config/aliases.ts";
 import { type Json, makeNode, type Node } from "./harness.ts";
 
 async function ask(node: Node, method: string, path: string): Promise<{ status: number; body: Json }> {

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import type { Config } from "../../src/config/types.ts";
-import { makeWaitingRoom } from "../../src/http/door/waiting-room.ts";
+import { makeWaitingRoom } from "../../src/api/http/auth/not-ready.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import { makeNode, type Node, slugOf } from "./harness.ts";
 
 const APP = "https://app.example.com";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { type Network, parseNetwork } from "../../src/config/networks.ts";
+import { type Network, parseNetwork } from "../../src/runtime/config/networks.ts";
 import { connectionFrom, makeNode, type Node } from "./harness.ts";
 import { body } from "./life.ts";
 

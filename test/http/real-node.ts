@@ -1,12 +1,12 @@
-import type { Config } from "../../src/config/types.ts";
-import { Policies } from "../../src/conflicts/policy.ts";
-import { Documents } from "../../src/documents/documents.ts";
-import { makeApp } from "../../src/http/app.ts";
-import { Replica } from "../../src/replication/replica.ts";
-import { Owners } from "../../src/replication/terms/owners.ts";
+import { makeApp } from "../../src/api/http/app.ts";
+import { Policies } from "../../src/core/conflicts/policy.ts";
+import { Documents } from "../../src/replica/documents/documents.ts";
+import { Replica } from "../../src/replica/replica.ts";
+import { ReplicaSet } from "../../src/replica/types/replica-set.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
+import type { Env } from "../../src/runtime/env/env.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import type { Store } from "../../src/storage/store.ts";
-import type { World } from "../../src/world/world.ts";
 import { clientOf, type Node, nodeWithoutHome } from "./harness.ts";
 import { asOne } from "./in-home/as-one.ts";
 import { inHome, outsideOf } from "./in-home/outside.ts";
@@ -30,10 +30,10 @@ export async function realNode(limits: Partial<Config["limits"]> = {}): Promise<
   const nothing = (): never => {
     throw new Error("this test encrypts nothing");
   };
-  const world: World = {
-    ...node.world,
+  const env: Env = {
+    ...node.env,
     cryptography: { hasher: nothing, verify: nothing, verifyJws: nothing },
-    timers: { after: node.world.timers.after, soon: (call) => void Promise.resolve().then(call) },
+    timers: { after: node.env.timers.after, soon: (call) => void Promise.resolve().then(call) },
     network: {
       bindDatagrams: nowhere,
       listen: nowhere,
@@ -58,9 +58,9 @@ export async function realNode(limits: Partial<Config["limits"]> = {}): Promise<
   const open = (store: Store): Promise<Replica> =>
     Replica.open({
       config: node.config,
-      owners: new Owners(node.config.node.id, node.config.cluster.owners),
+      owners: new ReplicaSet(node.config.node.id, node.config.cluster.owners),
       policies,
-      world,
+      env,
       store,
       gossipedAddress: () => null,
       gossipedLoss: () => null,
@@ -73,8 +73,8 @@ export async function realNode(limits: Partial<Config["limits"]> = {}): Promise<
   const replica = await open(store);
   const shards = await Promise.all(Array.from({ length: inHome.shards }, () => open(openMemoryStore())));
   node.advance(ALONE_MS);
-  const documents = new Documents({ replica, timers: world.timers, limits: node.config.limits, mayEdit: () => {} });
-  const deps = { ...node.deps, replica, documents, world };
+  const documents = new Documents({ replica, timers: env.timers, limits: node.config.limits, mayEdit: () => {} });
+  const deps = { ...node.deps, replica, documents, env };
   const app = inHome.shards > 0 ? outsideOf(deps, node.plane, shards).app : makeApp(deps);
   const { advance, plane } = node;
   return {

@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
-import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
-import type { MessageSocket } from "../../src/world/world.ts";
+import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
+import type { MessageSocket } from "../../src/runtime/env/env.ts";
 import { type Json, makeNode, type Node, until } from "./harness.ts";
 import { body } from "./life.ts";
 import { realNode } from "./real-node.ts";
-import { makeTestWorld } from "./test-world.ts";
+import { makeTestEnv } from "./test-world.ts";
 
 const DISK = "disk.0123456789abcdef0123456789abcdef";
 const as = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });
@@ -97,7 +97,7 @@ test("one socket carries several streams, and each goes on from its token", asyn
 });
 
 test("each stream has its own token's rights, for as long as that has them", async () => {
-  const diskTokenHash = () => makeTestWorld().world.sha256(utf8(DISK));
+  const diskTokenHash = () => makeTestEnv().env.sha256(utf8(DISK));
   const node = makeNode(0, { config: { clients: "tokens" }, deps: { diskTokenHash } });
   const made = async (path: string, method: string, data: Json): Promise<Json> =>
     (

@@ -1,11 +1,11 @@
 import { createHash } from "node:crypto";
-import type { HttpDeps } from "../../src/http/deps.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
-import type { Log, Timer } from "../../src/world/world.ts";
+import type { HttpDeps } from "../../src/api/http/deps.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import type { Log, Timer } from "../../src/runtime/env/env.ts";
 
-/** A World whose time passes only when a test says so. */
-export interface TestWorld {
-  readonly world: HttpDeps["world"];
+/** An Env whose time passes only when a test says so. */
+export interface TestEnv {
+  readonly env: HttpDeps["env"];
   readonly logged: { readonly level: string; readonly event: string; readonly fields: Record<string, unknown> }[];
   nowMs: number;
   /** Timers that are set. */
@@ -14,9 +14,9 @@ export interface TestWorld {
   advance(ms: number): void;
 }
 
-export function makeTestWorld(seed = 1): TestWorld {
+export function makeTestEnv(seed = 1): TestEnv {
   const pending = new Set<{ dueMs: number; call: () => void }>();
-  const logged: TestWorld["logged"] = [];
+  const logged: TestEnv["logged"] = [];
   const log = (base: Record<string, unknown>): Log => {
     const at =
       (level: string) =>
@@ -37,7 +37,7 @@ export function makeTestWorld(seed = 1): TestWorld {
     pending.add(timer);
     return { cancel: () => pending.delete(timer) };
   };
-  const test: TestWorld = {
+  const test: TestEnv = {
     nowMs: 1_700_000_000_000,
     logged,
     get timers() {
@@ -54,7 +54,7 @@ export function makeTestWorld(seed = 1): TestWorld {
       }
       test.nowMs = end;
     },
-    world: {
+    env: {
       clock: { wallMs: () => test.nowMs, monotonicMs: () => test.nowMs - 1_600_000_000_000 },
       timers: { after, soon: (call) => void after(0, call) },
       rng: seededRng(seed),

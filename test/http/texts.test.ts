@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { TEXT_BYTES_MAX, TEXT_VERSIONS_MAX } from "../../src/control/texts.ts";
+import { TEXT_BYTES_MAX, TEXT_VERSIONS_MAX } from "../../src/core/metadata/texts.ts";
 import { type Json, makeNode, type Node, slugOf, until } from "./harness.ts";
 
 const ACCESS = "/v1/config/texts/access";

@@ -2,15 +2,15 @@ import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type Dot, dotKey, hashKey, type Row, rowDigest, VersionVector, writeDots } from "../../crdt/index.ts";
-import { rowMark } from "../../src/http/call/etag.ts";
-import { MAX_TOKEN_CHARS, Tokens } from "../../src/http/call/tokens.ts";
-import { toBase64Url, Writer } from "../../src/kernel/bytes.ts";
-import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
-import { equalMacs, Mac } from "../../src/kernel/mac.ts";
+import { rowMark } from "../../src/api/http/request/etag.ts";
+import { MAX_TOKEN_CHARS, Tokens } from "../../src/api/http/request/tokens.ts";
+import { toBase64Url, Writer } from "../../src/core/kernel/bytes.ts";
+import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { equalMacs, Mac } from "../../src/core/kernel/mac.ts";
 import { makeNode, slugOf } from "./harness.ts";
-import { makeTestWorld } from "./test-world.ts";
+import { makeTestEnv } from "./test-world.ts";
 
-const { sha256 } = makeTestWorld().world;
+const { sha256 } = makeTestEnv().env;
 const tokensOf = (salt: number, clusterId: string): Tokens =>
   new Tokens({ sha256, salt: new Uint8Array(16).fill(salt), clusterId });
 

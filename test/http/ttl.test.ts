@@ -1,5 +1,5 @@
 import { beforeAll, expect, test } from "vitest";
-import { ttlsOf } from "../../src/control/state.ts";
+import { ttlsOf } from "../../src/core/metadata/state.ts";
 import { type Json, slugOf } from "./harness.ts";
 import { type RealNode, realNode } from "./real-node.ts";
 

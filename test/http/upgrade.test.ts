@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { LEVEL_KNOWN } from "../../src/control/state.ts";
-import { present } from "../../src/kernel/assert.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import { makeNode, type Node } from "./harness.ts";
 import { agreed, body, refused } from "./life.ts";
 

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { type Decision, decide, type Situation } from "../../src/joining/decision.ts";
-import type { Answer } from "../../src/joining/words.ts";
+import { type Decision, decide, type Situation } from "../../src/cluster/bootstrap/decision.ts";
+import type { Answer } from "../../src/cluster/bootstrap/messages.ts";
 
 const EXPECTED = ["a", "b", "c"];
 const BIRDS = { id: "1", name: "birds" };

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
-import { Invitations } from "../../src/joining/invitations.ts";
-import { SharedSecret } from "../../src/joining/secret.ts";
-import type { Answer, Question } from "../../src/joining/words.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { makeAead } from "../../src/world/real/aead.ts";
-import { sha256 } from "../../src/world/real/world.ts";
+import { Invitations } from "../../src/cluster/bootstrap/invitations.ts";
+import type { Answer, Question } from "../../src/cluster/bootstrap/messages.ts";
+import { SharedSecret } from "../../src/cluster/bootstrap/shared-secret.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { makeAead } from "../../src/runtime/env/real/aead.ts";
+import { sha256 } from "../../src/runtime/env/real/env.ts";
 
 const SECRET = "0123456789abcdef0123456789abcdef";
 const NONE: Answer = { node: "b", state: "none", expects: ["a", "b"], before: null };

@@ -1,11 +1,11 @@
 import { randomBytes } from "node:crypto";
 import { expect, it } from "vitest";
-import { Search, type Ways } from "../../src/joining/search.ts";
-import { SharedSecret } from "../../src/joining/secret.ts";
-import type { Answer } from "../../src/joining/words.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { makeAead } from "../../src/world/real/aead.ts";
-import { sha256 } from "../../src/world/real/world.ts";
+import { Search, type Ways } from "../../src/cluster/bootstrap/discovery.ts";
+import type { Answer } from "../../src/cluster/bootstrap/messages.ts";
+import { SharedSecret } from "../../src/cluster/bootstrap/shared-secret.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { makeAead } from "../../src/runtime/env/real/aead.ts";
+import { sha256 } from "../../src/runtime/env/real/env.ts";
 
 const SECRET = "0123456789abcdef".repeat(4);
 const NONE: Answer = { node: "b", state: "none", expects: ["a", "b"], before: null };
@@ -26,8 +26,8 @@ class Scene {
     const log = { debug: none, info: none, warn: none, error: none, child: () => log };
     const nowMs = (): number => 1_000 * this.second;
     const clock = { wallMs: nowMs, monotonicMs: nowMs };
-    const world = { clock, log, sha256, aead: makeAead(() => randomBytes(12)), secretBytes: randomBytes };
-    const secret = new SharedSecret(SECRET, world);
+    const env = { clock, log, sha256, aead: makeAead(() => randomBytes(12)), secretBytes: randomBytes };
+    const secret = new SharedSecret(SECRET, env);
     const ask: Ways["ask"] = async (_, bytes) => {
       const question = present(secret.read(bytes), "both have the secret");
       if (question.wants === "news") return secret.seal(question, this.news);
@@ -35,7 +35,7 @@ class Scene {
       return secret.seal(question, { node: "b", state: "token", token: "t" });
     };
     this.search = new Search({
-      ...{ self: "a", cluster: null, before: null, isAnew: false, world, secret: () => SECRET },
+      ...{ self: "a", cluster: null, before: null, isAnew: false, env, secret: () => SECRET },
       expected: ["a", "b"].map((name) => ({ name, address: { host: name, port: 1 } })),
       ways: { ask, join: async () => {}, found: async () => {}, lookBack: async () => null, ...ways },
     });

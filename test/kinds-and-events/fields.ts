@@ -1,4 +1,4 @@
-import type { ControlState } from "../../src/control/state.ts";
+import type { ControlState } from "../../src/core/metadata/state.ts";
 import { type Cell, type Cells, KEPT, leftOut } from "./cells.ts";
 
 export interface Field {

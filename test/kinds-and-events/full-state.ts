@@ -1,4 +1,4 @@
-import type { ControlState } from "../../src/control/state.ts";
+import type { ControlState } from "../../src/core/metadata/state.ts";
 
 /** The same type without optional fields, at any depth. */
 type Full<T> =

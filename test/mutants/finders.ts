@@ -25,8 +25,8 @@ export function find({ finder, others, budgetMs }: Order): string | null {
   const isOver = (): boolean => process.cpuUsage(before).user > 1000 * budgetMs;
   const rest: RulesFinder[] = [
     ...GROUPS.map((laws) => ({ laws })),
-    { world: "all" },
-    { world: ["traceless", "restart", "retention", "loss", "cuts"] },
+    { env: "all" },
+    { env: ["traceless", "restart", "retention", "loss", "cuts"] },
   ];
   for (const next of others ? [finder, ...rest] : [finder]) {
     if (isOver()) return null;
@@ -52,8 +52,8 @@ function lawsIn(group: LawGroup): readonly Law[] {
   return group === "write" ? writeLaws : lawsOf(subjects[group], lawTools);
 }
 
-function violated(finder: Extract<RulesFinder, { world: unknown }>, isOver: () => boolean): string | null {
-  const faults = finder.world === "all" ? ALL_BUT_TRACELESS : finder.world;
+function violated(finder: Extract<RulesFinder, { env: unknown }>, isOver: () => boolean): string | null {
+  const faults = finder.env === "all" ? ALL_BUT_TRACELESS : finder.env;
   const nodes = finder.nodes === undefined ? {} : { nodes: finder.nodes };
   const found = search({ faults, schedules: 60_000, seed: 1, isOver, explains: false, ...nodes });
   return found && `world: ${found.kind} (schedule ${found.schedule})`;

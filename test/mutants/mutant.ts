@@ -20,7 +20,7 @@ export interface SimFinder {
 export type RulesFinder =
   | { readonly laws: LawGroup }
   /** The search over schedules, with these faults (default: all but traceless). */
-  | { readonly world: readonly Fault[] | "all"; readonly nodes?: number };
+  | { readonly env: readonly Fault[] | "all"; readonly nodes?: number };
 
 /** Tests that name a numbered trap (docs/internals.md, Traps of gossip) as "item 7": one of them must go red. */
 export interface TrapFinder {

@@ -3,20 +3,20 @@
 import type { Finder, Mutant } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
-const apply = inFile("src/control/apply.ts");
-const members = inFile("src/control/members.ts");
-const checks = inFile("src/control/checks.ts");
-const access = inFile("src/control/access.ts");
-const commands = inFile("src/control/commands.ts");
-const codec = inFile("src/control/codec.ts");
-const machine = inFile("src/control/machine.ts");
-const view = inFile("src/control/view.ts");
-const diff = inFile("src/control/diff.ts");
-const feed = inFile("src/control/feed.ts");
-const past = inFile("src/control/past.ts");
-const group = inFile("src/control/group.ts");
-const autopilot = inFile("src/control/autopilot.ts");
-const followRoles = inFile("src/control/follow-roles.ts");
+const apply = inFile("src/core/metadata/apply.ts");
+const members = inFile("src/core/metadata/member-commands.ts");
+const checks = inFile("src/core/metadata/removal-checks.ts");
+const access = inFile("src/core/metadata/access-commands.ts");
+const commands = inFile("src/core/metadata/commands.ts");
+const codec = inFile("src/core/metadata/codec.ts");
+const machine = inFile("src/core/metadata/state-machine.ts");
+const view = inFile("src/core/metadata/view.ts");
+const diff = inFile("src/core/metadata/diff.ts");
+const feed = inFile("src/core/metadata/watch-feed.ts");
+const past = inFile("src/core/metadata/state-transfer.ts");
+const group = inFile("src/core/metadata/raft-roles.ts");
+const autopilot = inFile("src/core/metadata/autopilot.ts");
+const followRoles = inFile("src/core/metadata/reconcile-roles.ts");
 
 const by = (file: string, named: RegExp): Finder => ({ tests: `test/control/${file}.test.ts`, named });
 const BY_REFUSALS = by("refusals", /is refused/);

@@ -16,11 +16,11 @@ export const ofTheDevices: readonly Mutant[] = [
     "      await this.#follow(await",
     "      sending = this.#send(node, end).catch(stop);\n      await this.#follow(await",
   ]),
-  inFile("src/http/records/marks.ts")("node-ignores-mark", MONTH, [
+  inFile("src/api/http/records/marks.ts")("node-ignores-mark", MONTH, [
     "if (namesIn(row).includes(name))",
     "if (namesIn(row).includes(name.repeat(2)))",
   ]),
-  inFile("src/http/records/seen-batch.ts")("mark-in-another-batch", drawn(7), [
+  inFile("src/api/http/records/seen-batch.ts")("mark-in-another-batch", drawn(7), [
     "const outcomes = await api.replica.writeAll(named, true);",
     "if (mark) await api.replica.writeAll(named.slice(0, 1), true);\n  const outcomes = await api.replica.writeAll(named, true);",
   ]),
@@ -34,15 +34,15 @@ export const ofTheDevices: readonly Mutant[] = [
     ],
   ),
   sender("drop-on-401", drawn(39), ["[401, 408,", "[408,"]),
-  inFile("src/client/offline/sight.ts")("hidden-value-counts-as-seen", QUEUE, [
+  inFile("src/client/offline/edit-context.ts")("hidden-value-counts-as-seen", QUEUE, [
     "first && first.seen !== place.token",
     "first && first.seen === place.token",
   ]),
-  inFile("src/http/records/offline-items.ts")("removal-misses-in-silence", TWINS, [
+  inFile("src/api/http/records/offline-items.ts")("removal-misses-in-silence", TWINS, [
     "if (removals.length === 0) return null;",
     "if (removals.length === 0 || doubt) return null;",
   ]),
-  inFile("src/conflicts/dating.ts")("edit-dated-at-arrival", TWINS, [
+  inFile("src/core/conflicts/offline-timestamps.ts")("edit-dated-at-arrival", TWINS, [
     "if (compareHlc(hlc, stamp.hlc) > 0) hlc",
     "if (compareHlc(hlc, stamp.hlc) !== 0) hlc",
   ]),

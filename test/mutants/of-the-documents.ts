@@ -10,12 +10,12 @@ const BY_AWAY = { sim: ["away"] } as const;
 /** What an owner may still extend stays: it says so step by step. */
 const BY_PARTS = { tests: "test/documents/housekeeping.test.ts", named: /become few/ } as const;
 
-const housekeeping = inFile("src/documents/housekeeping.ts");
-const stored = inFile("src/replication/reading/documents.ts");
+const housekeeping = inFile("src/replica/documents/compaction.ts");
+const stored = inFile("src/replica/read/documents.ts");
 
 export const ofTheDocuments: readonly Mutant[] = [
   inFile("crdt/partition.ts")("document-edit-before-what-it-extends", BY_SIM, [" && hasBase(vector, entry);", ";"]),
-  inFile("src/documents/room.ts")("document-acknowledged-before-its-commit", BY_SIM, [
+  inFile("src/replica/documents/room.ts")("document-acknowledged-before-its-commit", BY_SIM, [
     "if (batch) return await batch.written;",
     "if (batch) return null;",
   ]),

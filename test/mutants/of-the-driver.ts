@@ -3,22 +3,22 @@
 import type { Finder, Mutant } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
-const loop = inFile("src/consensus/driver/ready-loop.ts");
-const host = inFile("src/consensus/driver/host.ts");
-const run = inFile("src/consensus/driver/run.ts");
-const core = inFile("src/consensus/core/raft.ts");
-const asks = inFile("src/consensus/driver/asks.ts");
-const proposals = inFile("src/consensus/driver/proposals.ts");
-const reads = inFile("src/consensus/driver/linear-reads.ts");
-const ticker = inFile("src/consensus/driver/ticker.ts");
-const links = inFile("src/consensus/driver/links.ts");
-const wire = inFile("src/consensus/driver/wire.ts");
+const loop = inFile("src/cluster/raft-driver/ready-loop.ts");
+const host = inFile("src/cluster/raft-driver/host.ts");
+const run = inFile("src/cluster/raft-driver/raft-node.ts");
+const core = inFile("src/core/raft/raft.ts");
+const asks = inFile("src/cluster/raft-driver/rpc.ts");
+const proposals = inFile("src/cluster/raft-driver/proposals.ts");
+const reads = inFile("src/cluster/raft-driver/linearizable-reads.ts");
+const ticker = inFile("src/cluster/raft-driver/ticker.ts");
+const links = inFile("src/cluster/raft-driver/links.ts");
+const wire = inFile("src/cluster/raft-driver/wire.ts");
 const records = inFile("src/storage/raft-records.ts");
 const sqlite = inFile("src/storage/sqlite/raft-store.ts");
 const save = inFile("src/storage/sqlite/raft-save.ts");
 
-const coalesce = inFile("src/consensus/driver/coalesce.ts");
-const sender = inFile("src/consensus/driver/sender.ts");
+const coalesce = inFile("src/cluster/raft-driver/coalesce.ts");
+const sender = inFile("src/cluster/raft-driver/sender.ts");
 
 const BY_GROUP: Finder = { tests: "test/consensus/driver.test.ts", named: /./ };
 const BY_MEMBER: Finder = { tests: "test/consensus/driver-member.test.ts", named: /./ };
@@ -59,7 +59,7 @@ export const ofTheDriver: readonly Mutant[] = [
   ]),
   loop("driver-writes-each-alone", BY_GROUP, [
     "    await new Promise<void>((resolve) => world.timers.soon(resolve));\n",
-    "    void world;\n",
+    "    void env;\n",
   ]),
   coalesce("driver-joins-over-a-gap", BY_JOINS, ["after.prevIndex !== last.index || ", ""]),
   coalesce("driver-joins-refusals", BY_JOINS, ["before.accepted && after.accepted && ", ""]),

@@ -23,7 +23,7 @@ const keyring = trapsIn("gossip/wire/keyring.ts");
 const packet = trapsIn("gossip/wire/packet.ts");
 const lzw = trapsIn("gossip/wire/lzw.ts");
 const stream = trapsIn("gossip/wire/stream.ts");
-const datagrams = trapsIn("src/world/real/datagrams.ts");
+const datagrams = trapsIn("src/runtime/env/real/datagrams.ts");
 
 /** Named after the trap: `item-1-…`. The test file is one of test/gossip, unless it is a path. */
 function trapsIn(file: string) {
@@ -88,7 +88,7 @@ const ofWhatIsSaid: readonly Mutant[] = [
     "return this.#dead;",
   ]),
   host(10, "incarnations-start-at-one", HOST, [
-    "incarnation: incarnationOfStart(startOf(meta, world))",
+    "incarnation: incarnationOfStart(startOf(meta, env))",
     "incarnation: 1",
   ]),
   rumours(11, "later-start-refused", CONFLICTS, ["claimed >= known", "claimed < known"]),

@@ -9,24 +9,33 @@ const opensOutside: Mutant = {
   name: "opens-outside-its-region",
   finder: BY_HOLDERS,
   patches: [
-    { file: "src/control/holder-commands.ts", find: "if (!isInside(home, member.region))", replace: "if (!member)" },
-    { file: "src/placement/holding/shards.ts", find: "(home && isInside(home, region))", replace: "(home && region)" },
+    {
+      file: "src/core/metadata/holder-commands.ts",
+      find: "if (!isInside(home, member.region))",
+      replace: "if (!member)",
+    },
+    {
+      file: "src/cluster/placement/shards/shards.ts",
+      find: "(home && isInside(home, region))",
+      replace: "(home && region)",
+    },
   ],
 };
 
 export const ofTheHomes: readonly Mutant[] = [
-  inFile("src/placement/holding/tenure.ts")("activates-after-one", { sim: ["holders"], homes: true, seeds: [12] }, [
-    "readiness.isCaughtUpWithMost()",
-    "readiness.isCaughtUp()",
-  ]),
-  inFile("src/placement/holding/other-holders.ts")(
+  inFile("src/cluster/placement/shards/handoff.ts")(
+    "activates-after-one",
+    { sim: ["holders"], homes: true, seeds: [12] },
+    ["readiness.isCaughtUpWithMost()", "readiness.isCaughtUp()"],
+  ),
+  inFile("src/cluster/placement/shards/other-holders.ts")(
     "drops-when-most-have-it",
     { sim: ["absent-holder"], homes: true, seeds: [12] },
     ['amount: "all"', 'amount: "majority"'],
   ),
   opensOutside,
   // A node that can't answer passes the question on, instead of refusing it.
-  inFile("src/placement/sending/sending-on.ts")(
+  inFile("src/cluster/placement/rpc/shard-rpc.ts")(
     "second-hop",
     { sim: ["holders", "restart"], homes: true, moves: true, seeds: [50] },
     [

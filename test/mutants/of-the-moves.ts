@@ -5,8 +5,8 @@ import { inFile } from "./mutant.ts";
 
 const byRule = (named: RegExp): Finder => ({ tests: "test/homes/moving-rules.test.ts", named });
 
-const coordinator = inFile("src/placement/moving/coordinator.ts");
-const fence = inFile("src/placement/holding/fence.ts");
+const coordinator = inFile("src/cluster/placement/migration/coordinator.ts");
+const fence = inFile("src/cluster/placement/shards/write-fence.ts");
 
 export const ofTheMoves: readonly Mutant[] = [
   fence("move-without-closing", byRule(/rule 1/), ['if (isRight && move?.phase === "closing")', "if (move && !move)"]),
@@ -20,11 +20,11 @@ export const ofTheMoves: readonly Mutant[] = [
     "attempt.level(news.slice(0, 0)),",
   ]),
   fence("writes-of-attempts-have-no-name", byRule(/earlier attempt/), ["move?.attempt === attempt &&", "move &&"]),
-  inFile("src/control/move-commands.ts")("attempts-have-no-name", byRule(/earlier attempt/), [
+  inFile("src/core/metadata/move-commands.ts")("attempts-have-no-name", byRule(/earlier attempt/), [
     "command.attempt !== move.attempt || ",
     "",
   ]),
-  inFile("src/placement/moving/answers.ts")("closing-forgotten-in-a-crash", byRule(/after a crash/), [
+  inFile("src/cluster/placement/migration/rpc-server.ts")("closing-forgotten-in-a-crash", byRule(/after a crash/), [
     "await replicas.keepState();",
     "await null;",
   ]),

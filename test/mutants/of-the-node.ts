@@ -12,18 +12,18 @@ const BY_STALE_ROWS = { tests: "test/replication/stale-rows.test.ts", named: /./
 
 const byTest = (file: string, named: RegExp): Finder => ({ tests: `test/replication/${file}.test.ts`, named });
 
-const pipeline = inFile("src/replication/writing/pipeline.ts");
-const jobLoop = inFile("src/replication/writing/job-loop.ts");
-const batch = inFile("src/replication/writing/batch.ts");
-const rows = inFile("src/replication/writing/committed-rows.ts");
-const partitions = inFile("src/replication/rows/partitions.ts");
-const retention = inFile("src/replication/upkeep/retention.ts");
-const adopting = inFile("src/replication/copy/adopting.ts");
-const repair = inFile("src/replication/repair/repair.ts");
-const answering = inFile("src/replication/repair/answering.ts");
-const waiting = inFile("src/replication/terms/waiting.ts");
-const peers = inFile("src/replication/holders/peers.ts");
-const outgoing = inFile("src/replication/exchange/outgoing.ts");
+const pipeline = inFile("src/replica/write/pipeline.ts");
+const jobLoop = inFile("src/replica/write/group-commit.ts");
+const batch = inFile("src/replica/write/transaction.ts");
+const rows = inFile("src/replica/write/row-cache.ts");
+const partitions = inFile("src/replica/rows/partitions.ts");
+const retention = inFile("src/replica/gc/log-retention.ts");
+const adopting = inFile("src/replica/snapshot/install.ts");
+const repair = inFile("src/replica/repair/merkle-repair.ts");
+const answering = inFile("src/replica/repair/leaf-server.ts");
+const waiting = inFile("src/replica/types/waiters.ts");
+const peers = inFile("src/replica/peers/peers.ts");
+const outgoing = inFile("src/replica/sync/outbound-peer.ts");
 const session = inFile("gossip/antientropy/session.ts");
 
 const ofTheWritePath: readonly Mutant[] = [
@@ -43,8 +43,8 @@ const ofTheWritePath: readonly Mutant[] = [
     "      else this.cache.putCommitted(id, working);",
     "      else if (working.beforeBytes === 0) this.cache.putCommitted(id, working);",
   ]),
-  inFile("src/replication/writing/run-actor.ts")("actor-used-again-after-a-restart", BY_SIM, [
-    "makeActorId(this.#node, this.#start, this.#world.rng.u32())",
+  inFile("src/replica/write/run-actor.ts")("actor-used-again-after-a-restart", BY_SIM, [
+    "makeActorId(this.#node, this.#start, this.#env.rng.u32())",
     "makeActorId(this.#node, 1, 1)",
   ]),
   batch("vectors-not-all-saved", BY_SIM, [
@@ -55,7 +55,7 @@ const ofTheWritePath: readonly Mutant[] = [
     "body, conflict: this.conflicts.isOpen(id) };",
     "body, conflict: this.conflicts.isOpen(id) && working.before.cells.size < 2 };",
   ]),
-  inFile("src/replication/writing/conflict-book.ts")("journal-with-gaps", BY_SIM, [
+  inFile("src/replica/write/conflict-tracker.ts")("journal-with-gaps", BY_SIM, [
     "    if (body) this.#records.push(",
     "    if (body && before.cells.size < 2) this.#records.push(",
   ]),
@@ -66,7 +66,7 @@ const ofTheWritePath: readonly Mutant[] = [
 ];
 
 const ofReplication: readonly Mutant[] = [
-  inFile("src/replication/exchange/outbox.ts")("acknowledged-when-sent", BY_SIM, [
+  inFile("src/replica/sync/delta-push.ts")("acknowledged-when-sent", BY_SIM, [
     '    link.request("entries", body, PUSH_TIMEOUT_MS).then(',
     '    this.#onAnswer(records, { gaps: [] });\n    link.request("entries", body, PUSH_TIMEOUT_MS).then(',
   ]),
@@ -86,7 +86,7 @@ const ofReplication: readonly Mutant[] = [
     "    this.#host.forgetAcknowledged(this.node);\n",
     "",
   ]),
-  inFile("src/replication/exchange/pulling.ts")(
+  inFile("src/replica/sync/anti-entropy.ts")(
     "first-refusal-ends-the-round",
     byTest("refused-pulls", /holds back no other one/),
     ["          failures.push(error);\n", "          failures.push(error);\n          throw error;\n"],
@@ -96,7 +96,7 @@ const ofReplication: readonly Mutant[] = [
     "  const rows = new Map([...mine].map(",
     "  const rows = new Map([...mine].slice(0, 0).map(",
   ]),
-  inFile("src/replication/copy/fetching.ts")(
+  inFile("src/replica/snapshot/fetch.ts")(
     "copy-of-what-its-peer-lost",
     byTest("copies", /lost a row of it without a trace/),
     [
@@ -141,15 +141,15 @@ const ofSessionsAndAnswers: readonly Mutant[] = [
     ["?? []) if (waiter.isSo()) this.#end(waiter, true);", "?? []) this.#end(waiter, true);"],
     ["    return this.#missing(seen);", "    return [];"],
   ),
-  inFile("src/http/api/api.ts")("sessions-forget-what-they-saw", BY_SIM, [
+  inFile("src/api/http/handler/api.ts")("sessions-forget-what-they-saw", BY_SIM, [
     "isFirst ? now : joinSeen([...before, ...now]);",
     "isFirst ? now : joinSeen(before.length > 99 ? before : now);",
   ]),
-  inFile("src/http/records/writes.ts")("context-of-a-write-ignored", BY_SIM, [
+  inFile("src/api/http/records/writes.ts")("context-of-a-write-ignored", BY_SIM, [
     ': context === null ? "blind" : api.tokens.openContext(key, context);',
     ': context === null || api.tokens.openContext(key, context) ? "blind" : { dots: [] };',
   ]),
-  inFile("src/replication/reading/reading.ts")("damaged-rows-answer", BY_DISKS, [
+  inFile("src/replica/read/reader.ts")("damaged-rows-answer", BY_DISKS, [
     "    if (this.#isDamaged(partition, leaf)) return undefined;\n",
     "",
   ]),

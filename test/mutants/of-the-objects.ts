@@ -4,7 +4,7 @@ import type { Finder, Mutant, Patch } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
 const STORIES: Finder = { tests: "test/objects/sweeping.test.ts", named: /chunk/ };
-const [chunks, shelf] = [inFile("src/chunks/chunks.ts"), inFile("src/chunks/shelf.ts")];
+const [chunks, shelf] = [inFile("src/replica/chunks/chunks.ts"), inFile("src/replica/chunks/chunk-store.ts")];
 
 /** A deletion spreads to all nodes, as it would if chunks were records. */
 const SPREADS: Patch[] = [
@@ -39,7 +39,7 @@ export const ofTheObjects: readonly Mutant[] = [
     patches: [...spreads.patches, ...notWrittenAgain.patches],
   },
   shelf("sweeper-ignores-pins", STORIES, ["if (spared.has(name)) return false;", ""]),
-  inFile("src/chunks/supply.ts")("object-taken-without-its-chunks", STORIES, [
+  inFile("src/replica/chunks/fetch.ts")("object-taken-without-its-chunks", STORIES, [
     "await this.keep(pins, await this.namesOf(pins, body));",
     "await this.namesOf(pins, body);",
   ]),

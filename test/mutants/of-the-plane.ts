@@ -3,20 +3,20 @@
 import type { Finder, Mutant } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
-const seat = inFile("src/plane/seat.ts");
-const founding = inFile("src/plane/founding.ts");
-const residence = inFile("src/plane/residence.ts");
-const outside = inFile("src/plane/outside.ts");
-const answers = inFile("src/plane/answers.ts");
-const applying = inFile("src/plane/applying.ts");
-const plane = inFile("src/plane/plane.ts");
-const steward = inFile("src/plane/steward.ts");
-const forming = inFile("src/plane/forming.ts");
-const ownership = inFile("src/plane/ownership.ts");
-const machine = inFile("src/control/machine.ts");
-const plausible = inFile("src/consensus/driver/plausible.ts");
-const host = inFile("src/consensus/driver/host.ts");
-const links = inFile("src/consensus/driver/links.ts");
+const seat = inFile("src/cluster/control-plane/raft-membership.ts");
+const founding = inFile("src/cluster/control-plane/init-cluster.ts");
+const residence = inFile("src/cluster/control-plane/member-lifecycle.ts");
+const outside = inFile("src/cluster/control-plane/rpc-client.ts");
+const answers = inFile("src/cluster/control-plane/rpc-server.ts");
+const applying = inFile("src/cluster/control-plane/state-machine-adapter.ts");
+const plane = inFile("src/cluster/control-plane/control-plane.ts");
+const steward = inFile("src/cluster/control-plane/autopilot-runner.ts");
+const forming = inFile("src/cluster/control-plane/group-completeness.ts");
+const ownership = inFile("src/cluster/control-plane/ownership.ts");
+const machine = inFile("src/core/metadata/state-machine.ts");
+const plausible = inFile("src/cluster/raft-driver/message-validation.ts");
+const host = inFile("src/cluster/raft-driver/host.ts");
+const links = inFile("src/cluster/raft-driver/links.ts");
 
 const by = (file: string, named: RegExp): Finder => ({ tests: `test/plane/${file}.test.ts`, named });
 

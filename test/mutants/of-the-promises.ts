@@ -6,25 +6,25 @@ import { inFile, type Mutant, type SimFinder } from "./mutant.ts";
 const drawn = (seed: number): SimFinder => ({ sim: "drawn", seeds: [seed] });
 
 const copies = inFile("crdt/copies.ts");
-const sure = inFile("src/replication/ends/sure.ts");
-const keeper = inFile("src/queries/keeper.ts");
-const changedKeys = inFile("src/replication/reading/changes.ts");
-const changes = inFile("src/http/records/changes.ts");
+const sure = inFile("src/replica/expiry/expiry-horizon.ts");
+const keeper = inFile("src/db/sql/materializer.ts");
+const changedKeys = inFile("src/replica/read/changed-keys.ts");
+const changes = inFile("src/api/http/records/changes.ts");
 
 const ofEnds: readonly Mutant[] = [
-  inFile("src/replication/writing/stamping.ts")("promise-clock-ahead-removes", drawn(150), [
+  inFile("src/replica/write/timestamps.ts")("promise-clock-ahead-removes", drawn(150), [
     "return aheadMs === null ? Number.NEGATIVE_INFINITY : now.wallMs - aheadMs;",
     "return aheadMs === null ? now.wallMs : now.wallMs;",
   ]),
   sure("promise-prolonged-is-removed", drawn(292), [
-    "return nowMs - (world.clock.monotonicMs() - shown.askedMs) - 2 * maxDriftMs;",
+    "return nowMs - (env.clock.monotonicMs() - shown.askedMs) - 2 * maxDriftMs;",
     "return nowMs;",
   ]),
   keeper("promise-table-lacks-rows-after-a-wrong-clock", drawn(52), [
     "return tableRow(",
-    "return (found.expiresMs ?? Number.POSITIVE_INFINITY) < this.#o.world.clock.wallMs() ? null : tableRow(",
+    "return (found.expiresMs ?? Number.POSITIVE_INFINITY) < this.#o.env.clock.wallMs() ? null : tableRow(",
   ]),
-  inFile("src/http/conflicts/undo.ts")(
+  inFile("src/api/http/conflicts/undo.ts")(
     "promise-undo-forgets-ends",
     drawn(1373),
     ["?? Number.POSITIVE_INFINITY) > nowMs);", "?? Number.POSITIVE_INFINITY) > 0 * nowMs);"],
@@ -39,19 +39,19 @@ const ofRequests: readonly Mutant[] = [
     ["[{ dots, isOver: true, stands: false }]", "[{ ...value, dots }]"],
     ["isOver: dots.length < taken.length,", "isOver: false,"],
   ),
-  inFile("src/replication/requests/requests.ts")("promise-doubled-increment-counts", drawn(56), [
+  inFile("src/replica/idempotency/deduplication.ts")("promise-doubled-increment-counts", drawn(56), [
     "if (stretches.length > 1) noteCounts",
     "if (stretches.length > 99) noteCounts",
   ]),
-  inFile("src/replication/copy/taken-leaves.ts")("promise-copy-without-receipts", drawn(80), [
+  inFile("src/replica/snapshot/idempotent-leaves.ts")("promise-copy-without-receipts", drawn(80), [
     "if ((actors.get(actor) ?? 0) < last) actors.set(actor, last);",
     "if ((actors.get(actor) ?? 0) > last) actors.set(actor, last);",
   ]),
-  inFile("src/replication/writing/writing.ts")("promise-rights-before-all-have-heard", drawn(12), [
+  inFile("src/replica/write/local-write.ts")("promise-rights-before-all-have-heard", drawn(12), [
     "(dot) => hasAllHeard(place.partition, dot)",
     "(dot) => hasAllHeard(place.partition, dot) || true",
   ]),
-  inFile("src/http/records/named.ts")("promise-patch-ignores-its-name", drawn(1818), [
+  inFile("src/api/http/records/named.ts")("promise-patch-ignores-its-name", drawn(1818), [
     "const mark = owners.mayNoteCopies",
     "const mark = !owners.mayNoteCopies",
   ]),
@@ -63,11 +63,11 @@ const movedReaders: Mutant = {
   finder: drawn(64),
   patches: [
     {
-      file: "src/replication/reading/changes.ts",
+      file: "src/replica/read/changed-keys.ts",
       find: "    this.#told = now;\n",
       replace: "    for (const [i, vector] of this.#told.entries()) now[i]?.join(vector);\n    this.#told = now;\n",
     },
-    { file: "src/http/records/feed.ts", find: "await this.#arrival();", replace: "void this.#arrival;" },
+    { file: "src/api/http/records/feed.ts", find: "await this.#arrival();", replace: "void this.#arrival;" },
   ],
 };
 
@@ -77,7 +77,7 @@ const ofReaders: readonly Mutant[] = [
     "if (this.#wants(key)) changed.set(rowId(key), key);",
     "if (nowMs < 0 && this.#wants(key)) changed.set(rowId(key), key);",
   ]),
-  inFile("src/http/records/feed.ts")("promise-reader-misses-a-policy", drawn(160), [
+  inFile("src/api/http/records/feed.ts")("promise-reader-misses-a-policy", drawn(160), [
     "this.#policies = from ? from.policies : this.#policiesNow;",
     "this.#policies = this.#policiesNow;",
   ]),
@@ -93,11 +93,11 @@ const ofReaders: readonly Mutant[] = [
     "await mustBeReadable(api);",
     "void mustBeReadable;",
   ]),
-  inFile("src/http/documents/routes.ts")("promise-returning-node-shows-old-documents", drawn(1097), [
+  inFile("src/api/http/documents/routes.ts")("promise-returning-node-shows-old-documents", drawn(1097), [
     "GET: read(answer(getDocument)),",
     "GET: answer(getDocument),",
   ]),
-  inFile("src/replication/holders/durability.ts")(
+  inFile("src/replica/peers/durability.ts")(
     "promise-quorum-counts-emptied-disks",
     drawn(136),
     ["if (isLevelled) return vectors;", "if (isLevelled || vectors) return vectors;"],
@@ -112,7 +112,7 @@ const outside: readonly Mutant[] = [
     { tests: "test/client/client.test.ts", named: /is still busy with/ },
     ['const isUnderWay = type === "in-progress";', "const isUnderWay = type === null;"],
   ),
-  inFile("src/http/records/kv-write.ts")(
+  inFile("src/api/http/records/kv-write.ts")(
     "promise-destroyed-key-shows-a-value",
     { tests: "test/http/destroyed.test.ts", named: /whose key was destroyed/ },
     ["api.replica.owners.mustServe(key.bucket);", "api.replica.owners.mustServe();"],
@@ -122,7 +122,7 @@ const outside: readonly Mutant[] = [
     { tests: "test/sim/scenarios/holds.test.ts", named: /the other side gave it back/ },
     ["addedBy(b) < addedBy(a) ? b : a", "a"],
   ),
-  inFile("src/replication/holds/hold.ts")(
+  inFile("src/replica/escrow/hold.ts")(
     "promise-hold-comes-back-twice",
     { tests: "test/sim/scenarios/holds.test.ts", named: /both sides of a cut end it/ },
     ["const named = { mark: markOf(id, sha256), hasWaited: true };", "const named = { hasWaited: true };"],
@@ -130,7 +130,7 @@ const outside: readonly Mutant[] = [
 ];
 
 const ofRules: readonly Mutant[] = [
-  inFile("src/http/records/listing.ts")("promise-listing-ignores-rules", drawn(3), [
+  inFile("src/api/http/records/listing.ts")("promise-listing-ignores-rules", drawn(3), [
     "const own = scanning(api.replica, ranges);",
     "const own = scanning(api.replica, ranges && null);",
   ]),

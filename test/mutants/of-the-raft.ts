@@ -3,15 +3,15 @@
 import type { Finder, Mutant } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
-const raft = inFile("src/consensus/core/raft.ts");
-const leading = inFile("src/consensus/core/leading.ts");
-const election = inFile("src/consensus/core/election.ts");
-const core = inFile("src/consensus/core/core.ts");
-const log = inFile("src/consensus/core/log.ts");
-const configuration = inFile("src/consensus/core/configuration.ts");
-const quorum = inFile("src/consensus/core/quorum.ts");
-const reads = inFile("src/consensus/core/reads.ts");
-const progress = inFile("src/consensus/core/progress.ts");
+const raft = inFile("src/core/raft/raft.ts");
+const leading = inFile("src/core/raft/leader.ts");
+const election = inFile("src/core/raft/election.ts");
+const core = inFile("src/core/raft/core.ts");
+const log = inFile("src/core/raft/log.ts");
+const configuration = inFile("src/core/raft/configuration.ts");
+const quorum = inFile("src/core/raft/quorum.ts");
+const reads = inFile("src/core/raft/read-index.ts");
+const progress = inFile("src/core/raft/progress.ts");
 const BY_STORIES: Finder = { raft: "stories" };
 const BY_SEEDS: Finder = { raft: "seeds" };
 
@@ -50,13 +50,13 @@ const shippedByOthers: readonly Mutant[] = [
     finder: BY_STORIES,
     patches: [
       {
-        file: "src/consensus/core/leading.ts",
+        file: "src/core/raft/leader.ts",
         find: "    if (at >= 0) core.pendingChange = first + at;\n",
         replace:
           "    if (at >= 0) core.pendingChange = first + at;\n    for (const p of payloads) if (p.kind === 'change') core.change(p.change);\n",
       },
       {
-        file: "src/consensus/core/raft.ts",
+        file: "src/core/raft/raft.ts",
         find: `if (payload.kind !== "change") continue;`,
         replace: `if (payload.kind !== "change" || core.role === "leader") continue;`,
       },
@@ -164,12 +164,12 @@ const ofTheLog: readonly Mutant[] = [
     finder: BY_SEEDS,
     patches: [
       {
-        file: "src/consensus/core/leading.ts",
+        file: "src/core/raft/leader.ts",
         find: "const committed = Math.min(group.progress.get(to)?.match ?? 0, log.committed);",
         replace: "const committed = group ? log.committed : 0;",
       },
       {
-        file: "src/consensus/core/raft.ts",
+        file: "src/core/raft/raft.ts",
         find: "    log.commitTo(committed);\n",
         replace: "    log.commitTo(Math.min(committed, log.lastIndex));\n",
       },

@@ -1,17 +1,17 @@
-// Plausible wrong forms of the rules for one partition, and of the world where a rule lives there.
+// Plausible wrong forms of the rules for one partition, and of the env where a rule lives there.
 
 import type { Finder, Mutant } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
 const rules = inFile("crdt/partition.ts");
 const host = inFile("test/property/partition-host.ts");
-const world = inFile("test/property/partition-world.ts");
+const env = inFile("test/property/partition-world.ts");
 const faults = inFile("test/property/partition-faults.ts");
 const BY_MAP: Finder = { laws: "map" };
 const BY_PARTITION: Finder = { laws: "partition" };
-const BY_WORLD: Finder = { world: "all" };
+const BY_ENV: Finder = { env: "all" };
 
-/** The model's own (mutants.mjs), by its names, in our code: in the rules, or where the rule lives in the world. */
+/** The model's own (mutants.mjs), by its names, in our code: in the rules, or where the rule lives in the env. */
 export const ofTheModel: readonly Mutant[] = [
   rules("vector-after-repair", BY_MAP, [
     "  return lost.length;",
@@ -21,20 +21,20 @@ export const ofTheModel: readonly Mutant[] = [
     "  return lost.length;",
     "  adoptRow(p, row, theirs, removedAbove);\n  return lost.length;",
   ]),
-  world("body-without-senders-vector", BY_WORLD, [
+  env("body-without-senders-vector", BY_ENV, [
     "for (const [key, row] of rows) node.disk.repair(key, { row, vector });",
     "for (const [key, row] of rows) node.disk.repair(key, { row, vector: node.disk.state.vector.copy() });",
   ]),
-  world("copy-with-a-later-vector", BY_WORLD, [
+  env("copy-with-a-later-vector", BY_ENV, [
     "node.disk.adopt(message.copy)",
     "node.disk.adopt({ ...message.copy, vector: from.disk.state.vector.copy() })",
   ]),
-  rules("cut-unacknowledged", BY_WORLD, ["return acknowledged && entry.removes", "return entry.removes"]),
-  host("copy-without-leaf-check", { world: ["damage", "retention", "restore"] }, [
+  rules("cut-unacknowledged", BY_ENV, ["return acknowledged && entry.removes", "return entry.removes"]),
+  host("copy-without-leaf-check", { env: ["damage", "retention", "restore"] }, [
     "if (!this.isSound() || this.adopting) return null;",
     "if (this.adopting) return null;",
   ]),
-  host("cut-beside-damaged-rows", { world: ["traceless", "retention", "loss"] }, [
+  host("cut-beside-damaged-rows", { env: ["traceless", "retention", "loss"] }, [
     "    if (!this.isSound()) return;\n",
     "",
   ]),
@@ -97,12 +97,12 @@ export const ofTheModel: readonly Mutant[] = [
     "  for (const [key, dot] of p.awaited) if",
     "  Object.assign(p, { vector: vector.copy() });\n  for (const [key, dot] of p.awaited) if",
   ]),
-  rules("heal-from-one-behind", BY_WORLD, [
+  rules("heal-from-one-behind", BY_ENV, [
     "return vector.reaches(damagedAt) && vector.reaches(p.floor) && p.vector.reaches(vector);",
     "return vector.reaches(p.floor) && p.vector.reaches(vector);",
   ]),
   rules("heal-from-one-ahead", BY_PARTITION, [" && p.vector.reaches(vector);", ";"]),
-  host("damage-remembered-once", { world: ["damage", "reads"] }, [
+  host("damage-remembered-once", { env: ["damage", "reads"] }, [
     "    this.damaged.set(leaf, this.at(leaf).vector.copy());",
     "    if (!this.damaged.has(leaf)) this.damaged.set(leaf, this.at(leaf).vector.copy());",
   ]),
@@ -110,22 +110,22 @@ export const ofTheModel: readonly Mutant[] = [
     "if (row.stubs.size === 0) return live;",
     "if (row) return live;",
   ]),
-  faults("restart-keeps-actor", BY_WORLD, [
-    "  node.actor = world.newActor(node.name);\n  node.disk = node.disk.clone();",
+  faults("restart-keeps-actor", BY_ENV, [
+    "  node.actor = env.newActor(node.name);\n  node.disk = node.disk.clone();",
     "  node.disk = node.disk.clone();",
   ]),
-  rules("guest-forgets-after-one-ack", BY_WORLD, ["return ownersAcks.every(", "return ownersAcks.some("]),
-  faults("removed-owner-drops-at-once", BY_WORLD, [" || !node.disk.mayDrop(world.ownersSeenBy(node))", ""]),
-  world("guest-serves-no-copy", BY_WORLD, ["if (copy) this.send", "if (copy && this.isOwner(node)) this.send"]),
-  faults("drop-keeps-actor", BY_WORLD, [
-    "  node.disk = new PartitionHost();\n  node.actor = world.newActor(node.name);",
+  rules("guest-forgets-after-one-ack", BY_ENV, ["return ownersAcks.every(", "return ownersAcks.some("]),
+  faults("removed-owner-drops-at-once", BY_ENV, [" || !node.disk.mayDrop(env.ownersSeenBy(node))", ""]),
+  env("guest-serves-no-copy", BY_ENV, ["if (copy) this.send", "if (copy && this.isOwner(node)) this.send"]),
+  faults("drop-keeps-actor", BY_ENV, [
+    "  node.disk = new PartitionHost();\n  node.actor = env.newActor(node.name);",
     "  node.disk = new PartitionHost();",
   ]),
-  inFile("test/property/partition-steps.ts")("token-ignored", { world: ["reads"] }, [
+  inFile("test/property/partition-steps.ts")("token-ignored", { env: ["reads"] }, [
     " || !vector.reaches(client.token)",
     "",
   ]),
-  world("token-ignored-by-quorum", { world: ["reads", "members", "restore"] }, [
+  env("token-ignored-by-quorum", { env: ["reads", "members", "restore"] }, [
     "if (known.reaches(read.client.token)) this",
     "this",
   ]),
@@ -134,27 +134,24 @@ export const ofTheModel: readonly Mutant[] = [
     "(vector === null && holders.length === 0)",
   ]),
   rules("close-without-buffers", BY_PARTITION, ["all.flatMap(({ waiting }) => waiting)", "all.flatMap(() => [])"]),
-  faults("close-asks-owners-only", { world: ["guests", "force", "members"], nodes: 4 }, [
-    "const members = world.nodes.filter((n) => !n.gone);",
-    "const members = world.nodes.filter((n) => !n.gone && world.owners.includes(n.id));",
+  faults("close-asks-owners-only", { env: ["guests", "force", "members"], nodes: 4 }, [
+    "const members = env.nodes.filter((n) => !n.gone);",
+    "const members = env.nodes.filter((n) => !n.gone && env.owners.includes(n.id));",
   ]),
   rules("senders-stubs-remove", BY_MAP, [
     "  return lost.length;",
     "  for (const [key, dot] of theirs.row.stubs) if (row.cells.delete(key)) row.stubs.set(key, dot);\n  return lost.length;",
   ]),
-  world("ready-after-one", { world: ["reads", "members"] }, [
+  env("ready-after-one", { env: ["reads", "members"] }, [
     "if (others.filter((id) => node.levelledWith.has(id)).length > others.length / 2) node.ready",
     "if (others.length >= 0) node.ready",
   ]),
-  world("quorum-in-new-only", { world: ["reads", "members"] }, [
-    "[old, next].every(",
-    "[next, old].slice(0, 1).every(",
-  ]),
-  faults("owner-again-is-ready", { world: ["reads", "members"], nodes: 4 }, [
-    "    if (world.isOwner(node) && !before.includes(node.id)) notReady(node);\n",
+  env("quorum-in-new-only", { env: ["reads", "members"] }, ["[old, next].every(", "[next, old].slice(0, 1).every("]),
+  faults("owner-again-is-ready", { env: ["reads", "members"], nodes: 4 }, [
+    "    if (env.isOwner(node) && !before.includes(node.id)) notReady(node);\n",
     "",
   ]),
-  world("answer-to-another-read", { world: ["reads", "members"] }, [
+  env("answer-to-another-read", { env: ["reads", "members"] }, [
     "r.id === id && !r.answers",
     "id > 0 && r.key === key && !r.answers",
   ]),
@@ -239,7 +236,7 @@ export const ofTheRules: readonly Mutant[] = [
     "  for (const [key, dot] of p.awaited) if (p.vector.covers(dot)) p.awaited.delete(key);\n",
     "",
   ]),
-  rules("adopted-leaf-takes-entries-again", { world: ["loss", "cuts", "retention", "restart", "reads"] }, [
+  rules("adopted-leaf-takes-entries-again", { env: ["loss", "cuts", "retention", "restart", "reads"] }, [
     "if (!ahead || !includes(ahead, entry)) applyToRow",
     "if (!ahead || entry) applyToRow",
   ]),
@@ -304,7 +301,7 @@ export const ofTheRules: readonly Mutant[] = [
   rules("pool-takes-overlaps", BY_PARTITION, ["lastSeq(entry) > upTo && !overlaps", "lastSeq(entry) > upTo"]),
   rules("pool-out-of-order", BY_PARTITION, ["later.sort((a, b) => a.first - b.first)", "later"]),
   rules("join-forgets-stubs", BY_MAP, ["(row.stubs.has(key) || (vector.covers", "(vector === null || (vector.covers"]),
-  rules("join-believes-any-absence", { world: ["reads", "traceless"] }, [
+  rules("join-believes-any-absence", { env: ["reads", "traceless"] }, [
     " && !holders.some((holder) => holder.vector.reaches(vector))",
     " && holders.length >= 0",
   ]),

@@ -1,12 +1,12 @@
 import { expect, it } from "vitest";
-import { Archive } from "../../src/backup/archive/archive.ts";
-import { removeOld } from "../../src/backup/archive/retention.ts";
-import { verifyArchive } from "../../src/backup/archive/verify.ts";
-import type { Ask } from "../../src/backup/restoring/objects.ts";
-import { configFor } from "../../src/backup/restoring/restoring.ts";
-import { CHUNK_BYTES } from "../../src/chunks/body.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { toBase64, toHex } from "../../src/kernel/bytes.ts";
+import { Archive } from "../../src/cluster/backup/archive/archive.ts";
+import { removeOld } from "../../src/cluster/backup/archive/retention.ts";
+import { verifyArchive } from "../../src/cluster/backup/archive/verify.ts";
+import type { Ask } from "../../src/cluster/backup/restore/objects.ts";
+import { configFor } from "../../src/cluster/backup/restore/restorer.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { toBase64, toHex } from "../../src/core/kernel/bytes.ts";
+import { CHUNK_BYTES } from "../../src/replica/chunks/manifest.ts";
 import { DAY_MS } from "../backup/archives.ts";
 import { withPorts } from "../gateways/ports.ts";
 import { backUpNow, Restorer } from "../homes/backups-kit.ts";
@@ -22,10 +22,10 @@ const OPTIONS = { wrappingKeys: () => wrappingKeys, tuning: () => ({ layout: { p
 
 function scene(c: SimCluster) {
   const nodeOf = (name: string) => present(c.member(name).node, "it runs");
-  for (const name of c.names) Object.assign(nodeOf(name).world.disk, { readText: async () => toBase64(KEY) });
+  for (const name of c.names) Object.assign(nodeOf(name).env.disk, { readText: async () => toBase64(KEY) });
   const restorer = new Restorer(c, { wrappingKeys });
   const archives = memoryArchives(c.kernel.places, () => 0);
-  const archive = new Archive({ ...restorer.world, archives }, archives.open("/b"), c.config("eu").cluster.id, KEY);
+  const archive = new Archive({ ...restorer.env, archives }, archives.open("/b"), c.config("eu").cluster.id, KEY);
   const files = present(c.kernel.places.get("/b"), "it is open");
   const ask: Ask = async (method, path, body) => {
     const sent = body && { body: body.slice(), headers: { "content-type": "application/octet-stream" } };
@@ -44,7 +44,7 @@ function scene(c: SimCluster) {
 async function backUpAndRestore(c: SimCluster): Promise<void> {
   const [eu, us, ap] = c.names.map((name) => new Client(c, name)) as [Client, Client, Client];
   const { nodeOf, restorer, archive, files, ask, chunks, backUp, pathOf } = scene(c);
-  const { restoring, world } = restorer;
+  const { restoring, env } = restorer;
   for (const bucket of ["box", "safe"]) await eu.ask(`PUT /${bucket}`);
   await sendJson(c, "eu", "PUT", "/v1/buckets/safe/key", {});
   expect(await backUp("eu")).toBeUndefined();
@@ -84,7 +84,7 @@ async function backUpAndRestore(c: SimCluster): Promise<void> {
   const plan = await restoring.plan(archive, briefMs);
   const made = await restoring.directory(plan, configFor(restorer.freshFolder(), plan), {});
   const restored: string[] = [];
-  for await (const names of world.disk.openBlobs("").list()) restored.push(...names);
+  for await (const names of env.disk.openBlobs("").list()) restored.push(...names);
   expect([made.lacking, restored.sort()]).toEqual([[], hashes]);
   for (const client of [eu, us, ap]) await client.chunks.sweep();
   expect(us.files.size).toBe(4);

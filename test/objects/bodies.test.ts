@@ -1,11 +1,11 @@
 import { expect, it } from "vitest";
-import { Payload } from "../../src/gateways/s3/calls/payload.ts";
-import { readForm } from "../../src/gateways/s3/wire/form-data.ts";
-import { requestOf } from "../../src/gateways/s3/wire/request.ts";
-import { claimOf } from "../../src/gateways/s3/wire/signature.ts";
-import { openCall } from "../../src/http/call/call.ts";
-import { problemOf } from "../../src/http/call/problem.ts";
-import { cryptography } from "../../src/world/real/cryptography.ts";
+import { problemOf } from "../../src/api/http/request/problem.ts";
+import { openCall } from "../../src/api/http/request/request.ts";
+import { Payload } from "../../src/api/s3/operations/payload.ts";
+import { readForm } from "../../src/api/s3/wire/form-data.ts";
+import { requestOf } from "../../src/api/s3/wire/request.ts";
+import { claimOf } from "../../src/api/s3/wire/sigv4.ts";
+import { cryptography } from "../../src/runtime/env/real/cryptography.ts";
 
 // The request, its made-up keys and its signatures are AWS's example of a chunked upload with trailing headers.
 

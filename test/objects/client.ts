@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
-import { present } from "../../src/kernel/assert.ts";
-import type { RunningNode } from "../../src/node.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import type { RunningNode } from "../../src/node/node.ts";
 import { askAt, type Reply, type Sent } from "../gateways/ports.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from "vitest";
-import { dotsIn } from "../../src/replication/api.ts";
+import { dotsIn } from "../../src/replica/api.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { withBox } from "./box.ts";
 import { type Client, content, outcomeOf, textsOf } from "./client.ts";

@@ -1,6 +1,6 @@
-import { assert } from "../../src/kernel/assert.ts";
-import { type Rng, seededRng } from "../../src/kernel/rng.ts";
-import { ignorePassing } from "../../src/replication/api.ts";
+import { assert } from "../../src/core/kernel/assert.ts";
+import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { ignorePassing } from "../../src/replica/api.ts";
 import { BlobImage } from "../../src/storage/blobs/memory.ts";
 import { type Reply, withPorts } from "../gateways/ports.ts";
 import type { SimCluster } from "../sim/cluster.ts";

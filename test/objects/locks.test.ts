@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from "vitest";
-import { Claims } from "../../src/gateways/s3/records/claims.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
-import { Forwarding } from "../../src/replication/neighbours/forwarding.ts";
+import { Claims } from "../../src/api/s3/records/claims.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import { Forwarding } from "../../src/replica/status/read-forwarding.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { sendJson } from "../sim/homes.ts";
 import { pick } from "../sim/workload.ts";

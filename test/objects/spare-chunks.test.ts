@@ -1,10 +1,10 @@
 import { expect, it } from "vitest";
-import { Archive } from "../../src/backup/archive/archive.ts";
-import { removeOld } from "../../src/backup/archive/retention.ts";
-import { verifyArchive } from "../../src/backup/archive/verify.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { toHex } from "../../src/kernel/bytes.ts";
-import { archiveWorld, DAY_MS } from "../backup/archives.ts";
+import { Archive } from "../../src/cluster/backup/archive/archive.ts";
+import { removeOld } from "../../src/cluster/backup/archive/retention.ts";
+import { verifyArchive } from "../../src/cluster/backup/archive/verify.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { toHex } from "../../src/core/kernel/bytes.ts";
+import { archiveEnv, DAY_MS } from "../backup/archives.ts";
 import { withPorts } from "../gateways/ports.ts";
 import { backUpNow, Restorer } from "../homes/backups-kit.ts";
 import type { SimCluster } from "../sim/cluster.ts";
@@ -16,8 +16,8 @@ const OPTIONS = { tuning: () => ({ layout: { partitionBits: 1, leafBits: 2 } }) 
 async function race(c: SimCluster): Promise<void> {
   const client = new Client(c, "eu");
   const { nowMs } = new Restorer(c);
-  const world = archiveWorld(c.kernel.places, () => nowMs - 30 * DAY_MS);
-  const archive = new Archive(world, world.archives.open("/b"), c.config("eu").cluster.id, null);
+  const env = archiveEnv(c.kernel.places, () => nowMs - 30 * DAY_MS);
+  const archive = new Archive(env, env.archives.open("/b"), c.config("eu").cluster.id, null);
   const files = present(c.kernel.places.get("/b"), "it is open");
   const bytes = content("again");
   const name = toHex(c.sha256(bytes));

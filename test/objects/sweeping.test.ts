@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { MANIFEST_TYPE, piecesIn } from "../../src/chunks/body.ts";
-import { objectsFinding } from "../../src/http/cluster/objects.ts";
-import { present } from "../../src/kernel/assert.ts";
+import { objectsFinding } from "../../src/api/http/cluster/objects.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { MANIFEST_TYPE, piecesIn } from "../../src/replica/chunks/manifest.ts";
 import { withPorts } from "../gateways/ports.ts";
 import type { Json } from "../http/harness.ts";
 import type { SimCluster } from "../sim/cluster.ts";

@@ -3,10 +3,10 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
+import { ALARMS, rules, yamlOf } from "../../src/api/metrics/alarms.ts";
+import { dashboard, PANELS } from "../../src/api/metrics/dashboard.ts";
+import { METRICS } from "../../src/api/metrics/metrics.ts";
 import { makeProgram } from "../../src/cli/program.ts";
-import { ALARMS, rules, yamlOf } from "../../src/observability/alarms.ts";
-import { dashboard, PANELS } from "../../src/observability/dashboard.ts";
-import { METRICS } from "../../src/observability/metrics.ts";
 
 const PAGE = readFileSync(new URL("../../docs/alarms.md", import.meta.url), "utf8");
 const ROUTE = 'route="/v1/kv/{bucket}/{key}"';

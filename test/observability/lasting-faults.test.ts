@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { withoutRepeats } from "../../src/observability/lasting-faults.ts";
-import type { Log } from "../../src/world/world.ts";
+import type { Log } from "../../src/runtime/env/env.ts";
+import { withoutRepeats } from "../../src/runtime/logging/deduplication.ts";
 
 it("says a fault that lasts once a minute, and at once what is new: another's, another cause, its end", () => {
   const lines: unknown[] = [];

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { LoadWatch } from "../../src/observability/load-watch.ts";
-import { RequestFigures } from "../../src/observability/request-figures.ts";
+import { LoadWatch } from "../../src/api/metrics/load-sampler.ts";
+import { RequestFigures } from "../../src/api/metrics/request-stats.ts";
 
 test("a node's load is that of the last seconds, whoever asks how often", async () => {
   let nowMs = 0;

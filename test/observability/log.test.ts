@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { makeLog } from "../../src/observability/log.ts";
-import { parseLogLine, prettyLine } from "../../src/observability/log-line.ts";
+import { makeLog } from "../../src/runtime/logging/log.ts";
+import { parseLogLine, prettyLine } from "../../src/runtime/logging/log-line.ts";
 
 function capture(format: "json" | "pretty", level: "debug" | "info" = "info") {
   const lines: string[] = [];

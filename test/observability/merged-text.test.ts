@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { mergedText } from "../../src/observability/merged-text.ts";
+import { mergedText } from "../../src/api/metrics/merge-expositions.ts";
 
 const textOf = (records: number, more = ""): string =>
   [

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
-import { otlpHeadersOf } from "../../src/observability/otlp-headers.ts";
-import { Tracer, WAITING_MAX } from "../../src/observability/tracer.ts";
-import { makeTestWorld } from "../http/test-world.ts";
+import { otlpHeadersOf } from "../../src/runtime/tracing/otlp-headers.ts";
+import { Tracer, WAITING_MAX } from "../../src/runtime/tracing/tracer.ts";
+import { makeTestEnv } from "../http/test-world.ts";
 
 interface Sent {
   readonly traceId: string;
@@ -12,14 +12,14 @@ interface Sent {
 }
 
 function makeTracer(ratio = 0, isTaken = true) {
-  const test = makeTestWorld();
+  const test = makeTestEnv();
   const spans: Sent[] = [];
   const send = async (body: Uint8Array): Promise<boolean> => {
     const { resourceSpans } = JSON.parse(new TextDecoder().decode(body));
     if (isTaken) spans.push(...resourceSpans[0].scopeSpans[0].spans);
     return isTaken;
   };
-  const tracer = new Tracer({ world: test.world, resource: { "service.name": "starling" }, ratio, send });
+  const tracer = new Tracer({ env: test.env, resource: { "service.name": "starling" }, ratio, send });
   return { tracer, spans };
 }
 

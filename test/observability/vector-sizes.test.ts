@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { makeActorId, type NodeId } from "../../src/kernel/ids.ts";
-import { VECTOR_ALARM_BYTES } from "../../src/observability/alarms.ts";
-import { vectorSizesOf } from "../../src/observability/vector-sizes.ts";
-import { MAX_FRAME_BYTES } from "../../src/peer/frames.ts";
+import { VECTOR_ALARM_BYTES } from "../../src/api/metrics/alarms.ts";
+import { vectorSizesOf } from "../../src/api/metrics/vector-sizes.ts";
+import { makeActorId, type NodeId } from "../../src/core/kernel/ids.ts";
+import { MAX_FRAME_BYTES } from "../../src/runtime/transport/frames.ts";
 import { clientAt, withHome } from "../homes/records-kit.ts";
 import { settled } from "../sim/homes.ts";
 

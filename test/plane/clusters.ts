@@ -1,7 +1,7 @@
 import { expect } from "vitest";
-import { present } from "../../src/kernel/assert.ts";
-import type { Wish } from "../../src/plane/api.ts";
-import type { ControlPlane } from "../../src/plane/plane.ts";
+import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import type { ControlPlane } from "../../src/cluster/control-plane/control-plane.ts";
+import { present } from "../../src/core/kernel/assert.ts";
 import { SimCluster, type SimClusterOptions } from "../sim/cluster.ts";
 
 // What tests of the control plane do with a simulated cluster.

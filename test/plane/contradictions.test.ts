@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import type { Config } from "../../src/config/types.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { parseRegion } from "../../src/kernel/ids.ts";
-import { recover } from "../../src/plane/recovery.ts";
+import { recover } from "../../src/cluster/control-plane/quorum-recovery.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { parseRegion } from "../../src/core/kernel/ids.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { agreed, alike, elected, get, inCluster, planeOf, planes, put, startOne, voters } from "./clusters.ts";
 import { joinWish, tokenWish } from "./joining.ts";
@@ -32,8 +32,8 @@ async function failureOf(cluster: SimCluster, name: string): Promise<string | nu
 
 async function recoverIn(cluster: SimCluster, config: Config): Promise<void> {
   const { spec, host } = cluster.member(config.node.id);
-  const node = cluster.kernel.makeWorld({ ...spec, host });
-  await recover({ config, world: node.world, voters: [config.node.id], cluster: "test" }).finally(() => node.crash());
+  const node = cluster.kernel.makeEnv({ ...spec, host });
+  await recover({ config, env: node.env, voters: [config.node.id], cluster: "test" }).finally(() => node.crash());
 }
 
 describe("a member whose settings contradict the agreed state", () => {
@@ -84,7 +84,7 @@ describe("a node moves to another region", () => {
         // Three of five voters agree on the join, and us doesn't hear of it.
         await cluster.stop("us");
         await elected(cluster);
-        const wallMs = Math.floor(present(cluster.member("eu").node, "it runs").world.clock.wallMs());
+        const wallMs = Math.floor(present(cluster.member("eu").node, "it runs").env.clock.wallMs());
         await agreed(cluster, "eu", tokenWish(cluster, 1, wallMs));
         await agreed(cluster, "eu", joinWish(cluster, { name: "ap", region: "sa", replace: "ap" }));
         for (const knowing of ["eu", "af", "au"]) for (const name of ["us", "ap"]) cluster.kernel.cut(knowing, name);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { PROFILES } from "../../gossip/index.ts";
-import type { Config } from "../../src/config/types.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { agreed, alike, another, elected, inCluster, POLICY, planeOf, voters } from "./clusters.ts";
 

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import type { Config } from "../../src/config/types.ts";
-import { LEVEL_KNOWN } from "../../src/control/state.ts";
-import { present } from "../../src/kernel/assert.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import { type SimCluster, THREE_REGIONS } from "../sim/cluster.ts";
 import { agreed, alike, another, elected, inCluster, POLICY, planeOf, startOne, voters } from "./clusters.ts";
 

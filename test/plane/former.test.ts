@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import type { ControlState } from "../../src/control/state.ts";
-import { whyNoData } from "../../src/plane/former.ts";
+import { whyNoData } from "../../src/cluster/control-plane/removed-members.ts";
+import type { ControlState } from "../../src/core/metadata/state.ts";
 
 const MINUTE_MS = 60_000;
 const gone = { by: "anna", atMs: 0, version: 3 } as const;

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import type { Config } from "../../src/config/types.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { parseNodeId } from "../../src/kernel/ids.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { parseNodeId } from "../../src/core/kernel/ids.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { agreed, alike, inCluster, POLICY, planeOf, planes, voters } from "./clusters.ts";
 import { joinWish, tokenWish } from "./joining.ts";
@@ -18,7 +18,7 @@ const ALONE = (config: Config, name: string): Config => {
 async function foundedAndJoined(cluster: SimCluster): Promise<void> {
   cluster.start("eu");
   await cluster.until(() => planes(cluster)[0]?.state != null, 20_000, "it founded");
-  const wallMs = Math.floor(present(cluster.member("eu").node, "it runs").world.clock.wallMs());
+  const wallMs = Math.floor(present(cluster.member("eu").node, "it runs").env.clock.wallMs());
   await agreed(cluster, "eu", tokenWish(cluster, 9, wallMs));
   for (const name of ["us", "ap"]) {
     await agreed(cluster, "eu", joinWish(cluster, { name, region: name, replace: null }));

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import type { Config } from "../../src/config/types.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { agreed, alike, elected, get, inCluster, POLICY, planeOf, planes, put, startOne, voters } from "./clusters.ts";
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import type { Message } from "../../src/consensus/core/messages.ts";
-import { encodeMessage } from "../../src/consensus/driver/wire.ts";
-import { utf8, Writer } from "../../src/kernel/bytes.ts";
-import { encodeFrame, FRAME, FrameReader, type Hello } from "../../src/peer/frames.ts";
-import { encodeSeen } from "../../src/plane/requests.ts";
+import { encodeSeen } from "../../src/cluster/control-plane/rpc-messages.ts";
+import { encodeMessage } from "../../src/cluster/raft-driver/wire.ts";
+import { utf8, Writer } from "../../src/core/kernel/bytes.ts";
+import type { Message } from "../../src/core/raft/messages.ts";
+import { encodeFrame, FRAME, FrameReader, type Hello } from "../../src/runtime/transport/frames.ts";
 import { HostilePlane, helloOf, type SeatKind } from "../fuzz/hostile-plane.ts";
 import { HostileStream } from "../fuzz/hostile-world.ts";
 
@@ -20,7 +20,7 @@ async function say(
 ): Promise<{ readonly answers: unknown[]; readonly isClosed: boolean }> {
   const stream = new HostileStream();
   seat.door.accept(stream);
-  stream.send(encodeFrame(FRAME.hello, helloOf(node, seat.hostile.world, more)));
+  stream.send(encodeFrame(FRAME.hello, helloOf(node, seat.hostile.env, more)));
   stream.send(frame);
   await seat.hostile.settle();
   const answers = stream.written.flatMap((bytes) => new FrameReader().push(bytes)).map(({ body }) => body);

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import type { Config } from "../../src/config/types.ts";
-import { present } from "../../src/kernel/assert.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import { agreed, elected, inCluster, planes } from "./clusters.ts";
 import { joinWish, tokenWish } from "./joining.ts";
 
@@ -37,7 +37,7 @@ it("a joining node says how much of the data is here, to balancers and to people
       const isCut = (): boolean => ["eu", "us"].every((name) => cluster.image(name)?.log.length === 0);
       await cluster.until(isCut, 60_000, "the logs are cut");
 
-      const wallMs = Math.floor(present(cluster.member("eu").node, "it runs").world.clock.wallMs());
+      const wallMs = Math.floor(present(cluster.member("eu").node, "it runs").env.clock.wallMs());
       await agreed(cluster, "eu", tokenWish(cluster, 1, wallMs));
       await agreed(cluster, "eu", joinWish(cluster, { name: "ap", region: "ap", replace: null }));
       cluster.start("ap");

@@ -1,6 +1,6 @@
-import { LEVEL_KNOWN } from "../../src/control/state.ts";
-import { toHex, utf8 } from "../../src/kernel/bytes.ts";
-import type { Wish } from "../../src/plane/api.ts";
+import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
+import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 
 // Join tokens of simulated clusters.

@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
-import { decodeControl, encodeControl } from "../../src/control/codec.ts";
-import { decodeTold, encodeTold } from "../../src/control/past.ts";
-import { LEVEL_KNOWN } from "../../src/control/state.ts";
-import { present } from "../../src/kernel/assert.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { decodeControl, encodeControl } from "../../src/core/metadata/codec.ts";
+import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
+import { decodeTold, encodeTold } from "../../src/core/metadata/state-transfer.ts";
 import { MemoryRaftStore, type RaftImage } from "../../src/storage/memory/raft-store.ts";
 import { inCluster, planeOf, voters } from "./clusters.ts";
 

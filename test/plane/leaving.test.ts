@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { Wish } from "../../src/plane/api.ts";
+import type { Wish } from "../../src/cluster/control-plane/api.ts";
 import { agreed, elected, inCluster, POLICY, planeOf, planes, voters } from "./clusters.ts";
 
 // Who goes is needed in the Raft group until that has let go of it: of two voters, one can't decide that alone.

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
-import type { Config } from "../../src/config/types.ts";
-import { LEVEL_KNOWN } from "../../src/control/state.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { toHex, utf8 } from "../../src/kernel/bytes.ts";
-import { parseNodeId } from "../../src/kernel/ids.ts";
-import type { Wish } from "../../src/plane/api.ts";
+import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
+import { parseNodeId } from "../../src/core/kernel/ids.ts";
+import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import { type NodeSpec, type SimCluster, THREE_REGIONS } from "../sim/cluster.ts";
 import {
   agreed,
@@ -67,7 +67,7 @@ async function makeToken(cluster: SimCluster, uses: number): Promise<void> {
     hash: toHex(cluster.sha256(utf8(TOKEN))),
     uses,
     region: null,
-    expiresAtMs: Math.floor(present(cluster.member("eu").node, "it runs").world.clock.wallMs()) + 24 * HOUR_MS,
+    expiresAtMs: Math.floor(present(cluster.member("eu").node, "it runs").env.clock.wallMs()) + 24 * HOUR_MS,
     by: "tester",
     reason: null,
     ifVersion: null,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { recover } from "../../src/plane/recovery.ts";
+import { recover } from "../../src/cluster/control-plane/quorum-recovery.ts";
 import { agreed, alike, inCluster, POLICY, planeOf, planes, put, startOne, voters } from "./clusters.ts";
 
 describe("a quorum that is lost for good", () => {
@@ -12,8 +12,8 @@ describe("a quorum that is lost for good", () => {
       cluster.crash("ap");
       cluster.crash("us");
       await cluster.stop("eu");
-      const node = cluster.kernel.makeWorld({ ...cluster.member("eu").spec, host: cluster.member("eu").host });
-      const done = await recover({ config: cluster.config("eu"), world: node.world, voters: ["eu"], cluster: "test" });
+      const node = cluster.kernel.makeEnv({ ...cluster.member("eu").spec, host: cluster.member("eu").host });
+      const done = await recover({ config: cluster.config("eu"), env: node.env, voters: ["eu"], cluster: "test" });
       expect(done).toMatchObject({ incarnation: 2, voters: ["eu"], others: ["ap", "us"] });
       node.crash();
       await startOne(cluster, "eu");
@@ -36,9 +36,9 @@ describe("a quorum that is lost for good", () => {
       await cluster.startAll();
       await voters(cluster, 3);
       await cluster.stop("eu");
-      const node = cluster.kernel.makeWorld({ ...cluster.member("eu").spec, host: cluster.member("eu").host });
+      const node = cluster.kernel.makeEnv({ ...cluster.member("eu").spec, host: cluster.member("eu").host });
       // By mistake: the two others are alive and lead each other.
-      await recover({ config: cluster.config("eu"), world: node.world, voters: ["eu"], cluster: "test" });
+      await recover({ config: cluster.config("eu"), env: node.env, voters: ["eu"], cluster: "test" });
       node.crash();
       await agreed(cluster, "us", { ...POLICY, bucket: "lost" });
       await startOne(cluster, "eu");
@@ -56,8 +56,8 @@ describe("a quorum that is lost for good", () => {
       await voters(cluster, 3);
       await cluster.stop("eu");
       const before = cluster.wholeImage("eu");
-      const node = cluster.kernel.makeWorld({ ...cluster.member("eu").spec, host: cluster.member("eu").host });
-      const ask = { config: cluster.config("eu"), world: node.world };
+      const node = cluster.kernel.makeEnv({ ...cluster.member("eu").spec, host: cluster.member("eu").host });
+      const ask = { config: cluster.config("eu"), env: node.env };
       await expect(recover({ ...ask, voters: ["eu"], cluster: "other" })).rejects.toThrow(/belongs to cluster test/);
       await expect(recover({ ...ask, voters: ["us"], cluster: "test" })).rejects.toThrow(/name eu itself/);
       await expect(recover({ ...ask, voters: ["eu", "nobody"], cluster: "test" })).rejects.toThrow(

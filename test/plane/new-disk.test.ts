@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { makeConfig } from "../../src/config/config.ts";
-import { resolveSettings } from "../../src/config/resolve.ts";
-import type { Config } from "../../src/config/types.ts";
+import { makeConfig } from "../../src/runtime/config/config.ts";
+import { resolveSettings } from "../../src/runtime/config/resolve.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import { clientAt, puts } from "../homes/records-kit.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, setHome, settled } from "../sim/homes.ts";

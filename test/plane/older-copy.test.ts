@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
-import type { Config } from "../../src/config/types.ts";
-import { present } from "../../src/kernel/assert.ts";
-import type { Wish } from "../../src/plane/api.ts";
-import { recover } from "../../src/plane/recovery.ts";
+import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import { recover } from "../../src/cluster/control-plane/quorum-recovery.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { agreed, alike, elected, inCluster, POLICY, planeOf, planes, voters } from "./clusters.ts";
 import { joinWish, tokenWish } from "./joining.ts";
@@ -22,7 +22,7 @@ const policyOf = (bucket: string): Wish => ({ ...POLICY, bucket });
 async function withOlderCopy(cluster: SimCluster): Promise<void> {
   cluster.start("eu");
   await cluster.until(() => planes(cluster)[0]?.state != null, 20_000, "it founded");
-  const wallMs = Math.floor(present(cluster.member("eu").node, "it runs").world.clock.wallMs());
+  const wallMs = Math.floor(present(cluster.member("eu").node, "it runs").env.clock.wallMs());
   await agreed(cluster, "eu", tokenWish(cluster, 1, wallMs));
   const copy = cluster.wholeImage("eu");
   await agreed(cluster, "eu", joinWish(cluster, { name: "us", region: "us", replace: null }));
@@ -53,8 +53,8 @@ it.each(["eu", "us"])("agrees on nothing in the place of what it forgot, and goe
       expect((await cluster.request("eu", { method: "PUT", path: "/v1/kv/b/k", body: "v" })).status).toBe(204);
 
       await cluster.stop(name);
-      const node = cluster.kernel.makeWorld({ ...cluster.member(name).spec, host: cluster.member(name).host });
-      await recover({ config: cluster.config(name), world: node.world, voters: [name], cluster: "test" });
+      const node = cluster.kernel.makeEnv({ ...cluster.member(name).spec, host: cluster.member(name).host });
+      await recover({ config: cluster.config(name), env: node.env, voters: [name], cluster: "test" });
       node.crash();
       cluster.start(name);
       await cluster.until(() => planes(cluster).length === 2, 20_000, "both run");

@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
-import { InputError } from "../../src/kernel/assert.ts";
-import { LinkError } from "../../src/peer/link.ts";
-import type { Neighbour } from "../../src/plane/neighbours.ts";
-import { Outside } from "../../src/plane/outside.ts";
-import type { World } from "../../src/world/world.ts";
+import type { Neighbour } from "../../src/cluster/control-plane/gossip-tags.ts";
+import { Outside } from "../../src/cluster/control-plane/rpc-client.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import type { Env } from "../../src/runtime/env/env.ts";
+import { LinkError } from "../../src/runtime/transport/link.ts";
 
 function neighbour(id: string, leads: number | null = null): Neighbour {
   const state = { incarnation: 1, version: 9, hash: "00000000" };
@@ -15,13 +15,13 @@ async function pulled(forMs: number, neighbours: readonly Neighbour[], adopt: (f
   let nowMs = 0;
   const asked: string[] = [];
   const said: [number, unknown][] = [];
-  const world = {
+  const env = {
     clock: { monotonicMs: () => nowMs },
     log: { warn: (event: string, { detail }: { detail: string }) => said.push([nowMs, `${event} ${detail}`]) },
-  } as unknown as World;
+  } as unknown as Env;
   const outside = new Outside({
     self: "us",
-    world,
+    env,
     neighbours: () => neighbours,
     state: () => null,
     tag: () => null,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { Result } from "../../src/control/apply.ts";
+import type { Result } from "../../src/core/metadata/apply.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { alike, another, elected, inCluster, POLICY, planeOf, planes, voters } from "./clusters.ts";
 

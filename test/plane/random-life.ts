@@ -1,10 +1,10 @@
-import { encodeState } from "../../src/control/codec.ts";
-import type { ControlState } from "../../src/control/state.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { parseNodeId } from "../../src/kernel/ids.ts";
-import { type Rng, seededRng } from "../../src/kernel/rng.ts";
-import type { Wish } from "../../src/plane/api.ts";
-import type { ControlPlane } from "../../src/plane/plane.ts";
+import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import type { ControlPlane } from "../../src/cluster/control-plane/control-plane.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { parseNodeId } from "../../src/core/kernel/ids.ts";
+import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { encodeState } from "../../src/core/metadata/codec.ts";
+import type { ControlState } from "../../src/core/metadata/state.ts";
 import { type NodeSpec, SimCluster, type WholeImage } from "../sim/cluster.ts";
 import { alike, elected, POLICY, planeOf, planes } from "./clusters.ts";
 import { joinWish, tokenWish } from "./joining.ts";
@@ -70,7 +70,7 @@ export class RandomLife {
   async #live(): Promise<void> {
     for (const name of this.#founders) this.cluster.start(name);
     await this.#settled();
-    const wallMs = Math.floor(present(this.cluster.member("eu").node, "it runs").world.clock.wallMs());
+    const wallMs = Math.floor(present(this.cluster.member("eu").node, "it runs").env.clock.wallMs());
     await planeOf(this.cluster, "eu").propose(tokenWish(this.cluster, 100, wallMs), 20_000);
     for (let i = 0; i < STEPS; i++) {
       const step = WEIGHTS[this.#rng.below(WEIGHTS.length)] ?? "wait";

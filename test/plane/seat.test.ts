@@ -1,17 +1,17 @@
 import { describe, expect, it } from "vitest";
-import { NO_FIGURES } from "../../src/consensus/driver/status.ts";
-import { encodeState } from "../../src/control/codec.ts";
-import { ControlMachine } from "../../src/control/machine.ts";
-import { encodeTold } from "../../src/control/past.ts";
-import type { ControlState } from "../../src/control/state.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { foundingOf, foundingPlan } from "../../src/plane/founding.ts";
-import { Keeper } from "../../src/plane/keeper.ts";
-import type { Neighbour } from "../../src/plane/neighbours.ts";
-import { Outside } from "../../src/plane/outside.ts";
-import { Seat } from "../../src/plane/seat.ts";
+import type { Neighbour } from "../../src/cluster/control-plane/gossip-tags.ts";
+import { foundingOf, foundingPlan } from "../../src/cluster/control-plane/init-cluster.ts";
+import { Seat } from "../../src/cluster/control-plane/raft-membership.ts";
+import { Outside } from "../../src/cluster/control-plane/rpc-client.ts";
+import { Keeper } from "../../src/cluster/control-plane/state-cache.ts";
+import { NO_FIGURES } from "../../src/cluster/raft-driver/status.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { encodeState } from "../../src/core/metadata/codec.ts";
+import type { ControlState } from "../../src/core/metadata/state.ts";
+import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
+import { encodeTold } from "../../src/core/metadata/state-transfer.ts";
 import { MemoryRaftStore } from "../../src/storage/memory/raft-store.ts";
-import { HostileWorld } from "../fuzz/hostile-world.ts";
+import { HostileEnv } from "../fuzz/hostile-world.ts";
 import { testConfig } from "../http/harness.ts";
 
 const MINE = "1".repeat(32);
@@ -20,11 +20,11 @@ const base = testConfig();
 const cluster = { ...base.cluster, owners: [], start: { kind: "expect", count: 2 } } as const;
 const config = { ...base, cluster };
 
-function stateOf(hostile: HostileWorld, ids: readonly string[] = ["eu-1"]): ControlState {
-  const machine = new ControlMachine(hostile.world.sha256);
+function stateOf(hostile: HostileEnv, ids: readonly string[] = ["eu-1"]): ControlState {
+  const machine = new ControlMachine(hostile.env.sha256);
   const founders = ids.map((id) => ({ id, region: "eu", zone: "", peer: null }));
   const founding = { instance: MINE, partitionBits: 6, atMs: 0 };
-  machine.restore(foundingOf({ cluster, self: ids[0] ?? "" }, founders, founding, hostile.world.sha256));
+  machine.restore(foundingOf({ cluster, self: ids[0] ?? "" }, founders, founding, hostile.env.sha256));
   return machine.state as ControlState;
 }
 
@@ -45,7 +45,7 @@ function neighbour(id: string, more: Partial<Neighbour> = {}): Neighbour {
 
 interface Stage {
   readonly seat: Seat;
-  readonly hostile: HostileWorld;
+  readonly hostile: HostileEnv;
   readonly founded: string[];
   readonly renewed: string[];
   /** Ends the questions that are under way. */
@@ -56,7 +56,7 @@ interface Stage {
 }
 
 function stage(): Stage {
-  const hostile = new HostileWorld(new MemoryRaftStore());
+  const hostile = new HostileEnv(new MemoryRaftStore());
   const asked: ((answer: Uint8Array) => void)[] = [];
   const one: Stage = {
     hostile,
@@ -79,7 +79,7 @@ function stage(): Stage {
       }),
       logged: () => null,
       config,
-      world: hostile.world,
+      env: hostile.env,
       partitionBits: 6,
       state: () => one.state,
       neighbours: () => [neighbour("us-1")],
@@ -191,14 +191,14 @@ describe("a log takes part", () => {
 
 describe("what another node answers", () => {
   const outside = (answer: Uint8Array): Outside => {
-    const hostile = new HostileWorld(new MemoryRaftStore());
+    const hostile = new HostileEnv(new MemoryRaftStore());
     return new Outside({
       self: "eu-1",
-      world: hostile.world,
+      env: hostile.env,
       neighbours: () => [neighbour("us-1", { state: { incarnation: 1, version: 1, hash: "00000000" } })],
       state: () => null,
       tag: () => null,
-      adopt: (bytes) => void new ControlMachine(hostile.world.sha256).adopt(bytes),
+      adopt: (bytes) => void new ControlMachine(hostile.env.sha256).adopt(bytes),
       ask: async () => answer,
       seat: () => null,
     });
@@ -217,13 +217,13 @@ describe("what another node answers", () => {
 
 describe("the state that is kept", () => {
   it("is shown again after a start, and what can't be read is as if nothing were there", () => {
-    const hostile = new HostileWorld(new MemoryRaftStore());
+    const hostile = new HostileEnv(new MemoryRaftStore());
     const bytes = encodeTold(encodeState(stateOf(hostile)), []);
     const kept = (value: string): (Uint8Array | null)[] => {
       const found: Uint8Array[] = [];
       const notebook = { remembered: new Map([["control.state", value]]), remember: async () => true };
-      new Keeper(notebook, hostile.world).restore((restored) => {
-        new ControlMachine(hostile.world.sha256).adopt(restored);
+      new Keeper(notebook, hostile.env).restore((restored) => {
+        new ControlMachine(hostile.env.sha256).adopt(restored);
         found.push(restored);
       });
       return found;

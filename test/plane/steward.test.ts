@@ -1,15 +1,15 @@
 import { expect, it } from "vitest";
-import { NO_FIGURES, type RaftStatus } from "../../src/consensus/driver/status.ts";
-import { encodeCommand } from "../../src/control/codec.ts";
-import { ControlMachine } from "../../src/control/machine.ts";
-import { LEVEL_KNOWN } from "../../src/control/state.ts";
-import { present } from "../../src/kernel/assert.ts";
-import type { Wish } from "../../src/plane/api.ts";
-import { commandOf } from "../../src/plane/command-of.ts";
-import { foundingOf } from "../../src/plane/founding.ts";
-import { Steward } from "../../src/plane/steward.ts";
+import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import { Steward } from "../../src/cluster/control-plane/autopilot-runner.ts";
+import { foundingOf } from "../../src/cluster/control-plane/init-cluster.ts";
+import { commandOf } from "../../src/cluster/control-plane/make-command.ts";
+import { NO_FIGURES, type RaftStatus } from "../../src/cluster/raft-driver/status.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { encodeCommand } from "../../src/core/metadata/codec.ts";
+import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
+import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
 import { MemoryRaftStore } from "../../src/storage/memory/raft-store.ts";
-import { HostileWorld } from "../fuzz/hostile-world.ts";
+import { HostileEnv } from "../fuzz/hostile-world.ts";
 
 const BY = { by: "test", reason: null, ifVersion: null } as const;
 const REGION = "r".repeat(32);
@@ -17,17 +17,17 @@ const ids = ["a", "b", "c", "d"].map((letter) => letter.repeat(32));
 const [A = "", B = "", C = "", D = ""] = ids;
 
 it("names and zones at their longest make no reason that a command can't have: that would stop each leader in turn", async () => {
-  const hostile = new HostileWorld(new MemoryRaftStore());
-  const { world } = hostile;
-  const machine = new ControlMachine(world.sha256);
+  const hostile = new HostileEnv(new MemoryRaftStore());
+  const { env } = hostile;
+  const machine = new ControlMachine(env.sha256);
   const zoneOf = (id: string): string => (id === D ? "'" : '"').repeat(32);
   const founders = ids.map((id) => ({ id, region: REGION, zone: zoneOf(id), peer: null }));
   const cluster = { id: "c-1", name: "test", salt: new Uint8Array(16) };
   const founding = { instance: "0".repeat(32), partitionBits: 6, atMs: 0 };
-  machine.restore(foundingOf({ cluster, self: A }, founders, founding, world.sha256));
+  machine.restore(foundingOf({ cluster, self: A }, founders, founding, env.sha256));
   const agree = (wish: Wish): void => {
     const version = present(machine.state, "it was founded").version;
-    const bytes = encodeCommand(commandOf({ ...wish, by: "test" }, version, world));
+    const bytes = encodeCommand(commandOf({ ...wish, by: "test" }, version, env));
     expect(machine.apply({ index: version + 1, bytes })).toMatchObject({ ok: true });
   };
   const known = {
@@ -64,7 +64,7 @@ it("names and zones at their longest make no reason that a command can't have: t
     })),
     figures: { ...NO_FIGURES, messagesReceived: 0, messagesRefused: 0 },
   };
-  const steward = new Steward(world, {
+  const steward = new Steward(env, {
     status: () => status,
     state: () => machine.state,
     hearsay: () => () => ({ isAlive: true, sinceMs: 0 }),
@@ -80,5 +80,5 @@ it("names and zones at their longest make no reason that a command can't have: t
   steward.stop();
   expect(wishes[0]).toMatchObject({ kind: "promote", member: D });
   expect(steward.advice?.length).toBeGreaterThan(256);
-  for (const wish of wishes) expect(commandOf(wish, 0, world).kind).toBe("promote");
+  for (const wish of wishes) expect(commandOf(wish, 0, env).kind).toBe("promote");
 });

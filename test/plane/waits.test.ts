@@ -1,15 +1,15 @@
 import { expect, it } from "vitest";
-import { Waits } from "../../src/plane/waits.ts";
-import type { World } from "../../src/world/world.ts";
+import { Waits } from "../../src/cluster/control-plane/wait-log.ts";
+import type { Env } from "../../src/runtime/env/env.ts";
 
 it("says what lasts, what is new, and again after a minute; not what is over soon", () => {
   const said: [number, unknown][] = [];
   let nowMs = 0;
-  const world = {
+  const env = {
     clock: { monotonicMs: () => nowMs },
     log: { warn: (_event: string, { detail }: { detail: string }) => said.push([nowMs, detail]) },
-  } as unknown as Pick<World, "clock" | "log">;
-  const waits = new Waits(world, "node.waiting");
+  } as unknown as Pick<Env, "clock" | "log">;
+  const waits = new Waits(env, "node.waiting");
   const until = (endMs: number, why: string | null): void => {
     for (; nowMs < endMs; nowMs += 1_000) waits.say(why);
   };

@@ -2,10 +2,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Client, type ClientConfig } from "pg";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Authority, issue, makeAuthority, makeKeyPair } from "../../src/authority/authority.ts";
-import { Principal } from "../../src/http/call/principal.ts";
-import { InputError } from "../../src/kernel/assert.ts";
-import { Session } from "../../src/postgres/session.ts";
+import { Principal } from "../../src/api/http/request/principal.ts";
+import { Session } from "../../src/api/postgres/session.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import { type Authority, issue, makeAuthority, makeKeyPair } from "../../src/security/pki/authority.ts";
 import { Shop, WHOLE } from "./shop.ts";
 
 // A real client against the listener, by TLS and with tokens.

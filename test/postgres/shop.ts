@@ -1,15 +1,15 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { InputError } from "../../src/kernel/assert.ts";
-import type { Gate } from "../../src/postgres/connection.ts";
-import { servePostgres } from "../../src/postgres/listener.ts";
-import type { QueriesApi, TableStatus } from "../../src/queries/api.ts";
-import type { Engine } from "../../src/queries/machine.ts";
-import { rowsSeen, sees } from "../../src/queries/sight.ts";
-import { SqliteTables } from "../../src/queries/sqlite/table-files.ts";
-import { makeRealWorld } from "../../src/world/real/world.ts";
-import type { Log, Network } from "../../src/world/world.ts";
+import type { Gate } from "../../src/api/postgres/connection.ts";
+import { servePostgres } from "../../src/api/postgres/listener.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import type { QueriesApi, TableStatus } from "../../src/db/sql/api.ts";
+import type { Engine } from "../../src/db/sql/backend.ts";
+import { rowsSeen, sees } from "../../src/db/sql/row-security.ts";
+import { SqliteTables } from "../../src/db/sql/sqlite/table-files.ts";
+import type { Log, Network } from "../../src/runtime/env/env.ts";
+import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 
 export const LOG: Log = { debug() {}, info() {}, warn() {}, error() {}, child: () => LOG };
 
@@ -33,7 +33,7 @@ const ROWS = [
 ] as const;
 
 /** Node 20 runs no TypeScript, and the engine starts a process: it is the one that was built. */
-const ENGINE = new URL("../../dist/src/queries/sqlite/engine.js", import.meta.url);
+const ENGINE = new URL("../../dist/src/db/sql/sqlite/engine.js", import.meta.url);
 
 /** Errors of what was built are of another class than those of the sources. */
 function fromSources(error: unknown): unknown {
@@ -50,8 +50,8 @@ export class Shop {
   readonly #engine: Engine;
   readonly #ends: (() => Promise<void>)[] = [];
 
-  private constructor({ QueryProcess }: typeof import("../../src/queries/sqlite/engine.ts")) {
-    this.#engine = new QueryProcess(this.dir, makeRealWorld({ log: LOG }));
+  private constructor({ QueryProcess }: typeof import("../../src/db/sql/sqlite/engine.ts")) {
+    this.#engine = new QueryProcess(this.dir, makeRealEnv({ log: LOG }));
     this.#tables = ["shop", "secret"].map((table, i) => ({
       table,
       version: i + 1,
@@ -92,15 +92,15 @@ export class Shop {
     gate: Gate = OPEN,
     tls?: { readonly cert: string; readonly key: string; readonly ca: string },
   ): Promise<number> {
-    const { network, clock, timers } = makeRealWorld({ log: LOG, ...(tls && { tls }) });
+    const { network, clock, timers } = makeRealEnv({ log: LOG, ...(tls && { tls }) });
     let port = 0;
     const listen: Network["listen"] = async (...args) => {
       const listener = await network.listen(...args);
       port = listener.local.port;
       return listener;
     };
-    const world = { network: { ...network, listen }, clock, timers, log: LOG };
-    this.#ends.push(await servePostgres({ bind: { host: "127.0.0.1", port: 0 } }, world, this.queries, gate));
+    const env = { network: { ...network, listen }, clock, timers, log: LOG };
+    this.#ends.push(await servePostgres({ bind: { host: "127.0.0.1", port: 0 } }, env, this.queries, gate));
     return port;
   }
 

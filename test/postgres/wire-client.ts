@@ -1,7 +1,7 @@
 import { serialize } from "pg-protocol";
-import { Messages } from "../../src/postgres/messages.ts";
-import { Session } from "../../src/postgres/session.ts";
-import type { QueriesApi } from "../../src/queries/api.ts";
+import { Messages } from "../../src/api/postgres/frontend-messages.ts";
+import { Session } from "../../src/api/postgres/session.ts";
+import type { QueriesApi } from "../../src/db/sql/api.ts";
 
 /** What a server says about the last column of a statement's first row. */
 export interface Cell {

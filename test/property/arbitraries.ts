@@ -13,10 +13,10 @@ import {
   REQUEST_ID_BYTES,
   VersionVector,
 } from "../../crdt/index.ts";
-import { InputError } from "../../src/kernel/assert.ts";
-import { toHex } from "../../src/kernel/bytes.ts";
-import type { ActorId } from "../../src/kernel/ids.ts";
-import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import { toHex } from "../../src/core/kernel/bytes.ts";
+import type { ActorId } from "../../src/core/kernel/ids.ts";
+import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
 
 // ---- what there is
 

@@ -20,13 +20,13 @@ import {
   rowDigest,
   VersionVector,
 } from "../../crdt/index.ts";
-import { staysCalm } from "../../src/conflicts/calm.ts";
-import { conflictsOf } from "../../src/conflicts/conflict.ts";
-import { project, typeShown } from "../../src/conflicts/projection.ts";
-import { answerOf } from "../../src/http/call/respond.ts";
-import { SetTexts } from "../../src/http/call/set-texts.ts";
-import { InputError } from "../../src/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
+import { answerOf } from "../../src/api/http/request/respond.ts";
+import { SetTexts } from "../../src/api/http/request/set-texts.ts";
+import { conflictsOf } from "../../src/core/conflicts/conflict.ts";
+import { staysCalm } from "../../src/core/conflicts/conflict-free-cache.ts";
+import { project, typeShown } from "../../src/core/conflicts/projection.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
 import { ACTORS, actor, cell, law, literal, same, stamp } from "./arbitraries.ts";
 import { RUNS, sha256 } from "./law-subjects.ts";
 

@@ -36,8 +36,8 @@ import {
 } from "../../crdt/index.ts";
 import type { Holdings, Verdict } from "../../crdt/partition.ts";
 import { closeActor, holdings } from "../../crdt/partition.ts";
-import { fnv1a } from "../../src/kernel/hashing.ts";
-import type { ActorId } from "../../src/kernel/ids.ts";
+import { fnv1a } from "../../src/core/kernel/hashing.ts";
+import type { ActorId } from "../../src/core/kernel/ids.ts";
 
 export const LEAVES: readonly number[] = [0, 1];
 export const leafOfKey = (key: string): number => Number(key.slice(1)) % LEAVES.length;

@@ -3,8 +3,8 @@
 
 import type { Dot, DotKey, Entry, VersionVector } from "../../crdt/index.ts";
 import { addedCells, dotKey, includes } from "../../crdt/index.ts";
-import type { ActorId } from "../../src/kernel/ids.ts";
-import type { Client, WorldNode } from "./partition-world.ts";
+import type { ActorId } from "../../src/core/kernel/ids.ts";
+import type { Client, EnvNode } from "./partition-world.ts";
 
 export interface Violation {
   readonly kind: string;
@@ -49,14 +49,14 @@ export class Oracle {
 
   // ---- excuses
 
-  #held(node: WorldNode, entry: Entry): boolean {
+  #held(node: EnvNode, entry: Entry): boolean {
     return includes(node.disk.state.vector, entry) || this.#heldOnce.get(entry)?.has(node.id) === true;
   }
 
   /** Where is each write now? An entry in a log is a copy while somebody's vector is still below it. A guest's is none
    *  once every owner has held the write: it may forget at any moment. What waits in memory counts only where the pool
    *  for a removed node promises to look. */
-  #copies(nodes: readonly WorldNode[], owners: readonly number[], pooled: (actor: ActorId) => boolean): Copies {
+  #copies(nodes: readonly EnvNode[], owners: readonly number[], pooled: (actor: ActorId) => boolean): Copies {
     const copies: Copies = { adds: new Set(), removals: new Set() };
     const present = nodes.filter((n) => !n.gone);
     const ofOwners = present.filter((n) => owners.includes(n.id));
@@ -75,22 +75,22 @@ export class Oracle {
   }
 
   /** This node is about to lose what it held, by a fault or by right. */
-  remember(node: WorldNode): void {
+  remember(node: EnvNode): void {
     for (const entry of this.writes)
       if (includes(node.disk.state.vector, entry))
         this.#heldOnce.set(entry, new Set(this.#heldOnce.get(entry)).add(node.id));
   }
 
   /** An entry left a log: that many other nodes must have held it. */
-  forgotten(nodes: readonly WorldNode[], entry: Entry, node: WorldNode, needed: number): void {
+  forgotten(nodes: readonly EnvNode[], entry: Entry, node: EnvNode, needed: number): void {
     const holders = nodes.filter((n) => n !== node && (n.gone || this.#held(n, entry)));
     if (holders.length < needed) this.violation("forgotten too early", `${nameOf(entry)} at ${node.name}`);
   }
 
   /** Runs `destroy` on a node's disk and excuses what had its last copy there. */
   whileDestroying(
-    nodes: readonly WorldNode[],
-    node: WorldNode,
+    nodes: readonly EnvNode[],
+    node: EnvNode,
     owners: readonly number[],
     destroy: () => void,
     pooled: (actor: ActorId) => boolean = () => false,
@@ -137,7 +137,7 @@ export class Oracle {
   // ---- at the end
 
   /** After healing and settling, every owner shows exactly the values that no write named. */
-  judge(nodes: readonly WorldNode[], owners: readonly number[]): void {
+  judge(nodes: readonly EnvNode[], owners: readonly number[]): void {
     const all = nodes.filter((n) => owners.includes(n.id));
     for (const n of all) {
       const { state, log, rows, damaged } = n.disk;
@@ -156,7 +156,7 @@ export class Oracle {
         this.violation("guest that never forgets", n.name);
   }
 
-  #judgeRows(n: WorldNode): void {
+  #judgeRows(n: EnvNode): void {
     for (const [dot, { key }] of this.#dots) {
       const live = n.disk.row(key).cells.has(dot);
       const removers = this.#removers.get(dot) ?? [];
@@ -171,8 +171,8 @@ export class Oracle {
           this.violation("live dot above the vector (I8)", `${dotKey(dot)} at ${n.name}`);
   }
 
-  #sameAs(a: WorldNode, b: WorldNode): void {
-    const dots = ({ disk }: WorldNode): string =>
+  #sameAs(a: EnvNode, b: EnvNode): void {
+    const dots = ({ disk }: EnvNode): string =>
       [...disk.rows.values()]
         .flatMap((row) => [...row.cells.keys()])
         .sort()

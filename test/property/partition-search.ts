@@ -1,13 +1,13 @@
 // Random schedules, swarm tested, with shrinking. Used by the test and by the mutant runner.
 
-import type { Rng } from "../../src/kernel/rng.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
 import { settle } from "./partition-faults.ts";
 import type { Violation } from "./partition-oracle.ts";
 import type { Step } from "./partition-steps.ts";
 import { runStep } from "./partition-steps.ts";
-import type { WorldOptions } from "./partition-world.ts";
-import { World } from "./partition-world.ts";
+import type { EnvOptions } from "./partition-world.ts";
+import { Env } from "./partition-world.ts";
 
 export const FAULTS = [
   "loss",
@@ -77,24 +77,21 @@ export function randomSteps(rng: Rng, faults: readonly Fault[]): Step[] {
   ]);
 }
 
-export function runSchedule(
-  steps: readonly Step[],
-  options: WorldOptions,
-): { violations: Violation[]; story: string[] } {
-  const world = new World(options);
+export function runSchedule(steps: readonly Step[], options: EnvOptions): { violations: Violation[]; story: string[] } {
+  const env = new Env(options);
   try {
-    for (const step of steps) runStep(world, step);
-    settle(world);
-    world.oracle.judge(world.nodes, world.owners);
-    if (world.oracle.violations.length === 0 && world.inFlight.length > 0) {
-      for (let next = world.inFlight.shift(); next; next = world.inFlight.shift()) world.receive(next); // all too late
-      settle(world);
-      world.oracle.judge(world.nodes, world.owners);
+    for (const step of steps) runStep(env, step);
+    settle(env);
+    env.oracle.judge(env.nodes, env.owners);
+    if (env.oracle.violations.length === 0 && env.inFlight.length > 0) {
+      for (let next = env.inFlight.shift(); next; next = env.inFlight.shift()) env.receive(next); // all too late
+      settle(env);
+      env.oracle.judge(env.nodes, env.owners);
     }
   } catch (error) {
-    world.oracle.violation("exception", error instanceof Error ? error.message : String(error));
+    env.oracle.violation("exception", error instanceof Error ? error.message : String(error));
   }
-  return { violations: world.oracle.violations, story: world.story };
+  return { violations: env.oracle.violations, story: env.story };
 }
 
 /** Leaves out steps while the schedule still fails in the same way. */

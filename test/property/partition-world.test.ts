@@ -4,8 +4,8 @@ import { ALL_BUT_TRACELESS, search } from "./partition-search.ts";
 
 // The rules for one partition (docs/internals.md, Data), under every fault. WORLD_SCHEDULES=20000 for the long run, WORLD_SEED for
 // other schedules.
-const SCHEDULES = Number(process.env.WORLD_SCHEDULES ?? 2000);
-const SEED = Number(process.env.WORLD_SEED ?? 1);
+const SCHEDULES = Number(process.env.ENV_SCHEDULES ?? 2000);
+const SEED = Number(process.env.ENV_SEED ?? 1);
 
 const COMBINATIONS: readonly (readonly [share: number, ...faults: Fault[]])[] = [
   [0.5, ...ALL_BUT_TRACELESS],

@@ -4,22 +4,22 @@
 import type { Dot, DotKey, Entry, Op, Row, Seen, TravellingRow } from "../../crdt/index.ts";
 import { includes, joinAnswers, planWrite, VersionVector } from "../../crdt/index.ts";
 import type { Verdict } from "../../crdt/partition.ts";
-import { assertNever, present } from "../../src/kernel/assert.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import type { ActorId } from "../../src/kernel/ids.ts";
-import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
+import { assertNever, present } from "../../src/core/kernel/assert.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import type { ActorId } from "../../src/core/kernel/ids.ts";
+import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
 import { learnUpTo } from "./partition-faults.ts";
 import type { Copy, Known } from "./partition-host.ts";
 import { LEAVES, leafOfKey, PartitionHost } from "./partition-host.ts";
 import { Oracle } from "./partition-oracle.ts";
 
-export interface WorldOptions {
+export interface EnvOptions {
   readonly nodes: number;
   readonly owners: number;
   readonly keys: number;
 }
 
-export interface WorldNode {
+export interface EnvNode {
   readonly id: number;
   readonly name: string;
   disk: PartitionHost;
@@ -68,8 +68,8 @@ type Body =
 type Message = Body & { readonly from: number; readonly to: number; readonly config: number; readonly owner: boolean };
 type MessageOf<T extends Body["type"]> = Extract<Message, { type: T }>;
 
-export class World {
-  readonly nodes: readonly WorldNode[];
+export class Env {
+  readonly nodes: readonly EnvNode[];
   readonly oracle: Oracle = new Oracle();
   readonly clients: readonly Client[];
   readonly cutLinks: Set<string> = new Set();
@@ -82,7 +82,7 @@ export class World {
   #runs = 0;
   #reads = 0;
 
-  constructor({ nodes, owners, keys }: WorldOptions) {
+  constructor({ nodes, owners, keys }: EnvOptions) {
     const ids = [...Array(nodes).keys()];
     this.keys = keys;
     this.configs = [{ old: ids.slice(0, owners), new: ids.slice(0, owners) }];
@@ -109,10 +109,10 @@ export class World {
 
   // ---- words
 
-  node(id: number): WorldNode {
+  node(id: number): EnvNode {
     return present(this.nodes[id], `node ${id}`);
   }
-  other(node: WorldNode, b: number): WorldNode {
+  other(node: EnvNode, b: number): EnvNode {
     return this.node((node.id + 1 + (b % (this.nodes.length - 1))) % this.nodes.length);
   }
   key(b: number): string {
@@ -125,21 +125,21 @@ export class World {
     return present(this.configs.at(-1), "there is always a configuration");
   }
   /** Old and new ones: levels are met in both. */
-  ownersSeenBy(node: WorldNode): number[] {
+  ownersSeenBy(node: EnvNode): number[] {
     const seen = present(this.configs[node.config], "a node knows a configuration");
     return [...new Set([...seen.old, ...seen.new])];
   }
-  isOwner(node: WorldNode): boolean {
+  isOwner(node: EnvNode): boolean {
     return this.ownersSeenBy(node).includes(node.id);
   }
   get owners(): number[] {
     return [...new Set([...this.config.old, ...this.config.new])].filter((id) => !this.node(id).gone);
   }
-  isQuorum(node: WorldNode, ids: readonly number[]): boolean {
+  isQuorum(node: EnvNode, ids: readonly number[]): boolean {
     const { old, new: next } = present(this.configs[node.config], "a node knows a configuration");
     return [old, next].every((owners) => owners.filter((id) => ids.includes(id)).length > owners.length / 2);
   }
-  linked(a: WorldNode, b: WorldNode): boolean {
+  linked(a: EnvNode, b: EnvNode): boolean {
     return !a.gone && !b.gone && !this.cutLinks.has(`${a.id}${b.id}`) && !this.cutLinks.has(`${b.id}${a.id}`);
   }
 
@@ -163,7 +163,7 @@ export class World {
     return kinds[c % kinds.length] ?? [all];
   }
 
-  commit(node: WorldNode, key: string, ops: readonly Op[], seen: Seen, how: string): Entry | null {
+  commit(node: EnvNode, key: string, ops: readonly Op[], seen: Seen, how: string): Entry | null {
     if (node.disk.damaged.has(leafOfKey(key))) return null; // waits for healing, or answers 503
     const plan = planWrite(node.disk.row(key), ops, seen, node.actor, 1);
     if (plan.adds.length === 0 && plan.removes.length === 0) return null;
@@ -191,11 +191,11 @@ export class World {
 
   // ---- messages
 
-  send(from: WorldNode, to: WorldNode, body: Body): void {
+  send(from: EnvNode, to: EnvNode, body: Body): void {
     this.inFlight.push({ ...body, from: from.id, to: to.id, config: from.config, owner: this.isOwner(from) });
   }
   /** A whole conversation without delay: about vectors and logs, or about rows. */
-  exchange(node: WorldNode, to: WorldNode, aboutRows = false): void {
+  exchange(node: EnvNode, to: EnvNode, aboutRows = false): void {
     if (!this.linked(node, to)) return;
     const keep = this.inFlight;
     this.inFlight = [];
@@ -207,10 +207,10 @@ export class World {
     }
     this.inFlight = [...keep, ...this.inFlight];
   }
-  ask(node: WorldNode, to: WorldNode): void {
+  ask(node: EnvNode, to: EnvNode): void {
     if (this.linked(node, to)) this.send(node, to, { type: "ask", vector: node.disk.state.vector.copy() });
   }
-  digest(node: WorldNode, to: WorldNode): void {
+  digest(node: EnvNode, to: EnvNode): void {
     if (!this.linked(node, to) || !this.isOwner(node)) return;
     const digests = LEAVES.map((leaf) => node.disk.digest(leaf));
     this.send(node, to, { type: "digest", digests, damaged: [...node.disk.damaged.keys()] });
@@ -224,7 +224,7 @@ export class World {
     this.story.push(`  ${node.name} gets ${message.type} from ${from.name}`);
     this.#handle(node, from, message);
   }
-  #handle(node: WorldNode, from: WorldNode, message: Message): void {
+  #handle(node: EnvNode, from: EnvNode, message: Message): void {
     switch (message.type) {
       case "entries":
         this.#applyAll(node, message.entries);
@@ -259,10 +259,10 @@ export class World {
     }
   }
 
-  #applyAll(node: WorldNode, entries: readonly Entry[]): void {
+  #applyAll(node: EnvNode, entries: readonly Entry[]): void {
     if (this.isOwner(node)) for (const entry of entries) node.disk.receive(entry);
   }
-  #acknowledge(node: WorldNode, from: WorldNode, vector: VersionVector, byOwner: boolean): void {
+  #acknowledge(node: EnvNode, from: EnvNode, vector: VersionVector, byOwner: boolean): void {
     if (!byOwner) return;
     node.disk.acks.set(from.id, vector);
     if (!this.isOwner(node)) return;
@@ -271,13 +271,13 @@ export class World {
       if (entry.actor === node.actor && this.isQuorum(node, [node.id, ...holders])) this.oracle.quorumHas(entry);
     }
   }
-  #onAsk(node: WorldNode, from: WorldNode, message: MessageOf<"ask">): void {
+  #onAsk(node: EnvNode, from: EnvNode, message: MessageOf<"ask">): void {
     this.#acknowledge(node, from, message.vector, message.owner);
     const { vector, floor } = node.disk.state;
     const entries = node.disk.entriesAbove(message.vector);
     this.send(node, from, { type: "log", entries, vector: vector.copy(), floor: floor.copy(), ready: node.ready });
   }
-  #onLog(node: WorldNode, from: WorldNode, message: MessageOf<"log">): void {
+  #onLog(node: EnvNode, from: EnvNode, message: MessageOf<"log">): void {
     this.#applyAll(node, message.entries);
     this.#acknowledge(node, from, message.vector, message.owner);
     if (!this.isOwner(node)) return;
@@ -285,27 +285,27 @@ export class World {
     else if (message.ready && node.disk.state.vector.reaches(message.vector)) this.#levelled(node, from);
   }
   /** Ready for reads: level with a majority of the other old owners. */
-  #levelled(node: WorldNode, from: WorldNode): void {
+  #levelled(node: EnvNode, from: EnvNode): void {
     node.levelledWith.add(from.id);
     const others = present(this.configs[node.config], "known").old.filter((id) => id !== node.id);
     if (others.filter((id) => node.levelledWith.has(id)).length > others.length / 2) node.ready = true;
   }
-  askCopy(node: WorldNode, of: WorldNode): void {
+  askCopy(node: EnvNode, of: EnvNode): void {
     this.send(node, of, { type: "askCopy", known: node.disk.known(node.actor) });
   }
-  sendCopy(node: WorldNode, to: WorldNode, known: Known): void {
+  sendCopy(node: EnvNode, to: EnvNode, known: Known): void {
     node.disk.scrub();
     const copy = node.disk.copy(known);
     if (copy) this.send(node, to, { type: "copy", copy });
   }
-  #onDigest(node: WorldNode, from: WorldNode, { digests, damaged }: MessageOf<"digest">): void {
+  #onDigest(node: EnvNode, from: EnvNode, { digests, damaged }: MessageOf<"digest">): void {
     const differ = LEAVES.filter(
       (leaf) => damaged.includes(leaf) || node.disk.damaged.has(leaf) || digests[leaf] !== node.disk.digest(leaf),
     );
     if (differ.length > 0 && (this.isOwner(node) || node.disk.state.vector.size > 0))
       this.#sendRows(node, from, differ, true);
   }
-  #sendRows(node: WorldNode, to: WorldNode, leaves: readonly number[], reply: boolean): void {
+  #sendRows(node: EnvNode, to: EnvNode, leaves: readonly number[], reply: boolean): void {
     const own = leaves.filter((leaf) => !node.disk.state.ahead?.has(leaf)); // of the vector that is told with them
     const sound = own.filter((leaf) => node.disk.soundLeaf(leaf));
     const told = own.filter((leaf) => !node.disk.damaged.has(leaf));
@@ -313,7 +313,7 @@ export class World {
     const vector = node.disk.state.vector.copy();
     this.send(node, to, { type: "rows", rows, vector, sound, reply: reply ? leaves : null });
   }
-  #onRows(node: WorldNode, from: WorldNode, { rows, vector, sound, reply }: MessageOf<"rows">): void {
+  #onRows(node: EnvNode, from: EnvNode, { rows, vector, sound, reply }: MessageOf<"rows">): void {
     if (!this.isOwner(node)) return;
     for (const leaf of sound) node.disk.healLeaf(leaf, rows, vector);
     for (const [key, row] of rows) node.disk.repair(key, { row, vector });
@@ -322,7 +322,7 @@ export class World {
 
   // ---- reads of several owners
 
-  quorumRead(node: WorldNode, b: number, c: number): void {
+  quorumRead(node: EnvNode, b: number, c: number): void {
     const key = this.key(b);
     if (!this.isOwner(node) || !node.ready || node.disk.damaged.has(leafOfKey(key))) return;
     this.#reads += 1;
@@ -348,12 +348,12 @@ export class World {
       if (answer) this.receive(answer);
     }
   }
-  #onGet(node: WorldNode, from: WorldNode, { key, id }: MessageOf<"get">): void {
+  #onGet(node: EnvNode, from: EnvNode, { key, id }: MessageOf<"get">): void {
     if (!this.isOwner(node) || !node.ready || node.disk.damaged.has(leafOfKey(key))) return;
     const vector = node.disk.at(leafOfKey(key)).vector.copy();
     this.send(node, from, { type: "got", key, id, row: node.disk.row(key), vector });
   }
-  #onGot(node: WorldNode, from: WorldNode, { key, id, row, vector }: MessageOf<"got">): void {
+  #onGot(node: EnvNode, from: EnvNode, { key, id, row, vector }: MessageOf<"got">): void {
     if (this.isOwner(node)) node.disk.repair(key, { row, vector }); // read repair
     const read = node.reads.find((r) => r.id === id && !r.answers.some((a) => a.from === from.id));
     if (!read) return;

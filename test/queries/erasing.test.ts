@@ -2,11 +2,11 @@ import { mkdir, mkdtemp, readdir, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import type { KeptTable, TableFile } from "../../src/queries/machine.ts";
-import { fileOf, folderOf } from "../../src/queries/sqlite/places.ts";
-import { SqliteTables } from "../../src/queries/sqlite/table-files.ts";
+import type { KeptTable, TableFile } from "../../src/db/sql/backend.ts";
+import { fileOf, folderOf } from "../../src/db/sql/sqlite/paths.ts";
+import { SqliteTables } from "../../src/db/sql/sqlite/table-files.ts";
+import type { Log } from "../../src/runtime/env/env.ts";
 import { Connection } from "../../src/storage/sqlite/connection.ts";
-import type { Log } from "../../src/world/world.ts";
 
 const TABLE = {
   table: "people",

@@ -2,15 +2,15 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { Channel } from "../../src/peer/channels.ts";
-import { keepersOf } from "../../src/queries/homes/keepers.ts";
-import { DOUBTED_SIZE_MAX, Progress } from "../../src/queries/homes/progress.ts";
-import { SharedFile } from "../../src/queries/homes/shared-file.ts";
-import { nextTold, sendTold, type Told } from "../../src/queries/homes/told.ts";
-import type { Notes } from "../../src/queries/machine.ts";
-import { markText } from "../../src/queries/marks.ts";
-import { SqliteTables } from "../../src/queries/sqlite/table-files.ts";
-import { makeTestWorld } from "../http/test-world.ts";
+import type { Notes } from "../../src/db/sql/backend.ts";
+import { nextTold, sendTold, type Told } from "../../src/db/sql/homes/feed-messages.ts";
+import { DOUBTED_SIZE_MAX, Progress } from "../../src/db/sql/homes/progress.ts";
+import { SharedFile } from "../../src/db/sql/homes/shared-file.ts";
+import { keepersOf } from "../../src/db/sql/homes/table-owners.ts";
+import { SqliteTables } from "../../src/db/sql/sqlite/table-files.ts";
+import { markText } from "../../src/db/sql/watermarks.ts";
+import { Channel } from "../../src/runtime/transport/channels.ts";
+import { makeTestEnv } from "../http/test-world.ts";
 
 describe("the keepers of a home", () => {
   /** A name says region and age; `eu3b` is in zone b. */
@@ -101,7 +101,7 @@ it("a large change travels in parts and arrives as one, with all kinds of values
 it("the file of a table in a home keeps its notes, clears one shard at a time, and never takes the short way", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "starling-tables-"));
   onTestFinished(() => rmSync(dataDir, { recursive: true }));
-  const files = new SqliteTables(dataDir, makeTestWorld().world.log);
+  const files = new SqliteTables(dataDir, makeTestEnv().env.log);
   const plain = { table: "t", version: 1, declaration: { bucket: "b", columns: [], indexes: [] } };
   const table = { ...plain, firstShard: 1 };
   const shared = new SharedFile(await files.open(table), (key) => Number(key) % 3);

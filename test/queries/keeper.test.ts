@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
-import { Policies } from "../../src/conflicts/policy.ts";
-import type { AgreedTable } from "../../src/control/tables.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
-import { Keeper } from "../../src/queries/keeper.ts";
-import type { TableKeeper } from "../../src/queries/keeping.ts";
+import { Policies } from "../../src/core/conflicts/policy.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import type { AgreedTable } from "../../src/core/metadata/tables.ts";
+import { Keeper } from "../../src/db/sql/materializer.ts";
+import type { TableKeeper } from "../../src/db/sql/table-state.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import { type Member, put, ReplicaCluster } from "../replication/cluster.ts";
 import { SimTables } from "../sim/tables.ts";
@@ -28,7 +28,7 @@ function keep(
   const rows = (): ReadonlyMap<string, string> =>
     new Map(files.rowsOf(TABLE).map(({ key, values }) => [key, String(values[0])]));
   const changed = (one: TableKeeper): void => onChange(one, rows());
-  const keeper = new Keeper({ replica, policies, world: node.world, files, onChange: changed }, TABLE);
+  const keeper = new Keeper({ replica, policies, env: node.env, files, onChange: changed }, TABLE);
   replica.subscribe((event) => event.kind === "committed" && keeper.note(event.key));
   return { keeper, files };
 }

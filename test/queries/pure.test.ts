@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
 import { type Content, dotKey, encodeRow, type Row } from "../../crdt/index.ts";
-import { LWW } from "../../src/conflicts/policy.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { parseActorId } from "../../src/kernel/ids.ts";
-import type { RowChange } from "../../src/queries/api.ts";
-import { differences, nameRows } from "../../src/queries/differences.ts";
-import { storedRow, tableRow } from "../../src/queries/rows.ts";
-import { readStatement } from "../../src/queries/statement.ts";
+import { LWW } from "../../src/core/conflicts/policy.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { parseActorId } from "../../src/core/kernel/ids.ts";
+import type { RowChange } from "../../src/db/sql/api.ts";
+import { differences, nameRows } from "../../src/db/sql/result-diff.ts";
+import { storedRow, tableRow } from "../../src/db/sql/rows.ts";
+import { readStatement } from "../../src/db/sql/statement.ts";
 
 describe("a statement", () => {
   it("has its parameters numbered, whatever way they are written, and none in texts and comments", () => {

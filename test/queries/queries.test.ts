@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
-import { Policies } from "../../src/conflicts/policy.ts";
-import type { Declaration } from "../../src/control/tables.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
-import type { Engine } from "../../src/queries/machine.ts";
-import { Queries } from "../../src/queries/queries.ts";
+import { Policies } from "../../src/core/conflicts/policy.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import type { Declaration } from "../../src/core/metadata/tables.ts";
+import type { Engine } from "../../src/db/sql/backend.ts";
+import { Queries } from "../../src/db/sql/queries.ts";
 import { put, ReplicaCluster } from "../replication/cluster.ts";
 import { SimTables } from "../sim/tables.ts";
 
@@ -22,7 +22,7 @@ it("no statement is answered from data that is known to be old, whichever protoc
     const queries = new Queries({
       replica,
       engine,
-      world: node.world,
+      env: node.env,
       policies: new Policies(() => null),
       plane: { state: null, onChange: () => () => {} },
       files: new SimTables(seededRng(1), async () => []),
@@ -60,7 +60,7 @@ it("a live result stays as it was while copies may bring half a batch, and sends
         onDamage: () => {},
         stop: () => {},
       },
-      world: node.world,
+      env: node.env,
       policies: new Policies(() => null),
       plane: { state: { tables }, onChange: () => () => {} },
       files,

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { afterAll, afterEach, expect, it } from "vitest";
-import { Reader } from "../../src/queries/sqlite/reader.ts";
+import { Reader } from "../../src/db/sql/sqlite/reader.ts";
 import { Connection } from "../../src/storage/sqlite/connection.ts";
 
 const ENDLESS = "WITH RECURSIVE a(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM a) SELECT count(*) FROM a";

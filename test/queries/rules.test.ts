@@ -1,13 +1,13 @@
 import { expect, it } from "vitest";
-import { Policies } from "../../src/conflicts/policy.ts";
-import type { Declaration } from "../../src/control/tables.ts";
-import { KeyIndex } from "../../src/kernel/key-index.ts";
-import { isIn, type RuleRanges } from "../../src/kernel/key-ranges.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
-import type { LiveQuery } from "../../src/queries/api.ts";
-import { LIVE_MAX } from "../../src/queries/live-room.ts";
-import type { Engine } from "../../src/queries/machine.ts";
-import { Queries } from "../../src/queries/queries.ts";
+import { Policies } from "../../src/core/conflicts/policy.ts";
+import { KeyIndex } from "../../src/core/kernel/key-index.ts";
+import { isIn, type RuleRanges } from "../../src/core/kernel/key-ranges.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import type { Declaration } from "../../src/core/metadata/tables.ts";
+import type { LiveQuery } from "../../src/db/sql/api.ts";
+import type { Engine } from "../../src/db/sql/backend.ts";
+import { LIVE_MAX } from "../../src/db/sql/live-query-limits.ts";
+import { Queries } from "../../src/db/sql/queries.ts";
 import { put, ReplicaCluster } from "../replication/cluster.ts";
 import { SimTables } from "../sim/tables.ts";
 
@@ -28,7 +28,7 @@ it("a change runs only the live queries that may see it, and a change for all ru
     const queries = new Queries({
       replica,
       engine: { run: () => Promise.reject(new Error("nobody asks")), follow, forget() {}, onDamage() {}, stop() {} },
-      world: node.world,
+      env: node.env,
       policies: new Policies(() => null),
       plane: { state: { tables: new Map([["t", { table: "t", version: 1, declaration }]]) }, onChange: () => () => {} },
       files: Object.assign(new SimTables(seededRng(1), async () => []), { isOver: true }),

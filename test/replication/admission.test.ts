@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { Op } from "../../crdt/index.ts";
-import { SETTING_NAMES } from "../../src/config/settings.ts";
-import { checkRequest, checkRowSize } from "../../src/replication/limits/admission.ts";
+import { checkRequest, checkRowSize } from "../../src/replica/limits/admission.ts";
+import { SETTING_NAMES } from "../../src/runtime/config/settings.ts";
 import { testConfig } from "../http/harness.ts";
 
 const { limits } = testConfig(0, { keyBytes: 4, valueBytes: 4, rowBytes: 4, opsPerRequest: 1 });

@@ -1,15 +1,15 @@
 import { expect, it } from "vitest";
-import type { World } from "../../src/world/world.ts";
+import type { Env } from "../../src/runtime/env/env.ts";
 import { put, ReplicaCluster } from "./cluster.ts";
 
 it("buckets are counted once, and then as commits change them, also by what a peer wrote", async () => {
   const cluster = new ReplicaCluster(1, ["eu", "us"]);
   let counts = 0;
   let stored: () => Promise<unknown> = async () => [];
-  cluster.worldOf = (world: World, name) => {
-    if (name !== "eu") return world;
-    const openStore: World["disk"]["openStore"] = async (dir) => {
-      const store = await world.disk.openStore(dir);
+  cluster.envOf = (env: Env, name) => {
+    if (name !== "eu") return env;
+    const openStore: Env["disk"]["openStore"] = async (dir) => {
+      const store = await env.disk.openStore(dir);
       const buckets = store.buckets.bind(store);
       stored = buckets;
       store.buckets = () => {
@@ -18,7 +18,7 @@ it("buckets are counted once, and then as commits change them, also by what a pe
       };
       return store;
     };
-    return { ...world, disk: { ...world.disk, openStore } };
+    return { ...env, disk: { ...env.disk, openStore } };
   };
   await cluster.kernel.run(async () => {
     await cluster.startAll();

@@ -1,5 +1,5 @@
-import { FrameReader, type Hello } from "../../src/peer/frames.ts";
-import type { Stream, StreamHandlers } from "../../src/world/world.ts";
+import type { Stream, StreamHandlers } from "../../src/runtime/env/env.ts";
+import { FrameReader, type Hello } from "../../src/runtime/transport/frames.ts";
 
 /** Of a node that speaks this version, and proves nothing. */
 export const HELLO: Hello = {

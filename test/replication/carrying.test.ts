@@ -13,11 +13,11 @@ import {
   partsOf,
   planRecord,
 } from "../../crdt/index.ts";
-import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
-import { makeActorId, type NodeId } from "../../src/kernel/ids.ts";
-import type { CarriedStep } from "../../src/replication/api.ts";
-import { planBeside, planInstead } from "../../src/replication/carrying/plan.ts";
-import { valuesToCarry } from "../../src/replication/carrying/values.ts";
+import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
+import { makeActorId, type NodeId } from "../../src/core/kernel/ids.ts";
+import type { CarriedStep } from "../../src/replica/api.ts";
+import { planBeside, planInstead } from "../../src/replica/migration/plan.ts";
+import { valuesToCarry } from "../../src/replica/migration/values.ts";
 
 // The entries that carry a record to another replica.
 

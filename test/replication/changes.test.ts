@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { emptyPartition, VersionVector } from "../../crdt/index.ts";
-import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
-import { ChangedKeys } from "../../src/replication/reading/changes.ts";
+import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { ChangedKeys } from "../../src/replica/read/changed-keys.ts";
 
 it("a reader is told nothing of a log that was cut while it was read: it begins anew", async () => {
   const actor = makeActorId(parseNodeId("us"), 1_000, 7);

@@ -1,9 +1,9 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { parseNodeId } from "../../src/kernel/ids.ts";
-import type { Instant } from "../../src/peer/link.ts";
-import type { ClockReading } from "../../src/replication/writing/clock-watch.ts";
-import { ClockWatch, isOff, isSound, sampleOf } from "../../src/replication/writing/clock-watch.ts";
+import { parseNodeId } from "../../src/core/kernel/ids.ts";
+import type { ClockReading } from "../../src/replica/write/clock-skew.ts";
+import { ClockWatch, isOff, isSound, sampleOf } from "../../src/replica/write/clock-skew.ts";
+import type { Instant } from "../../src/runtime/transport/link.ts";
 
 const [B, C, D] = ["b", "c", "d"].map(parseNodeId) as [NodeName, NodeName, NodeName];
 type NodeName = ReturnType<typeof parseNodeId>;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { startNode } from "../../src/node.ts";
-import { closeAll } from "../../src/storage/closing.ts";
-import type { World } from "../../src/world/world.ts";
+import { startNode } from "../../src/node/node.ts";
+import type { Env } from "../../src/runtime/env/env.ts";
+import { closeAll } from "../../src/storage/close-all.ts";
 import { SimKernel } from "../sim/world.ts";
 import { configOf, put } from "./cluster.ts";
 
@@ -9,12 +9,12 @@ const HOST = "10.1.0.1";
 
 function aNode(seed: number) {
   const kernel = new SimKernel({ seed });
-  const node = kernel.makeWorld({ name: "eu", region: "eu", host: HOST });
+  const node = kernel.makeEnv({ name: "eu", region: "eu", host: HOST });
   return { kernel, node, config: configOf("eu", new Map([["eu", HOST]])) };
 }
 
 /** Rejects while anything of the node is left: its disk, its ports. */
-async function expectAllFree({ disk, network }: World): Promise<void> {
+async function expectAllFree({ disk, network }: Env): Promise<void> {
   await (await disk.openStore("/data")).close();
   for (const port of [7001, 7003]) await (await network.listen({ host: HOST, port }, () => {})).close();
   await (await network.bindDatagrams({ host: HOST, port: 7002 }, () => {})).close();
@@ -24,30 +24,30 @@ describe("a node that stops", () => {
   it("closes everything also when its last save fails, and says that it failed", async () => {
     const { kernel, node, config } = aNode(1);
     await kernel.run(async () => {
-      const running = await startNode(config, node.world);
+      const running = await startNode(config, node.env);
       let failed: string | undefined;
       void running.failed.then((reason) => {
         failed = reason;
       });
-      await expect(expectAllFree(node.world)).rejects.toThrow("in use");
+      await expect(expectAllFree(node.env)).rejects.toThrow("in use");
       // What it knows of its cluster is kept by then: the last save is the next commit.
       await kernel.sleep(10_000);
       node.disk.failNextCommit("data");
       await expect(running.stop()).rejects.toThrow("this node's storage failed");
       expect(failed).toMatch(/unknown state after a failed commit .*fsync failed.*so this node stops/);
-      await expectAllFree(node.world);
+      await expectAllFree(node.env);
     });
   });
 
   it("closes everything when it never came up, and says why it did not", async () => {
     const { kernel, node, config } = aNode(2);
     await kernel.run(async () => {
-      await node.world.network.bindDatagrams(config.gossip.bind, () => {});
+      await node.env.network.bindDatagrams(config.gossip.bind, () => {});
       node.disk.failNextCommit("data");
-      const problems: unknown = await startNode(config, node.world).catch((error: unknown) => error);
+      const problems: unknown = await startNode(config, node.env).catch((error: unknown) => error);
       expect(problems).toBeInstanceOf(AggregateError);
       expect(String(problems)).toMatch(/in use.*; then: this node's storage failed/);
-      await (await node.world.disk.openStore("/data")).close();
+      await (await node.env.disk.openStore("/data")).close();
     });
   });
 });
@@ -59,16 +59,16 @@ describe("a node whose store fails otherwise than in a commit", () => {
     const failed = new Promise<Error>((resolve) => {
       failStore = resolve;
     });
-    const openStore = async (dir: string) => Object.assign(await node.world.disk.openStore(dir), { failed });
+    const openStore = async (dir: string) => Object.assign(await node.env.disk.openStore(dir), { failed });
     await kernel.run(async () => {
-      const running = await startNode(config, { ...node.world, disk: { ...node.world.disk, openStore } });
+      const running = await startNode(config, { ...node.env, disk: { ...node.env.disk, openStore } });
       await running.replica.write(put("k", "v"));
       failStore(new Error("a read failed: so it goes"));
       expect(await running.failed).toBe("a read failed: so it goes");
       expect(running.replica.status()).toMatchObject({ ready: false, failed: "a read failed: so it goes" });
       await expect(running.replica.write(put("k", "w"))).rejects.toThrow("stopped writing: a read failed");
       await running.stop();
-      await expectAllFree(node.world);
+      await expectAllFree(node.env);
     });
   });
 });

@@ -1,16 +1,16 @@
 import { expect, it } from "vitest";
-import { Conditions, FRESH_PEERS_MAX } from "../../src/replication/neighbours/conditions.ts";
-import type { Replica } from "../../src/replication/replica.ts";
-import type { Condition } from "../../src/replication/terms/status.ts";
-import type { World } from "../../src/world/world.ts";
-import { makeTestWorld } from "../http/test-world.ts";
+import type { Replica } from "../../src/replica/replica.ts";
+import { Conditions, FRESH_PEERS_MAX } from "../../src/replica/status/health-reports.ts";
+import type { Condition } from "../../src/replica/types/status.ts";
+import type { Env } from "../../src/runtime/env/env.ts";
+import { makeTestEnv } from "../http/test-world.ts";
 
 const HEARTBEAT_MS = 1_000;
 const WELL: Condition = { ready: true, checks: [], disk: "ample", behindEntries: 0 };
 
 /** A node that counts the reports which it makes. */
 function nodeWith(peers: number) {
-  const { world, advance } = makeTestWorld();
+  const { env, advance } = makeTestEnv();
   const node = { made: 0, isReady: true, advance, ask: async (): Promise<unknown> => null };
   const answerTo = (_: string, answer: (body: unknown, hello: object) => Promise<unknown>): void => {
     node.ask = () => answer(WELL, { node: "other" });
@@ -21,7 +21,7 @@ function nodeWith(peers: number) {
     readiness: { check: () => ({ ready: node.isReady }) },
     subscribe: () => {},
   };
-  new Conditions(world as World, replica as unknown as Replica, () => {
+  new Conditions(env as Env, replica as unknown as Replica, () => {
     node.made += 1;
     return { ...WELL, ready: node.isReady };
   });

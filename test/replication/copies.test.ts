@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import type { Link } from "../../src/peer/link.ts";
-import type { WriteRequest } from "../../src/replication/api.ts";
-import { CopyReader } from "../../src/replication/exchange/copy-reader.ts";
-import type { Replica } from "../../src/replication/replica.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import type { WriteRequest } from "../../src/replica/api.ts";
+import type { Replica } from "../../src/replica/replica.ts";
+import { CopyReader } from "../../src/replica/sync/snapshot-reader.ts";
+import type { Link } from "../../src/runtime/transport/link.ts";
 import { damageRow } from "../../src/storage/memory/store.ts";
 import { configOf, MIB, put, ReplicaCluster, write } from "./cluster.ts";
 import { Taps } from "./taps.ts";
@@ -22,7 +22,7 @@ interface Scene {
 async function withNodes(names: readonly string[], run: (scene: Scene) => Promise<void>): Promise<void> {
   const cluster = new ReplicaCluster(7, names, { historyMs: 2_000 });
   const taps = new Taps();
-  cluster.worldOf = taps.worldOf;
+  cluster.envOf = taps.envOf;
   const copiedBytes = (name: string): number =>
     taps.all
       .filter(({ from, traffic }) => from === name && traffic === "bulk")
@@ -173,7 +173,7 @@ it("a copy that can't be read is closed: the peer serves only so many at a time"
     asked.push(op);
     return answers.get(op);
   };
-  const options = { world: { clock: { wallMs: () => 0, monotonicMs: () => 0 } }, sizes: { answerBytes: 1_000 } };
+  const options = { env: { clock: { wallMs: () => 0, monotonicMs: () => 0 } }, sizes: { answerBytes: 1_000 } };
   const copy = await CopyReader.open({ request } as unknown as Link, options, { partition: 0 });
   await expect(copy.all()).rejects.toThrow("cut short");
   expect(asked).toEqual(["copy-open", "copy-read", "copy-close"]);

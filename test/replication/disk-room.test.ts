@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
 import type { Op } from "../../crdt/index.ts";
-import type { WriteRequest } from "../../src/replication/api.ts";
-import { DiskRoom, levelOf, logRoomOf } from "../../src/replication/limits/disk-room.ts";
+import type { WriteRequest } from "../../src/replica/api.ts";
+import { DiskRoom, levelOf, logRoomOf } from "../../src/replica/limits/disk-space.ts";
+import type { Env } from "../../src/runtime/env/env.ts";
 import type { Store } from "../../src/storage/store.ts";
-import type { World } from "../../src/world/world.ts";
-import { makeTestWorld } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-world.ts";
 
 const GIB = 2 ** 30;
 const write = (op: Op, more: Partial<WriteRequest> = {}): WriteRequest => ({
@@ -19,7 +19,7 @@ const ADD = write({ path: [], slot: { op: "increment", by: 1n } });
 const DELETE = write({ path: [], removeAll: true });
 
 interface Scene {
-  readonly test: ReturnType<typeof makeTestWorld>;
+  readonly test: ReturnType<typeof makeTestEnv>;
   readonly room: DiskRoom;
   free: number;
   asked: number;
@@ -28,7 +28,7 @@ interface Scene {
 }
 
 function makeScene(): Scene {
-  const test = makeTestWorld();
+  const test = makeTestEnv();
   const store = {
     usage: async () => {
       scene.asked += 1;
@@ -37,7 +37,7 @@ function makeScene(): Scene {
   } as unknown as Store;
   const scene: Scene = {
     test,
-    room: new DiskRoom(test.world as World, store),
+    room: new DiskRoom(test.env as Env, store),
     free: 5 * GIB,
     asked: 0,
     async second() {

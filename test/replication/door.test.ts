@@ -1,14 +1,14 @@
 import { describe, expect, it } from "vitest";
-import { PeerDoor } from "../../src/peer/door.ts";
-import { encodeFrame, FRAME } from "../../src/peer/frames.ts";
+import { encodeFrame, FRAME } from "../../src/runtime/transport/frames.ts";
+import { PeerDoor } from "../../src/runtime/transport/listener.ts";
 import { SimKernel } from "../sim/world.ts";
 import { Caller, HELLO } from "./caller.ts";
 
 async function atTheDoor(run: (come: () => Caller, door: PeerDoor) => Promise<void>): Promise<void> {
   const kernel = new SimKernel({ seed: 1 });
   await kernel.run(async () => {
-    const { world } = kernel.makeWorld({ name: "eu", region: "eu", host: "10.1.0.1" });
-    const door = new PeerDoor({ world, mine: { ...HELLO, node: "eu" }, heartbeatMs: 1_000, attribute: () => {} });
+    const { env } = kernel.makeEnv({ name: "eu", region: "eu", host: "10.1.0.1" });
+    const door = new PeerDoor({ env, mine: { ...HELLO, node: "eu" }, heartbeatMs: 1_000, attribute: () => {} });
     door.serve(["delta"], { vectors: () => [], answer: () => Promise.resolve(null) });
     await run(() => {
       const caller = new Caller();

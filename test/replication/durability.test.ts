@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import type { PartitionSeen } from "../../src/replication/api.ts";
-import type { Level } from "../../src/replication/terms/levels.ts";
+import type { PartitionSeen } from "../../src/replica/api.ts";
+import type { Level } from "../../src/replica/types/write-levels.ts";
 import { put, ReplicaCluster } from "./cluster.ts";
 
 const QUORUM: Level = { among: "owners", amount: "majority" };

@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { Tokens } from "../../src/http/call/tokens.ts";
-import { type ActorId, makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
-import { type AgreedRuns, EndedRuns } from "../../src/replication/terms/ended-runs.ts";
-import { sumOfRuns } from "../../src/replication/terms/runs-sum.ts";
-import { makeTestWorld } from "../http/test-world.ts";
+import { Tokens } from "../../src/api/http/request/tokens.ts";
+import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { sumOfRuns } from "../../src/replica/types/actor-digest.ts";
+import { type AgreedRuns, EndedRuns } from "../../src/replica/types/retired-actors.ts";
+import { makeTestEnv } from "../http/test-world.ts";
 
-const { sha256 } = makeTestWorld().world;
+const { sha256 } = makeTestEnv().env;
 const run = (node: string, startMs: number): ActorId => makeActorId(parseNodeId(node), startMs, startMs * 31);
 
 /** A node with two partitions, in which `eu` was started at 10, 20, … and `us` once, at 15. */

@@ -1,14 +1,14 @@
 import { expect, it } from "vitest";
 import { adoptVector, EMPTY_ROW, type Entry, planWrite, VersionVector } from "../../crdt/index.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
-import { Adopting } from "../../src/replication/copy/adopting.ts";
-import { LAYOUT } from "../../src/replication/replica.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { LAYOUT } from "../../src/replica/replica.ts";
+import { Adopting } from "../../src/replica/snapshot/install.ts";
 import { withPipeline } from "./with-pipeline.ts";
 
 it("half of an atomic batch that waits shows as soon as a copy of another partition brings the other half", async () => {
-  await withPipeline(async (pipeline, failures, { repair, store, world }) => {
+  await withPipeline(async (pipeline, failures, { repair, store, env }) => {
     const actor = makeActorId(parseNodeId("us"), 1_000, 7);
     const key = { bucket: "test", key: "half" };
     const { partition } = pipeline.place(key);
@@ -34,7 +34,7 @@ it("half of an atomic batch that waits shows as soon as a copy of another partit
     const partitions = [...Array(2 ** LAYOUT.partitionBits).keys()].map((id) =>
       present(pipeline.partition(id), "it is one"),
     );
-    const options = { pipeline, store, world, partitions, layout: LAYOUT } as unknown as ConstructorParameters<
+    const options = { pipeline, store, env, partitions, layout: LAYOUT } as unknown as ConstructorParameters<
       typeof Adopting
     >[0];
     await new Adopting(options, repair).resume(copied);

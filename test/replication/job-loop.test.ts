@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
 import type { Row } from "../../crdt/index.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import type { WriteRequest } from "../../src/replication/api.ts";
-import type { Accepted } from "../../src/replication/writing/jobs.ts";
-import type { Pipeline } from "../../src/replication/writing/pipeline.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import type { WriteRequest } from "../../src/replica/api.ts";
+import type { Accepted } from "../../src/replica/write/jobs.ts";
+import type { Pipeline } from "../../src/replica/write/pipeline.ts";
+import type { Env } from "../../src/runtime/env/env.ts";
 import type { Store } from "../../src/storage/store.ts";
-import type { World } from "../../src/world/world.ts";
 import { valuesOf } from "./cluster.ts";
 import { withPipeline } from "./with-pipeline.ts";
 
@@ -16,13 +16,13 @@ function assign(value: string, guard?: (row: Row) => void): WriteRequest {
   return { ...KEY, ops: [{ path: [], slot }], seen: "blind", author: "a", ...(guard && { guard }) };
 }
 
-const nextTurn = (world: World): Promise<void> => new Promise((resolve) => world.timers.soon(resolve));
+const nextTurn = (env: Env): Promise<void> => new Promise((resolve) => env.timers.soon(resolve));
 
 /** Far less than a commit takes here. */
 const SHORT_MS = 0.01;
 
-async function until(world: World, isSo: () => boolean): Promise<void> {
-  while (!isSo()) await new Promise<void>((resolve) => world.timers.after(SHORT_MS, resolve));
+async function until(env: Env, isSo: () => boolean): Promise<void> {
+  while (!isSo()) await new Promise<void>((resolve) => env.timers.after(SHORT_MS, resolve));
 }
 
 const registers = (row: Row | null): unknown => row && valuesOf(row).registers;
@@ -39,7 +39,7 @@ function outcome([result]: (Accepted | Error)[]): unknown {
 /** A write whose commit is under way, and one that is planned on top of it. */
 async function twoWrites(
   pipeline: Pipeline,
-  world: World,
+  env: Env,
 ): Promise<{ first: Promise<unknown>; second: Promise<unknown>; seen: unknown[] }> {
   const seen: unknown[] = [];
   let isPlanned = false;
@@ -51,18 +51,18 @@ async function twoWrites(
     isAnswered = true;
     return outcome(results);
   });
-  await until(world, () => isPlanned);
+  await until(env, () => isPlanned);
   const look = (row: Row): void => void seen.push({ isAnswered, registers: registers(row) });
   const second = pipeline.write([assign("two", look)]).then(outcome);
-  await until(world, () => seen.length > 0);
+  await until(env, () => seen.length > 0);
   return { first, second, seen };
 }
 
 describe("while a commit is under way", () => {
   it("the next batch is planned on top of it, and shown to nobody before both are durable", async () => {
-    await withPipeline(async (pipeline, failures, { world, image }) => {
+    await withPipeline(async (pipeline, failures, { env, image }) => {
       const { partition } = pipeline.place(KEY);
-      const { first, second, seen } = await twoWrites(pipeline, world);
+      const { first, second, seen } = await twoWrites(pipeline, env);
       expect(seen).toEqual([{ isAnswered: false, registers: ["one"] }]);
       expect(pipeline.partition(partition).state.vector.size).toBe(0);
       expect((await pipeline.rows.read(KEY))?.cells.size).toBe(0);
@@ -77,9 +77,9 @@ describe("while a commit is under way", () => {
   });
 
   it("what is planned on top is refused with it when there is no room, and the next write finds neither", async () => {
-    await withPipeline(async (pipeline, failures, { world, disk }) => {
+    await withPipeline(async (pipeline, failures, { env, disk }) => {
       disk.isFull = true;
-      const { first, second, seen } = await twoWrites(pipeline, world);
+      const { first, second, seen } = await twoWrites(pipeline, env);
       expect(seen.length).toBe(1);
       expect(await first).toBe("disk-full");
       disk.isFull = false;
@@ -92,9 +92,9 @@ describe("while a commit is under way", () => {
   });
 
   it("what is planned on top, and all that comes later, is refused when it fails", async () => {
-    await withPipeline(async (pipeline, failures, { world, disk }) => {
+    await withPipeline(async (pipeline, failures, { env, disk }) => {
       disk.failNextCommit();
-      const { first, second, seen } = await twoWrites(pipeline, world);
+      const { first, second, seen } = await twoWrites(pipeline, env);
       expect(seen.length).toBe(1);
       expect([await first, await second]).toEqual(["storage-failed", "storage-failed"]);
       expect(pipeline.partition(pipeline.place(KEY).partition).state.vector.size).toBe(0);
@@ -104,7 +104,7 @@ describe("while a commit is under way", () => {
   });
 
   it("what comes in any moment after the last job is taken, too", async () => {
-    await withPipeline(async (pipeline, _, { world }) => {
+    await withPipeline(async (pipeline, _, { env }) => {
       for (let moments = 0; moments < 12; moments++) {
         await pipeline.alone(async () => {});
         for (let moment = 0; moment < moments; moment++) await Promise.resolve();
@@ -112,22 +112,22 @@ describe("while a commit is under way", () => {
         void pipeline.write([assign(`value ${moments}`)]).then(() => {
           isAnswered = true;
         });
-        const dueMs = world.clock.monotonicMs() + 1_000;
-        await until(world, () => isAnswered || world.clock.monotonicMs() > dueMs);
+        const dueMs = env.clock.monotonicMs() + 1_000;
+        await until(env, () => isAnswered || env.clock.monotonicMs() > dueMs);
         expect([moments, isAnswered]).toEqual([moments, true]);
       }
     });
   });
 
   it("a job that runs alone waits for it, and what comes after the job is planned after it", async () => {
-    await withPipeline(async (pipeline, failures, { world }) => {
+    await withPipeline(async (pipeline, failures, { env }) => {
       const { vector } = pipeline.partition(pipeline.place(KEY).partition).state;
       expect(vector.size).toBe(0);
       const seqNow = (): number => pipeline.partition(pipeline.place(KEY).partition).state.vector.seq(pipeline.actor);
-      const { first, second } = await twoWrites(pipeline, world);
+      const { first, second } = await twoWrites(pipeline, env);
       const alone = pipeline.alone(async () => {
         const before = seqNow();
-        for (let turn = 0; turn < 5; turn++) await nextTurn(world);
+        for (let turn = 0; turn < 5; turn++) await nextTurn(env);
         return [before, seqNow()];
       });
       let isPlanned = false;
@@ -159,9 +159,9 @@ function sizesOf(store: Store): number[] {
 
 describe("when a commit has ended", () => {
   it("what its writers write next shares a commit with what waited", async () => {
-    await withPipeline(async (pipeline, failures, { world, store }) => {
+    await withPipeline(async (pipeline, failures, { env, store }) => {
       const sizes = sizesOf(store);
-      const { first, second } = await twoWrites(pipeline, world);
+      const { first, second } = await twoWrites(pipeline, env);
       await first;
       const third = pipeline.write([assign("three")]).then(outcome);
       expect(await second).toEqual({ first: 2, registers: ["two"] });
@@ -176,7 +176,7 @@ describe("many writers at once", () => {
   /** What happens first when these are written at once, and one more in each turn of the loop when `othersCome`. */
   async function orderOf(jobs: readonly (readonly WriteRequest[])[], othersCome: boolean): Promise<string[]> {
     const order: string[] = [];
-    await withPipeline(async (pipeline, failures, { store, world }) => {
+    await withPipeline(async (pipeline, failures, { store, env }) => {
       const commit = store.commit.bind(store);
       store.commit = (parts) => {
         order.push("commit");
@@ -185,7 +185,7 @@ describe("many writers at once", () => {
       const write = (requests: readonly WriteRequest[]) => pipeline.write(requests).then(() => order.push("answer"));
       const written = jobs.map(write);
       while (othersCome && !order.includes("answer")) {
-        await nextTurn(world);
+        await nextTurn(env);
         written.push(write([assign("more")]));
       }
       await Promise.all(written);

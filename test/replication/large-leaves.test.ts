@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
 import { hashKey, leafOf, partitionOf, slotOf } from "../../crdt/index.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import type { WriteRequest } from "../../src/replication/api.ts";
-import { LAYOUT } from "../../src/replication/replica.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import type { WriteRequest } from "../../src/replica/api.ts";
+import { LAYOUT } from "../../src/replica/replica.ts";
+import { sha256 } from "../../src/runtime/env/real/env.ts";
 import { damageRow } from "../../src/storage/memory/store.ts";
-import { sha256 } from "../../src/world/real/world.ts";
 import { configOf, MIB, put, ReplicaCluster, write } from "./cluster.ts";
 
 // Rows of many leaves are asked for together, and one frame holds 16 MiB.

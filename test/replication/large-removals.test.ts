@@ -13,10 +13,10 @@ import {
   lastSeq,
   MAX_REMOVES,
 } from "../../crdt/index.ts";
-import { Writer } from "../../src/kernel/bytes.ts";
-import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
-import { decodeInParts } from "../../src/replication/exchange/entries.ts";
-import { type Job, takeBatch } from "../../src/replication/writing/jobs.ts";
+import { Writer } from "../../src/core/kernel/bytes.ts";
+import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { decodeInParts } from "../../src/replica/sync/entries.ts";
+import { type Job, takeBatch } from "../../src/replica/write/jobs.ts";
 import { withPipeline } from "./with-pipeline.ts";
 
 const THEM = makeActorId(parseNodeId("them"), 1, 1);

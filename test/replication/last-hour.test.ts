@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { LastHour } from "../../src/replication/neighbours/last-hour.ts";
+import { LastHour } from "../../src/replica/status/load-history.ts";
 
 describe("the last hour", () => {
   const start = { wallMs: 1_700_000_000_000, monotonicMs: 60_000 };

@@ -1,6 +1,6 @@
 import { describe, expect, it, test } from "vitest";
-import { parseNodeId, parseRegion } from "../../src/kernel/ids.ts";
-import { isMet, type Level, levelName, levelOf } from "../../src/replication/terms/levels.ts";
+import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
+import { isMet, type Level, levelName, levelOf } from "../../src/replica/types/write-levels.ts";
 
 /** Three in eu, where the asked node is; two in us; one in ap. */
 const OWNERS = ["eu-1", "eu-2", "eu-3", "us-1", "us-2", "ap-1"].map((id) => ({

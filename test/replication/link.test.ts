@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { encodeFrame, FRAME, MAX_FRAME_BYTES } from "../../src/peer/frames.ts";
-import { type ClockExchange, Link, MAX_UNREAD_BYTES } from "../../src/peer/link.ts";
+import { encodeFrame, FRAME, MAX_FRAME_BYTES } from "../../src/runtime/transport/frames.ts";
+import { type ClockExchange, Link, MAX_UNREAD_BYTES } from "../../src/runtime/transport/link.ts";
 import { SimKernel } from "../sim/world.ts";
 import { Caller } from "./caller.ts";
 
@@ -18,7 +18,7 @@ interface Scene {
 async function withLink(run: (scene: Scene) => Promise<void>, asksTime = true, answer: unknown = null): Promise<void> {
   const kernel = new SimKernel({ seed: 1 });
   await kernel.run(async () => {
-    const { world } = kernel.makeWorld({ name: "eu", region: "eu", host: "10.1.0.1" });
+    const { env } = kernel.makeEnv({ name: "eu", region: "eu", host: "10.1.0.1" });
     const peer = new Caller();
     const exchanges: ClockExchange[] = [];
     const handlers = {
@@ -27,10 +27,10 @@ async function withLink(run: (scene: Scene) => Promise<void>, asksTime = true, a
       onClose: () => {},
       ...(asksTime && { onClock: (exchange: ClockExchange) => void exchanges.push(exchange) }),
     };
-    const link = new Link(world, peer, handlers, 1_000);
+    const link = new Link(env, peer, handlers, 1_000);
     peer.sends(WELCOME);
     await kernel.sleep(1);
-    await run({ kernel, peer, link, exchanges, nowMs: () => world.clock.monotonicMs() });
+    await run({ kernel, peer, link, exchanges, nowMs: () => env.clock.monotonicMs() });
     link.close("the test is over");
   });
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { LogTail } from "../../src/replication/rows/log-tail.ts";
+import { LogTail } from "../../src/replica/rows/log-tail.ts";
 import { recordOf } from "../../src/storage/store-subject.test-kit.ts";
 import { put } from "./cluster.ts";
 import { withPipeline } from "./with-pipeline.ts";

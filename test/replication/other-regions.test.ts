@@ -1,7 +1,7 @@
 import { brotliCompressSync } from "node:zlib";
 import { expect, it } from "vitest";
-import { encodeBody, encodeFrame, FRAME, MAX_FRAME_BYTES } from "../../src/peer/frames.ts";
-import { Link } from "../../src/peer/link.ts";
+import { encodeBody, encodeFrame, FRAME, MAX_FRAME_BYTES } from "../../src/runtime/transport/frames.ts";
+import { Link } from "../../src/runtime/transport/link.ts";
 import { settingsOf } from "../config/settings-of.ts";
 import { SimKernel } from "../sim/world.ts";
 import { Caller } from "./caller.ts";
@@ -17,9 +17,9 @@ it("changes travel compressed to other regions, but not to a node that never sai
   const sent: number[] = [];
   for (const isOld of [false, true]) {
     const cluster = new ReplicaCluster(1, ["eu", "us"]);
-    cluster.worldOf = (world, name) => {
-      const { packing: _, ...old } = world;
-      return isOld && name === "us" ? old : world;
+    cluster.envOf = (env, name) => {
+      const { packing: _, ...old } = env;
+      return isOld && name === "us" ? old : env;
     };
     await cluster.kernel.run(async () => {
       await cluster.startAll();
@@ -60,12 +60,12 @@ it("a packed body that would become longer than a frame is refused, and so is a 
   const peer = new Caller();
   const heard: unknown[] = [];
   await kernel.run(async () => {
-    const { world } = kernel.makeWorld({ name: "eu", region: "eu", host: "10.1.0.1" });
+    const { env } = kernel.makeEnv({ name: "eu", region: "eu", host: "10.1.0.1" });
     const onRequest = async (_: string, body: unknown): Promise<null> => {
       heard.push(body);
       return null;
     };
-    const link = new Link(world, peer, { onFirst: () => true, onRequest, onClose: () => {} }, 60_000);
+    const link = new Link(env, peer, { onFirst: () => true, onRequest, onClose: () => {} }, 60_000);
     const packed = (body: unknown): object => ({ packed: new Uint8Array(brotliCompressSync(encodeBody(body))) });
     const bodies = [
       packed("1"),

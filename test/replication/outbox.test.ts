@@ -1,10 +1,10 @@
 import { expect, it } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { parseNodeId } from "../../src/kernel/ids.ts";
-import type { Link } from "../../src/peer/link.ts";
-import type { PeerHost } from "../../src/replication/exchange/host.ts";
-import { Outbox } from "../../src/replication/exchange/outbox.ts";
-import { LogTail } from "../../src/replication/rows/log-tail.ts";
+import { parseNodeId } from "../../src/core/kernel/ids.ts";
+import { LogTail } from "../../src/replica/rows/log-tail.ts";
+import { Outbox } from "../../src/replica/sync/delta-push.ts";
+import type { PeerHost } from "../../src/replica/sync/host.ts";
+import type { Link } from "../../src/runtime/transport/link.ts";
 import { recordOf } from "../../src/storage/store-subject.test-kit.ts";
 import { SimKernel } from "../sim/world.ts";
 
@@ -14,13 +14,13 @@ async function framesOf(
   body: Uint8Array = new Uint8Array(10),
 ): Promise<{ atMs: number; records: number }[]> {
   const kernel = new SimKernel({ seed: 1 });
-  const { world } = kernel.makeWorld({ name: "eu", region: "eu", host: "10.1.0.1" });
+  const { env } = kernel.makeEnv({ name: "eu", region: "eu", host: "10.1.0.1" });
   const tail = new LogTail(2 ** 24, 0);
   const frames: { atMs: number; records: number }[] = [];
   await kernel.run(async () => {
     const beganMs = kernel.nowMs;
     const otherRegions = { concerns: () => false };
-    const host = { world, tail, node: "eu", partitions: [], isOwn: () => true, acknowledge: () => {}, otherRegions };
+    const host = { env, tail, node: "eu", partitions: [], isOwn: () => true, acknowledge: () => {}, otherRegions };
     const peer = { node: parseNodeId("us"), region: "eu", features: [] };
     const outbox = new Outbox(host as unknown as PeerHost, peer);
     const request = async (_: string, { entries }: { entries: readonly Uint8Array[] }): Promise<unknown> => {

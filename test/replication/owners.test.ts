@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { parseNodeId, parseRegion } from "../../src/kernel/ids.ts";
-import type { Replica } from "../../src/replication/replica.ts";
-import { OWNERS_MAX, type Owner, Owners } from "../../src/replication/terms/owners.ts";
+import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
+import type { Replica } from "../../src/replica/replica.ts";
+import { OWNERS_MAX, type Owner, ReplicaSet } from "../../src/replica/types/replica-set.ts";
 import { put, ReplicaCluster } from "./cluster.ts";
 
 const owner = (id: string): Owner => ({ id: parseNodeId(id), region: parseRegion(id) });
@@ -120,7 +120,7 @@ describe("who is an owner no more", () => {
 
 describe("the list of owners", () => {
   it("takes each node once, and not more than the bound", () => {
-    const owners = new Owners(parseNodeId("eu"), [owner("eu")]);
+    const owners = new ReplicaSet(parseNodeId("eu"), [owner("eu")]);
     expect(() => owners.set([owner("eu"), owner("eu")])).toThrow("an owner is named once");
     const many = (count: number): Owner[] => Array.from({ length: count }, (_, i) => owner(`n${i}`));
     expect(() => owners.set(many(OWNERS_MAX + 1))).toThrow("keeps to the bound");

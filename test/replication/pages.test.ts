@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import type { Page } from "../../src/replication/api.ts";
+import type { Page } from "../../src/replica/api.ts";
 import type { RowKey } from "../../src/storage/store.ts";
 import { put, ReplicaCluster } from "./cluster.ts";
 

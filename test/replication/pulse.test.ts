@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { Pulse } from "../../src/replication/exchange/pulse.ts";
+import { Pulse } from "../../src/replica/sync/phi-accrual.ts";
 
 const EVERY_MS = 1000;
 

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { RegionGate, type Urgency } from "../../src/replication/exchange/region-gate.ts";
+import { RegionGate, type Urgency } from "../../src/replica/sync/wan-throttle.ts";
 import { SimKernel } from "../sim/world.ts";
 
 /** Lets messages through a gate; in which order they left, and after how many seconds. */
@@ -8,11 +8,11 @@ async function passed(
   messages: readonly { name: string; bytes: number; urgency: Urgency; atS?: number }[],
 ): Promise<[string, number][]> {
   const kernel = new SimKernel({ seed: 1 });
-  const { world } = kernel.makeWorld({ name: "eu", region: "eu", host: "10.1.0.1" });
+  const { env } = kernel.makeEnv({ name: "eu", region: "eu", host: "10.1.0.1" });
   const left: [string, number][] = [];
   await kernel.run(async () => {
     const beganMs = kernel.nowMs;
-    const gate = new RegionGate(world, limit);
+    const gate = new RegionGate(env, limit);
     const all = messages.map(async ({ name, bytes, urgency, atS = 0 }) => {
       if (atS > 0) await kernel.sleep(1_000 * atS);
       await gate.pass(bytes, urgency);

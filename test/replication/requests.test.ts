@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import type { Op, RequestMark } from "../../crdt/index.ts";
 import { encodeElement, VersionVector } from "../../crdt/index.ts";
-import { seededRng } from "../../src/kernel/rng.ts";
-import type { PartitionSeen, WriteRequest } from "../../src/replication/api.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import type { PartitionSeen, WriteRequest } from "../../src/replica/api.ts";
 import { del, ReplicaCluster, valuesOf, write } from "./cluster.ts";
 
 const NODES = ["eu", "us", "ap"] as const;

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { type Dot, emptyPartition, encodeEntry, HLC_ZERO, VersionVector } from "../../crdt/index.ts";
-import { nodeOfActor } from "../../src/kernel/ids.ts";
-import type { Partition } from "../../src/replication/rows/partitions.ts";
-import { Owners } from "../../src/replication/terms/owners.ts";
-import { Retention, type RetentionOptions } from "../../src/replication/upkeep/retention.ts";
+import { nodeOfActor } from "../../src/core/kernel/ids.ts";
+import { Retention, type RetentionOptions } from "../../src/replica/gc/log-retention.ts";
+import type { Partition } from "../../src/replica/rows/partitions.ts";
+import { ReplicaSet } from "../../src/replica/types/replica-set.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import { type Commit, commitOf, type LogRecord } from "../../src/storage/store.ts";
 import { EU, positionsIn, recordOf, US } from "../../src/storage/store-subject.test-kit.ts";
@@ -33,10 +33,10 @@ function makeNode(
     },
   };
   const logged: string[] = [];
-  const world = { clock, log: { warn: (event: string) => void logged.push(event) } };
+  const env = { clock, log: { warn: (event: string) => void logged.push(event) } };
   const replication = { journalMaxBytes: 1e9, ...bounds };
   const room = { logRoomBytes: Number.POSITIVE_INFINITY };
-  const options = { store, partitions, pipeline, owners: new Owners(nodeOfActor(EU), []), world, replication, room };
+  const options = { store, partitions, pipeline, owners: new ReplicaSet(nodeOfActor(EU), []), env, replication, room };
   /** How often the rows of each partition were read. */
   const checks = partitions.map(() => 0);
   const repair = {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { type AgreedKey, BucketKeys } from "../../src/replication/sealing/bucket-keys.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { type AgreedKey, BucketKeys } from "../../src/replica/encryption/bucket-keys.ts";
+import type { WrappingKeys } from "../../src/runtime/env/env.ts";
 import { EMPTY_IMAGE } from "../../src/storage/memory/image.ts";
-import type { WrappingKeys } from "../../src/world/world.ts";
 import { put, ReplicaCluster, valuesOf, write } from "./cluster.ts";
 
 const CANARY = "canary-in-the-coal-mine";
@@ -19,7 +19,7 @@ class SealedCluster extends ReplicaCluster {
 
   constructor(names: readonly string[], more: { historyMs?: number } = {}) {
     super(1, names, more);
-    this.worldOf = (world, name) => {
+    this.envOf = (env, name) => {
       const wrappingKeys: WrappingKeys = {
         find: async () => (this.destroyed.has(name) ? "destroyed" : [new Uint8Array(32).fill(7)]),
         destroy: async () => {
@@ -27,11 +27,11 @@ class SealedCluster extends ReplicaCluster {
           return null;
         },
       };
-      const keys = new BucketKeys({ ...world, wrappingKeys }, (reason) => this.failures.push(reason));
+      const keys = new BucketKeys({ ...env, wrappingKeys }, (reason) => this.failures.push(reason));
       this.keys.set(name, keys);
       return {
-        ...world,
-        disk: { ...world.disk, openStore: async (dir) => keys.over(await world.disk.openStore(dir)) },
+        ...env,
+        disk: { ...env.disk, openStore: async (dir) => keys.over(await env.disk.openStore(dir)) },
       };
     };
   }

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import type { Op } from "../../crdt/index.ts";
 import { COPIES_LEVEL, OutOfBounds } from "../../crdt/index.ts";
-import { project } from "../../src/conflicts/projection.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
+import { project } from "../../src/core/conflicts/projection.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { del, put, ReplicaCluster, write } from "./cluster.ts";
 
 const by = (n: number): Op[] => [{ path: [], slot: { op: "increment", by: BigInt(n) } }];

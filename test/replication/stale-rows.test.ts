@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
 import { encodeRow } from "../../crdt/index.ts";
-import { present } from "../../src/kernel/assert.ts";
-import { parseNodeId } from "../../src/kernel/ids.ts";
-import type { Link } from "../../src/peer/link.ts";
-import type { WriteRequest } from "../../src/replication/api.ts";
-import type { WireRow } from "../../src/replication/exchange/bodies.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { parseNodeId } from "../../src/core/kernel/ids.ts";
+import type { WriteRequest } from "../../src/replica/api.ts";
+import type { WireRow } from "../../src/replica/sync/messages.ts";
+import type { Link } from "../../src/runtime/transport/link.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
 import { del, put, ReplicaCluster, valuesOf } from "./cluster.ts";
 import { withPipeline } from "./with-pipeline.ts";

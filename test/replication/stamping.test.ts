@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { compareHlc, HLC_ZERO, type Hlc } from "../../crdt/index.ts";
-import { parseNodeId } from "../../src/kernel/ids.ts";
-import { Stamping } from "../../src/replication/writing/stamping.ts";
-import type { Log } from "../../src/world/world.ts";
+import { parseNodeId } from "../../src/core/kernel/ids.ts";
+import { Stamping } from "../../src/replica/write/timestamps.ts";
+import type { Log } from "../../src/runtime/env/env.ts";
 
 const PEERS = ["b", "c"].map(parseNodeId);
 const NOON = 1e12;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { NO_DIGEST } from "../../crdt/index.ts";
-import { littleEndian, PartitionSums } from "../../src/replication/rows/sums.ts";
+import { littleEndian, PartitionSums } from "../../src/replica/rows/merkle-digests.ts";
 
 describe("a partition's sums", () => {
   it("are saved lane by lane in little-endian order, whatever the machine's", () => {

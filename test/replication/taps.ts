@@ -1,5 +1,12 @@
-import { encodeFrame, FRAME, FrameReader, helloBody, parseBody, type Traffic } from "../../src/peer/frames.ts";
-import type { Stream, World } from "../../src/world/world.ts";
+import type { Env, Stream } from "../../src/runtime/env/env.ts";
+import {
+  encodeFrame,
+  FRAME,
+  FrameReader,
+  helloBody,
+  parseBody,
+  type Traffic,
+} from "../../src/runtime/transport/frames.ts";
 
 /** A connection that a node opened to a peer. */
 export interface Tap {
@@ -36,10 +43,10 @@ export class Taps {
   /** Whose first bytes are followed by their end in the same turn of the loop. */
   endsAtOnce: (tap: Tap) => boolean = () => false;
 
-  /** To be a node's World. */
-  worldOf = (world: World, name: string): World => {
+  /** To be a node's Env. */
+  envOf = (env: Env, name: string): Env => {
     // Nothing is compressed: tests look at what travels, and count its bytes.
-    const { network, packing: _, ...others } = world;
+    const { network, packing: _, ...others } = env;
     const connect = async (...to: Parameters<typeof network.connect>): Promise<Stream> =>
       this.#tap(await network.connect(...to), name);
     const unchanged = {

@@ -1,9 +1,9 @@
 import * as Automerge from "@automerge/automerge";
 import { decode, encode } from "cbor-x";
 import { describe, expect, test } from "vitest";
-import { callerFrom, grantsText, Principal } from "../../src/http/call/principal.ts";
-import { fillIn, RULES_OF_PATTERN_MAX } from "../../src/http/call/rules.ts";
-import type { Claims } from "../../src/kernel/claims.ts";
+import { callerFrom, grantsText, Principal } from "../../src/api/http/request/principal.ts";
+import { fillIn, RULES_OF_PATTERN_MAX } from "../../src/api/http/request/rules.ts";
+import type { Claims } from "../../src/core/kernel/jwt-claims.ts";
 import type { Json } from "../http/harness.ts";
 import { automergeMessages } from "./rows.ts";
 import { grantsOf, readUntil, Shop } from "./shop.ts";

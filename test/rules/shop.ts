@@ -1,15 +1,15 @@
 import * as Automerge from "@automerge/automerge";
 import { expect } from "vitest";
-import type { Grant } from "../../src/http/call/rules.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
+import type { Grant } from "../../src/api/http/request/rules.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { exchange, type Json, makeNode, type Node } from "../http/harness.ts";
-import { makeTestWorld } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-world.ts";
 import { bearer, withPersons } from "../users/persons.ts";
 
 // A shop whose node asks for tokens, with a second node that writes concurrently.
 
 export const DISK = "disk.0123456789abcdef0123456789abcdef";
-const { sha256 } = makeTestWorld().world;
+const { sha256 } = makeTestEnv().env;
 
 export function grantsOf(rights: string): Grant[] {
   return rights.split(" ").map((right) => {

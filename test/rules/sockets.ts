@@ -1,4 +1,4 @@
-import type { MessageSocket } from "../../src/world/world.ts";
+import type { MessageSocket } from "../../src/runtime/env/env.ts";
 import type { Shop } from "./shop.ts";
 
 export interface Connected {

@@ -1,5 +1,5 @@
 import { gunzipSync, gzipSync } from "node:zlib";
-import type { Archives, Target } from "../../src/world/archives.ts";
+import type { Archives, Target } from "../../src/runtime/env/backup-target.ts";
 
 interface MemoryFile {
   readonly bytes: Uint8Array;

@@ -1,11 +1,11 @@
 import { type DotKey, decodeEntry, decodeRow, dotKey, lastSeq, VersionVector } from "../../crdt/index.ts";
-import { Archive } from "../../src/backup/archive/archive.ts";
-import { type Chain, chainFor, firstWhole } from "../../src/backup/archive/chain.ts";
-import { decodeLog, decodeRows } from "../../src/backup/archive/contents.ts";
-import type { StoredManifest } from "../../src/backup/archive/manifest.ts";
-import { InputError } from "../../src/kernel/assert.ts";
-import { fromBase64, toBase64 } from "../../src/kernel/bytes.ts";
-import { makeAead } from "../../src/world/real/aead.ts";
+import { Archive } from "../../src/cluster/backup/archive/archive.ts";
+import { type Chain, chainFor, firstWhole } from "../../src/cluster/backup/archive/chain.ts";
+import { decodeLog, decodeRows } from "../../src/cluster/backup/archive/contents.ts";
+import type { StoredManifest } from "../../src/cluster/backup/archive/manifest.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import { fromBase64, toBase64 } from "../../src/core/kernel/bytes.ts";
+import { makeAead } from "../../src/runtime/env/real/aead.ts";
 import { memoryArchives } from "./archives.ts";
 import type { Asker } from "./asker.ts";
 import { type KeyId, keyId, type Violations } from "./checkers/history.ts";

@@ -1,8 +1,8 @@
 import type { DotKey } from "../../crdt/index.ts";
 import { dotKey, parseDotKey } from "../../crdt/index.ts";
-import type { Tokens } from "../../src/http/call/tokens.ts";
-import type { Rng } from "../../src/kernel/rng.ts";
-import type { PartitionSeen } from "../../src/replication/api.ts";
+import type { Tokens } from "../../src/api/http/request/tokens.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { PartitionSeen } from "../../src/replica/api.ts";
 import type { RowKey } from "../../src/storage/store.ts";
 import type { History, Seen, WriteAttempt } from "./checkers/history.ts";
 import { ANY_HOLDER, keyId } from "./checkers/history.ts";

@@ -1,19 +1,19 @@
-import type { Config } from "../../src/config/types.ts";
-import type { RaftSettings } from "../../src/consensus/driver/settings.ts";
-import { InputError, present } from "../../src/kernel/assert.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import type { Sha256 } from "../../src/kernel/hashing.ts";
-import { parseNodeId, parseRegion } from "../../src/kernel/ids.ts";
-import type { NodeExtras, RunningNode } from "../../src/node.ts";
-import { startNode } from "../../src/node.ts";
-import type { Engine, TableFiles } from "../../src/queries/machine.ts";
-import type { Tuning } from "../../src/replication/parts.ts";
-import type { Replica } from "../../src/replication/replica.ts";
+import type { RaftSettings } from "../../src/cluster/raft-driver/settings.ts";
+import { InputError, present } from "../../src/core/kernel/assert.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import type { Sha256 } from "../../src/core/kernel/hashing.ts";
+import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
+import type { Engine, TableFiles } from "../../src/db/sql/backend.ts";
+import type { NodeExtras, RunningNode } from "../../src/node/node.ts";
+import { startNode } from "../../src/node/node.ts";
+import type { Replica } from "../../src/replica/replica.ts";
+import type { Tuning } from "../../src/replica/wiring.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
+import type { Disk, Env, Log, WrappingKeys } from "../../src/runtime/env/env.ts";
+import { sha256 } from "../../src/runtime/env/real/env.ts";
 import type { RaftImage } from "../../src/storage/memory/raft-store.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
 import { StoreFailedError } from "../../src/storage/store.ts";
-import { sha256 } from "../../src/world/real/world.ts";
-import type { Disk, Log, World, WrappingKeys } from "../../src/world/world.ts";
 import { configOf } from "../replication/cluster.ts";
 import type { ClientResponse, PlainRequest, RequestOptions } from "./http.ts";
 import type { Death } from "./life.ts";
@@ -43,7 +43,7 @@ export interface SimClusterOptions {
   /** Runs statements over those tables. Without it nodes run none. */
   readonly engine?: (name: string) => Engine;
   /** More of what a node's process gives it. */
-  readonly extras?: (world: World) => NodeExtras;
+  readonly extras?: (env: Env) => NodeExtras;
   readonly wrappingKeys?: (name: string) => WrappingKeys;
   /** Hears every log line. */
   readonly onLog?: (line: LogLine) => void;
@@ -114,7 +114,7 @@ export class SimCluster {
     this.members = new Map(members.map((member) => [member.spec.name, member]));
   }
 
-  /** Of any World: for who opens tokens. */
+  /** Of any Env: for who opens tokens. */
   readonly sha256: Sha256 = sha256;
 
   /** Of those that have not left. */
@@ -157,12 +157,12 @@ export class SimCluster {
   /** Starts a process; it may be killed before it is up. `more` changes its configuration for this run. */
   start(name: string, more: (config: Config) => Config = (config) => config): void {
     const member = this.member(name);
-    const node = this.kernel.makeWorld({ ...member.spec, host: member.host });
+    const node = this.kernel.makeEnv({ ...member.spec, host: member.host });
     member.node = node;
     member.running = null;
     member.failure = null;
     const wrappingKeys = this.#options.wrappingKeys?.(name) ?? WRAPPING_KEYS;
-    const world = { ...node.world, disk: this.#observed(node), log: this.#heard(node), wrappingKeys };
+    const env = { ...node.env, disk: this.#observed(node), log: this.#heard(node), wrappingKeys };
     const { raft, tables, extras } = this.#options;
     const queries = tables && { queries: { files: tables(name), engine: this.#options.engine?.(name) ?? null } };
     const tuning = this.#options.tuning?.(name) ?? {};
@@ -171,9 +171,9 @@ export class SimCluster {
       diskTokenHash: () => sha256(utf8(DISK_TOKEN)),
       ...queries,
       ...(raft && { raft }),
-      ...extras?.(world),
+      ...extras?.(env),
     };
-    startNode(more(this.config(name)), world, parts).then(
+    startNode(more(this.config(name)), env, parts).then(
       (running) => {
         if (!node.alive) return;
         member.running = running;
@@ -208,12 +208,12 @@ export class SimCluster {
 
   #heard(node: SimNode): Log {
     const { onLog } = this.#options;
-    return onLog ? heardLog(node.world.log, (line) => onLog({ ...line, node: node.name })) : node.world.log;
+    return onLog ? heardLog(node.env.log, (line) => onLog({ ...line, node: node.name })) : node.env.log;
   }
 
   #observed(node: SimNode): Disk {
     const { observer, observerOf } = this.#options;
-    if (!observer && !observerOf) return node.world.disk;
+    if (!observer && !observerOf) return node.env.disk;
     return observedDisk(node, observerOf ?? ((folder) => (folder === DATA_DIR ? observer : undefined)));
   }
 

@@ -1,6 +1,6 @@
 import { createPublicKey, verify } from "node:crypto";
-import type { Cryptography } from "../../src/world/cryptography.ts";
-import { keyObjectOf, cryptography as real } from "../../src/world/real/cryptography.ts";
+import type { Cryptography } from "../../src/runtime/env/cryptography.ts";
+import { keyObjectOf, cryptography as real } from "../../src/runtime/env/real/cryptography.ts";
 
 /** As the real one, but in no thread: nothing may depend on how long a check takes. */
 export const cryptography: Cryptography = {

@@ -1,4 +1,4 @@
-import type { TableRow } from "../../src/queries/rows.ts";
+import type { TableRow } from "../../src/db/sql/rows.ts";
 import type { Violations } from "./checkers/history.ts";
 
 /** The bucket of all that customers write: their own checkers judge it, by what was promised to them. */

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { InputError } from "../../src/kernel/assert.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { type Commit, commitOf, type Store } from "../../src/storage/store.ts";
 import { SimKernel, type SimNode } from "./world.ts";
 
@@ -15,7 +15,7 @@ async function read(store: Store): Promise<string> {
 
 function simulation(seed: number): { kernel: SimKernel; start: () => SimNode } {
   const kernel = new SimKernel({ seed });
-  return { kernel, start: () => kernel.makeWorld({ name: "a", region: "eu" }) };
+  return { kernel, start: () => kernel.makeEnv({ name: "a", region: "eu" }) };
 }
 
 describe("the simulated disk", () => {
@@ -24,10 +24,10 @@ describe("the simulated disk", () => {
       const { kernel, start } = simulation(seed);
       await kernel.run(async () => {
         const first = start();
-        const store = await first.world.disk.openStore("data");
+        const store = await first.env.disk.openStore("data");
         await store.commit(write("acknowledged"));
         first.crash(seed % 2 === 0 ? "process" : "machine");
-        expect(await read(await start().world.disk.openStore("data"))).toBe("acknowledged");
+        expect(await read(await start().env.disk.openStore("data"))).toBe("acknowledged");
       });
     }
   });
@@ -38,12 +38,12 @@ describe("the simulated disk", () => {
       const { kernel, start } = simulation(seed);
       await kernel.run(async () => {
         const first = start();
-        const store = await first.world.disk.openStore("data");
+        const store = await first.env.disk.openStore("data");
         await store.commit(write("old"));
         void store.commit(write("new"));
         await kernel.sleep(1);
         first.crash();
-        outcomes.add(await read(await start().world.disk.openStore("data")));
+        outcomes.add(await read(await start().env.disk.openStore("data")));
       });
     }
     expect([...outcomes].sort()).toEqual(["new", "old"]);
@@ -52,7 +52,7 @@ describe("the simulated disk", () => {
   test("a commit and a read take time; a read sees the last commit", async () => {
     const { kernel, start } = simulation(1);
     await kernel.run(async () => {
-      const store = await start().world.disk.openStore("data");
+      const store = await start().env.disk.openStore("data");
       const startMs = kernel.nowMs;
       const commit = store.commit(write("new"));
       expect(await read(store)).toBe("");
@@ -69,13 +69,13 @@ describe("the simulated disk", () => {
       const { kernel, start } = simulation(seed);
       await kernel.run(async () => {
         const first = start();
-        const store = await first.world.disk.openStore("data");
+        const store = await first.env.disk.openStore("data");
         await store.commit(write("old"));
         first.disk.failNextCommit();
         await expect(store.commit(write("new"))).rejects.toThrow(/fsync/);
         await expect(store.commit(write("newer"))).rejects.toThrow(/unknown/);
         first.crash();
-        outcomes.add(await read(await start().world.disk.openStore("data")));
+        outcomes.add(await read(await start().env.disk.openStore("data")));
       });
     }
     expect([...outcomes].sort()).toEqual(["new", "old"]);
@@ -85,20 +85,20 @@ describe("the simulated disk", () => {
     const { kernel, start } = simulation(1);
     await kernel.run(async () => {
       const first = start();
-      const store = await first.world.disk.openStore("data");
+      const store = await first.env.disk.openStore("data");
       await store.commit(write("old"));
       const image = first.disk.snapshot("data");
       await store.commit(write("new"));
       first.crash();
       if (image) first.disk.restore("data", image);
-      expect(await read(await start().world.disk.openStore("data"))).toBe("old");
+      expect(await read(await start().env.disk.openStore("data"))).toBe("old");
     });
   });
 
   test("a data directory belongs to one process at a time, and a close gives it back with what was pending", async () => {
     const { kernel, start } = simulation(1);
     await kernel.run(async () => {
-      const { disk } = start().world;
+      const { disk } = start().env;
       const store = await disk.openStore("data");
       await expect(disk.openStore("data")).rejects.toBeInstanceOf(InputError);
       const pending = store.commit(write("pending"));

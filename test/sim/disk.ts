@@ -1,5 +1,6 @@
-import { assert, InputError } from "../../src/kernel/assert.ts";
-import type { Rng } from "../../src/kernel/rng.ts";
+import { assert, InputError } from "../../src/core/kernel/assert.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Disk } from "../../src/runtime/env/env.ts";
 import { BlobImage, memoryBlobs } from "../../src/storage/blobs/memory.ts";
 import { MemoryRaftStore, type RaftImage } from "../../src/storage/memory/raft-store.ts";
 import { type MemoryStore, openMemoryStore, type StoreImage } from "../../src/storage/memory/store.ts";
@@ -13,7 +14,6 @@ import {
   type StoreCopy,
 } from "../../src/storage/store.ts";
 import { unknownState } from "../../src/storage/store-errors.ts";
-import type { Disk } from "../../src/world/world.ts";
 import { COMMIT_MS, type DiskPace, NOTICE_MS, OPEN_MS, READ_MS } from "./disk-pace.ts";
 import type { Life } from "./life.ts";
 import { SimRaftStore } from "./raft-disk.ts";

@@ -1,6 +1,6 @@
-import { present } from "../../src/kernel/assert.ts";
-import { isMarkKey } from "../../src/kernel/mark-keys.ts";
-import type { ReadResult } from "../../src/replication/api.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { isMarkKey } from "../../src/core/kernel/device-mark-keys.ts";
+import type { ReadResult } from "../../src/replica/api.ts";
 import type { RowKey } from "../../src/storage/store.ts";
 import type { Explained, FinalNode } from "./checkers/final.ts";
 import { type KeyId, keyId } from "./checkers/history.ts";

@@ -1,8 +1,8 @@
-import type { Step } from "../../src/control/holder-commands.ts";
-import type { Holders } from "../../src/control/homes.ts";
-import type { Move } from "../../src/control/moves.ts";
-import { type Rng, shuffle } from "../../src/kernel/rng.ts";
-import { holdersOf } from "../../src/placement/map.ts";
+import { holdersOf } from "../../src/cluster/placement/shard-map.ts";
+import { type Rng, shuffle } from "../../src/core/kernel/rng.ts";
+import type { Step } from "../../src/core/metadata/holder-commands.ts";
+import type { Holders } from "../../src/core/metadata/homes.ts";
+import type { Move } from "../../src/core/metadata/moves.ts";
 import type { SimCluster } from "./cluster.ts";
 import { hasDamage } from "./disk-faults.ts";
 import { newestState, proposeAt, sendJson } from "./homes.ts";

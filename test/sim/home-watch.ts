@@ -1,6 +1,6 @@
-import type { RunningNode } from "../../src/node.ts";
-import type { HeldShard } from "../../src/placement/holding/held-shard.ts";
-import { EVERYWHERE, type Shard } from "../../src/placement/map.ts";
+import { EVERYWHERE, type Shard } from "../../src/cluster/placement/shard-map.ts";
+import type { HeldShard } from "../../src/cluster/placement/shards/held-shard.ts";
+import type { RunningNode } from "../../src/node/node.ts";
 import type { RowKey } from "../../src/storage/store.ts";
 import type { Violations } from "./checkers/history.ts";
 import { type Holder, HoldersCheck } from "./checkers/holders.ts";

@@ -1,11 +1,11 @@
-import type { Step } from "../../src/control/holder-commands.ts";
-import { type Holders, type HomeSettings, nodesOf } from "../../src/control/homes.ts";
-import type { ControlState } from "../../src/control/state.ts";
-import { InputError, present } from "../../src/kernel/assert.ts";
-import type { RunningNode } from "../../src/node.ts";
-import type { HeldShard } from "../../src/placement/holding/held-shard.ts";
-import { allShards, holdersOf, type Shard } from "../../src/placement/map.ts";
-import { OutcomeUnknown, type Wish } from "../../src/plane/api.ts";
+import { OutcomeUnknown, type Wish } from "../../src/cluster/control-plane/api.ts";
+import { allShards, holdersOf, type Shard } from "../../src/cluster/placement/shard-map.ts";
+import type { HeldShard } from "../../src/cluster/placement/shards/held-shard.ts";
+import { InputError, present } from "../../src/core/kernel/assert.ts";
+import type { Step } from "../../src/core/metadata/holder-commands.ts";
+import { type Holders, type HomeSettings, nodesOf } from "../../src/core/metadata/homes.ts";
+import type { ControlState } from "../../src/core/metadata/state.ts";
+import type { RunningNode } from "../../src/node/node.ts";
 import type { NodeSpec, SimCluster } from "./cluster.ts";
 import type { ClientResponse } from "./http.ts";
 

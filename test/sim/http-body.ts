@@ -1,5 +1,5 @@
-import { EMPTY_BYTES } from "../../src/kernel/bytes.ts";
-import type { WholeAnswer } from "../../src/world/world.ts";
+import { EMPTY_BYTES } from "../../src/core/kernel/bytes.ts";
+import type { BufferedResponse } from "../../src/runtime/env/env.ts";
 import type { Core } from "./life.ts";
 
 /** What of a body travels in one piece: what its source gave in one turn. */
@@ -31,7 +31,7 @@ export class WholeResponse {
     this.#bytes = bytes;
   }
 
-  static from({ status, headers, body }: WholeAnswer): Response {
+  static from({ status, headers, body }: BufferedResponse): Response {
     const bytes = typeof body === "string" ? encoder.encode(body) : new Uint8Array(body ?? EMPTY_BYTES);
     return new WholeResponse(status, new Headers(headers), bytes) as unknown as Response;
   }

@@ -1,13 +1,13 @@
-import { EMPTY_BYTES } from "../../src/kernel/bytes.ts";
+import { EMPTY_BYTES } from "../../src/core/kernel/bytes.ts";
 import {
   type Address,
+  type BufferedHandler,
   formatAddress,
   type HttpHandler,
   type HttpLimits,
   type SocketHandler,
   type Timer,
-  type WholeHandler,
-} from "../../src/world/world.ts";
+} from "../../src/runtime/env/env.ts";
 import { BodyReader, bodyStream, type Part, WholeRequest, WholeResponse, whole } from "./http-body.ts";
 import type { Core, Death, Life } from "./life.ts";
 import type { Links, Place } from "./links.ts";
@@ -24,7 +24,7 @@ export class HttpService {
   readonly kind = "http";
   readonly life: Life;
   readonly handler: HttpHandler;
-  readonly whole: WholeHandler | undefined;
+  readonly whole: BufferedHandler | undefined;
   readonly sockets: SocketHandler | undefined;
   readonly #limits: HttpLimits;
   readonly #exchanges = new Set<HttpExchange>();
@@ -197,7 +197,7 @@ export class HttpExchange {
     return service.life.enter(PHASE_IO, "request", hash, handle, line);
   }
 
-  /** As the real server does: what came in one piece is for the WholeHandler first. */
+  /** As the real server does: what came in one piece is for the BufferedHandler first. */
   #askWhole(service: HttpService, request: Request | PlainRequest, part?: Part): Promise<Response> | null {
     if (!service.whole || (part && part.end !== "done")) return null;
     const { pathname, search } = "path" in request ? { pathname: request.path, search: "" } : new URL(request.url);

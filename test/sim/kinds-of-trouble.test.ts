@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { seededRng } from "../../src/kernel/rng.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
 import { SimCluster } from "./cluster.ts";
 import { drawAnyIntent, drawNear } from "./near-limits.ts";
 import { SimKernel } from "./world.ts";
@@ -10,7 +10,7 @@ describe("a connection that breaks", () => {
   it("is told so at both ends, and no other one is", async () => {
     const kernel = new SimKernel({ seed: 1 });
     await kernel.run(async () => {
-      const [a, b] = ["a", "b"].map((name) => kernel.makeWorld({ name, region: name }).world.network);
+      const [a, b] = ["a", "b"].map((name) => kernel.makeEnv({ name, region: name }).env.network);
       const ended: string[] = [];
       const handlers = (name: string) => ({
         onData: () => {},

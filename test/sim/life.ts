@@ -1,5 +1,5 @@
-import { assert } from "../../src/kernel/assert.ts";
-import type { Clock, Timer, Timers } from "../../src/world/world.ts";
+import { assert } from "../../src/core/kernel/assert.ts";
+import type { Clock, Timer, Timers } from "../../src/runtime/env/env.ts";
 import { PHASE_SOON, PHASE_TIMERS, Scheduler, TICK_MS, TURN_MS } from "./scheduler.ts";
 import { type EventKind, hashText, NOBODY, Trace } from "./trace.ts";
 
@@ -99,7 +99,7 @@ export class Life {
     };
   }
 
-  /** A promise of the World: after this life's death it stays as it is for ever. */
+  /** A promise of the Env: after this life's death it stays as it is for ever. */
   promise<T>(start: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
     return new Promise((resolve, reject) => {
       start(

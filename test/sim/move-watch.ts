@@ -1,7 +1,7 @@
-import type { Move } from "../../src/control/moves.ts";
-import type { ControlState } from "../../src/control/state.ts";
-import { serving } from "../../src/placement/moving/homes.ts";
-import type { ControlPlane } from "../../src/plane/plane.ts";
+import type { ControlPlane } from "../../src/cluster/control-plane/control-plane.ts";
+import { serving } from "../../src/cluster/placement/migration/homes.ts";
+import type { Move } from "../../src/core/metadata/moves.ts";
+import type { ControlState } from "../../src/core/metadata/state.ts";
 import type { RowKey } from "../../src/storage/store.ts";
 import { valuesText } from "./checkers/carried.ts";
 import { type DiskState, isCovered, type Written } from "./checkers/disk-state.ts";

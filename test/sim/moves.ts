@@ -1,4 +1,4 @@
-import type { Phase } from "../../src/control/moves.ts";
+import type { Phase } from "../../src/core/metadata/moves.ts";
 import type { SimCluster } from "./cluster.ts";
 import { newestState, sendJson, settled } from "./homes.ts";
 

@@ -1,19 +1,19 @@
 import { describe, expect, test } from "vitest";
-import { concatBytes, utf8 } from "../../src/kernel/bytes.ts";
-import type { Stream } from "../../src/world/world.ts";
+import { concatBytes, utf8 } from "../../src/core/kernel/bytes.ts";
+import type { Stream } from "../../src/runtime/env/env.ts";
 import { SimKernel } from "./world.ts";
 
 describe("datagrams between simulated nodes", () => {
   test("loss, duplication and reordering are as strong as they were set", async () => {
     const kernel = new SimKernel({ seed: 5 });
     kernel.links.setQuality("eu", "us", { lossPercent: 20, duplicatePercent: 10, reorderPercent: 5, jitterMs: 0 });
-    const [a, b] = [kernel.makeWorld({ name: "a", region: "eu" }), kernel.makeWorld({ name: "b", region: "us" })];
+    const [a, b] = [kernel.makeEnv({ name: "a", region: "eu" }), kernel.makeEnv({ name: "b", region: "us" })];
     const seen: number[] = [];
     await kernel.run(async () => {
-      await b.world.network.bindDatagrams({ host: "b", port: 70 }, (bytes) =>
+      await b.env.network.bindDatagrams({ host: "b", port: 70 }, (bytes) =>
         seen.push((bytes[0] as number) * 256 + (bytes[1] as number)),
       );
-      const socket = await a.world.network.bindDatagrams({ host: "a", port: 70 }, () => {});
+      const socket = await a.env.network.bindDatagrams({ host: "a", port: 70 }, () => {});
       for (let i = 0; i < 5_000; i++) {
         socket.send({ host: "b", port: 70 }, new Uint8Array([i >> 8, i & 255]));
         await kernel.sleep(1);
@@ -28,9 +28,9 @@ describe("datagrams between simulated nodes", () => {
 
   test("bytes that change after they were sent are a bug that the simulator finds", async () => {
     const kernel = new SimKernel({ seed: 1 });
-    const a = kernel.makeWorld({ name: "a", region: "eu" });
+    const a = kernel.makeEnv({ name: "a", region: "eu" });
     const run = kernel.run(async () => {
-      const socket = await a.world.network.bindDatagrams({ host: "a", port: 70 }, () => {});
+      const socket = await a.env.network.bindDatagrams({ host: "a", port: 70 }, () => {});
       const bytes = utf8("before");
       socket.send(socket.local, bytes);
       bytes.fill(0);
@@ -41,12 +41,12 @@ describe("datagrams between simulated nodes", () => {
 
   test("across a cut nothing passes; one way, the other way is open; healed, all is as before", async () => {
     const kernel = new SimKernel({ seed: 1 });
-    const nodes = ["a", "b"].map((name, i) => kernel.makeWorld({ name, region: i === 0 ? "eu" : "us" }));
+    const nodes = ["a", "b"].map((name, i) => kernel.makeEnv({ name, region: i === 0 ? "eu" : "us" }));
     const seen: string[] = [];
     await kernel.run(async () => {
       const sockets = await Promise.all(
-        nodes.map(({ world, name }) =>
-          world.network.bindDatagrams({ host: name, port: 70 }, (_, from) => seen.push(`${from.host} to ${name}`)),
+        nodes.map(({ env, name }) =>
+          env.network.bindDatagrams({ host: name, port: 70 }, (_, from) => seen.push(`${from.host} to ${name}`)),
         ),
       );
       const exchange = async (): Promise<string[]> => {
@@ -76,14 +76,14 @@ describe("datagrams between simulated nodes", () => {
 describe("streams between simulated nodes", () => {
   test("a stream goes silent in a cut; after a short one it goes on in order, after a long one it is reset", async () => {
     const kernel = new SimKernel({ seed: 1 });
-    const [a, b] = [kernel.makeWorld({ name: "a", region: "eu" }), kernel.makeWorld({ name: "b", region: "us" })];
+    const [a, b] = [kernel.makeEnv({ name: "a", region: "eu" }), kernel.makeEnv({ name: "b", region: "us" })];
     const received: Uint8Array[] = [];
     const ends: string[] = [];
     await kernel.run(async () => {
-      await b.world.network.listen({ host: "b", port: 71 }, (far) =>
+      await b.env.network.listen({ host: "b", port: 71 }, (far) =>
         far.open({ onData: (bytes) => received.push(bytes), onClose: (reason) => ends.push(`far ${reason}`) }),
       );
-      const near = await a.world.network.connect({ host: "b", port: 71 }, 1_000);
+      const near = await a.env.network.connect({ host: "b", port: 71 }, 1_000);
       near.open({ onData() {}, onClose: (reason) => ends.push(`near ${reason}`) });
       near.write(utf8("1,"));
       await kernel.sleep(20);
@@ -109,12 +109,12 @@ describe("streams between simulated nodes", () => {
   test("a connect that is answered too late leaves no open stream behind", async () => {
     const kernel = new SimKernel({ seed: 1 });
     kernel.links.setQuality("eu", "us", { delayMs: 500 });
-    const [a, b] = [kernel.makeWorld({ name: "a", region: "eu" }), kernel.makeWorld({ name: "b", region: "us" })];
+    const [a, b] = [kernel.makeEnv({ name: "a", region: "eu" }), kernel.makeEnv({ name: "b", region: "us" })];
     const ends: string[] = [];
     await kernel.run(async () => {
       const onStream = (far: Stream): void => far.open({ onData() {}, onClose: (reason) => ends.push(reason) });
-      await b.world.network.listen({ host: "b", port: 71 }, onStream);
-      await expect(a.world.network.connect({ host: "b", port: 71 }, 900)).rejects.toThrow(/no answer within 900 ms/);
+      await b.env.network.listen({ host: "b", port: 71 }, onStream);
+      await expect(a.env.network.connect({ host: "b", port: 71 }, 900)).rejects.toThrow(/no answer within 900 ms/);
       await kernel.sleep(5_000);
     });
     expect(ends).toEqual(["connection reset"]);

@@ -1,7 +1,8 @@
-import { assert } from "../../src/kernel/assert.ts";
-import { copyBytes } from "../../src/kernel/bytes.ts";
+import { assert } from "../../src/core/kernel/assert.ts";
+import { copyBytes } from "../../src/core/kernel/bytes.ts";
 import {
   type Address,
+  type BufferedHandler,
   type DatagramSocket,
   formatAddress,
   type HttpAnswer,
@@ -13,8 +14,7 @@ import {
   type SocketHandler,
   type Stream,
   type Timer,
-  type WholeHandler,
-} from "../../src/world/world.ts";
+} from "../../src/runtime/env/env.ts";
 import { HttpService } from "./http.ts";
 import type { Life } from "./life.ts";
 import type { Links } from "./links.ts";
@@ -89,7 +89,7 @@ export class LifeNetwork implements Network {
     local: Address,
     handler: HttpHandler,
     limits: HttpLimits,
-    whole?: WholeHandler,
+    whole?: BufferedHandler,
     sockets?: SocketHandler,
   ): Promise<Listener> {
     return this.#bound(() => this.#serve(local, new HttpService(this.#life, { handler, whole, sockets }, limits)));

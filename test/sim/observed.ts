@@ -1,7 +1,7 @@
-import { present } from "../../src/kernel/assert.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import type { Disk, Log } from "../../src/runtime/env/env.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
 import type { Commit, Store } from "../../src/storage/store.ts";
-import type { Disk, Log } from "../../src/world/world.ts";
 import { DATA_DIR } from "./disk.ts";
 import type { SimNode } from "./world.ts";
 
@@ -31,7 +31,7 @@ export interface LogLine {
 
 /** @param observerOf returns the observer of a folder's store, if it has one */
 export function observedDisk(node: SimNode, observerOf: (folder: string) => DiskObserver | undefined): Disk {
-  const { disk } = node.world;
+  const { disk } = node.env;
   return {
     ...disk,
     openStore: async (folder) => {

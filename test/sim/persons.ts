@@ -1,4 +1,4 @@
-import type { TrialIssuer } from "../../src/cli/trial-issuer.ts";
+import type { TrialIssuer } from "../../src/cli/demo/trial-issuer.ts";
 import { simulatedIssuer, trustIn } from "../users/persons.ts";
 import type { Answer, Ask, Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";

@@ -1,7 +1,7 @@
 import type { Layout } from "../../crdt/index.ts";
 import type { ProfileName } from "../../gossip/swim/profile.ts";
-import { type Rng, seededRng, shuffle } from "../../src/kernel/rng.ts";
-import { LAYOUT } from "../../src/replication/replica.ts";
+import { type Rng, seededRng, shuffle } from "../../src/core/kernel/rng.ts";
+import { LAYOUT } from "../../src/replica/replica.ts";
 import type { Habits } from "./client.ts";
 import type { NodeSpec } from "./cluster.ts";
 import { THREE_REGIONS } from "./cluster.ts";

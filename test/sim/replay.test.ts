@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
-import { utf8 } from "../../src/kernel/bytes.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import type { HttpLimits } from "../../src/runtime/env/env.ts";
 import { commitOf } from "../../src/storage/store.ts";
-import type { HttpLimits } from "../../src/world/world.ts";
 import { SimKernel, type SimNode } from "./world.ts";
 
 const LIMITS: HttpLimits = { requestTimeoutMs: 10_000, headerBytes: 16_384, connections: 100 };
@@ -12,7 +12,7 @@ async function busyDay(seed: number): Promise<{ hash: string; events: number; to
   kernel.links.setQuality("eu", "us", { lossPercent: 10, duplicatePercent: 5, reorderPercent: 10 });
   const told: string[] = [];
   const start = (name: string, region: string): SimNode => {
-    const node = kernel.makeWorld({ name, region, clock: { driftPpm: 50 } });
+    const node = kernel.makeEnv({ name, region, clock: { driftPpm: 50 } });
     void chatter(node, told);
     return node;
   };
@@ -39,16 +39,16 @@ async function busyDay(seed: number): Promise<{ hash: string; events: number; to
 
 const PEERS = ["a", "b", "c"];
 
-async function chatter({ world, name }: SimNode, told: string[]): Promise<void> {
-  const { network, timers, rng } = world;
+async function chatter({ env, name }: SimNode, told: string[]): Promise<void> {
+  const { network, timers, rng } = env;
   const socket = await network.bindDatagrams({ host: "0.0.0.0", port: 70 }, (bytes) => told.push(name + bytes[0]));
-  const store = await world.disk.openStore("data");
+  const store = await env.disk.openStore("data");
   await network.listen({ host: "0.0.0.0", port: 71 }, (stream) => {
     stream.open({ onData: (bytes) => stream.write(bytes), onClose: () => {} });
   });
   await network.serveHttp(
     { host: "0.0.0.0", port: 80 },
-    async (request) => new Response(`${name} read ${await request.text()} at ${world.clock.wallMs()}`),
+    async (request) => new Response(`${name} read ${await request.text()} at ${env.clock.wallMs()}`),
     LIMITS,
   );
   const tick = async (): Promise<void> => {
@@ -87,9 +87,9 @@ describe("replay", () => {
     const hashes = await Promise.all(
       ["same", "same", "some"].map(async (word) => {
         const kernel = new SimKernel({ seed: 1 });
-        const a = kernel.makeWorld({ name: "a", region: "eu" });
+        const a = kernel.makeEnv({ name: "a", region: "eu" });
         await kernel.run(async () => {
-          const socket = await a.world.network.bindDatagrams({ host: "a", port: 70 }, () => {});
+          const socket = await a.env.network.bindDatagrams({ host: "a", port: 70 }, () => {});
           socket.send(socket.local, utf8(word));
           await kernel.sleep(10);
         });
@@ -104,17 +104,17 @@ describe("replay", () => {
 describe("turns", () => {
   test("all microtasks of an event run before the next event, however deep", async () => {
     const kernel = new SimKernel({ seed: 1 });
-    const { world } = kernel.makeWorld({ name: "a", region: "eu" });
+    const { env } = kernel.makeEnv({ name: "a", region: "eu" });
     const order: string[] = [];
     await kernel.run(async () => {
-      world.timers.after(10, () => {
+      env.timers.after(10, () => {
         void (async () => {
           for (let i = 0; i < 500; i++) await null;
           const text = await new Response(new Request("http://a/", { method: "POST", body: "deep" }).body).text();
           order.push(text);
         })();
       });
-      world.timers.after(10, () => order.push("next event"));
+      env.timers.after(10, () => order.push("next event"));
       await kernel.sleep(20);
     });
     expect(order).toEqual(["deep", "next event"]);
@@ -135,10 +135,10 @@ describe("turns", () => {
 
   test("until waits for a condition, and gives up after its time", async () => {
     const kernel = new SimKernel({ seed: 1 });
-    const { world } = kernel.makeWorld({ name: "a", region: "eu" });
+    const { env } = kernel.makeEnv({ name: "a", region: "eu" });
     let done = false;
     await kernel.run(async () => {
-      world.timers.after(1_000, () => {
+      env.timers.after(1_000, () => {
         done = true;
       });
       await expect(kernel.until(() => done, 500, "done")).rejects.toThrow("not within 500 ms: done");
@@ -149,9 +149,9 @@ describe("turns", () => {
 
   test("an error that a node does not catch ends the run, with seed, node and last events", async () => {
     const kernel = new SimKernel({ seed: 42 });
-    const { world } = kernel.makeWorld({ name: "a", region: "eu" });
-    world.log.info("something.before", { n: 1 });
-    world.timers.after(10, () => {
+    const { env } = kernel.makeEnv({ name: "a", region: "eu" });
+    env.log.info("something.before", { n: 1 });
+    env.timers.after(10, () => {
       throw new Error("planted");
     });
     await expect(kernel.runFor(100)).rejects.toThrow(/seed 42, at .* a: Error: planted(.|\n)*something\.before/);
@@ -175,10 +175,10 @@ describe("guards", () => {
   for (const [name, use] of Object.entries(forbidden)) {
     test(`${name} throws in a simulation, in a node as in its client, and works again after it`, async () => {
       const kernel = new SimKernel({ seed: 1 });
-      const { world } = kernel.makeWorld({ name: "a", region: "eu" });
+      const { env } = kernel.makeEnv({ name: "a", region: "eu" });
       let thrown: unknown;
       await kernel.run(async () => {
-        world.timers.after(1, () => {
+        env.timers.after(1, () => {
           void (async () => {
             await null;
             try {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { seededRng, shuffle } from "../../src/kernel/rng.ts";
+import { seededRng, shuffle } from "../../src/core/kernel/rng.ts";
 import { SelfJoining } from "./self-joining.ts";
 
 // Nodes that have one secret and a list of names found one cluster, grow it, and never found a second one.

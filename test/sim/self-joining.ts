@@ -1,11 +1,11 @@
-import type { OwnCluster } from "../../src/config/config.ts";
-import type { Config } from "../../src/config/types.ts";
-import { Invitations } from "../../src/joining/invitations.ts";
-import { Search, type Ways } from "../../src/joining/search.ts";
-import type { Wait } from "../../src/joining/wait.ts";
-import { fromHex } from "../../src/kernel/bytes.ts";
-import { parseRegion } from "../../src/kernel/ids.ts";
-import { waitForIt } from "../../src/waiting.ts";
+import { Search, type Ways } from "../../src/cluster/bootstrap/discovery.ts";
+import { Invitations } from "../../src/cluster/bootstrap/invitations.ts";
+import type { Wait } from "../../src/cluster/bootstrap/wait.ts";
+import { fromHex } from "../../src/core/kernel/bytes.ts";
+import { parseRegion } from "../../src/core/kernel/ids.ts";
+import { waitForIt } from "../../src/node/startup-wait.ts";
+import type { OwnCluster } from "../../src/runtime/config/config.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
 import { SimCluster } from "./cluster.ts";
 import type { SimNode } from "./world.ts";
 
@@ -29,7 +29,7 @@ export class SelfJoining {
     this.cluster = new SimCluster({
       seed,
       config: (config, name) => this.#configOf(config, name),
-      extras: (world) => ({ invitations: new Invitations(world, () => SECRET) }),
+      extras: (env) => ({ invitations: new Invitations(env, () => SECRET) }),
     });
     this.#expected = this.cluster.names;
     this.#secretOf = secretOf;
@@ -53,12 +53,12 @@ export class SelfJoining {
       return;
     }
     const member = this.cluster.member(name);
-    const node = this.cluster.kernel.makeWorld({ ...member.spec, host: member.host });
+    const node = this.cluster.kernel.makeEnv({ ...member.spec, host: member.host });
     member.node = node;
     member.running = null;
     const found = waitForIt({
       config: this.cluster.config(name),
-      world: node.world,
+      env: node.env,
       wait: this.#search(name, node),
       stopped: new Promise(() => {}),
     });
@@ -81,21 +81,21 @@ export class SelfJoining {
   }
 
   #search(name: string, node: SimNode): Wait<OwnCluster> {
-    const { world } = node;
+    const { env } = node;
     const secret = (): string => this.#secretOf(name);
     const expected = this.#expected.map((one) => ({
       name: one,
       address: { host: this.cluster.member(one).host, port: CLIENT_PORT },
     }));
     const search = new Search({
-      ...{ self: name, cluster: null, before: null, isAnew: false, world, secret, expected },
+      ...{ self: name, cluster: null, before: null, isAnew: false, env, secret, expected },
       ways: this.#waysOf(name, node),
     });
     return {
       why: () => search.why,
       look: async () => ((await search.look()) ? (this.own.get(name) ?? null) : null),
       open: {
-        invitations: new Invitations(world, secret),
+        invitations: new Invitations(env, secret),
         told: { node: name, state: "none", expects: [...this.#expected], before: null },
       },
     };
@@ -134,7 +134,7 @@ export class SelfJoining {
         this.founded.push(id);
         this.own.set(name, {
           id,
-          salt: node.world.secretBytes(16),
+          salt: node.env.secretBytes(16),
           name: "test",
           role: "founder",
           seeds: [],

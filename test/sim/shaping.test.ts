@@ -1,8 +1,8 @@
 import { describe, expect, test } from "vitest";
-import { InputError } from "../../src/kernel/assert.ts";
-import { concatBytes, utf8 } from "../../src/kernel/bytes.ts";
-import { type NetworkRules, type ShapedNetwork, shapeNetwork } from "../../src/world/shaping.ts";
-import type { Address, Stream } from "../../src/world/world.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import { concatBytes, utf8 } from "../../src/core/kernel/bytes.ts";
+import type { Address, Stream } from "../../src/runtime/env/env.ts";
+import { type NetworkRules, type ShapedNetwork, shapeNetwork } from "../../src/runtime/env/network-shaping.ts";
 import { SimKernel, type SimNode } from "./world.ts";
 
 const OPEN: NetworkRules = { cut: [], delayMs: {}, lossPercent: 0 };
@@ -23,8 +23,8 @@ async function withShapes(body: (eu: Side, us: Side, kernel: SimKernel) => Promi
   const kernel = new SimKernel({ seed: 1 });
   kernel.links.setQuality("eu", "us", { delayMs: 10, jitterMs: 0 });
   const side = (region: string): Side => {
-    const node = kernel.makeWorld({ name: region, region });
-    const { network, timers, rng } = node.world;
+    const node = kernel.makeEnv({ name: region, region });
+    const { network, timers, rng } = node.env;
     const regionOf = ({ host, port }: Address) => (port < 100 ? (host === eu?.node.host ? "eu" : "us") : undefined);
     const shaped = shapeNetwork(network, { self: region, timers, rng, regionOf });
     return { node, shaped, received: [], closed: [], drains: 0, stream: undefined };

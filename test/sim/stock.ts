@@ -1,9 +1,9 @@
 import type { Dot, RequestMark, Row, SlotOp } from "../../crdt/index.ts";
 import { COPIES_LEVEL, OutOfBounds } from "../../crdt/index.ts";
-import { project } from "../../src/conflicts/projection.ts";
-import { InputError, present } from "../../src/kernel/assert.ts";
-import { type Rng, seededRng } from "../../src/kernel/rng.ts";
-import { Unavailable } from "../../src/replication/api.ts";
+import { project } from "../../src/core/conflicts/projection.ts";
+import { InputError, present } from "../../src/core/kernel/assert.ts";
+import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { Unavailable } from "../../src/replica/api.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
 import { ReplicaCluster, write } from "../replication/cluster.ts";
 import { pick } from "./workload.ts";
@@ -218,7 +218,7 @@ class Sale extends ReplicaCluster {
     await this.kernel.sleep(20 + rng.below(1_000));
     const { replica } = await this.start(name);
     if (fault !== "emptied") return;
-    // As the control plane has it (src/plane/ownership.ts). Two at once could lose all there is.
+    // As the control plane has it (src/cluster/control-plane/ownership.ts). Two at once could lose all there is.
     this.kernel.heal();
     replica.owners.notServing = "its data directory was emptied";
     await this.until(() => replica.isCaughtUp(), `${name} has its copy`);

@@ -1,5 +1,5 @@
-import type { AgreedTable } from "../../src/control/tables.ts";
-import type { Rng } from "../../src/kernel/rng.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { AgreedTable } from "../../src/core/metadata/tables.ts";
 import {
   type Copied,
   type KeptTable,
@@ -8,8 +8,8 @@ import {
   TableDamaged,
   type TableFile,
   type TableFiles,
-} from "../../src/queries/machine.ts";
-import { storedRow, type TableRow } from "../../src/queries/rows.ts";
+} from "../../src/db/sql/backend.ts";
+import { storedRow, type TableRow } from "../../src/db/sql/rows.ts";
 import type { KeyRange, RowRead } from "../../src/storage/store.ts";
 
 interface Kept {

@@ -1,4 +1,4 @@
-import type { Rng } from "../../src/kernel/rng.ts";
+import type { Rng } from "../../src/core/kernel/rng.ts";
 import type { KeyId, Violations } from "./checkers/history.ts";
 import { keyId } from "./checkers/history.ts";
 import type { SimCluster } from "./cluster.ts";

@@ -1,9 +1,9 @@
-import { startPrivately } from "../../src/backup/restoring/private-node.ts";
-import { configFor } from "../../src/backup/restoring/restoring.ts";
 import { recorder } from "../../src/client/recorder.ts";
-import type { PolicyName } from "../../src/conflicts/policies.ts";
-import { type Rng, seededRng } from "../../src/kernel/rng.ts";
-import { startNode } from "../../src/node.ts";
+import { startPrivately } from "../../src/cluster/backup/restore/private-node.ts";
+import { configFor } from "../../src/cluster/backup/restore/restorer.ts";
+import type { PolicyName } from "../../src/core/conflicts/policy-names.ts";
+import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { startNode } from "../../src/node/node.ts";
 import { archiveIn, backUpNow, Restorer } from "../homes/backups-kit.ts";
 import { inCluster } from "../plane/clusters.ts";
 import { simulatedIssuer, trustIn } from "../users/persons.ts";
@@ -54,13 +54,13 @@ export async function compareTwins(seed: number): Promise<Outcome> {
 
 /** Restores `/eu` as of a time into a new cluster of one node. Returns the way to that node. */
 export async function restoredNode(c: SimCluster, atMs = Infinity, name = "restorer"): Promise<SimCluster["request"]> {
-  const { restoring, world } = new Restorer(c, {}, name);
+  const { restoring, env } = new Restorer(c, {}, name);
   const plan = await restoring.plan(archiveIn(c, "eu"), atMs, { region: "eu" });
   const made = configFor("/restored", plan);
   // Each restore founds a cluster of its own, which knows no token of the others.
   const config = { ...made, cluster: { ...made.cluster, id: name } };
   await restoring.directory(plan, config, {});
-  const node = await startPrivately(config, world, startNode);
+  const node = await startPrivately(config, env, startNode);
   return (_, { path, ...init }) => node.ask(path, init as RequestInit) as Promise<ClientResponse>;
 }
 

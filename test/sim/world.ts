@@ -1,11 +1,11 @@
 import { brotliCompressSync, brotliDecompressSync } from "node:zlib";
-import { assert } from "../../src/kernel/assert.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { type Rng, seededRng } from "../../src/kernel/rng.ts";
-import { makeAead } from "../../src/world/real/aead.ts";
-import { PACKING_OPTIONS, packing as realPacking } from "../../src/world/real/packing.ts";
-import { sha256 } from "../../src/world/real/world.ts";
-import type { Address, Log, Packing, World } from "../../src/world/world.ts";
+import { assert } from "../../src/core/kernel/assert.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import type { Address, Env, Log, Packing } from "../../src/runtime/env/env.ts";
+import { makeAead } from "../../src/runtime/env/real/aead.ts";
+import { PACKING_OPTIONS, packing as realPacking } from "../../src/runtime/env/real/compression.ts";
+import { sha256 } from "../../src/runtime/env/real/env.ts";
 import { memoryArchives, type Places } from "./archives.ts";
 import { cryptography } from "./cryptography.ts";
 import { SimDisk } from "./disk.ts";
@@ -38,14 +38,14 @@ const ARCHIVE_MS = 20;
 
 /** One run of a process on a machine, and what can be done to it. */
 export interface SimNode {
-  readonly world: World;
+  readonly env: Env;
   readonly name: string;
   readonly host: string;
   readonly alive: boolean;
   /** Outlive the process: */
   readonly clock: NodeClock;
   readonly disk: SimDisk;
-  /** Ends it here and now. Promises of its World never resolve, nothing calls it again. */
+  /** Ends it here and now. Promises of its Env never resolve, nothing calls it again. */
   crash(how?: Death): void;
   /** Its event loop does nothing for so long. */
   stall(ms: number): void;
@@ -115,7 +115,7 @@ export class SimKernel {
   }
 
   /** Starts a process: on a new machine, or on that of this name when its last process is dead. */
-  makeWorld(options: NodeOptions): SimNode {
+  makeEnv(options: NodeOptions): SimNode {
     const { machine, disk } = this.#parts.get(options.name) ?? this.#makeMachine(options);
     assert(machine.life === undefined, `${options.name} has a living process: crash it first`);
     const core = this.#core;
@@ -123,7 +123,7 @@ export class SimKernel {
     machine.life = life;
     machine.isUp = true;
     core.trace.record(this.nowMs, machine.index, "start", 0, options.name);
-    const world: World = {
+    const env: Env = {
       clock: machine.clock,
       timers: life.timers,
       rng: this.#rng.fork(),
@@ -142,7 +142,7 @@ export class SimKernel {
       packing,
     };
     return {
-      world,
+      env,
       name: machine.name,
       host: machine.host,
       clock: machine.clock,

@@ -1,13 +1,7 @@
 // What is known not to be tidy, and why. An entry that is no longer needed fails, so that the lists only say what is true.
 
-/** Files over 400 lines, with the number of lines they may have. */
-export const LONG_FILES: Readonly<Record<string, { readonly linesMax: number; readonly why: string }>> = {};
-
 /** Files in which a function of more than 70 lines was let through, and why. None. */
 export const LONG_FUNCTIONS: Readonly<Record<string, string>> = {};
-
-/** Imports against the arrows: `from → to`, and what is to be done. None. */
-export const CROSSINGS: Readonly<Record<string, string>> = {};
 
 /** Source files that nothing in the product imports, and which lead to others. */
 export const LONELY: Readonly<Record<string, string>> = {

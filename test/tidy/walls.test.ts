@@ -3,7 +3,6 @@ import { cpSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, w
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { isAllowed } from "./parts.ts";
 import { ROOT } from "./tree.ts";
 
 /** What must not pass, where it is written, and who stops it: a rule of Biome, an error of `tsc`. */
@@ -71,37 +70,37 @@ const SINS: readonly Sin[] = [
     })),
   ]),
   {
-    into: "src/kernel",
+    into: "src/core/kernel",
     what: "Date.now()",
     code: "export const nowMs: number = Date.now();",
     lint: "noRestrictedGlobals",
   },
   {
-    into: "src/conflicts",
+    into: "src/core/conflicts",
     what: "Date.now()",
     code: "export const nowMs: number = Date.now();",
     lint: "noRestrictedGlobals",
   },
   {
-    into: "src/control",
+    into: "src/core/metadata",
     what: "Date.now()",
     code: "export const nowMs: number = Date.now();",
     lint: "noRestrictedGlobals",
   },
   {
-    into: "src/control",
+    into: "src/core/metadata",
     what: "setTimeout",
     code: "export const timer: unknown = setTimeout(() => {}, 1);",
     lint: "noRestrictedGlobals",
     types: "TS2304",
   },
   {
-    into: "src/control",
+    into: "src/core/metadata",
     what: "a package that isn't zod",
     code: `export { Hono } ${from("hono")};`,
     lint: "noRestrictedImports",
   },
-  ...["src/replication", "src/http", "gossip/drivers"].flatMap((into): Sin[] => [
+  ...["src/replica", "src/api/http", "gossip/drivers"].flatMap((into): Sin[] => [
     { into, what: "Date.now()", code: "export const nowMs: number = Date.now();", lint: "noJsRestrictedProperties" },
     {
       into,
@@ -122,15 +121,15 @@ const SINS: readonly Sin[] = [
 /** Imports against the arrows between projects of their own: the build stops them. A file is complained of once per project,
  *  so no target may be one that another one imports. */
 const CROSSINGS: readonly (readonly [into: string, target: string])[] = [
-  ["src/kernel", "crdt/index.ts"],
+  ["src/core/kernel", "crdt/index.ts"],
   ["crdt", "src/storage/store.ts"],
   ["crdt", "gossip/index.ts"],
   ["gossip/swim", "crdt/index.ts"],
   ["gossip/swim", "gossip/drivers/gossip-host.ts"],
-  ["gossip/swim", "src/config/types.ts"],
-  ["src/conflicts", "src/storage/store.ts"],
-  ["src/conflicts", "gossip/index.ts"],
-  ["src/control", "src/storage/store.ts"],
+  ["gossip/swim", "src/runtime/config/types.ts"],
+  ["src/core/conflicts", "src/storage/store.ts"],
+  ["src/core/conflicts", "gossip/index.ts"],
+  ["src/core/metadata", "src/storage/store.ts"],
 ];
 
 const crossings: readonly Sin[] = CROSSINGS.map(([into, target]) => {
@@ -162,7 +161,14 @@ beforeAll(() => {
   lintStatus = biome.status;
   lint = grouped(biome.output, /^::error title=lint\/\w+\/(\w+),file=([^,]+)/gm, 2, 1);
 
-  const tsc = run("typescript/bin/tsc", ["-b", "src/kernel", "crdt", "gossip", "src/conflicts", "src/control"]);
+  const tsc = run("typescript/bin/tsc", [
+    "-b",
+    "src/core/kernel",
+    "crdt",
+    "gossip",
+    "src/core/conflicts",
+    "src/core/metadata",
+  ]);
   typesStatus = tsc.status;
   types = grouped(tsc.output, /^([^\s(]+)\(\d+,\d+\): error (TS\d+)/gm, 1, 2);
 }, 120_000);
@@ -196,38 +202,6 @@ describe("what breaks a wall fails the check", () => {
     expect(scripts.check).toBe("npm run -s build && npm run -s lint && vitest run");
     expect(scripts.test).toMatch(/^node bin\/setup.mjs --dev && npm run -s lint && vitest run /);
     expect(scripts["test:all"]).toMatch(/^node bin\/setup.mjs --dev && npm run -s lint && vitest run$/);
-  });
-});
-
-// Folders of one project see each other's files: here the table speaks (test/tidy.test.ts).
-describe("the table of arrows refuses", () => {
-  it.each([
-    ["src/storage/memory/store.ts", "src/replication/replica.ts", false],
-    ["src/storage/store.ts", "src/storage/sqlite/store.ts", true],
-    ["src/replication/replica.ts", "src/storage/sqlite/store.ts", true],
-    ["src/world/world.ts", "src/storage/store.ts", false],
-    ["src/world/world.ts", "src/world/real/world.ts", true],
-    ["src/world/shaping.ts", "src/storage/sqlite/store.ts", false],
-    ["src/replication/replica.ts", "gossip/swim/machine.ts", false],
-    ["src/replication/replica.ts", "src/http/app.ts", true],
-    ["src/replication/replica.ts", "src/world/real/world.ts", false],
-    ["src/http/app.ts", "src/node.ts", false],
-    ["src/http/app.ts", "src/replication/replica.ts", false],
-    ["src/http/app.ts", "crdt/row.ts", true],
-    ["src/cli/program.ts", "src/node.ts", true],
-    ["src/cli/program.ts", "src/http/api/schemas.ts", true],
-    ["src/node.ts", "src/world/real/world.ts", false],
-    ["src/node.ts", "test/sim/world.ts", true],
-  ] as const)("%s → %s", (importer, target, typeOnly) => {
-    expect(isAllowed(importer, target, typeOnly)).toBe(false);
-  });
-
-  it("and lets through what the table of arrows allows", () => {
-    expect(isAllowed("crdt/row.ts", "src/kernel/bytes.ts", false)).toBe(true);
-    expect(isAllowed("src/world/world.ts", "src/storage/store.ts", true)).toBe(true);
-    expect(isAllowed("src/replication/replica.ts", "gossip/antientropy/session.ts", false)).toBe(true);
-    expect(isAllowed("src/main.ts", "src/node.ts", false)).toBe(true);
-    expect(isAllowed("test/sim/life.ts", "src/node.ts", false)).toBe(true);
   });
 });
 

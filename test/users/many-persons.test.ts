@@ -1,10 +1,10 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { MAX_FEED_CHARS, MAX_SESSIONS, MAX_TOKEN_CHARS } from "../../src/http/call/tokens.ts";
-import { StreamRoom } from "../../src/http/door/stream-room.ts";
-import { TOLD_AT_ONCE } from "../../src/http/records/followers.ts";
-import { LruMap } from "../../src/kernel/bounded-map.ts";
-import { ChangedKeys } from "../../src/replication/reading/changes.ts";
-import { JWT_CHARS_MAX } from "../../src/users/jwt.ts";
+import { StreamRoom } from "../../src/api/http/auth/stream-budget.ts";
+import { TOLD_AT_ONCE } from "../../src/api/http/records/followers.ts";
+import { MAX_FEED_CHARS, MAX_SESSIONS, MAX_TOKEN_CHARS } from "../../src/api/http/request/tokens.ts";
+import { LruMap } from "../../src/core/kernel/lru-map.ts";
+import { ChangedKeys } from "../../src/replica/read/changed-keys.ts";
+import { JWT_CHARS_MAX } from "../../src/security/oidc/jwt.ts";
 import { settingsOf } from "../config/settings-of.ts";
 import { type Json, until } from "../http/harness.ts";
 import { grantsOf, readUntil, Shop } from "../rules/shop.ts";
@@ -22,7 +22,7 @@ async function crowd(rights = TEAMS) {
   const issuer = await withPersons(shop.node, grantsOf(rights));
   let waiting: (() => void)[] | null = null;
   const soon = vi
-    .spyOn(shop.node.world.timers, "soon")
+    .spyOn(shop.node.env.timers, "soon")
     .mockImplementation((call) => void (waiting ? waiting.push(call) : Promise.resolve().then(call)));
   /** What `read` gives at the end of the turn in which the event happens. */
   const afterOneTurn = async <T>(cause: () => Promise<unknown>, read: () => T): Promise<T> => {

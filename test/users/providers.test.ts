@@ -2,7 +2,7 @@ import { generateKeyPairSync } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { SignJWT } from "jose";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { NodeClient } from "../../src/cli/http-client.ts";
+import { NodeClient } from "../../src/cli/framework/http-client.ts";
 import { runProgram } from "../../src/cli/run.ts";
 import { keySegment } from "../../src/client/index.ts";
 import type { Json } from "../http/harness.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import type { TrialIssuer } from "../../src/cli/trial-issuer.ts";
-import { RETRY_MS } from "../../src/users/issuer-keys.ts";
+import type { TrialIssuer } from "../../src/cli/demo/trial-issuer.ts";
+import { RETRY_MS } from "../../src/security/oidc/jwks.ts";
 import { withTables } from "../homes/tables-kit.ts";
 import type { Json } from "../http/harness.ts";
 import { inCluster, startOne } from "../plane/clusters.ts";

@@ -1,13 +1,13 @@
 import { createHmac, generateKeyPairSync, sign } from "node:crypto";
 import { SignJWT } from "jose";
 import { expect, test, vi } from "vitest";
-import { TRIAL_AUDIENCE, TrialIssuer } from "../../src/cli/trial-issuer.ts";
-import { utf8 } from "../../src/kernel/bytes.ts";
-import { fetchKeys } from "../../src/users/discovery.ts";
-import { PAUSE_MS, REFRESH_MS } from "../../src/users/issuer-keys.ts";
-import { nameOf, rolesOf } from "../../src/users/person.ts";
-import { sha256 } from "../../src/world/real/world.ts";
-import type { HttpAnswer, HttpGet } from "../../src/world/world.ts";
+import { TRIAL_AUDIENCE, TrialIssuer } from "../../src/cli/demo/trial-issuer.ts";
+import { utf8 } from "../../src/core/kernel/bytes.ts";
+import type { HttpAnswer, HttpGet } from "../../src/runtime/env/env.ts";
+import { sha256 } from "../../src/runtime/env/real/env.ts";
+import { fetchKeys } from "../../src/security/oidc/discovery.ts";
+import { PAUSE_MS, REFRESH_MS } from "../../src/security/oidc/jwks.ts";
+import { nameOf, rolesOf } from "../../src/security/oidc/person.ts";
 import { connectionFrom, type Json, makeNode, type Node, until } from "../http/harness.ts";
 import { grantsOf } from "../rules/shop.ts";
 import { bearer, trustIn, withPersons } from "./persons.ts";
@@ -133,7 +133,7 @@ test("callers with unknown keys share one fetch, and a withdrawn key ends its to
   });
   issuer.rotate();
   // So many sign in over several turns of the event loop.
-  vi.spyOn(node.world.timers, "soon").mockImplementation((call) => void Promise.resolve().then(call));
+  vi.spyOn(node.env.timers, "soon").mockImplementation((call) => void Promise.resolve().then(call));
   const tokens = Array.from({ length: 40 }, (_, i) => issuer.token(`p${i}`, {}, i % 2 ? { kid: `made-up-${i}` } : {}));
   const answers = await afterPause(node, Promise.all(tokens.map((token) => ask(token))));
   expect(answers.map(({ name, status }) => name ?? status)).toEqual(tokens.map((_, i) => (i % 2 ? 401 : `shop:p${i}`)));

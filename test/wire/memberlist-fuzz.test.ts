@@ -3,9 +3,9 @@ import { encodeMessage, type Message } from "../../gossip/wire/messages.ts";
 import { REJECT_KINDS } from "../../gossip/wire/msgpack.ts";
 import { decodePacket, encodePacket } from "../../gossip/wire/packet.ts";
 import { encodeStream, StreamDecoder } from "../../gossip/wire/stream.ts";
-import { InputError } from "../../src/kernel/assert.ts";
-import { concatBytes, toHex } from "../../src/kernel/bytes.ts";
-import { type Rng, seededRng } from "../../src/kernel/rng.ts";
+import { InputError } from "../../src/core/kernel/assert.ts";
+import { concatBytes, toHex } from "../../src/core/kernel/bytes.ts";
+import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
 import { BARE, labelled } from "../gossip/envelopes.ts";
 import { alive, at, NO_BYTES, OneMember, row } from "../gossip/one-member.ts";
 

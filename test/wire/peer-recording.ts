@@ -1,6 +1,6 @@
-import { toHex } from "../../src/kernel/bytes.ts";
-import { FRAME, FrameReader } from "../../src/peer/frames.ts";
-import type { Stream } from "../../src/world/world.ts";
+import { toHex } from "../../src/core/kernel/bytes.ts";
+import type { Stream } from "../../src/runtime/env/env.ts";
+import { FRAME, FrameReader } from "../../src/runtime/transport/frames.ts";
 import { SimCluster } from "../sim/cluster.ts";
 import type { SimNode } from "../sim/world.ts";
 
@@ -26,9 +26,9 @@ export async function recordPeerFrames(): Promise<Sent[]> {
   const sent: Sent[] = [];
   // Frames carry times. So networks and disks have no random delays: one more read of a disk would change all later times.
   for (const a of regions) for (const b of regions) kernel.links.setQuality(a, b, { jitterMs: 0 });
-  const makeWorld = kernel.makeWorld.bind(kernel);
-  kernel.makeWorld = (options) => {
-    const node = makeWorld(options);
+  const makeEnv = kernel.makeEnv.bind(kernel);
+  kernel.makeEnv = (options) => {
+    const node = makeEnv(options);
     node.disk.between = () => 0;
     recordLinksOf(node, sent);
     return node;
@@ -43,7 +43,7 @@ export function samplesOf(sent: readonly Sent[]): string {
   return [...first.values()].sort().join("");
 }
 
-function recordLinksOf({ world: { network } }: SimNode, sent: Sent[]): void {
+function recordLinksOf({ env: { network } }: SimNode, sent: Sent[]): void {
   const connect = network.connect.bind(network);
   network.connect = async (to, ...more) => {
     const stream = await connect(to, ...more);

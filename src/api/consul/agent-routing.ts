@@ -1,15 +1,15 @@
-import type { Call } from "../../http/call/call.ts";
-import { Principal } from "../../http/call/principal.ts";
-import { ProblemError, problemOf } from "../../http/call/problem.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { fromUtf8 } from "../../kernel/bytes.ts";
-import { isLoopbackHost } from "../../kernel/host-port.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import type { Elsewhere } from "../port/elsewhere.ts";
-import { textAnswer } from "../port/port.ts";
-import type { Writer } from "../port/records.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { fromUtf8 } from "../../core/kernel/bytes.ts";
+import { isLoopbackHost } from "../../core/kernel/host-port.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
+import { textAnswer } from "../gateway/listener.ts";
+import type { Writer } from "../gateway/records.ts";
+import type { Elsewhere } from "../gateway/rpc.ts";
+import { Principal } from "../http/request/principal.ts";
+import { ProblemError, problemOf } from "../http/request/problem.ts";
+import type { HttpRequest } from "../http/request/request.ts";
 import type { Agent } from "./agent.ts";
-import type { Directory } from "./directory.ts";
+import type { Directory } from "./catalog-sync.ts";
 import { addressOf, type Instance } from "./instance.ts";
 import type { Result } from "./probes.ts";
 import { notOffered } from "./registration.ts";
@@ -28,7 +28,7 @@ const idIn = (order: Order): string =>
   "check" in order ? order.check : "maintain" in order ? order.maintain : order.deregister;
 
 /** The machine of a client. Loopback stands for this node's own one. */
-export function hostOf({ from }: Pick<Call, "from">, agent: Pick<Agent, "address">): string {
+export function hostOf({ from }: Pick<HttpRequest, "from">, agent: Pick<Agent, "address">): string {
   return isLoopbackHost(from) ? agent.address : from;
 }
 
@@ -52,7 +52,7 @@ export class Orders {
   }
 
   /** If the owner can't be reached, this node takes its place. Throws InputError. */
-  async give(writer: Call, order: Order): Promise<void> {
+  async give(writer: HttpRequest, order: Order): Promise<void> {
     await this.#agent.ready();
     if (!this.#candidatesFor(order).some(({ node }) => node === this.#agent.node)) await this.#directory.levelled();
     const host = hostOf(writer, this.#agent);
@@ -75,7 +75,7 @@ export class Orders {
   }
 
   /** Takes an order that another node has passed on. It goes no further. */
-  async take(order: Order, { author = "", request = "" }: Readonly<Record<string, string>>): Promise<WholeAnswer> {
+  async take(order: Order, { author = "", request = "" }: Readonly<Record<string, string>>): Promise<BufferedResponse> {
     try {
       await this.#agent.ready();
       const instance = this.#meantBy(order, null);

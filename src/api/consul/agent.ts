@@ -1,13 +1,13 @@
-import { clientAddressOf } from "../../http/api/control.ts";
-import { mustBeReadable } from "../../http/api/readable.ts";
-import { ProblemError } from "../../http/call/problem.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
-import { compareText } from "../../kernel/bytes.ts";
-import { Slots, Turns } from "../../storage/turns.ts";
-import type { GatewayParts } from "../port/gateway.ts";
-import { type Change, REMOVE_ALL, type Writer } from "../port/records.ts";
-import type { Directory } from "./directory.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { compareText } from "../../core/kernel/bytes.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import { Slots, Turns } from "../../storage/mutex.ts";
+import type { GatewayParts } from "../gateway/gateway.ts";
+import { type Change, REMOVE_ALL, type Writer } from "../gateway/records.ts";
+import { clientAddressOf } from "../http/handler/control.ts";
+import { mustBeReadable } from "../http/handler/read-forwarding.ts";
+import { ProblemError } from "../http/request/problem.ts";
+import type { Directory } from "./catalog-sync.ts";
 import {
   addressOf,
   BUCKET,
@@ -113,7 +113,7 @@ export class Agent {
     const pulses = this.#pulses.get(id) ?? new Map<string, Pulse>();
     let pulse = pulses.get(check.id);
     if (pulse) return pulse;
-    const nowMs = this.#parts.world.clock.monotonicMs();
+    const nowMs = this.#parts.env.clock.monotonicMs();
     const dueMs = nowMs + (check.kind === "ttl" ? check.everyMs : 0);
     pulse = { dueMs, writtenMs: nowMs, criticalSinceMs: null, waitingSinceMs: null, isSlow: false, isBusy: false };
     this.#pulses.set(id, pulses.set(check.id, pulse));
@@ -142,7 +142,7 @@ export class Agent {
       const { registeredMs: lastMs = 0, createdMs: firstMs } = mine ?? {};
       if (mine && old.length === 1 && isEqual({ ...asked, checks, registeredMs: lastMs, createdMs: firstMs }, mine))
         return;
-      const registeredMs = Math.max(api.world.clock.wallMs(), ...old.map((one) => one.registeredMs + 1));
+      const registeredMs = Math.max(api.env.clock.wallMs(), ...old.map((one) => one.registeredMs + 1));
       const createdMs = old.length > 0 ? Math.min(...old.map((one) => one.createdMs ?? one.registeredMs)) : undefined;
       const key = keyOf(asked);
       const removals = old
@@ -225,7 +225,7 @@ export class Agent {
           "bad-service",
           `maintenance counts as a check, and the instance has ${CHECKS_MAX} already`,
         );
-      const changedMs = this.#parts.world.clock.wallMs();
+      const changedMs = this.#parts.env.clock.wallMs();
       return { ...now, checks: [...now.checks, { ...maintenanceOf(now, reason), changedMs }] };
     });
   }
@@ -262,7 +262,7 @@ export class Agent {
     const check = instance.checks.find(({ id }) => id === checkId);
     if (check?.kind !== "ttl" || isMaintenance(check))
       throw new ProblemError("not-ttl", `check ${JSON.stringify(checkId)} has no TTL: its node runs it`);
-    this.pulseOf(instance, check).dueMs = this.#parts.world.clock.monotonicMs() + check.everyMs;
+    this.pulseOf(instance, check).dueMs = this.#parts.env.clock.monotonicMs() + check.everyMs;
     return this.note(writer, instance, check, () => result);
   }
 
@@ -274,14 +274,14 @@ export class Agent {
       if (!now || !stored) return;
       const pulse = this.pulseOf(now, stored);
       const result = resultOf(pulse);
-      const nowMs = this.#parts.world.clock.monotonicMs();
+      const nowMs = this.#parts.env.clock.monotonicMs();
       if (!result) return;
       // A check begins as critical, so the reason of its first failure comes without a change of its status.
       const isFirstReason = stored.output === "" && result.status !== "passing";
       const isOutputDue =
         result.output !== stored.output && (isFirstReason || nowMs - pulse.writtenMs >= OUTPUT_EVERY_MS);
       if (result.status === stored.status && !isOutputDue) return;
-      const changedMs = Math.max(this.#parts.world.clock.wallMs(), (stored.changedMs ?? 0) + 1, now.registeredMs + 1);
+      const changedMs = Math.max(this.#parts.env.clock.wallMs(), (stored.changedMs ?? 0) + 1, now.registeredMs + 1);
       const checks = now.checks.map((one) => (one === stored ? { ...one, ...result, changedMs } : one));
       await this.#write(writer, [{ bucket: BUCKET, key: keyOf(now), ops: opsToStore({ ...now, checks }) }]);
       pulse.writtenMs = nowMs;

@@ -1,7 +1,7 @@
-import { LruMap } from "../../kernel/bounded-map.ts";
-import { Unavailable } from "../../replication/api.ts";
-import { Pace } from "../../world/pace.ts";
-import type { World } from "../../world/world.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import { Unavailable } from "../../replica/api.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { Pace } from "../../runtime/env/pace.ts";
 
 export const WATCHES_MAX = 10_000;
 /** For how many subjects the last change is remembered. */
@@ -13,7 +13,7 @@ const TAGS = 4_096;
 /** Gives each subject an index that grows when it changes, and lets clients wait for that. An index of another node means nothing here,
  *  so its client is answered at once, and misses no change when it changes nodes. */
 export class Watches {
-  readonly #world: Pick<World, "clock" | "timers" | "rng">;
+  readonly #env: Pick<Env, "clock" | "timers" | "rng">;
   readonly #indexes = new LruMap<string, number>(SUBJECTS_MAX);
   readonly #waiting = new Map<string, Set<() => void>>();
   readonly #waking: Pace;
@@ -21,16 +21,16 @@ export class Watches {
   #last: number;
 
   /** @param tag should differ among the nodes that one client may ask */
-  constructor(world: Pick<World, "clock" | "timers" | "rng">, tag: number) {
-    this.#world = world;
-    this.#waking = new Pace(world);
+  constructor(env: Pick<Env, "clock" | "timers" | "rng">, tag: number) {
+    this.#env = env;
+    this.#waking = new Pace(env);
     this.#last = tag % TAGS;
     this.#next();
   }
 
   #next(): number {
     const tag = this.#last % TAGS;
-    this.#last = Math.max(this.#last + TAGS, Math.floor(this.#world.clock.wallMs() - EPOCH_MS) * TAGS + tag);
+    this.#last = Math.max(this.#last + TAGS, Math.floor(this.#env.clock.wallMs() - EPOCH_MS) * TAGS + tag);
     return this.#last;
   }
 
@@ -54,7 +54,7 @@ export class Watches {
   async wait(subject: string, index: number, waitMs: number, left: AbortSignal | undefined): Promise<void> {
     if (index !== this.indexOf(subject) || left?.aborted) return;
     if (this.#count >= WATCHES_MAX) throw new Unavailable("overloaded", `${WATCHES_MAX} watches are open at this node`);
-    const { timers, rng } = this.#world;
+    const { timers, rng } = this.#env;
     const waiting = this.#waiting.get(subject) ?? new Set();
     await new Promise<void>((resolve) => {
       const wake = (): void => {

@@ -1,17 +1,17 @@
 import type { Row } from "../../../crdt/index.ts";
-import { isReadable } from "../../http/api/readable.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
-import { fromUtf8 } from "../../kernel/bytes.ts";
-import { ANSWER_BYTES_MAX } from "../../replication/api.ts";
-import { Pace } from "../../world/pace.ts";
-import type { Timer } from "../../world/world.ts";
-import type { Elsewhere } from "../port/elsewhere.ts";
-import type { GatewayParts } from "../port/gateway.ts";
+import { fromUtf8 } from "../../core/kernel/bytes.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import { ANSWER_BYTES_MAX } from "../../replica/api.ts";
+import type { Timer } from "../../runtime/env/env.ts";
+import { Pace } from "../../runtime/env/pace.ts";
+import type { GatewayParts } from "../gateway/gateway.ts";
+import type { Elsewhere } from "../gateway/rpc.ts";
+import { isReadable } from "../http/handler/read-forwarding.ts";
+import { Watches } from "./blocking-queries.ts";
 import { Catalog, type Listed } from "./catalog.ts";
 import { BUCKET, instanceIn, isSameInstance, sharingWith } from "./instance.ts";
-import { Roster } from "./roster.ts";
-import { SharedRuns } from "./shared-runs.ts";
-import { Watches } from "./watches.ts";
+import { Roster } from "./node-list.ts";
+import { SharedRuns } from "./single-flight.ts";
 
 const LOOK_EVERY_MS = 250;
 /** How many instances the lists have together that are kept for the next client. */
@@ -56,11 +56,11 @@ export class Directory {
     this.#parts = parts;
     this.#elsewhere = elsewhere;
     this.roster = new Roster(parts, elsewhere);
-    this.#pace = new Pace(parts.world);
+    this.#pace = new Pace(parts.env);
   }
 
   get #indexes(): Watches {
-    this.#watches ??= new Watches(this.#parts.world, this.#parts.world.rng.u32());
+    this.#watches ??= new Watches(this.#parts.env, this.#parts.env.rng.u32());
     return this.#watches;
   }
 
@@ -117,7 +117,7 @@ export class Directory {
     for (const { region } of changed) if (region !== null) this.#changed(region, null);
     for (const node of new Set(changed.map((one) => one.node)))
       for (const { datacenter, name } of this.catalog.ownedBy(node)) this.#changed(datacenter, name);
-    this.#timer = this.#parts.world.timers.after(LOOK_EVERY_MS, () => this.#look());
+    this.#timer = this.#parts.env.timers.after(LOOK_EVERY_MS, () => this.#look());
   }
 
   /** Resolves when the catalog has what the level of the bucket's reads asks for. Throws 503 `level-not-met`. */

@@ -1,6 +1,6 @@
-import { compareText } from "../../kernel/bytes.ts";
+import { compareText } from "../../core/kernel/bytes.ts";
 import { type Instance, identityOf, keyOf, statusOf } from "./instance.ts";
-import type { Standing } from "./standing.ts";
+import type { Standing } from "./node-liveness.ts";
 
 /** All instances of the cluster in memory, so that finding one reads no disk. */
 export class Catalog {

@@ -1,6 +1,6 @@
-import { InputError } from "../../kernel/assert.ts";
-import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
-import { bigEndian, Cursor } from "../../kernel/cursor.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { bigEndian, Cursor } from "../../core/kernel/binary-cursor.ts";
+import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
 
 // Messages of DNS (RFC 1035, 2782, 6891).
 

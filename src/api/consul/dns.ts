@@ -1,13 +1,13 @@
-import { isIn } from "../../config/networks.ts";
-import { clientAddressOf } from "../../http/api/control.ts";
-import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
-import { bigEndian, Cursor } from "../../kernel/cursor.ts";
-import { isPassing } from "../../replication/api.ts";
-import type { Closer } from "../../storage/closing.ts";
-import { Pace } from "../../world/pace.ts";
-import { type Address, type DatagramSocket, formatAddress, type Stream } from "../../world/world.ts";
-import type { GatewayParts } from "../port/gateway.ts";
-import type { Directory } from "./directory.ts";
+import { bigEndian, Cursor } from "../../core/kernel/binary-cursor.ts";
+import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import { isPassing } from "../../replica/api.ts";
+import { isIn } from "../../runtime/config/networks.ts";
+import { type Address, type DatagramSocket, formatAddress, type Stream } from "../../runtime/env/env.ts";
+import { Pace } from "../../runtime/env/pace.ts";
+import type { Closer } from "../../storage/close-all.ts";
+import type { GatewayParts } from "../gateway/gateway.ts";
+import { clientAddressOf } from "../http/handler/control.ts";
+import type { Directory } from "./catalog-sync.ts";
 import { replyTo, type Zone } from "./dns-names.ts";
 import {
   CODE,
@@ -35,10 +35,10 @@ export class Dns {
   #underWay = 0;
 
   constructor(parts: GatewayParts, directory: Directory) {
-    const { api, world } = parts;
+    const { api, env } = parts;
     const { owners, region } = api.replica;
     this.#parts = parts;
-    this.#encoding = new Pace(world);
+    this.#encoding = new Pace(env);
     this.#zone = {
       datacenter: region,
       get datacenters() {
@@ -49,12 +49,12 @@ export class Dns {
         owners.all.some((one) => one.id === node && one.region === datacenter)
           ? (clientAddressOf(api, node)?.host ?? null)
           : null,
-      rng: world.rng,
+      rng: env.rng,
     };
   }
 
   async open(bind: Address, closers: Closer[]): Promise<void> {
-    const { network, log } = this.#parts.world;
+    const { network, log } = this.#parts.env;
     const socket: DatagramSocket = await network.bindDatagrams(bind, (bytes, from) => {
       // The sender of a datagram may be forged, so strangers get not even a refusal.
       if (this.#mayAsk(from))
@@ -93,7 +93,7 @@ export class Dns {
   }
 
   #serve(stream: Stream): void {
-    const { timers } = this.#parts.world;
+    const { timers } = this.#parts.env;
     let idle = timers.after(IDLE_MS, () => stream.close());
     let unread = EMPTY_BYTES;
     const send = (reply: Uint8Array | null): void => {

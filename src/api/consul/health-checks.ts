@@ -1,9 +1,9 @@
-import { Pace } from "../../world/pace.ts";
-import type { Timer } from "../../world/world.ts";
-import { type GatewayParts, inBackground } from "../port/gateway.ts";
+import type { Timer } from "../../runtime/env/env.ts";
+import { Pace } from "../../runtime/env/pace.ts";
+import { type GatewayParts, inBackground } from "../gateway/gateway.ts";
 import type { Agent, Pulse } from "./agent.ts";
+import type { Directory } from "./catalog-sync.ts";
 import { CheckQueue, type Job } from "./check-queue.ts";
-import type { Directory } from "./directory.ts";
 import { type Check, type Instance, isMaintenance, removeAfterMsOf } from "./instance.ts";
 import type { Probes, Result } from "./probes.ts";
 import { OUTPUT_CHARS_MAX } from "./registration.ts";
@@ -43,14 +43,14 @@ export class Checker {
     this.#directory = directory;
     this.#agent = agent;
     this.#probes = probes;
-    const pace = new Pace(parts.world);
+    const pace = new Pace(parts.env);
     this.#queue = new CheckQueue((work) => this.#run(pace.run(work)));
   }
 
   start(): void {
-    const { api, world } = this.#parts;
-    this.#timer = world.timers.after(TICK_MS, () => {
-      if (api.replica.readiness.check().ready) this.#tick(world.clock.monotonicMs());
+    const { api, env } = this.#parts;
+    this.#timer = env.timers.after(TICK_MS, () => {
+      if (api.replica.readiness.check().ready) this.#tick(env.clock.monotonicMs());
       this.start();
     });
   }
@@ -83,7 +83,7 @@ export class Checker {
   }
 
   #run(work: Promise<void>): void {
-    inBackground(this.#parts.world, "services.not-written", work);
+    inBackground(this.#parts.env, "services.not-written", work);
   }
 
   #moveOf(instance: Instance): Job[] {
@@ -113,7 +113,7 @@ export class Checker {
     if (!isLate || check.status !== "passing") return [probe];
     if (nowMs - this.#loggedMs >= LOG_EVERY_MS) {
       this.#loggedMs = nowMs;
-      this.#parts.world.log.warn("services.checks-overdue", { check: check.id, probes: this.#probing.size });
+      this.#parts.env.log.warn("services.checks-overdue", { check: check.id, probes: this.#probing.size });
     }
     return [probe, write(() => agent.note(null, instance, check, () => NOT_RUN))];
   }
@@ -137,7 +137,7 @@ export class Checker {
   }
 
   async #probe(instance: Instance, check: Check, pulse: Pulse): Promise<void> {
-    const { clock } = this.#parts.world;
+    const { clock } = this.#parts.env;
     const [probe, startedMs] = [new AbortController(), clock.monotonicMs()];
     this.#probing.add(probe);
     const { status, output } = await this.#probes.run(check, probe.signal);
@@ -167,8 +167,8 @@ export class Checker {
 
   /** The instances of a node that is no member count as critical. They wait for a while, because a node with that id may still join. */
   async #removeOrphans(node: string, sinceMs: number): Promise<void> {
-    const { api, world } = this.#parts;
-    const forMs = world.clock.monotonicMs() - sinceMs;
+    const { api, env } = this.#parts;
+    const forMs = env.clock.monotonicMs() - sinceMs;
     const over = this.#directory.catalog
       .ownedBy(node)
       .filter(({ checks }) => forMs >= Math.min(ORPHAN_MS, ...checks.map(removeAfterMsOf)));

@@ -1,23 +1,23 @@
 import { z } from "zod";
-import { readBody } from "../../http/call/body.ts";
-import { type Call, percentDecode } from "../../http/call/call.ts";
-import { check } from "../../http/call/check.ts";
-import { parseToStore } from "../../http/call/json.ts";
-import type { Problem } from "../../http/call/problem.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { Pace } from "../../world/pace.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import type { GatewayParts } from "../port/gateway.ts";
-import { type Protocol, textAnswer } from "../port/port.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
+import { Pace } from "../../runtime/env/pace.ts";
+import type { GatewayParts } from "../gateway/gateway.ts";
+import { type Protocol, textAnswer } from "../gateway/listener.ts";
+import { readBody } from "../http/request/body.ts";
+import { check } from "../http/request/check.ts";
+import { parseToStore } from "../http/request/json.ts";
+import type { Problem } from "../http/request/problem.ts";
+import { type HttpRequest, percentDecode } from "../http/request/request.ts";
 import type { Agent } from "./agent.ts";
-import { ConsulReads } from "./consul-reads.ts";
-import type { Directory } from "./directory.ts";
+import { hostOf, type Order, type Orders } from "./agent-routing.ts";
+import { WATCHES_MAX } from "./blocking-queries.ts";
+import type { Directory } from "./catalog-sync.ts";
 import { fitsDns } from "./dns-names.ts";
 import { BUCKET, STATUSES, type Status } from "./instance.ts";
-import { hostOf, type Order, type Orders } from "./orders.ts";
 import { PROBES_RIGHT, type Probes } from "./probes.ts";
+import { ConsulReads } from "./reads.ts";
 import { notOffered, OUTPUT_CHARS_MAX, registrationOf } from "./registration.ts";
-import { WATCHES_MAX } from "./watches.ts";
 
 const BODY = { bytes: 64 * 2 ** 10, slug: "body-too-large", setting: "of a registration" } as const;
 /** The calls whose path ends with a name or an id, which may have slashes. */
@@ -51,17 +51,17 @@ export class Consul implements Protocol {
   constructor(parts: ConsulParts) {
     this.#parts = parts;
     this.#reads = new ConsulReads(parts, parts.directory);
-    this.#writing = new Pace(parts.world);
+    this.#writing = new Pace(parts.env);
     // Each watched name holds a connection.
     this.limits = { connections: { get: () => parts.api.config.limits.connections + WATCHES_MAX } };
   }
 
   /** Consul's clients keep what they had after a 500, and know no 401. */
-  refusal({ status, detail }: Problem): WholeAnswer {
+  refusal({ status, detail }: Problem): BufferedResponse {
     return textAnswer(status === 401 ? 403 : status === 503 || status === 504 ? 500 : status, detail);
   }
 
-  async answer(call: Call): Promise<WholeAnswer | Response> {
+  async answer(call: HttpRequest): Promise<BufferedResponse | Response> {
     const { access } = this.#parts.api;
     const query = new URLSearchParams(call.search);
     const shown = call.headers.get("x-consul-token") || query.get("token") || access.shownBy(call);
@@ -86,7 +86,12 @@ export class Consul implements Protocol {
     );
   }
 
-  async #write(call: Call, query: URLSearchParams, route: string, name: string): Promise<WholeAnswer | null> {
+  async #write(
+    call: HttpRequest,
+    query: URLSearchParams,
+    route: string,
+    name: string,
+  ): Promise<BufferedResponse | null> {
     if (call.method !== "PUT") return null;
     if (route === "agent/service/register") await this.#register(call, query);
     else {
@@ -97,8 +102,8 @@ export class Consul implements Protocol {
     return textAnswer(200, "");
   }
 
-  async #register(call: Call, query: URLSearchParams): Promise<void> {
-    const { agent, probes, world } = this.#parts;
+  async #register(call: HttpRequest, query: URLSearchParams): Promise<void> {
+    const { agent, probes, env } = this.#parts;
     const body = await readBody(call, BODY);
     // Many bodies can arrive in one turn.
     const registration = await this.#writing.run(() => registrationOf(parseToStore(body)));
@@ -108,12 +113,12 @@ export class Consul implements Protocol {
     const replacesChecks = flagIn(query, "replace-existing-checks") ?? false;
     await agent.register(call, { ...registration, checks }, { host: hostOf(call, agent), replacesChecks });
     // Consul takes such names, too, and clients that don't use DNS rely on that.
-    if (!fitsDns(registration.name)) world.log.warn("services.not-in-dns", { service: registration.name });
+    if (!fitsDns(registration.name)) env.log.warn("services.not-in-dns", { service: registration.name });
   }
 }
 
 /** Clients send JSON under any content type. */
-async function jsonIn(call: Call): Promise<unknown> {
+async function jsonIn(call: HttpRequest): Promise<unknown> {
   return parseToStore(await readBody(call, BODY));
 }
 
@@ -125,7 +130,7 @@ function flagIn(query: URLSearchParams, name: string): boolean | null {
   return !/^[0f]/i.test(value);
 }
 
-async function orderOf(call: Call, query: URLSearchParams, route: string, name: string): Promise<Order | null> {
+async function orderOf(call: HttpRequest, query: URLSearchParams, route: string, name: string): Promise<Order | null> {
   const beat = (status: Status, output: string): Order => ({
     check: name,
     result: { status, output: output.slice(0, OUTPUT_CHARS_MAX) },

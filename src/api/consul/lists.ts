@@ -1,18 +1,10 @@
-import { compareText } from "../../kernel/bytes.ts";
-import { groupBy } from "../../kernel/group-by.ts";
+import { compareText } from "../../core/kernel/bytes.ts";
+import { groupBy } from "../../core/kernel/group-by.ts";
 import type { Judged } from "./catalog.ts";
-import { arrayOf, type Listing, objectOf, wholeOf } from "./consul-answers.ts";
-import {
-  catalogView,
-  checkView,
-  healthView,
-  nodeCheckView,
-  nodeView,
-  ownServiceView,
-  serviceView,
-} from "./consul-views.ts";
 import { type Check, type Instance, statusOf } from "./instance.ts";
-import type { NodeFacts, Roster } from "./roster.ts";
+import type { NodeFacts, Roster } from "./node-list.ts";
+import { arrayOf, type Listing, objectOf, wholeOf } from "./response-cache.ts";
+import { catalogView, checkView, healthView, nodeCheckView, nodeView, ownServiceView, serviceView } from "./views.ts";
 
 // The lists of Consul's API that clients can watch.
 

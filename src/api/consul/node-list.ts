@@ -1,8 +1,8 @@
-import { fromUtf8, toHex, utf8 } from "../../kernel/bytes.ts";
-import { splitHostPort } from "../../kernel/host-port.ts";
-import type { Elsewhere } from "../port/elsewhere.ts";
-import { type GatewayParts, inBackground } from "../port/gateway.ts";
-import { type Standing, Standings } from "./standing.ts";
+import { fromUtf8, toHex, utf8 } from "../../core/kernel/bytes.ts";
+import { splitHostPort } from "../../core/kernel/host-port.ts";
+import { type GatewayParts, inBackground } from "../gateway/gateway.ts";
+import type { Elsewhere } from "../gateway/rpc.ts";
+import { type Standing, Standings } from "./node-liveness.ts";
 
 /** Asks a node whether it runs checks. Earlier versions take it for an order about an id that no instance has, and refuse it. */
 export const RUNS_CHECKS = 'checks/{"deregister":""}';
@@ -63,19 +63,19 @@ export class Roster {
 
   /** For how long nothing was heard of a region that can't be reached; null if it can. */
   silenceOf(region: string): number | null {
-    return this.#standings.silenceOf(region, this.#parts.world.clock.wallMs());
+    return this.#standings.silenceOf(region, this.#parts.env.clock.wallMs());
   }
 
   /** Returns the earlier and the present facts of each node that has changed. @param owning the nodes that own instances */
   look(owning: readonly string[]): NodeFacts[] {
-    const { api, world } = this.#parts;
+    const { api, env } = this.#parts;
     const members = api.members();
     this.#alive = new Set(members.flatMap(({ id, state }) => (state === "alive" ? [id] : [])));
     this.#addresses = new Map(members.map(({ id, meta }) => [id, splitHostPort(meta.get("client") ?? "")?.host]));
     const others = api.replica.heard().map(({ node, region, isSilent, heardMs }) => {
       return { node, region, heardMs, isReached: !isSilent || this.#alive.has(node) };
     });
-    this.#standings.see(others, world.clock.wallMs());
+    this.#standings.see(others, env.clock.wallMs());
     this.#askAboutChecks(owning);
     const wanted = new Set([...owning, ...api.replica.owners.all.map(({ id }) => id)]);
     return [...new Set([...wanted, ...this.#facts.keys()])].flatMap((node) => {
@@ -89,34 +89,34 @@ export class Roster {
   }
 
   #askAboutChecks(owning: readonly string[]): void {
-    const { world } = this.#parts;
-    if (world.clock.monotonicMs() - this.#askedMs < ASK_EVERY_MS) return;
-    this.#askedMs = world.clock.monotonicMs();
+    const { env } = this.#parts;
+    if (env.clock.monotonicMs() - this.#askedMs < ASK_EVERY_MS) return;
+    this.#askedMs = env.clock.monotonicMs();
     for (const node of this.#withoutChecks) if (!owning.includes(node)) this.#withoutChecks.delete(node);
     for (const node of owning.filter((one) => this.#standings.of(one) === "up")) {
       const asking = this.#elsewhere.ask(node, RUNS_CHECKS).then((answer) => {
         if (answer?.status === 200 && fromUtf8(answer.body as Uint8Array) === "false") this.#withoutChecks.add(node);
         else if (answer) this.#withoutChecks.delete(node);
       });
-      inBackground(world, "services.not-asked", asking);
+      inBackground(env, "services.not-asked", asking);
     }
   }
 
   #factsOf(node: string, before: NodeFacts | undefined): NodeFacts {
-    const { api, world } = this.#parts;
+    const { api, env } = this.#parts;
     const { state } = api.plane;
     const member = state?.members.get(node);
     const isStranger = Boolean(state) && !member && !this.#alive.has(node) && node !== api.replica.node;
     return {
       node,
-      uuid: before?.uuid ?? uuidOf(world.sha256(utf8(JSON.stringify(["node", api.config.cluster.id, node])))),
+      uuid: before?.uuid ?? uuidOf(env.sha256(utf8(JSON.stringify(["node", api.config.cluster.id, node])))),
       region: api.replica.owners.all.find(({ id }) => id === node)?.region ?? null,
       address: this.#addresses.get(node) ?? before?.address ?? "",
       standing: this.#standingOf(node) ?? (isStranger ? "down" : "doubtful"),
       isRemoved: !member && state?.removed.ids.has(node) === true,
-      strangerSinceMs: isStranger ? (before?.strangerSinceMs ?? world.clock.monotonicMs()) : null,
+      strangerSinceMs: isStranger ? (before?.strangerSinceMs ?? env.clock.monotonicMs()) : null,
       joinedMs: member?.joinedAtMs ?? 0,
-      changedMs: Math.max(Math.floor(world.clock.wallMs()), (before?.changedMs ?? 0) + 1),
+      changedMs: Math.max(Math.floor(env.clock.wallMs()), (before?.changedMs ?? 0) + 1),
     };
   }
 

@@ -1,10 +1,10 @@
 import { ipToBytes } from "../../../gossip/index.ts";
-import { isIn } from "../../config/networks.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { concatBytes, toBase64Url, utf8 } from "../../kernel/bytes.ts";
-import { Mac } from "../../kernel/mac.ts";
-import { type Address, parseAddress } from "../../world/world.ts";
-import type { GatewayParts } from "../port/gateway.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes, toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
+import { Mac } from "../../core/kernel/mac.ts";
+import { isIn } from "../../runtime/config/networks.ts";
+import { type Address, parseAddress } from "../../runtime/env/env.ts";
+import type { GatewayParts } from "../gateway/gateway.ts";
 import type { Check } from "./instance.ts";
 
 export type Result = Pick<Check, "status" | "output">;
@@ -22,7 +22,7 @@ export class Probes {
 
   constructor(parts: GatewayParts) {
     this.#parts = parts;
-    const { sha256 } = parts.world;
+    const { sha256 } = parts.env;
     this.#mac = new Mac(sha256, sha256(concatBytes([utf8("checks of services"), parts.api.config.cluster.salt])));
   }
 
@@ -54,7 +54,7 @@ export class Probes {
   }
 
   async #probe(check: Check, signal: AbortSignal): Promise<Result> {
-    const { network, clock } = this.#parts.world;
+    const { network, clock } = this.#parts.env;
     const untilMs = clock.monotonicMs() + check.timeoutMs;
     const { kind, target, timeoutMs } = check;
     const { host, port } = serverOf(check);
@@ -74,7 +74,7 @@ export class Probes {
 
   /** Follows redirects on the same host only: its address was judged, and the permit names it. */
   async #ask(check: Check, ip: string, untilMs: number, signal: AbortSignal): Promise<Result> {
-    const { network, clock } = this.#parts.world;
+    const { network, clock } = this.#parts.env;
     const { target, method = "GET" } = check;
     const resultOf = (status: Result["status"], what: string): Result => ({
       status,

@@ -1,17 +1,17 @@
-import { parseDurationMs } from "../../config/units.ts";
-import type { Call } from "../../http/call/call.ts";
-import { ProblemError } from "../../http/call/problem.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { toHex, utf8 } from "../../kernel/bytes.ts";
-import { splitHostPort } from "../../kernel/host-port.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import type { GatewayParts } from "../port/gateway.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { toHex, utf8 } from "../../core/kernel/bytes.ts";
+import { splitHostPort } from "../../core/kernel/host-port.ts";
+import { parseDurationMs } from "../../runtime/config/units.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
+import type { GatewayParts } from "../gateway/gateway.ts";
+import { ProblemError } from "../http/request/problem.ts";
+import type { HttpRequest } from "../http/request/request.ts";
 import { type Judged, judged, withTags } from "./catalog.ts";
-import { Answers, headersOf } from "./consul-answers.ts";
-import { LISTS, type List } from "./consul-lists.ts";
-import { ownServiceView } from "./consul-views.ts";
-import type { Directory, Subject } from "./directory.ts";
+import type { Directory, Subject } from "./catalog-sync.ts";
+import { LISTS, type List } from "./lists.ts";
 import { notOffered } from "./registration.ts";
+import { Answers, headersOf } from "./response-cache.ts";
+import { ownServiceView } from "./views.ts";
 
 const WAIT_MS = 300_000;
 const WAIT_MS_MAX = 600_000;
@@ -20,9 +20,9 @@ const NEAR_MS = 10_000;
 /** As serf numbers them. */
 const MEMBER_STATUS = { alive: 1, suspect: 1, left: 3, dead: 4 } as const;
 
-type Answer = WholeAnswer | Response;
+type Answer = BufferedResponse | Response;
 
-const jsonAnswer = (value: unknown): WholeAnswer => ({
+const jsonAnswer = (value: unknown): BufferedResponse => ({
   status: 200,
   headers: headersOf(),
   body: JSON.stringify(value),
@@ -37,12 +37,12 @@ export class ConsulReads {
   constructor(parts: GatewayParts, directory: Directory) {
     this.#parts = parts;
     this.#directory = directory;
-    this.#answers = new Answers(parts.world);
+    this.#answers = new Answers(parts.env);
   }
 
   /** Null if there is no such call.
    *  @param route the path after `/v1/`, without the name at its end */
-  answer(call: Call, query: URLSearchParams, route: string, name: string): Promise<Answer> | Answer | null {
+  answer(call: HttpRequest, query: URLSearchParams, route: string, name: string): Promise<Answer> | Answer | null {
     // Ignoring these would return instances that the client must not use.
     for (const parameter of ["filter", "node-meta", "ns", "partition", "peer"])
       if (query.get(parameter) && query.get(parameter) !== "default")
@@ -64,8 +64,12 @@ export class ConsulReads {
     });
   }
 
-  async #list(call: Call, query: URLSearchParams, list: List & { route: string; name: string }): Promise<Answer> {
-    const { api, world } = this.#parts;
+  async #list(
+    call: HttpRequest,
+    query: URLSearchParams,
+    list: List & { route: string; name: string },
+  ): Promise<Answer> {
+    const { api, env } = this.#parts;
     const { of, route, name } = list;
     const datacenter = of === "agent" ? api.replica.region : this.#datacenterOf(query);
     const subject = { datacenter, name: of === "service" ? name : null };
@@ -73,7 +77,7 @@ export class ConsulReads {
     const found = await this.#directory.find(subject);
     const [tags, near] = [query.getAll("tag").filter(Boolean), query.get("near")];
     const wantsPassing = query.has("passing") && !/^(?:0|false)$/i.test(query.get("passing") ?? "");
-    const order = near && [near, Math.floor(world.clock.monotonicMs() / NEAR_MS)];
+    const order = near && [near, Math.floor(env.clock.monotonicMs() / NEAR_MS)];
     return this.#answers.to(JSON.stringify([route, name, datacenter, tags, wantsPassing, order]), found, () => {
       const listed = found.listed.filter(({ instance }) => of !== "agent" || instance.node === api.replica.node);
       const all = this.#nearestFirst(judged(withTags(listed, tags)), near);
@@ -81,7 +85,7 @@ export class ConsulReads {
     });
   }
 
-  async #wait(call: Call, query: URLSearchParams, subject: Subject): Promise<void> {
+  async #wait(call: HttpRequest, query: URLSearchParams, subject: Subject): Promise<void> {
     const [index, wait] = [query.get("index") || "0", query.get("wait")];
     if (!/^\d{1,20}$/.test(index))
       throw new InputError("bad-parameter", "index is the X-Consul-Index of an earlier answer");
@@ -99,14 +103,14 @@ export class ConsulReads {
     return all.sort((a, b) => rttMs(a) - rttMs(b));
   }
 
-  async #ownService(query: URLSearchParams, id: string): Promise<WholeAnswer> {
+  async #ownService(query: URLSearchParams, id: string): Promise<BufferedResponse> {
     if (query.get("hash")) throw notOffered("?hash is not offered: watch /v1/catalog/node/{node} with ?index");
-    const { api, world } = this.#parts;
+    const { api, env } = this.#parts;
     const { listed } = await this.#directory.find({ datacenter: api.replica.region, name: null });
     const own = listed.find(({ instance }) => instance.id === id && instance.node === api.replica.node);
     if (!own) throw new InputError("not-found", `unknown service ID: ${id}`);
     const view = ownServiceView(own.instance);
-    return jsonAnswer({ ...view, ContentHash: toHex(world.sha256(utf8(JSON.stringify(view)))).slice(0, 16) });
+    return jsonAnswer({ ...view, ContentHash: toHex(env.sha256(utf8(JSON.stringify(view)))).slice(0, 16) });
   }
 
   #aboutCluster(route: string): unknown {

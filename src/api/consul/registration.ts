@@ -1,9 +1,9 @@
 import { z } from "zod";
-import { parseDurationMs } from "../../config/units.ts";
-import { check } from "../../http/call/check.ts";
-import { ProblemError } from "../../http/call/problem.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { splitHostPort } from "../../kernel/host-port.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { splitHostPort } from "../../core/kernel/host-port.ts";
+import { parseDurationMs } from "../../runtime/config/units.ts";
+import { check } from "../http/request/check.ts";
+import { ProblemError } from "../http/request/problem.ts";
 import { CHECKS_MAX, type Check, type Instance, isMaintenance, STATUSES } from "./instance.ts";
 
 // The body of `PUT /v1/agent/service/register`.

@@ -1,9 +1,9 @@
-import { LruMap } from "../../kernel/bounded-map.ts";
-import { utf8 } from "../../kernel/bytes.ts";
-import { Pace } from "../../world/pace.ts";
-import type { WholeAnswer, World } from "../../world/world.ts";
-import { PLAIN_HEADERS } from "../port/port.ts";
-import type { Found } from "./directory.ts";
+import { utf8 } from "../../core/kernel/bytes.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
+import { Pace } from "../../runtime/env/pace.ts";
+import { PLAIN_HEADERS } from "../gateway/listener.ts";
+import type { Found } from "./catalog-sync.ts";
 
 /** A slice ends with the item that reaches this length. A client gets its next slice when it has taken the one before. */
 export const SLICE_CHARS = 64 * 2 ** 10;
@@ -78,14 +78,14 @@ export class Answers {
   readonly #continuing: Pace;
   #count = 0;
 
-  constructor(world: Pick<World, "clock" | "timers">) {
-    this.#beginning = new Pace(world);
-    this.#continuing = new Pace(world);
+  constructor(env: Pick<Env, "clock" | "timers">) {
+    this.#beginning = new Pace(env);
+    this.#continuing = new Pace(env);
   }
 
   /** @param question all that the listing depends on, besides the index of what was found */
-  to(question: string, found: Found, list: () => Listing): Promise<WholeAnswer | Response> {
-    return this.#beginning.run((): WholeAnswer | Response => {
+  to(question: string, found: Found, list: () => Listing): Promise<BufferedResponse | Response> {
+    return this.#beginning.run((): BufferedResponse | Response => {
       const key = `${found.index} ${question}`;
       const asked = this.#questions.get(key) ?? {};
       const ofList = this.#listings.get(found.listed) ?? new WeakMap<object, Shared>();

@@ -1,18 +1,18 @@
-import type { ServiceInstance } from "../../http/deps.ts";
-import type { Closer } from "../../storage/closing.ts";
-import { type Answerer, Elsewhere } from "../port/elsewhere.ts";
-import { type Gateway, type GatewayParts, inBackground } from "../port/gateway.ts";
-import { openPort, textAnswer } from "../port/port.ts";
+import type { Closer } from "../../storage/close-all.ts";
+import { type Gateway, type GatewayParts, inBackground } from "../gateway/gateway.ts";
+import { openPort, textAnswer } from "../gateway/listener.ts";
+import { type Answerer, Elsewhere } from "../gateway/rpc.ts";
+import type { ServiceInstance } from "../http/deps.ts";
 import { Agent } from "./agent.ts";
+import { type Order, Orders } from "./agent-routing.ts";
 import { judged } from "./catalog.ts";
-import { Checker } from "./checker.ts";
-import { Consul } from "./consul.ts";
-import { Directory, type Subject } from "./directory.ts";
+import { Directory, type Subject } from "./catalog-sync.ts";
 import { Dns } from "./dns.ts";
+import { Checker } from "./health-checks.ts";
+import { Consul } from "./http-api.ts";
 import { addressOf, type Check, isMaintenance, statusOf } from "./instance.ts";
-import { type Order, Orders } from "./orders.ts";
+import { RUNS_CHECKS } from "./node-list.ts";
 import { Probes } from "./probes.ts";
-import { RUNS_CHECKS } from "./roster.ts";
 
 /** Operators get a reason also for a failing check that has no output. */
 function outputOf(check: Check): string {
@@ -38,13 +38,13 @@ export class Services implements Gateway {
   async open(closers: Closer[]): Promise<Record<string, string>> {
     const parts = this.#parts;
     const directory = this.#directory;
-    const { api, world } = parts;
+    const { api, env } = parts;
     const [consul, dns] = [api.config.settings["consul.bind"], api.config.settings["dns.bind"]];
     if (dns) await new Dns(parts, directory).open(dns, closers);
     if (consul) {
       const [agent, probes] = [new Agent(parts, directory), new Probes(parts)];
       const orders = new Orders(agent, directory, this.#elsewhere, api.replica.region);
-      const port = await openPort(api, world, consul, new Consul({ ...parts, directory, agent, orders, probes }));
+      const port = await openPort(api, env, consul, new Consul({ ...parts, directory, agent, orders, probes }));
       const checker = new Checker(parts, directory, agent, probes);
       checker.start();
       this.#orders = orders;
@@ -54,7 +54,7 @@ export class Services implements Gateway {
         return port.close();
       });
     }
-    if (consul || dns) inBackground(world, "services.not-loaded", (async () => directory.loaded())());
+    if (consul || dns) inBackground(env, "services.not-loaded", (async () => directory.loaded())());
     // Before the port closes: it waits for open watches.
     closers.push(async () => directory.stop());
     return {};

@@ -1,7 +1,7 @@
 import { ipToBytes } from "../../../gossip/index.ts";
 import type { Judged } from "./catalog.ts";
 import { type Check, type Instance, isMaintenance } from "./instance.ts";
-import type { NodeFacts } from "./roster.ts";
+import type { NodeFacts } from "./node-list.ts";
 
 // Instances in the JSON of Consul's API. `CreateIndex` and `ModifyIndex` are times in ms, which grow with each change as Consul's indexes do.
 

@@ -1,4 +1,4 @@
-import type { MessageSocket } from "../../world/world.ts";
+import type { MessageSocket } from "../../runtime/env/env.ts";
 import { CLOSE } from "./queue.ts";
 
 /** What may arrive while a token is checked. A client sends little before it is let in. */

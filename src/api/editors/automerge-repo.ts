@@ -1,14 +1,14 @@
 import { Decoder, Encoder } from "cbor-x";
 import { z } from "zod";
-import type { Room, Viewer } from "../../documents/room.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { STOP_EARLY } from "../../kernel/stop-early.ts";
+import { STOP_EARLY } from "../../core/kernel/abort-early.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Caller, Hub, Relay } from "../../replica/documents/hub.ts";
+import type { Room, Viewer } from "../../replica/documents/room.ts";
+import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { MessageSocket } from "../../world/world.ts";
-import type { Caller, Hub, Relay } from "./hub.ts";
-import type { Lanes } from "./lanes.ts";
 import { CLOSE, inOrder, sendBounded } from "./queue.ts";
 import { finalStatus, hasNoPlace, isBadMessage, lacksBase, reasonOf } from "./refusals.ts";
+import type { ShardSockets } from "./shard-sockets.ts";
 
 const FORM = { useRecords: false, tagUint8Array: false } as const;
 const encoder = new Encoder(FORM);
@@ -61,12 +61,12 @@ export function serveAutomergeRepo(hub: Hub, options: AutomergeRepoOptions, sock
 /** Lets a client join, and then gives each of its messages to the lane of its document.
  *  @param lanesOf makes the lanes for the client with this name */
 export function splitAutomergeRepo(
-  lanesOf: (joinedBy: string) => Lanes,
+  lanesOf: (joinedBy: string) => ShardSockets,
   options: AutomergeRepoOptions,
   socket: MessageSocket,
 ): void {
   const client = new Client(options, socket);
-  let lanes: Lanes | null = null;
+  let lanes: ShardSockets | null = null;
 
   function take(received: Uint8Array): void {
     const body = decode(received);

@@ -1,13 +1,13 @@
 import { hasContent, readVarString, readVarUint } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
 import { z } from "zod";
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Caller, Hub } from "../../replica/documents/hub.ts";
+import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { MessageSocket } from "../../world/world.ts";
-import type { Caller, Hub } from "./hub.ts";
-import { callerSchema, type Lanes } from "./lanes.ts";
 import { type Begun, CLOSE, inOrder, sendBounded } from "./queue.ts";
 import { finalStatus, isBadMessage, reasonOf } from "./refusals.ts";
+import { callerSchema, type ShardSockets } from "./shard-sockets.ts";
 import { MESSAGE, type Message, reading, readMessage, Visit } from "./sync.ts";
 
 const TYPE = { ...MESSAGE, stateless: 5, close: 7, syncStatus: 8, ping: 9, pong: 10 } as const;
@@ -95,7 +95,7 @@ const verdictSchema = z.union([callerSchema, z.object({ denied: z.string() })]);
 
 /** Gives each message of a client to the lane of its document. Tokens are checked here, and go no further. A client that is denied opens
  *  no lane. */
-export function splitHocuspocus(lanes: Lanes, options: HocuspocusOptions, socket: MessageSocket): void {
+export function splitHocuspocus(lanes: ShardSockets, options: HocuspocusOptions, socket: MessageSocket): void {
   const send = (address: string, type: number, ...rest: (number | string)[]): void =>
     sendBounded(socket, messageOf(address, type, rest));
 

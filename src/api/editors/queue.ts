@@ -1,4 +1,4 @@
-import type { MessageSocket } from "../../world/world.ts";
+import type { MessageSocket } from "../../runtime/env/env.ts";
 
 /** Bytes of messages that may wait to be handled. A client that sends more without waiting for answers is cut off. A single
  *  message may be larger. */

@@ -3,7 +3,7 @@ import type { RowKey } from "../../storage/store.ts";
 
 /** The ways from one client's socket to the shards of its bucket. Each shard that the client uses gets a *lane*: a socket of its own to a
  *  holder, where the protocol is served as for any client. What comes back goes to the client as it is. */
-export interface Lanes {
+export interface ShardSockets {
   /** Sends a message to the shard of this document, and opens its lane if need be. */
   send(key: RowKey, message: Uint8Array): void;
   /** False if the client has used no document of that shard yet. */

@@ -1,8 +1,8 @@
 import { readVarUint } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
+import type { Caller, Hub } from "../../replica/documents/hub.ts";
+import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { MessageSocket } from "../../world/world.ts";
-import type { Caller, Hub } from "./hub.ts";
 import { CLOSE, inOrder, sendBounded } from "./queue.ts";
 import { finalStatus, isBadMessage, reasonOf } from "./refusals.ts";
 import { MESSAGE, reading, readMessage, Visit } from "./sync.ts";

@@ -1,14 +1,14 @@
-import type { Api } from "../../http/api/api.ts";
-import { isPassing } from "../../replication/api.ts";
-import type { Closer } from "../../storage/closing.ts";
-import type { World } from "../../world/world.ts";
-import type { Answerer } from "./elsewhere.ts";
+import { isPassing } from "../../replica/api.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import type { Closer } from "../../storage/close-all.ts";
+import type { Api } from "../http/handler/api.ts";
 import type { Records } from "./records.ts";
+import type { Answerer } from "./rpc.ts";
 
 /** What a gateway gets from its node. */
 export interface GatewayParts {
   readonly api: Api;
-  readonly world: World;
+  readonly env: Env;
   readonly records: Records;
 }
 
@@ -19,7 +19,7 @@ export interface Gateway {
 }
 
 /** Runs work that no client waits for, and that is done again later if it fails now. */
-export function inBackground({ log }: Pick<World, "log">, event: string, work: Promise<unknown>): void {
+export function inBackground({ log }: Pick<Env, "log">, event: string, work: Promise<unknown>): void {
   void work.catch((error: unknown) => {
     if (!isPassing(error)) throw error;
     log.warn(event, { reason: error.message });

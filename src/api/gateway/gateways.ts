@@ -1,14 +1,14 @@
-import type { Chunks } from "../chunks/chunks.ts";
-import type { Api } from "../http/api/api.ts";
-import type { ReadRequest } from "../replication/api.ts";
-import type { Closer } from "../storage/closing.ts";
-import type { WholeAnswer, World } from "../world/world.ts";
-import { KeyServer } from "./hkp/key-server.ts";
-import { type Answerer, answerOthers } from "./port/elsewhere.ts";
-import type { Gateway } from "./port/gateway.ts";
-import { Records } from "./port/records.ts";
-import { ObjectStore } from "./s3/object-store.ts";
-import { Services } from "./services/services.ts";
+import type { ReadRequest } from "../../replica/api.ts";
+import type { Chunks } from "../../replica/chunks/chunks.ts";
+import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
+import type { Closer } from "../../storage/close-all.ts";
+import { Services } from "../consul/services.ts";
+import { KeyServer } from "../hkp/key-server.ts";
+import type { Api } from "../http/handler/api.ts";
+import { ObjectStore } from "../s3/object-store.ts";
+import type { Gateway } from "./gateway.ts";
+import { Records } from "./records.ts";
+import { type Answerer, answerOthers } from "./rpc.ts";
 
 /** The gateways that have a port of their own. A gateway whose port is off does nothing until another node asks it. */
 export class Gateways {
@@ -16,8 +16,8 @@ export class Gateways {
   readonly #all: ReadonlyMap<string, Gateway>;
   readonly #answerers: ReadonlyMap<string, Answerer>;
 
-  constructor(api: Api, world: World, chunks: Chunks) {
-    const parts = { api, world, records: new Records(api) };
+  constructor(api: Api, env: Env, chunks: Chunks) {
+    const parts = { api, env, records: new Records(api) };
     this.services = new Services(parts);
     this.#all = new Map<string, Gateway>([
       ["hkp", new KeyServer(parts)],
@@ -35,7 +35,7 @@ export class Gateways {
   }
 
   /** Null if the request of another node is not for a gateway. */
-  answer(request: ReadRequest): Promise<WholeAnswer> | null {
+  answer(request: ReadRequest): Promise<BufferedResponse> | null {
     return answerOthers(this.#answerers, request);
   }
 }

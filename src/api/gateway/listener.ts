@@ -1,30 +1,30 @@
-import type { Config } from "../../config/types.ts";
-import { type Api, problemAnswer, toResponse } from "../../http/api/api.ts";
-import { type Call, cutTarget, openCall } from "../../http/call/call.ts";
-import type { Problem } from "../../http/call/problem.ts";
-import { wayOf } from "../../http/call/proxies.ts";
-import { makeGuard } from "../../http/door/guard.ts";
-import { Origins } from "../../http/door/origins.ts";
-import { clientLimits } from "../../http/listener.ts";
-import { fromUtf8 } from "../../kernel/bytes.ts";
+import { fromUtf8 } from "../../core/kernel/bytes.ts";
+import type { Config } from "../../runtime/config/types.ts";
 import {
   type Address,
+  type BufferedResponse,
+  type Env,
   formatAddress,
   type HttpHandler,
   type HttpLimits,
   type Listener,
-  type WholeAnswer,
-  type World,
-} from "../../world/world.ts";
+} from "../../runtime/env/env.ts";
+import { Origins } from "../http/auth/cors.ts";
+import { makeGuard } from "../http/auth/host-guard.ts";
+import { type Api, problemAnswer, toResponse } from "../http/handler/api.ts";
+import { clientLimits } from "../http/listener.ts";
+import type { Problem } from "../http/request/problem.ts";
+import { wayOf } from "../http/request/proxies.ts";
+import { cutTarget, type HttpRequest, openCall } from "../http/request/request.ts";
 
 /** A protocol of another system that runs over HTTP. */
 export interface Protocol {
   /** Names the gateway in logs and figures. */
   readonly name: string;
   /** Finds the caller and checks its rights. Rejects with the errors of the HTTP API. @param parts as in HttpHandler */
-  answer(call: Call, parts?: AsyncIterable<Uint8Array>): Promise<WholeAnswer | Response>;
+  answer(call: HttpRequest, parts?: AsyncIterable<Uint8Array>): Promise<BufferedResponse | Response>;
   /** Writes an error as the protocol's clients expect it. */
-  refusal(problem: Problem, call: Call): WholeAnswer;
+  refusal(problem: Problem, call: HttpRequest): BufferedResponse;
   /** The headers that pages of other origins may read, if not those of the HTTP API. */
   readonly exposed?: RegExp;
   /** Changes the limits of the client port for this port. */
@@ -32,15 +32,15 @@ export interface Protocol {
 }
 
 /** Opens a gateway's port, with the TLS, the guard against foreign web pages, the figures and the audit log of the client port. */
-export async function openPort(api: Api, world: World, bind: Address, protocol: Protocol): Promise<Listener> {
+export async function openPort(api: Api, env: Env, bind: Address, protocol: Protocol): Promise<Listener> {
   const { config } = api;
   // Derived and not copied, because a reload changes settings in place.
   const client: Config["client"] = Object.create(config.client, { bind: { value: bind } });
   const origins = new Origins({ client, dev: config.dev }, protocol.exposed);
   const guard = makeGuard({ client }, origins, { takesForms: true });
-  const idPrefix = `${protocol.name}-${world.rng.u32().toString(16)}`;
+  const idPrefix = `${protocol.name}-${env.rng.u32().toString(16)}`;
   let calls = 0;
-  const answer = async (call: Call, parts?: AsyncIterable<Uint8Array>): Promise<WholeAnswer | Response> => {
+  const answer = async (call: HttpRequest, parts?: AsyncIterable<Uint8Array>): Promise<BufferedResponse | Response> => {
     try {
       guard(call);
       return origins.preflight(call) ?? (await protocol.answer(call, parts));
@@ -51,7 +51,7 @@ export async function openPort(api: Api, world: World, bind: Address, protocol: 
     }
   };
   const handle: HttpHandler = async (request, body, by, target, parts) => {
-    const startedMs = world.clock.monotonicMs();
+    const startedMs = env.clock.monotonicMs();
     const way = wayOf(client.proxies, request.headers, by);
     const opened = openCall(request, `${idPrefix}-${(++calls).toString(36)}`, body, way);
     const call = target?.startsWith("/") ? Object.assign(opened, cutTarget(target, 0, target.length)) : opened;
@@ -59,16 +59,16 @@ export async function openPort(api: Api, world: World, bind: Address, protocol: 
     // Then the server drops what is left of the body, and can keep the connection.
     void parts?.return(undefined);
     const response = isWhole(answered) ? toResponse(answered) : answered;
-    api.requests.note(protocol.name, call.method, response.status, (world.clock.monotonicMs() - startedMs) / 1000);
+    api.requests.note(protocol.name, call.method, response.status, (env.clock.monotonicMs() - startedMs) / 1000);
     return origins.response(call, call.method === "HEAD" ? new Response(null, response) : response);
   };
   const limits: HttpLimits = Object.create(clientLimits(config), protocol.limits ?? {});
-  const listener = await world.network.serveHttp(bind, handle, limits);
-  world.log.info("gateway.listening", { gateway: protocol.name, at: formatAddress(listener.local) });
+  const listener = await env.network.serveHttp(bind, handle, limits);
+  env.log.info("gateway.listening", { gateway: protocol.name, at: formatAddress(listener.local) });
   return listener;
 }
 
-function isWhole(answer: WholeAnswer | Response): answer is WholeAnswer {
+function isWhole(answer: BufferedResponse | Response): answer is BufferedResponse {
   return !("ok" in answer);
 }
 
@@ -78,6 +78,10 @@ export const PLAIN_HEADERS: Readonly<Record<string, string>> = {
   "x-content-type-options": "nosniff",
 };
 
-export function textAnswer(status: number, text: string, more: Readonly<Record<string, string>> = {}): WholeAnswer {
+export function textAnswer(
+  status: number,
+  text: string,
+  more: Readonly<Record<string, string>> = {},
+): BufferedResponse {
   return { status, headers: { ...PLAIN_HEADERS, "content-type": "text/plain; charset=utf-8", ...more }, body: text };
 }

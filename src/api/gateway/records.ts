@@ -1,12 +1,5 @@
 import type { Cell, Row } from "../../../crdt/index.ts";
-import { homeOf } from "../../control/homes.ts";
-import { type Api, livesHere } from "../../http/api/api.ts";
-import type { Call } from "../../http/call/call.ts";
-import { ProblemError } from "../../http/call/problem.ts";
-import { joinSeen } from "../../http/call/tokens.ts";
-import { wroteOf } from "../../http/call/wrote.ts";
-import { notMet, waitsFor } from "../../http/records/durable.ts";
-import { type Awaited, readLevel, writeLevel } from "../../http/records/levels.ts";
+import { homeOf } from "../../core/metadata/homes.ts";
 import {
   type Level,
   levelName,
@@ -14,16 +7,23 @@ import {
   RefusedItem,
   type WriteRequest,
   type WriteResult,
-} from "../../replication/api.ts";
+} from "../../replica/api.ts";
+import type { Slots } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { Slots } from "../../storage/turns.ts";
+import { type Api, livesHere } from "../http/handler/api.ts";
+import { notMet, waitsFor } from "../http/records/durable.ts";
+import { readLevel, type WriteLevel, writeLevel } from "../http/records/levels.ts";
+import { ProblemError } from "../http/request/problem.ts";
+import type { HttpRequest } from "../http/request/request.ts";
+import { joinSeen } from "../http/request/tokens.ts";
+import { wroteOf } from "../http/request/wrote.ts";
 
 /** One write of a gateway. Without `seen` it replaces what this node shows. */
 export type Change = Pick<WriteRequest, "bucket" | "key" | "ops" | "guard" | "life" | "reason" | "settles"> &
   Partial<Pick<WriteRequest, "seen">>;
 
 /** The client for which a gateway writes; null if the node writes by itself. */
-export type Writer = Pick<Call, "caller" | "id"> | null;
+export type Writer = Pick<HttpRequest, "caller" | "id"> | null;
 
 /** A page is decoded in one turn of the event loop. */
 const PAGE = { limit: 500, maxBytes: 2 ** 20 };
@@ -157,7 +157,7 @@ export class Records {
   }
 
   /** The default level of a bucket's writes. Throws if the present owners can't meet it. */
-  levelOf(bucket: string): Awaited {
+  levelOf(bucket: string): WriteLevel {
     return writeLevel(this.#api, NO_PARAMETERS, bucket);
   }
 

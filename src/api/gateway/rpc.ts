@@ -1,9 +1,9 @@
-import type { Api } from "../../http/api/api.ts";
-import { untilReadable } from "../../http/api/readable.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { LinkError } from "../../peer/link.ts";
-import type { ReadRequest } from "../../replication/api.ts";
-import type { WholeAnswer } from "../../world/world.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { ReadRequest } from "../../replica/api.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
+import type { Api } from "../http/handler/api.ts";
+import { untilReadable } from "../http/handler/read-forwarding.ts";
 
 // A gateway asks the same gateway of another node over the links between nodes. The asking node has checked its client's rights.
 
@@ -13,7 +13,7 @@ const PREFIX = "/$gateway/";
 const MARK = "starling-gateway";
 
 /** Answers a question of another node. After null, that node does what it does without an answer. */
-export type Answerer = (question: string, headers: ReadRequest["headers"]) => Promise<WholeAnswer | null>;
+export type Answerer = (question: string, headers: ReadRequest["headers"]) => Promise<BufferedResponse | null>;
 
 export class Elsewhere {
   readonly #api: Api;
@@ -25,7 +25,7 @@ export class Elsewhere {
   }
 
   /** Returns the answer of a node that is ready, or null as soon as this node may answer by itself. Throws 503 `catching-up`. */
-  whileBehind(question: string, headers: ReadRequest["headers"] = {}): Promise<WholeAnswer | null> {
+  whileBehind(question: string, headers: ReadRequest["headers"] = {}): Promise<BufferedResponse | null> {
     const request = this.#requestOf(question, headers);
     return untilReadable(this.#api, async () => ofGateway(await this.#api.others.read(request)));
   }
@@ -36,7 +36,7 @@ export class Elsewhere {
     question: string,
     headers: ReadRequest["headers"] = {},
     timeoutMs?: number,
-  ): Promise<WholeAnswer | null> {
+  ): Promise<BufferedResponse | null> {
     try {
       return ofGateway(await this.#api.others.askNode(node, this.#requestOf(question, headers), timeoutMs));
     } catch (error) {
@@ -50,7 +50,7 @@ export class Elsewhere {
   }
 }
 
-function ofGateway(answer: WholeAnswer | null): WholeAnswer | null {
+function ofGateway(answer: BufferedResponse | null): BufferedResponse | null {
   if (answer?.headers[MARK] === undefined) return null;
   const { [MARK]: _, ...headers } = answer.headers;
   return { ...answer, headers };
@@ -60,10 +60,13 @@ function ofGateway(answer: WholeAnswer | null): WholeAnswer | null {
 export function answerOthers(
   answerers: ReadonlyMap<string, Answerer>,
   { target, headers }: ReadRequest,
-): Promise<WholeAnswer> | null {
+): Promise<BufferedResponse> | null {
   if (!target.startsWith(PREFIX)) return null;
   const [gateway = ""] = target.slice(PREFIX.length).split("/", 1);
   const answer = answerers.get(gateway)?.(target.slice(PREFIX.length + gateway.length + 1), headers);
-  const marked = (whole: WholeAnswer): WholeAnswer => ({ ...whole, headers: { ...whole.headers, [MARK]: gateway } });
+  const marked = (whole: BufferedResponse): BufferedResponse => ({
+    ...whole,
+    headers: { ...whole.headers, [MARK]: gateway },
+  });
   return answer?.then((whole) => (whole ? marked(whole) : { status: 503, headers: {}, body: null })) ?? null;
 }

@@ -1,8 +1,8 @@
-import { fromBase64, toBase64 } from "../../kernel/bytes.ts";
-import { bigEndian } from "../../kernel/cursor.ts";
-import { SavedText } from "../../kernel/saved-text.ts";
-import { atOnce, type Steps, slicesOf, TURN_BYTES } from "./pace.ts";
+import { bigEndian } from "../../core/kernel/binary-cursor.ts";
+import { fromBase64, toBase64 } from "../../core/kernel/bytes.ts";
+import { SavedText } from "../../core/kernel/text-encoding.ts";
 import { malformed } from "./packets.ts";
+import { atOnce, type Steps, slicesOf, TURN_BYTES } from "./throttle.ts";
 
 // The text form of OpenPGP (RFC 9580, section 6).
 

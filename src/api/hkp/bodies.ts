@@ -1,10 +1,10 @@
-import { arrived, type BodyLimit, checkEncoding, mediaType, readBody } from "../../http/call/body.ts";
-import type { Call } from "../../http/call/call.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { utf8 } from "../../kernel/bytes.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { utf8 } from "../../core/kernel/bytes.ts";
+import { arrived, type BodyLimit, checkEncoding, mediaType, readBody } from "../http/request/body.ts";
+import type { HttpRequest } from "../http/request/request.ts";
 import { secretSent, unarmoring } from "./armor.ts";
-import { type Pace, type Steps, TURN_BYTES } from "./pace.ts";
 import { malformed, packetsOf, TAG } from "./packets.ts";
+import { type Pace, type Steps, TURN_BYTES } from "./throttle.ts";
 
 // Reads the bodies of requests. Nothing here keeps an object for each line, field or packet, because a body may have millions.
 
@@ -15,7 +15,12 @@ export const CERTIFICATES_MAX = 100;
 export const PACKETS_MAX = 200_000;
 
 /** The packets in a request: in the field of a form, as gpg sends them, or as the body, binary or as text. */
-export async function packetBytesIn(call: Call, field: string, limit: BodyLimit, pace: Pace): Promise<Uint8Array> {
+export async function packetBytesIn(
+  call: HttpRequest,
+  field: string,
+  limit: BodyLimit,
+  pace: Pace,
+): Promise<Uint8Array> {
   const body = await bodyOf(call, limit, pace);
   // curl calls every body a form.
   const start = new TextDecoder().decode(body.subarray(0, 100));
@@ -27,7 +32,7 @@ export async function packetBytesIn(call: Call, field: string, limit: BodyLimit,
 const COPY_SHARE = 1 / 16;
 
 /** Like `readBody`, which would copy the whole body in the turn in which it ends. */
-async function bodyOf(call: Call, limit: BodyLimit, pace: Pace): Promise<Uint8Array> {
+async function bodyOf(call: HttpRequest, limit: BodyLimit, pace: Pace): Promise<Uint8Array> {
   const length = Number(call.headers.get("content-length") ?? limit.bytes);
   const stream = !call.body && length > TURN_BYTES && length <= limit.bytes && call.source?.body;
   if (!stream) return readBody(call, limit);

@@ -1,9 +1,9 @@
-import { compareBytes, concatBytes, toHex } from "../../kernel/bytes.ts";
-import { type HashName, hashOf } from "../../world/cryptography.ts";
+import { compareBytes, concatBytes, toHex } from "../../core/kernel/bytes.ts";
+import { type HashName, hashOf } from "../../runtime/env/cryptography.ts";
 import type { Hashing } from "./keys.ts";
-import { type Steps, slicesOf } from "./pace.ts";
 import { encodePacket, type Packet, TAG } from "./packets.ts";
 import { hashForApproval, REVOCATIONS, readSignature, type Signature, TYPE } from "./signatures.ts";
+import { type Steps, slicesOf } from "./throttle.ts";
 
 // A certificate is a set of named packets, and two certificates merge by union.
 

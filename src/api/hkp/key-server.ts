@@ -1,26 +1,26 @@
-import { noteAct } from "../../http/api/api.ts";
-import { clientAddressOf, urlOf } from "../../http/api/control.ts";
-import { type Call, parseQuery } from "../../http/call/call.ts";
-import { ANONYMOUS, Principal } from "../../http/call/principal.ts";
-import { ProblemError } from "../../http/call/problem.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { fromBase64 } from "../../kernel/bytes.ts";
-import type { Closer } from "../../storage/closing.ts";
-import { Turns } from "../../storage/turns.ts";
-import type { Cryptography } from "../../world/cryptography.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import { type Answerer, Elsewhere } from "../port/elsewhere.ts";
-import { type Gateway, type GatewayParts, inBackground } from "../port/gateway.ts";
-import { openPort, textAnswer } from "../port/port.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { fromBase64 } from "../../core/kernel/bytes.ts";
+import type { Cryptography } from "../../runtime/env/cryptography.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
+import type { Closer } from "../../storage/close-all.ts";
+import { Turns } from "../../storage/mutex.ts";
+import { type Gateway, type GatewayParts, inBackground } from "../gateway/gateway.ts";
+import { openPort, textAnswer } from "../gateway/listener.ts";
+import { type Answerer, Elsewhere } from "../gateway/rpc.ts";
+import { noteAct } from "../http/handler/api.ts";
+import { clientAddressOf, urlOf } from "../http/handler/control.ts";
+import { ANONYMOUS, Principal } from "../http/request/principal.ts";
+import { ProblemError } from "../http/request/problem.ts";
+import { type HttpRequest, parseQuery } from "../http/request/request.ts";
 import { packetBytesIn, SIGNATURE } from "./bodies.ts";
 import { Keyring } from "./keyring.ts";
 import { BUCKET } from "./layout.ts";
 import { type Lookup, Lookups, lookupOf } from "./lookups.ts";
-import { Pace } from "./pace.ts";
 import { malformed, packetsOf, TAG } from "./packets.ts";
 import { searchOf } from "./search.ts";
+import { Pace } from "./throttle.ts";
 import { Uploads } from "./uploads.ts";
-import { unlessMalformed } from "./vetting.ts";
+import { unlessMalformed } from "./validation.ts";
 
 const NAME = "hkp";
 /** Marks a request that another node has sent here, so that no client is sent in a circle. */
@@ -37,26 +37,26 @@ export class KeyServer implements Gateway {
   #isOpen = false;
 
   constructor(parts: GatewayParts) {
-    const { api, world, records } = parts;
+    const { api, env, records } = parts;
     this.#parts = parts;
     // One signature at a time: the store needs the other threads.
     const turns = new Turns();
     const cryptography: Cryptography = {
-      ...world.cryptography,
-      verify: (signed) => turns.run(() => world.cryptography.verify(signed)),
+      ...env.cryptography,
+      verify: (signed) => turns.run(() => env.cryptography.verify(signed)),
     };
-    this.#pace = new Pace(() => new Promise((resolve) => world.timers.soon(resolve)));
+    this.#pace = new Pace(() => new Promise((resolve) => env.timers.soon(resolve)));
     this.#keyring = new Keyring(records, { cryptography, pace: this.#pace });
-    this.#lookups = new Lookups(world, this.#keyring, this.#pace);
+    this.#lookups = new Lookups(env, this.#keyring, this.#pace);
     this.#uploads = new Uploads(parts, this.#keyring, this.#pace);
     this.#elsewhere = new Elsewhere(api, NAME);
   }
 
   async open(closers: Closer[]): Promise<Record<string, string>> {
-    const { api, world, records } = this.#parts;
+    const { api, env, records } = this.#parts;
     const bind = api.config.settings["hkp.bind"];
     if (!bind) return {};
-    const port = await openPort(api, world, bind, {
+    const port = await openPort(api, env, bind, {
       name: NAME,
       answer: (call) => this.#answer(call),
       refusal: ({ status, detail }) => textAnswer(status, `${detail}\n`),
@@ -64,9 +64,9 @@ export class KeyServer implements Gateway {
     this.#isOpen = true;
     const unfollow = records.follow(({ bucket, key }, row) => {
       const mayBeLeft = row.cells.size > 0 && (bucket === BUCKET.certificates || bucket === BUCKET.forgotten);
-      if (mayBeLeft) inBackground(world, "hkp.not-erased", this.#keyring.erase(key));
+      if (mayBeLeft) inBackground(env, "hkp.not-erased", this.#keyring.erase(key));
     });
-    inBackground(world, "hkp.not-erased", this.#eraseAll());
+    inBackground(env, "hkp.not-erased", this.#eraseAll());
     closers.push(() => {
       this.#isOpen = false;
       unfollow();
@@ -85,7 +85,7 @@ export class KeyServer implements Gateway {
 
   readonly answerOthers: Answerer = (question) => this.#lookups.answer(JSON.parse(question) as Lookup);
 
-  async #answer(call: Call): Promise<WholeAnswer> {
+  async #answer(call: HttpRequest): Promise<BufferedResponse> {
     const { method, path } = call;
     const hasToken = await this.#admit(call);
     if (method === "POST" && (path === "/pks/add" || path === "/pks/v2/certs")) {
@@ -101,7 +101,7 @@ export class KeyServer implements Gateway {
   }
 
   /** A token may come as the password of HTTP's Basic scheme. Returns false if the client shows none. */
-  async #admit(call: Call): Promise<boolean> {
+  async #admit(call: HttpRequest): Promise<boolean> {
     const { access, config } = this.#parts.api;
     const basic = /^Basic +(\S+)$/i.exec(call.headers.get("authorization") ?? "")?.[1];
     const pair = basic === undefined ? null : unlessMalformed(() => new TextDecoder().decode(fromBase64(basic)));
@@ -117,7 +117,7 @@ export class KeyServer implements Gateway {
     return false;
   }
 
-  #must({ caller }: Call, verb: "read" | "write"): void {
+  #must({ caller }: HttpRequest, verb: "read" | "write"): void {
     if (caller.name === ANONYMOUS && !caller.may(verb, BUCKET.certificates))
       throw new ProblemError(
         "unauthorized",
@@ -130,8 +130,8 @@ export class KeyServer implements Gateway {
   }
 
   /** gpg takes every error for "no such key". So a node that is behind tries all other ways first, its own old data included. */
-  async #lookUp(call: Call, lookup: Lookup): Promise<WholeAnswer> {
-    const here = (): Promise<WholeAnswer> => this.#lookups.answer(lookup);
+  async #lookUp(call: HttpRequest, lookup: Lookup): Promise<BufferedResponse> {
+    const here = (): Promise<BufferedResponse> => this.#lookups.answer(lookup);
     try {
       return (await this.#elsewhere.whileBehind(JSON.stringify(lookup))) ?? (await here());
     } catch (error) {
@@ -144,7 +144,7 @@ export class KeyServer implements Gateway {
     }
   }
 
-  #anotherServer(call: Call): string | null {
+  #anotherServer(call: HttpRequest): string | null {
     const { api } = this.#parts;
     if (parseQuery(call.search).has(REDIRECTED)) return null;
     const others = api
@@ -158,7 +158,7 @@ export class KeyServer implements Gateway {
   }
 
   /** The signature is the right: a key's owner needs no token that may write. */
-  async #forget(call: Call, hasToken: boolean): Promise<WholeAnswer> {
+  async #forget(call: HttpRequest, hasToken: boolean): Promise<BufferedResponse> {
     this.#must(call, "read");
     if (!hasToken) this.#uploads.count(call);
     const search = searchOf(parseQuery(call.search).get("search") ?? "");

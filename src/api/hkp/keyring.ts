@@ -1,16 +1,16 @@
 import type { Op, Row } from "../../../crdt/index.ts";
-import { ProblemError } from "../../http/call/problem.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { concatBytes, utf8 } from "../../kernel/bytes.ts";
-import { type Change, REMOVE_ALL, type Records, seenIn, type Writer } from "../port/records.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes, utf8 } from "../../core/kernel/bytes.ts";
+import { type Change, REMOVE_ALL, type Records, seenIn, type Writer } from "../gateway/records.ts";
+import { ProblemError } from "../http/request/problem.ts";
 import { addTo, CERTIFICATE_BYTES_MAX, type Certificate, PRIMARY, sizeOf } from "./certificate.ts";
 import { readKey } from "./keys.ts";
 import { BUCKET, certificateIn, ENABLE, opsToStore } from "./layout.ts";
-import { TURN_BYTES } from "./pace.ts";
 import { encodePacket, malformed, type Packet, packetsOf, TAG } from "./packets.ts";
 import { addressIn, matches, nameIn, type Search, TERMS_MAX, termOf, termsOf } from "./search.ts";
 import { REVOCATIONS, readSignature, TYPE } from "./signatures.ts";
-import { fits, isSignedBy, tooLarge, Vetting, type VettingParts } from "./vetting.ts";
+import { TURN_BYTES } from "./throttle.ts";
+import { fits, isSignedBy, tooLarge, Vetting, type VettingParts } from "./validation.ts";
 
 /** A search reads so many certificates, and returns so many. */
 const CANDIDATES_MAX = 1_000;

@@ -1,6 +1,6 @@
-import { concatBytes, fromHex, toHex } from "../../kernel/bytes.ts";
-import { bigEndian, Cursor } from "../../kernel/cursor.ts";
-import { type Cryptography, hashOf } from "../../world/cryptography.ts";
+import { bigEndian, Cursor } from "../../core/kernel/binary-cursor.ts";
+import { concatBytes, fromHex, toHex } from "../../core/kernel/bytes.ts";
+import { type Cryptography, hashOf } from "../../runtime/env/cryptography.ts";
 import { bitsOf, malformed, numberAt } from "./packets.ts";
 
 // Public keys (RFC 9580, section 5.5).

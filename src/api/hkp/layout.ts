@@ -1,13 +1,13 @@
 import type { Op, Row } from "../../../crdt/index.ts";
-import { equalBytes, utf8 } from "../../kernel/bytes.ts";
-import { groupBy } from "../../kernel/group-by.ts";
-import { type Stored, storedIn } from "../port/records.ts";
+import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
+import { groupBy } from "../../core/kernel/group-by.ts";
+import { type Stored, storedIn } from "../gateway/records.ts";
 import { addTo, type Certificate, PRIMARY } from "./certificate.ts";
 import { type Hashing, readKey } from "./keys.ts";
-import type { Steps } from "./pace.ts";
 import { encodePacket, type Packet, packetsOf, TAG } from "./packets.ts";
 import { readSignature } from "./signatures.ts";
-import { unlessMalformed } from "./vetting.ts";
+import type { Steps } from "./throttle.ts";
+import { unlessMalformed } from "./validation.ts";
 
 // How certificates stand in records (docs/key-server.md, Records).
 

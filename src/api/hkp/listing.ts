@@ -1,10 +1,10 @@
-import { present } from "../../kernel/assert.ts";
+import { present } from "../../core/kernel/assert.ts";
 import { type Certificate, ownSignatures, PRIMARY, partsInOrder } from "./certificate.ts";
 import { type Hashing, readKey } from "./keys.ts";
-import type { Steps } from "./pace.ts";
 import { TAG } from "./packets.ts";
 import { nameIn } from "./search.ts";
 import { type Signature, TYPE } from "./signatures.ts";
+import type { Steps } from "./throttle.ts";
 
 /** The answer to `op=index`, in the form that programs read. */
 export function* listingOf(hashing: Hashing, certificates: readonly Certificate[], nowSeconds: number): Steps<string> {

@@ -1,16 +1,16 @@
-import { type Call, parseQuery, percentDecode } from "../../http/call/call.ts";
-import { ProblemError } from "../../http/call/problem.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { concatBytes } from "../../kernel/bytes.ts";
-import { Slots } from "../../storage/turns.ts";
-import type { WholeAnswer, World } from "../../world/world.ts";
-import { PLAIN_HEADERS, textAnswer } from "../port/port.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes } from "../../core/kernel/bytes.ts";
+import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
+import { Slots } from "../../storage/mutex.ts";
+import { PLAIN_HEADERS, textAnswer } from "../gateway/listener.ts";
+import { ProblemError } from "../http/request/problem.ts";
+import { type HttpRequest, parseQuery, percentDecode } from "../http/request/request.ts";
 import { armoring } from "./armor.ts";
 import { encodeCertificate, PRIMARY } from "./certificate.ts";
 import type { Keyring, ShownNames } from "./keyring.ts";
 import { listingOf } from "./listing.ts";
-import type { Pace } from "./pace.ts";
 import { identityOf, type Search, searchOf } from "./search.ts";
+import type { Pace } from "./throttle.ts";
 
 /** A request for certificates. It travels as JSON to a node that is ready. */
 export interface Lookup {
@@ -23,7 +23,7 @@ export interface Lookup {
 const VERSION_2 = /^\/pks\/v2\/certs\/by-(vfingerprint|keyid|identity)\/(.+)$/;
 
 /** Null if the call is no lookup. Throws InputError. */
-export function lookupOf({ path, search }: Pick<Call, "path" | "search">, names: ShownNames): Lookup | null {
+export function lookupOf({ path, search }: Pick<HttpRequest, "path" | "search">, names: ShownNames): Lookup | null {
   const [, by, escaped = ""] = VERSION_2.exec(path) ?? [];
   if (by !== undefined) return { search: searchBy(by, percentDecode(escaped, "bad-path")), form: "binary", names };
   if (path !== "/pks/lookup") return null;
@@ -48,25 +48,25 @@ const LOOKUPS_MAX = 8;
 
 /** Answers lookups from this node's records. */
 export class Lookups {
-  readonly #world: Pick<World, "cryptography" | "clock">;
+  readonly #env: Pick<Env, "cryptography" | "clock">;
   readonly #keyring: Keyring;
   readonly #pace: Pace;
   readonly #slots = new Slots(LOOKUPS_MAX);
 
-  constructor(world: Pick<World, "cryptography" | "clock">, keyring: Keyring, pace: Pace) {
-    this.#world = world;
+  constructor(env: Pick<Env, "cryptography" | "clock">, keyring: Keyring, pace: Pace) {
+    this.#env = env;
     this.#keyring = keyring;
     this.#pace = pace;
   }
 
   /** Throws 503 `level-not-met`. */
-  async answer(lookup: Lookup): Promise<WholeAnswer> {
+  async answer(lookup: Lookup): Promise<BufferedResponse> {
     await this.#keyring.meetReadLevels();
     return this.#slots.run(() => this.#answer(lookup));
   }
 
-  async #answer({ search, form, names }: Lookup): Promise<WholeAnswer> {
-    const [{ cryptography, clock }, pace] = [this.#world, this.#pace];
+  async #answer({ search, form, names }: Lookup): Promise<BufferedResponse> {
+    const [{ cryptography, clock }, pace] = [this.#env, this.#pace];
     // Clients of version 1 fail on a whole answer if one key in it has version 6.
     const found = (await this.#keyring.find(search, names)).filter(
       (certificate) => form === "binary" || certificate.get(PRIMARY)?.packet.body[0] === 4,

@@ -1,6 +1,6 @@
-import { InputError } from "../../kernel/assert.ts";
-import { concatBytes } from "../../kernel/bytes.ts";
-import { bigEndian, Cursor } from "../../kernel/cursor.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { bigEndian, Cursor } from "../../core/kernel/binary-cursor.ts";
+import { concatBytes } from "../../core/kernel/bytes.ts";
 
 // The framing of OpenPGP (RFC 9580, section 4).
 

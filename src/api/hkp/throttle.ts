@@ -1,4 +1,4 @@
-import { Turns } from "../../storage/turns.ts";
+import { Turns } from "../../storage/mutex.ts";
 
 /** Long work. Before each step it yields the number of bytes that the step reads. */
 export type Steps<T> = Generator<number, T>;

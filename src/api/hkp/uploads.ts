@@ -1,14 +1,14 @@
-import type { Call } from "../../http/call/call.ts";
-import { ProblemError, problemOf } from "../../http/call/problem.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
-import { isLoopbackHost } from "../../kernel/host-port.ts";
-import { Unavailable } from "../../replication/api.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import type { GatewayParts } from "../port/gateway.ts";
-import { textAnswer } from "../port/port.ts";
+import { isLoopbackHost } from "../../core/kernel/host-port.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import { Unavailable } from "../../replica/api.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
+import type { GatewayParts } from "../gateway/gateway.ts";
+import { textAnswer } from "../gateway/listener.ts";
+import { ProblemError, problemOf } from "../http/request/problem.ts";
+import type { HttpRequest } from "../http/request/request.ts";
 import { certificatesIn, packetBytesIn, UPLOAD } from "./bodies.ts";
 import type { Keyring } from "./keyring.ts";
-import type { Pace } from "./pace.ts";
+import type { Pace } from "./throttle.ts";
 
 /** Each upload holds its body in memory. */
 export const UNDER_WAY_MAX = 16;
@@ -41,9 +41,9 @@ export class Uploads {
   }
 
   /** Counts an upload of a client that shows no token. Throws 429. */
-  count({ from }: Call): void {
+  count({ from }: HttpRequest): void {
     if (isLoopbackHost(from)) return;
-    const nowMs = this.#parts.world.clock.monotonicMs();
+    const nowMs = this.#parts.env.clock.monotonicMs();
     const known = this.#counts.get(from);
     const counted = known && known.untilMs > nowMs ? known : { count: 0, untilMs: nowMs + MINUTE_MS };
     this.#counts.set(from, counted, 1);
@@ -59,7 +59,7 @@ export class Uploads {
     counted.count += 1;
   }
 
-  async take(call: Call, isCounted: boolean): Promise<WholeAnswer> {
+  async take(call: HttpRequest, isCounted: boolean): Promise<BufferedResponse> {
     if (isCounted) this.count(call);
     if (this.#underWay >= UNDER_WAY_MAX)
       throw new Unavailable("overloaded", "too many uploads are under way: try again");
@@ -71,7 +71,7 @@ export class Uploads {
     }
   }
 
-  async #add(call: Call, isCounted: boolean): Promise<Report> {
+  async #add(call: HttpRequest, isCounted: boolean): Promise<Report> {
     const bytes = await packetBytesIn(call, "keytext", UPLOAD, this.#pace);
     const all = await this.#pace.finish(certificatesIn(bytes));
     const counted = isCounted ? this.#counts.get(call.from) : undefined;
@@ -93,7 +93,7 @@ export class Uploads {
 }
 
 /** gpg reads only the status, so an upload of which nothing was taken has the status of its first refusal. */
-function answerOf(report: Report): WholeAnswer {
+function answerOf(report: Report): BufferedResponse {
   const isTaken = report.inserted.length + report.updated.length + report.unchanged.length > 0;
   const status = isTaken ? 200 : (report.refused[0]?.status ?? 400);
   return textAnswer(status, `${JSON.stringify(report)}\n`, { "content-type": "application/json" });

@@ -1,7 +1,7 @@
-import { InputError } from "../../kernel/assert.ts";
-import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
-import { bigEndian } from "../../kernel/cursor.ts";
-import type { Cryptography } from "../../world/cryptography.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { bigEndian } from "../../core/kernel/binary-cursor.ts";
+import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import type { Cryptography } from "../../runtime/env/cryptography.ts";
 import {
   addTo,
   approvalsOf,
@@ -14,7 +14,6 @@ import {
   union,
 } from "./certificate.ts";
 import { keyIdOf, type PublicKey, readKey } from "./keys.ts";
-import type { Pace } from "./pace.ts";
 import { type Packet, packetsOf, TAG } from "./packets.ts";
 import {
   asMadeBy,
@@ -25,6 +24,7 @@ import {
   type Signature,
   TYPE,
 } from "./signatures.ts";
+import type { Pace } from "./throttle.ts";
 
 // A certificate takes only what its own key has signed or approved. So nobody else can make it larger.
 

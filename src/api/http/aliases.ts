@@ -1,10 +1,10 @@
-import { BODIES, CALLS, METRICS } from "../config/names.ts";
-import { InputError, present } from "../kernel/assert.ts";
-import type { Method, Route } from "./api/route.ts";
-import { type Call, checkParameters, parseQuery } from "./call/call.ts";
-import { ProblemError } from "./call/problem.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { BODIES, CALLS, METRICS } from "../../runtime/config/aliases.ts";
+import type { Method, Route } from "./handler/route.ts";
+import { ProblemError } from "./request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "./request/request.ts";
 
-// Calls under the names that people know from other systems (src/config/names.ts).
+// Calls under the names that people know from other systems (src/runtime/config/aliases.ts).
 
 const nameOf = ({ method, path }: Pick<Route, "method" | "path">): string => `${method} ${path}`;
 
@@ -29,7 +29,7 @@ export function routesElsewhere(routes: readonly Route[]): Route[] {
 /** For calls that name no node in their path. Behind a balancer it would be chance which node is meant, so the caller names one. */
 function withNode(route: Route): Pick<Route, "query" | "handle"> {
   const query = ["node", ...(route.query ?? [])];
-  const handle = (call: Call): ReturnType<Route["handle"]> => {
+  const handle = (call: HttpRequest): ReturnType<Route["handle"]> => {
     const given = parseQuery(call.search);
     checkParameters(given, query);
     const node = given.get("node");
@@ -50,7 +50,7 @@ export function withHints(routes: readonly Route[]): Route[] {
   return routes.map((route) => {
     const hint = BODIES[nameOf(route)];
     if (hint === undefined) return route;
-    const handle = async (call: Call, id: string): Promise<Response> => {
+    const handle = async (call: HttpRequest, id: string): Promise<Response> => {
       try {
         return await route.handle(call, id);
       } catch (error) {

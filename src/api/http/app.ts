@@ -1,44 +1,44 @@
 import { OpenAPIHono } from "@hono/zod-openapi";
-import { present } from "../kernel/assert.ts";
-import type { Spans } from "../kernel/span.ts";
-import { scrape } from "../observability/metrics.ts";
-import type { Load, ReadRequest, ReplicaStatus } from "../replication/api.ts";
-import type { Connection, SocketHandler, WholeAnswer, WholeHandler } from "../world/world.ts";
-import { type Api, baseHeaders, makeApi, problemAnswer, toResponse } from "./api/api.ts";
-import type { Route } from "./api/route.ts";
-import { type Call, openCall, openWhole, percentDecode } from "./call/call.ts";
-import { ANONYMOUS, callerFrom, GRANTS_HEADER, type Principal, STRANGER } from "./call/principal.ts";
-import { ProblemError } from "./call/problem.ts";
-import { wayOf } from "./call/proxies.ts";
+import { present } from "../../core/kernel/assert.ts";
+import type { Spans } from "../../core/kernel/span.ts";
+import type { Load, ReadRequest, ReplicaStatus } from "../../replica/api.ts";
+import type { BufferedHandler, BufferedResponse, Connection, SocketHandler } from "../../runtime/env/env.ts";
+import { scrape } from "../metrics/metrics.ts";
+import { METRICS_ELSEWHERE, routesElsewhere, withHints } from "./aliases.ts";
+import { Origins } from "./auth/cors.ts";
+import { makeGuard } from "./auth/host-guard.ts";
 import { checksOf } from "./cluster/health.ts";
 import { homeFigures } from "./cluster/shards.ts";
 import type { HttpDeps } from "./deps.ts";
-import { makeGuard } from "./door/guard.ts";
-import { Origins } from "./door/origins.ts";
+import { type Api, baseHeaders, makeApi, problemAnswer, toResponse } from "./handler/api.ts";
+import type { Route } from "./handler/route.ts";
 import { makeHomeEditors } from "./homes/editors/editors.ts";
 import { Routing } from "./homes/routing.ts";
-import { METRICS_ELSEWHERE, routesElsewhere, withHints } from "./names-elsewhere.ts";
 import { pageRoutes } from "./pages.ts";
 import { KV, kv, OPS, ops } from "./records/kv.ts";
+import { ANONYMOUS, callerFrom, GRANTS_HEADER, type Principal, STRANGER } from "./request/principal.ts";
+import { ProblemError } from "./request/problem.ts";
+import { wayOf } from "./request/proxies.ts";
+import { type HttpRequest, openCall, openWhole, percentDecode } from "./request/request.ts";
 import { makeRoutes } from "./routes.ts";
 import { demand, RIGHTS } from "./security/rights.ts";
-import { whileAllowed, whileCounted } from "./streams/lasting.ts";
 import { makeSockets } from "./streams/sockets.ts";
+import { whileAllowed, whileCounted } from "./streams/stream-guard.ts";
 import { makeStreamSockets } from "./streams/stream-socket.ts";
 
-/** A node's HTTP API as functions of requests. It uses no socket, and takes time and random numbers only from the World. Callers
+/** A node's HTTP API as functions of requests. It uses no socket, and takes time and random numbers only from the Env. Callers
  *  in the same process name this machine in the URL (`http://localhost/…`), as clients of a loopback listener must. `fetch` and
  *  `answer` never reject. */
 export interface App {
   fetch(request: Request, body?: Uint8Array, by?: Connection): Promise<Response>;
   /** Answers calls on keys, without the cost of a Request and a Response. */
-  readonly answer: WholeHandler;
+  readonly answer: BufferedHandler;
   /** Listeners of other protocols use it too. */
   readonly api: Api;
   /** Handles clients that keep a connection open (WebSockets). */
   readonly sockets: SocketHandler;
   /** Answers a read that another node passed on for its client. */
-  read(request: ReadRequest): Promise<WholeAnswer>;
+  read(request: ReadRequest): Promise<BufferedResponse>;
   /** How much this node had to do in the last few seconds. */
   readonly load: (status: ReplicaStatus) => Load;
 }
@@ -52,22 +52,22 @@ export function makeApp(deps: HttpDeps): App {
   const origins = new Origins(deps.config);
   const guard = makeGuard(deps.config, origins);
   const { client } = deps.config;
-  const { clock, rng, spans } = deps.world;
+  const { clock, rng, spans } = deps.env;
   const idPrefix = rng.u32().toString(16).padStart(8, "0");
   let calls = 0;
   const nextId = (): string => {
     calls += 1;
     return `${idPrefix}-${calls.toString(36)}`;
   };
-  const count = (route: string, { method }: Call, status: number, sinceMs: number): void =>
+  const count = (route: string, { method }: HttpRequest, status: number, sinceMs: number): void =>
     api.requests.note(route, method, status, (clock.monotonicMs() - sinceMs) / 1000);
 
   /** Answers calls on keys. They are not routed like the others: this path must be fast, and keys may contain characters that
-   *  routers decode or split (records/kv.ts). */
-  async function onKeys(call: Call): Promise<WholeAnswer> {
+   *  routers decode or split (api/http/records/kv.ts). */
+  async function onKeys(call: HttpRequest): Promise<BufferedResponse> {
     const startedMs = clock.monotonicMs();
     const isOps = isUnder(OPS, call.path);
-    let answer: WholeAnswer;
+    let answer: BufferedResponse;
     try {
       guard(call);
       const preflight = origins.preflight(call);
@@ -83,19 +83,19 @@ export function makeApp(deps: HttpDeps): App {
     return origins.answer(call, answer);
   }
 
-  async function onOthers(call: Call, request: Request): Promise<Response> {
+  async function onOthers(call: HttpRequest, request: Request): Promise<Response> {
     const startedMs = clock.monotonicMs();
-    const env: Env = { call, route: "other" };
+    const bindings: Bindings = { call, route: "other" };
     let response: Response;
     try {
       guard(call);
       const preflight = origins.preflight(call);
-      response = preflight ? toResponse(preflight) : await table.fetch(request, env);
+      response = preflight ? toResponse(preflight) : await table.fetch(request, bindings);
     } catch (error) {
       response = toResponse(problemAnswer(api, call, error));
     }
     call.span?.end({ "http.response.status_code": response.status });
-    count(env.route, call, response.status, startedMs);
+    count(bindings.route, call, response.status, startedMs);
     return origins.response(call, response);
   }
 
@@ -132,13 +132,13 @@ export function makeApp(deps: HttpDeps): App {
 }
 
 /** The data that a handler gets besides the request. It stores the name of its route here. */
-interface Env {
-  readonly call: Call;
+interface Bindings {
+  readonly call: HttpRequest;
   route: string;
 }
 
 /** Finds the caller, unless another node has admitted it already. Returns a promise only if a JWT has to be checked first. */
-function letIn({ access }: Api, call: Call): Promise<unknown> | null {
+function letIn({ access }: Api, call: HttpRequest): Promise<unknown> | null {
   if (call.caller !== STRANGER) return null;
   const shown = access.shownBy(call);
   const checking = shown === null ? null : access.check(shown);
@@ -149,17 +149,17 @@ function letIn({ access }: Api, call: Call): Promise<unknown> | null {
 
 /** Begins the span of a request, if somebody wants to see it. Only callers with a token may decide that: otherwise anybody could let this
  *  node work more. */
-function trace(spans: Spans, call: Call, route: string): void {
+function trace(spans: Spans, call: HttpRequest, route: string): void {
   const span = spans.take(call.headers.get("traceparent"), call.caller.name !== ANONYMOUS, `${call.method} ${route}`);
   if (span) call.span = span;
 }
 
-type Table = OpenAPIHono<{ Bindings: Env }>;
+type Table = OpenAPIHono<{ Bindings: Bindings }>;
 
 function routeTable(api: Api, routes: readonly Route[]): Table {
   // Routes match the raw path, because a decoder would turn parts of keys into slashes.
   const table: Table = new OpenAPIHono({
-    getPath: (_, options) => (present(options?.env, "fetch hands it over") as Env).call.path,
+    getPath: (_, options) => (present(options?.env, "fetch hands it over") as Bindings).call.path,
   });
   for (const route of routes) {
     if (isUnder(KV, route.path)) continue;
@@ -171,7 +171,7 @@ function routeTable(api: Api, routes: readonly Route[]): Table {
       if (right !== "open") {
         const waiting = letIn(api, c.env.call);
         if (waiting) await waiting;
-        if (api.world.spans) trace(api.world.spans, c.env.call, route.path);
+        if (api.env.spans) trace(api.env.spans, c.env.call, route.path);
         demand(c.env.call, route, right);
       }
       const named = c.req.param("id") ?? c.req.param("bucket");

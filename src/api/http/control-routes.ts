@@ -1,23 +1,10 @@
 import { z } from "@hono/zod-openapi";
-import { autopilotSchema, policySchema } from "../control/schemas.ts";
-import { questionSchema } from "../joining/words.ts";
-import type { Api } from "./api/api.ts";
-import { change, get, REFUSED, type Route } from "./api/route.ts";
-import {
-  finalizeSchema,
-  joinRequestSchema,
-  joinTokenRequestSchema,
-  leaveSchema,
-  ofClusterSchema,
-  removeSchema,
-  setPolicySchema,
-} from "./api/schemas.ts";
+import { questionSchema } from "../../cluster/bootstrap/messages.ts";
+import { autopilotSchema, policySchema } from "../../core/metadata/schemas.ts";
 import { bucketRoutes } from "./buckets/routes.ts";
-import type { Call } from "./call/call.ts";
 import { putAutopilot } from "./cluster/config.ts";
 import { makeConfigReader } from "./cluster/config-watch.ts";
 import { getConsensus, getLeader, setMaintenance, takeSnapshot } from "./cluster/consensus.ts";
-import { joinCluster } from "./cluster/join.ts";
 import {
   cancelDrain,
   cancelOperation,
@@ -25,7 +12,8 @@ import {
   removeByName,
   removeNode,
   startLeaving,
-} from "./cluster/leaving.ts";
+} from "./cluster/decommission.ts";
+import { joinCluster } from "./cluster/join.ts";
 import { deleteText, listTexts, makeTextReader, putText, TEXT_TYPES, textHistory } from "./cluster/texts.ts";
 import { finalizeUpgrade, getUpgrade } from "./cluster/upgrade.ts";
 import {
@@ -37,6 +25,18 @@ import {
   putPolicyOfCluster,
 } from "./conflicts/policies.ts";
 import { simulatePolicy } from "./conflicts/simulate.ts";
+import type { Api } from "./handler/api.ts";
+import { change, get, REFUSED, type Route } from "./handler/route.ts";
+import {
+  finalizeSchema,
+  joinRequestSchema,
+  joinTokenRequestSchema,
+  leaveSchema,
+  ofClusterSchema,
+  removeSchema,
+  setPolicySchema,
+} from "./handler/schemas.ts";
+import type { HttpRequest } from "./request/request.ts";
 import { destroyBucketKey, getBucketKey, putBucketKey } from "./security/bucket-keys.ts";
 import { invite } from "./security/invite.ts";
 import { createToken, listTokens, revokeToken } from "./security/join-tokens.ts";
@@ -249,7 +249,7 @@ function textRoutes(api: Api): Route[] {
 function policyRoutes(api: Api): Route[] {
   const path = "/v1/policies/{bucket}";
   const ofCluster = "/cluster/conflicts/policies";
-  const list = (call: Call): Response => listPolicies(api, call);
+  const list = (call: HttpRequest): Response => listPolicies(api, call);
   const of = (route: Route): Route => ({ ...route, query: ["prefix", ...(route.query ?? [])] });
   return [
     get("/v1/policies", "Lists the policies of buckets and of prefixes", list),

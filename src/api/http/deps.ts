@@ -1,29 +1,29 @@
-import type { AuditLog } from "../audit/log.ts";
-import type { Backups } from "../backup/making/backups.ts";
-import type { Chunks } from "../chunks/chunks.ts";
-import type { Config, Reloaded } from "../config/types.ts";
-import type { Security } from "../control/schemas.ts";
-import type { Documents } from "../documents/documents.ts";
-import type { Hub } from "../gateways/editors/hub.ts";
-import type { Invitations } from "../joining/invitations.ts";
-import type { NodeId, Region } from "../kernel/ids.ts";
-import type { MetricSources } from "../observability/metrics.ts";
-import type { Placement } from "../placement/placement.ts";
-import type { PlaneApi } from "../plane/api.ts";
-import type { QueriesApi } from "../queries/api.ts";
-import type { HourView, ReadRequest, ReplicaApi, Told } from "../replication/api.ts";
-import type { BucketKeys } from "../replication/sealing/bucket-keys.ts";
-import type { Issuers } from "../users/issuers.ts";
-import type { ShapedNetwork } from "../world/shaping.ts";
-import type { WholeAnswer, World } from "../world/world.ts";
+import type { Backups } from "../../cluster/backup/create/scheduler.ts";
+import type { Invitations } from "../../cluster/bootstrap/invitations.ts";
+import type { PlaneApi } from "../../cluster/control-plane/api.ts";
+import type { Placement } from "../../cluster/placement/placement.ts";
+import type { NodeId, Region } from "../../core/kernel/ids.ts";
+import type { Security } from "../../core/metadata/schemas.ts";
+import type { QueriesApi } from "../../db/sql/api.ts";
+import type { HourView, ReadRequest, ReplicaApi, Told } from "../../replica/api.ts";
+import type { Chunks } from "../../replica/chunks/chunks.ts";
+import type { Documents } from "../../replica/documents/documents.ts";
+import type { Hub } from "../../replica/documents/hub.ts";
+import type { BucketKeys } from "../../replica/encryption/bucket-keys.ts";
+import type { Config, Reloaded } from "../../runtime/config/types.ts";
+import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
+import type { ShapedNetwork } from "../../runtime/env/network-shaping.ts";
+import type { AuditLog } from "../../security/audit/log.ts";
+import type { Issuers } from "../../security/oidc/issuers.ts";
+import type { MetricSources } from "../metrics/metrics.ts";
 
-/** The parts from which the HTTP API is built. Time, random numbers and timers come only from this World, so the simulator can
+/** The parts from which the HTTP API is built. Time, random numbers and timers come only from this Env, so the simulator can
  *  call the API in its own process. */
 export interface HttpDeps {
   readonly config: Config;
   readonly replica: ReplicaApi;
-  readonly world: Pick<
-    World,
+  readonly env: Pick<
+    Env,
     | "clock"
     | "timers"
     | "spans"
@@ -128,9 +128,9 @@ export interface Others {
   /** This node's load is included. */
   readonly lastHour: { view(): HourView };
   /** Lets a node that is ready answer a read; null if no such node can be reached. */
-  read(request: ReadRequest): Promise<WholeAnswer | null>;
+  read(request: ReadRequest): Promise<BufferedResponse | null>;
   /** Asks one node about itself. Rejects with an Error that says why it doesn't answer. */
-  askNode(node: string, request: ReadRequest, timeoutMs?: number): Promise<WholeAnswer>;
+  askNode(node: string, request: ReadRequest, timeoutMs?: number): Promise<BufferedResponse>;
 }
 
 /** The answers of the members to a request about gossip keys. */

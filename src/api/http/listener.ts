@@ -1,5 +1,5 @@
-import type { Config } from "../config/types.ts";
-import type { HttpLimits, Listener, World } from "../world/world.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { Env, HttpLimits, Listener } from "../../runtime/env/env.ts";
 import type { App } from "./app.ts";
 
 /** An editor sends its whole document in one message. Messages that are somewhat too large are read as well, because only then can the
@@ -9,7 +9,7 @@ const MESSAGE_DOCUMENTS = 4;
 const MESSAGE_ADDRESS_BYTES = 64 * 2 ** 10;
 
 /** Opens the client port. */
-export function serveClients(config: Config, { network }: World, app: App): Promise<Listener> {
+export function serveClients(config: Config, { network }: Env, app: App): Promise<Listener> {
   return network.serveHttp(config.client.bind, app.fetch, clientLimits(config), app.answer, app.sockets);
 }
 

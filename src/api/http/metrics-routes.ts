@@ -1,9 +1,9 @@
-import type { Api } from "./api/api.ts";
-import type { Route } from "./api/route.ts";
 import { makeAllMetrics, nodeMetrics } from "./cluster/all-metrics.ts";
 import { debugPage, debugPageOf } from "./cluster/debug.ts";
-import { lastHour } from "./cluster/last-hour.ts";
+import { lastHour } from "./cluster/load-history.ts";
 import { load, performance } from "./cluster/performance.ts";
+import type { Api } from "./handler/api.ts";
+import type { Route } from "./handler/route.ts";
 
 /** Figures of all members, at any node. */
 export function figureRoutes(api: Api): Route[] {

@@ -1,20 +1,14 @@
 import { OpenAPIHono, z } from "@hono/zod-openapi";
-import { CALLS } from "../config/names.ts";
-import type { Api } from "./api/api.ts";
-import type { Route } from "./api/route.ts";
-import { problemSchema } from "./api/schemas.ts";
-import {
-  ANSWER_HEADERS,
-  type AnswerHeader,
-  parametersOf,
-  QUERY,
-  REQUEST_HEADERS,
-} from "./call/described-parameters.ts";
-import { PROBLEM_TYPE } from "./call/problem.ts";
-import { JSON_TYPE } from "./call/values.ts";
-import { type Described, OPERATIONS } from "./described.ts";
-import * as data from "./records/described.ts";
+import { CALLS } from "../../runtime/config/aliases.ts";
+import type { Api } from "./handler/api.ts";
+import type { Route } from "./handler/route.ts";
+import { problemSchema } from "./handler/schemas.ts";
 import { SIBLINGS_TYPE } from "./records/kv-read.ts";
+import * as data from "./records/schemas.ts";
+import { ANSWER_HEADERS, type AnswerHeader, parametersOf, QUERY, REQUEST_HEADERS } from "./request/parameters.ts";
+import { PROBLEM_TYPE } from "./request/problem.ts";
+import { JSON_TYPE } from "./request/values.ts";
+import { type Described, OPERATIONS } from "./response-schemas.ts";
 
 /** Describes all routes in OpenAPI 3.1, with the same schemas that check requests. The text is made once, at the first request
  *  for it. */

@@ -1,6 +1,6 @@
-import { type Api, baseHeaders } from "./api/api.ts";
-import type { Route } from "./api/route.ts";
-import type { Call } from "./call/call.ts";
+import { type Api, baseHeaders } from "./handler/api.ts";
+import type { Route } from "./handler/route.ts";
+import type { HttpRequest } from "./request/request.ts";
 
 const TYPES: Readonly<Record<string, string>> = {
   html: "text/html; charset=utf-8",
@@ -20,12 +20,12 @@ export function pageRoutes(api: Api): Route[] {
     pathsOf(name).map((path) => pageRoute(path, (call) => send(api, call, name, bytes))),
   );
   if (!api.pages?.has("console/index.html")) return pages;
-  const toConsole = (call: Call): Response =>
+  const toConsole = (call: HttpRequest): Response =>
     new Response(null, { status: 302, headers: { ...baseHeaders(api, call), location: "/console/" } });
   return [...pages, pageRoute("/", toConsole)];
 }
 
-function pageRoute(path: string, handle: (call: Call) => Response): Route {
+function pageRoute(path: string, handle: (call: HttpRequest) => Response): Route {
   return { method: "get", path, summary: "A page", answers: { 200: "its file" }, isPage: true, handle };
 }
 
@@ -36,7 +36,7 @@ function pathsOf(name: string): string[] {
   return [`/${name.replace(/\.html$/, "")}`];
 }
 
-function send(api: Api, call: Call, name: string, bytes: Uint8Array): Response {
+function send(api: Api, call: HttpRequest, name: string, bytes: Uint8Array): Response {
   const headers = {
     ...baseHeaders(api, call),
     "content-type": TYPES[name.slice(name.lastIndexOf(".") + 1)] ?? "application/octet-stream",

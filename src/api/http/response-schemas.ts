@@ -1,24 +1,24 @@
 import { z } from "@hono/zod-openapi";
-import { CALLS } from "../config/names.ts";
-import * as buckets from "./buckets/described.ts";
-import type { AnswerHeader } from "./call/described-parameters.ts";
-import * as cluster from "./cluster/described.ts";
-import * as backup from "./cluster/described-backup.ts";
-import * as config from "./cluster/described-config.ts";
-import { consensus, leader, snapshot } from "./cluster/described-consensus.ts";
-import { lastHour, loadOfNodes, performance } from "./cluster/described-load.ts";
+import { CALLS } from "../../runtime/config/aliases.ts";
+import * as buckets from "./buckets/schemas.ts";
+import * as backup from "./cluster/backup-schemas.ts";
+import * as config from "./cluster/config-schemas.ts";
+import { consensus, leader, snapshot } from "./cluster/consensus-schemas.ts";
+import { lastHour, loadOfNodes, performance } from "./cluster/load-schemas.ts";
 import { acceptedLoss } from "./cluster/repair-routes.ts";
-import * as conflicts from "./conflicts/described.ts";
-import * as documents from "./documents/described.ts";
-import * as placement from "./placement/described.ts";
-import { move, moveOrTrial, moves } from "./placement/moves-described.ts";
-import { rebalance } from "./placement/rebalance-described.ts";
-import * as queries from "./queries/described.ts";
-import * as data from "./records/described.ts";
-import { security } from "./security/described.ts";
+import * as cluster from "./cluster/schemas.ts";
+import * as conflicts from "./conflicts/schemas.ts";
+import * as documents from "./documents/schemas.ts";
+import { move, moveOrTrial, moves } from "./placement/move-schemas.ts";
+import { rebalance } from "./placement/rebalance-schemas.ts";
+import * as placement from "./placement/schemas.ts";
+import * as data from "./records/schemas.ts";
+import type { AnswerHeader } from "./request/parameters.ts";
 import { issuersView, issuerView } from "./security/issuers.ts";
-import { roleTried } from "./security/rule-trials.ts";
-import * as services from "./services/described.ts";
+import { roleTried } from "./security/rule-tests.ts";
+import { security } from "./security/schemas.ts";
+import * as services from "./services/schemas.ts";
+import * as queries from "./sql/schemas.ts";
 
 /** What generated clients need to know about a route, besides its parameters. */
 export interface Described {

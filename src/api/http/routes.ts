@@ -1,30 +1,27 @@
 import { z } from "@hono/zod-openapi";
-import { type Api, toResponse } from "./api/api.ts";
-import { opsSchema } from "./api/ops.ts";
-import { read } from "./api/readable.ts";
-import { get, ofShard, type Route } from "./api/route.ts";
-import { backupSchema, batchSchema, gossipKeySchema, holdSchema, networkSchema } from "./api/schemas.ts";
-import type { Call } from "./call/call.ts";
-import { MAX_TOKEN_CHARS } from "./call/tokens.ts";
+import { OFFER_TYPE, takeOffer } from "./cluster/backfill.ts";
 import { getBackup, startBackup } from "./cluster/backup.ts";
 import { clusterStatus, getNode, listNodes, roundTrip, runSync, syncStatus } from "./cluster/cluster.ts";
 import { makeEventStreams } from "./cluster/events.ts";
 import { listSeedSources } from "./cluster/gossip-seeds.ts";
 import { clusterHealth, live, ready } from "./cluster/health.ts";
-import { OFFER_TYPE, takeOffer } from "./cluster/offer.ts";
 import { getNetwork, getOperation, getPartition, listPartitions, putNetwork } from "./cluster/operations.ts";
-import { reach } from "./cluster/reach.ts";
+import { reach } from "./cluster/reachability.ts";
 import { reloadSettings } from "./cluster/reload.ts";
 import { repairRoutes } from "./cluster/repair-routes.ts";
 import { explainKey } from "./conflicts/explain.ts";
 import { conflictRoutes } from "./conflicts/routes.ts";
 import { controlRoutes } from "./control-routes.ts";
 import { documentRoutes } from "./documents/routes.ts";
-import { figureRoutes } from "./figure-routes.ts";
+import { type Api, toResponse } from "./handler/api.ts";
+import { opsSchema } from "./handler/ops.ts";
+import { read } from "./handler/read-forwarding.ts";
+import { get, ofShard, type Route } from "./handler/route.ts";
+import { backupSchema, batchSchema, gossipKeySchema, holdSchema, networkSchema } from "./handler/schemas.ts";
+import { figureRoutes } from "./metrics-routes.ts";
 import { moveRoutes } from "./placement/moves.ts";
 import { rebalanceRoutes } from "./placement/rebalance.ts";
 import { placementRoutes } from "./placement/routes.ts";
-import { queryRoutes } from "./queries/routes.ts";
 import { makeChanges } from "./records/changes.ts";
 import { exportRecords } from "./records/export.ts";
 import { keyHistory } from "./records/history.ts";
@@ -36,9 +33,12 @@ import { MERGE_PATCH_TYPE, OPS_TYPE } from "./records/kv-write.ts";
 import { getReceipt } from "./records/receipts.ts";
 import { batch } from "./records/seen-batch.ts";
 import { VALUE_PARAMETERS, WRITE_PARAMETERS } from "./records/writes.ts";
+import type { HttpRequest } from "./request/request.ts";
+import { MAX_TOKEN_CHARS } from "./request/tokens.ts";
 import { changeGossipKeys, listGossipKeys } from "./security/gossip-keys.ts";
 import { accessRoutes } from "./security/routes.ts";
 import { serviceRoutes } from "./services/routes.ts";
+import { queryRoutes } from "./sql/routes.ts";
 
 const JSON_BODY = "application/json";
 const anything = z.unknown();
@@ -81,7 +81,7 @@ export function makeRoutes(api: Api): Route[] {
 }
 
 function dataRoutes(api: Api): Route[] {
-  const handle = async (call: Call): Promise<Response> => toResponse(await kv(api, call));
+  const handle = async (call: HttpRequest): Promise<Response> => toResponse(await kv(api, call));
   const path = "/v1/kv/{bucket}/{key}";
   const write = { path, query: VALUE_PARAMETERS, headers: WRITE_HEADERS, handle };
   const ops = { [OPS_TYPE]: opsSchema };

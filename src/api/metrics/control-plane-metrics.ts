@@ -1,6 +1,6 @@
-import type { RaftStatus } from "../plane/api.ts";
+import type { RaftStatus } from "../../cluster/control-plane/api.ts";
 import type { Value } from "./metric.ts";
-import { gauge, type Metrics, oldCounter, type Read, samples } from "./seen.ts";
+import { gauge, type Metrics, oldCounter, type Read, samples } from "./sources.ts";
 
 const ofRaft =
   (read: (raft: RaftStatus) => Value): Read =>

@@ -1,6 +1,6 @@
-import type { GossipFigures } from "../../gossip/drivers/gossip-host.ts";
+import type { GossipFigures } from "../../../gossip/drivers/gossip-host.ts";
 import type { Sample } from "./metric.ts";
-import { counter, gauge, type Metrics, oldCounter, type Read, samples } from "./seen.ts";
+import { counter, gauge, type Metrics, oldCounter, type Read, samples } from "./sources.ts";
 
 const ofGossip =
   (read: (figures: GossipFigures) => number): Read =>

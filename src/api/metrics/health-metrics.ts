@@ -1,4 +1,4 @@
-import { gauge, type Metrics } from "./seen.ts";
+import { gauge, type Metrics } from "./sources.ts";
 
 export const HEALTH_METRICS: Metrics = {
   starling_health_check_status: gauge(

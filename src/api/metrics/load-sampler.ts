@@ -1,7 +1,7 @@
-import { quantileOf, SECONDS } from "../kernel/histogram.ts";
-import type { Load, ReplicaApi, ReplicaStatus } from "../replication/api.ts";
-import type { Clock } from "../world/world.ts";
-import type { RequestFigures } from "./request-figures.ts";
+import { quantileOf, SECONDS } from "../../core/kernel/histogram.ts";
+import type { Load, ReplicaApi, ReplicaStatus } from "../../replica/api.ts";
+import type { Clock } from "../../runtime/env/env.ts";
+import type { RequestFigures } from "./request-stats.ts";
 
 /** Shorter: the figures jump; longer: short trouble doesn't show. */
 const WINDOW_MS = 5_000;

@@ -1,16 +1,16 @@
-import type { GossipFigures } from "../../gossip/drivers/gossip-host.ts";
-import type { PlaneApi } from "../plane/api.ts";
-import type { ReplicaApi } from "../replication/api.ts";
-import type { World } from "../world/world.ts";
+import type { GossipFigures } from "../../../gossip/drivers/gossip-host.ts";
+import type { PlaneApi } from "../../cluster/control-plane/api.ts";
+import type { ReplicaApi } from "../../replica/api.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { PLANE_METRICS } from "./control-plane-metrics.ts";
 import { GOSSIP_METRICS } from "./gossip-metrics.ts";
 import { HEALTH_METRICS } from "./health-metrics.ts";
 import { CONTENT_TYPE, textOf, withSeconds } from "./metric.ts";
 import { NODE_METRICS } from "./node-metrics.ts";
-import { PLANE_METRICS } from "./plane-metrics.ts";
 import { PROCESS_METRICS } from "./process-metrics.ts";
-import type { RequestFigures } from "./request-figures.ts";
-import type { BackupFigures, CheckFigures, HomeFigures, Metrics, Seen } from "./seen.ts";
+import type { RequestFigures } from "./request-stats.ts";
 import { SHARD_METRICS } from "./shard-metrics.ts";
+import type { BackupFigures, CheckFigures, HomeFigures, Metrics, Seen } from "./sources.ts";
 import { USER_METRICS } from "./user-metrics.ts";
 import { vectorSizesOf } from "./vector-sizes.ts";
 
@@ -36,23 +36,23 @@ export interface MetricSources {
   readonly version: string;
   readonly issuers?: Seen["issuers"];
   readonly invitations?: Seen["invitations"];
-  readonly world: Pick<World, "certificates" | "clock" | "process" | "spans">;
+  readonly env: Pick<Env, "certificates" | "clock" | "process" | "spans">;
 }
 
 /** Answers `GET /metrics`. Nothing runs in the background: figures are read when somebody asks. */
 export async function scrape(
-  { replica, plane, world, version, ...sources }: MetricSources,
+  { replica, plane, env, version, ...sources }: MetricSources,
   requests: RequestFigures,
   homes: HomeFigures | undefined,
   checks: readonly CheckFigures[],
 ): Promise<{ readonly contentType: string; readonly text: string }> {
-  const [data, process] = await Promise.all([dataOf(replica, homes), world.process?.()]);
+  const [data, process] = await Promise.all([dataOf(replica, homes), env.process?.()]);
   const backups = sources.backups?.view();
   const seen: Seen = {
     node: replica.node,
     region: replica.region,
     version,
-    nowMs: world.clock.wallMs(),
+    nowMs: env.clock.wallMs(),
     ...data,
     homes,
     checks,
@@ -60,9 +60,9 @@ export async function scrape(
     gossip: sources.gossipFigures(),
     raft: plane.status(),
     state: plane.state,
-    certificates: world.certificates,
+    certificates: env.certificates,
     process,
-    spans: world.spans?.figures,
+    spans: env.spans?.figures,
     requests,
     issuers: sources.issuers,
     invitations: sources.invitations,

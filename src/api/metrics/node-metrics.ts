@@ -1,6 +1,6 @@
-import type { GrayReason, PeerSync } from "../replication/api.ts";
+import type { GrayReason, PeerSync } from "../../replica/api.ts";
 import type { Value } from "./metric.ts";
-import { counter, gauge, histogram, type Metrics, oldCounter, type Read, type Seen } from "./seen.ts";
+import { counter, gauge, histogram, type Metrics, oldCounter, type Read, type Seen } from "./sources.ts";
 
 /** Peers are nodes of the configuration, so there are as many samples as there are other owners. */
 const byPeer =

@@ -1,6 +1,6 @@
-import type { ProcessFigures } from "../world/world.ts";
+import type { ProcessFigures } from "../../runtime/env/env.ts";
 import type { Value } from "./metric.ts";
-import { counter, gauge, histogram, type Metrics, type Read, samples } from "./seen.ts";
+import { counter, gauge, histogram, type Metrics, type Read, samples } from "./sources.ts";
 
 const ofProcess =
   (read: (figures: ProcessFigures) => Value): Read =>

@@ -1,4 +1,4 @@
-import { gauge, type Metrics } from "./seen.ts";
+import { gauge, type Metrics } from "./sources.ts";
 
 // No metric has a label for each shard: a cluster may have a thousand. They are absent in a cluster without homes.
 export const SHARD_METRICS: Metrics = {

@@ -1,9 +1,9 @@
-import type { GossipFigures } from "../../gossip/drivers/gossip-host.ts";
-import type { PlaneApi, RaftStatus } from "../plane/api.ts";
-import type { ReplicaApi, ReplicaSizes, ReplicaStatus } from "../replication/api.ts";
-import type { ProcessFigures, World } from "../world/world.ts";
+import type { GossipFigures } from "../../../gossip/drivers/gossip-host.ts";
+import type { PlaneApi, RaftStatus } from "../../cluster/control-plane/api.ts";
+import type { ReplicaApi, ReplicaSizes, ReplicaStatus } from "../../replica/api.ts";
+import type { Env, ProcessFigures } from "../../runtime/env/env.ts";
 import type { Metric, Sample, Value } from "./metric.ts";
-import type { RequestFigures } from "./request-figures.ts";
+import type { RequestFigures } from "./request-stats.ts";
 import type { VectorSizes } from "./vector-sizes.ts";
 
 /** What a node knows of the cluster's backups. */
@@ -64,7 +64,7 @@ export interface Seen {
   readonly gossip: GossipFigures | null;
   readonly raft: RaftStatus;
   readonly state: PlaneApi["state"];
-  readonly certificates: World["certificates"];
+  readonly certificates: Env["certificates"];
   /** Undefined in a simulation. */
   readonly process: ProcessFigures | undefined;
   /** Undefined if no request is traced. */

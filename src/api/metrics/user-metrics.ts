@@ -1,4 +1,4 @@
-import { counter, gauge, type KeysOfIssuer, type Metrics, type Read, samples } from "./seen.ts";
+import { counter, gauge, type KeysOfIssuer, type Metrics, type Read, samples } from "./sources.ts";
 
 const ofIssuers =
   (read: (keys: KeysOfIssuer) => number): Read =>

@@ -1,4 +1,4 @@
-import type { ReplicaStatus } from "../replication/api.ts";
+import type { ReplicaStatus } from "../../replica/api.ts";
 
 type Partitions = readonly Pick<ReplicaStatus["partitions"][number], "vector">[];
 type Entries = ReadonlyMap<string, number>;

@@ -1,8 +1,8 @@
-import type { AgreedTable } from "../control/tables.ts";
-import { columnsOf } from "../queries/sqlite/schema.ts";
+import type { AgreedTable } from "../../core/metadata/tables.ts";
+import { columnsOf } from "../../db/sql/sqlite/schema.ts";
 import { CATALOGUE } from "./catalogue-columns.ts";
-import { USUAL } from "./sql/cast-types.ts";
-import type { Kind, Named } from "./sql/kinds.ts";
+import { USUAL } from "./dialect/cast-types.ts";
+import type { Kind, Named } from "./dialect/type-inference.ts";
 
 // The tables in which Postgres describes its own content, filled from this node's tables. Clients query them when they connect.
 

@@ -1,5 +1,5 @@
-import type { QueriesApi, Reads } from "../queries/api.ts";
-import type { Stream, Timer, World } from "../world/world.ts";
+import type { QueriesApi, Reads } from "../../db/sql/api.ts";
+import type { Env, Stream, Timer } from "../../runtime/env/env.ts";
 import { Session } from "./session.ts";
 
 /** How long a client may take to log in. */
@@ -29,8 +29,8 @@ interface Reader {
 }
 
 interface Parts {
-  readonly clock: World["clock"];
-  readonly timers: World["timers"];
+  readonly clock: Env["clock"];
+  readonly timers: Env["timers"];
   readonly queries: QueriesApi;
   readonly gate: Gate;
   readonly onEnd: () => void;

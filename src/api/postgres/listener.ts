@@ -1,5 +1,5 @@
-import type { QueriesApi } from "../queries/api.ts";
-import { type Address, formatAddress, type Stream, type World } from "../world/world.ts";
+import type { QueriesApi } from "../../db/sql/api.ts";
+import { type Address, type Env, formatAddress, type Stream } from "../../runtime/env/env.ts";
 import type { Gate } from "./connection.ts";
 
 /** Sessions at one node. Each may have one result in memory. */
@@ -8,7 +8,7 @@ const SESSIONS_MAX = 100;
 /** Lets clients of Postgres read tables, if a listener is configured. Returns the function that stops it. */
 export async function servePostgres(
   at: { readonly bind: Address } | undefined,
-  { network, clock, timers, log }: Pick<World, "network" | "clock" | "timers" | "log">,
+  { network, clock, timers, log }: Pick<Env, "network" | "clock" | "timers" | "log">,
   queries: QueriesApi | null | undefined,
   gate: Gate,
 ): Promise<() => Promise<void>> {

@@ -1,9 +1,9 @@
-import { InputError } from "../kernel/assert.ts";
-import type { QueryResult } from "../queries/api.ts";
-import type { Status } from "./answers.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { QueryResult } from "../../db/sql/api.ts";
+import type { Status } from "./backend-messages.ts";
+import { refused } from "./dialect/terms.ts";
+import type { Token } from "./dialect/tokens.ts";
 import { FIXED, SHOWN } from "./settings.ts";
-import { refused } from "./sql/terms.ts";
-import type { Token } from "./sql/tokens.ts";
 
 /** The answer to a command that is no query. */
 export interface Talk {

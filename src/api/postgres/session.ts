@@ -1,6 +1,6 @@
 import type { BufferReader } from "pg-protocol/dist/buffer-reader";
-import { InputError } from "../kernel/assert.ts";
-import type { QueriesApi, QueryResult, Reads, SqlValue } from "../queries/api.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { QueriesApi, QueryResult, Reads, SqlValue } from "../../db/sql/api.ts";
 import {
   askPassword,
   BOUND,
@@ -18,12 +18,12 @@ import {
   row,
   SUSPENDED,
   welcome,
-} from "./answers.ts";
-import { CANCEL, GSS_PLEASE, type Message, Messages, TLS_PLEASE } from "./messages.ts";
+} from "./backend-messages.ts";
+import { statementsIn } from "./dialect/tokens.ts";
+import { CANCEL, GSS_PLEASE, type Message, Messages, TLS_PLEASE } from "./frontend-messages.ts";
+import { isTalk, type Talk, Transaction } from "./session-commands.ts";
 import { SETTINGS } from "./settings.ts";
-import { statementsIn } from "./sql/tokens.ts";
 import { Statement } from "./statement.ts";
-import { isTalk, type Talk, Transaction } from "./talk.ts";
 import { decode, encode } from "./types.ts";
 
 export interface SessionParts {

@@ -1,10 +1,10 @@
-import type { AgreedTable } from "../control/tables.ts";
-import { InputError } from "../kernel/assert.ts";
-import { type QueriesApi, type QueryResult, type Reads, type SqlValue, sees } from "../queries/api.ts";
-import type { Field } from "./answers.ts";
-import { castErrorIn } from "./sql/casts.ts";
-import type { Param } from "./sql/kinds.ts";
-import type { Token } from "./sql/tokens.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { AgreedTable } from "../../core/metadata/tables.ts";
+import { type QueriesApi, type QueryResult, type Reads, type SqlValue, sees } from "../../db/sql/api.ts";
+import type { Field } from "./backend-messages.ts";
+import { castErrorIn } from "./dialect/casts.ts";
+import type { Token } from "./dialect/tokens.ts";
+import type { Param } from "./dialect/type-inference.ts";
 import { type Translation, translate, typesOf } from "./translate.ts";
 import { kindSent, oidOf, oidOfParam, type Told, toldAs, toldBy } from "./types.ts";
 

@@ -1,15 +1,15 @@
-import type { AgreedTable } from "../control/tables.ts";
-import type { QueryResult } from "../queries/api.ts";
-import { columnsOf } from "../queries/sqlite/schema.ts";
+import type { AgreedTable } from "../../core/metadata/tables.ts";
+import type { QueryResult } from "../../db/sql/api.ts";
+import { columnsOf } from "../../db/sql/sqlite/schema.ts";
 import { aliasOf, catalogueColumns, catalogueOf, DATABASE, TYPES } from "./catalogue.ts";
+import type { Facts } from "./dialect/expressions.ts";
+import { ONLY_OF_CATALOGUE, writersOf } from "./dialect/functions.ts";
+import { Draft } from "./dialect/rewriter.ts";
+import type { Tables } from "./dialect/sources.ts";
+import { type Edges, Statements } from "./dialect/statements.ts";
+import type { Token } from "./dialect/tokens.ts";
+import { type Kind, type Named, type Param, type Typed, together } from "./dialect/type-inference.ts";
 import { SETTINGS, SHOWN } from "./settings.ts";
-import { Draft } from "./sql/draft.ts";
-import type { Facts } from "./sql/expressions.ts";
-import { ONLY_OF_CATALOGUE, writersOf } from "./sql/functions.ts";
-import { type Kind, type Named, type Param, type Typed, together } from "./sql/kinds.ts";
-import type { Tables } from "./sql/sources.ts";
-import { type Edges, Statements } from "./sql/statements.ts";
-import type { Token } from "./sql/tokens.ts";
 
 /** A query in SQLite's dialect. */
 export interface Translation {

@@ -1,10 +1,10 @@
-import { InputError } from "../kernel/assert.ts";
-import { integerOf, type SqlValue } from "../queries/api.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { integerOf, type SqlValue } from "../../db/sql/api.ts";
+import { KINDS, RANGES, USUAL } from "./dialect/cast-types.ts";
+import { itemsOf } from "./dialect/operators.ts";
+import { booleanFrom, isNumeral } from "./dialect/terms.ts";
+import { type Kind, type Param, type TypeName, together } from "./dialect/type-inference.ts";
 import { numericBytes, numericFrom, numericText } from "./numeric.ts";
-import { KINDS, RANGES, USUAL } from "./sql/cast-types.ts";
-import { type Kind, type Param, type TypeName, together } from "./sql/kinds.ts";
-import { itemsOf } from "./sql/operators.ts";
-import { booleanFrom, isNumeral } from "./sql/terms.ts";
 
 /** The numbers of Postgres' types (pg_type.dat). */
 const OID: Readonly<Record<Told["name"], number>> = {

@@ -1,26 +1,26 @@
-import { BUCKET_KEY } from "../../chunks/body.ts";
-import type { Call } from "../../http/call/call.ts";
-import type { Closer } from "../../storage/closing.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import type { Answerer } from "../port/elsewhere.ts";
-import type { Gateway } from "../port/gateway.ts";
-import { openPort } from "../port/port.ts";
-import { admit } from "./calls/callers.ts";
-import { handlerOf, nameOfCall } from "./calls/calls.ts";
-import { type Exchange, emptyAnswer, type Kit, OWNER } from "./calls/exchange.ts";
-import { isForm, postForm } from "./calls/forms.ts";
-import { mustBeOffered } from "./calls/metadata.ts";
-import { Payload } from "./calls/payload.ts";
+import { BUCKET_KEY } from "../../replica/chunks/manifest.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
+import type { Closer } from "../../storage/close-all.ts";
+import type { Gateway } from "../gateway/gateway.ts";
+import { openPort } from "../gateway/listener.ts";
+import type { Answerer } from "../gateway/rpc.ts";
+import type { HttpRequest } from "../http/request/request.ts";
+import { admit } from "./operations/authentication.ts";
+import { handlerOf, nameOfCall } from "./operations/dispatch.ts";
+import { isForm, postForm } from "./operations/forms.ts";
+import { mustBeOffered } from "./operations/metadata.ts";
+import { Payload } from "./operations/payload.ts";
+import { type Exchange, emptyAnswer, type Kit, OWNER } from "./operations/request-context.ts";
 import { Buckets } from "./records/buckets.ts";
 import { ConditionalWrites } from "./records/conditional-writes.ts";
-import { Holdings, type S3Parts } from "./records/holdings.ts";
 import { isoTime } from "./records/layout.ts";
-import { Majority } from "./records/majority.ts";
+import { Holdings, type S3Parts } from "./records/object-storage.ts";
 import { checkKey, Objects } from "./records/objects.ts";
+import { Majority } from "./records/quorum.ts";
 import { Uploads } from "./records/uploads.ts";
 import { refusalOf, s3Error } from "./wire/errors.ts";
 import { countOf, requestOf, type S3Request, withHoisted } from "./wire/request.ts";
-import { claimOf } from "./wire/signature.ts";
+import { claimOf } from "./wire/sigv4.ts";
 import { xmlAnswer } from "./wire/xml.ts";
 
 const BUCKETS_MAX = 10_000;
@@ -49,10 +49,10 @@ export class ObjectStore implements Gateway {
   }
 
   async open(closers: Closer[]): Promise<Record<string, string>> {
-    const { api, world } = this.#parts;
+    const { api, env } = this.#parts;
     const bind = api.config.settings["s3.bind"];
     if (!bind) return {};
-    const port = await openPort(api, world, bind, {
+    const port = await openPort(api, env, bind, {
       name: "s3",
       answer: async (call, parts) => withId(await this.#answer(requestOf(call, parts)), call),
       refusal: (problem, call) => refusalOf(problem, call.id),
@@ -63,9 +63,9 @@ export class ObjectStore implements Gateway {
     return {};
   }
 
-  async #answer(signed: S3Request): Promise<WholeAnswer | Response> {
+  async #answer(signed: S3Request): Promise<BufferedResponse | Response> {
     const { call } = signed;
-    const { cryptography } = this.#parts.world;
+    const { cryptography } = this.#parts.env;
     const { holdings, buckets } = this.#kit;
     if (isForm(signed)) return postForm(this.#kit, signed);
     const check = admit(this.#parts, call, claimOf(cryptography, signed));
@@ -91,7 +91,7 @@ export class ObjectStore implements Gateway {
     return handlerOf(request)(Object.assign({ found, payload }, this.#kit, request));
   }
 
-  async #listBuckets({ call, query }: S3Request): Promise<WholeAnswer> {
+  async #listBuckets({ call, query }: S3Request): Promise<BufferedResponse> {
     const [prefix, after = ""] = [query.get("prefix"), query.get("continuation-token")];
     const most = countOf(query.get("max-buckets"), "max-buckets", BUCKETS_MAX);
     const all = (await this.#kit.buckets.list(call)).filter(
@@ -108,7 +108,7 @@ export class ObjectStore implements Gateway {
   }
 }
 
-function withId(answer: WholeAnswer | Response, { id }: Call): WholeAnswer | Response {
+function withId(answer: BufferedResponse | Response, { id }: HttpRequest): BufferedResponse | Response {
   if (!("ok" in answer)) return { ...answer, headers: { ...answer.headers, "x-amz-request-id": id } };
   answer.headers.set("x-amz-request-id", id);
   return answer;

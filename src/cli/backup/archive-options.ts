@@ -1,15 +1,15 @@
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { type Command, Option } from "commander";
-import type { Archive, ClusterBackups } from "../backup/archive/archive.ts";
-import { resolveSettings } from "../config/resolve.ts";
-import type { Values } from "../config/settings.ts";
-import { InputError } from "../kernel/assert.ts";
-import { type Target, TargetError } from "../world/archives.ts";
-import { readConfigFile } from "./config-sources.ts";
-import { outputOf } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { readIfThere } from "./own-cluster.ts";
+import type { Archive, ClusterBackups } from "../../cluster/backup/archive/archive.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { resolveSettings } from "../../runtime/config/resolve.ts";
+import type { Values } from "../../runtime/config/settings.ts";
+import { type Target, TargetError } from "../../runtime/env/backup-target.ts";
+import { readConfigFile } from "../config/config-sources.ts";
+import { outputOf } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { readIfThere } from "../node/cluster-file.ts";
 
 export interface OpenedArchive {
   /** Reads all places as one. */
@@ -59,11 +59,11 @@ export async function openArchive(command: Command, notMeant?: string): Promise<
       "say where the backups are: --from /backups, or --config with a file that sets backup.to",
     );
   // Loaded only here: all other commands should start at once.
-  const { Archive } = await import("../backup/archive/archive.ts");
-  const { allOf } = await import("../backup/archive/places.ts");
-  const { parseBackupKey } = await import("../backup/archive/sealing.ts");
-  const { realArchives } = await import("../world/real/archives/archives.ts");
-  const { makeAead } = await import("../world/real/aead.ts");
+  const { Archive } = await import("../../cluster/backup/archive/archive.ts");
+  const { allOf } = await import("../../cluster/backup/archive/merged-targets.ts");
+  const { parseBackupKey } = await import("../../cluster/backup/archive/encryption.ts");
+  const { realArchives } = await import("../../runtime/env/real/backup-targets/targets.ts");
+  const { makeAead } = await import("../../runtime/env/real/aead.ts");
   const text = textIn(keyFile ?? values["backup.key_file"]);
   const key = text === null ? null : parseBackupKey(text);
   const places = new Map(named.map((one) => [one, realArchives.open(one)]));
@@ -71,8 +71,8 @@ export async function openArchive(command: Command, notMeant?: string): Promise<
   const found = await Archive.clusters({ archives: realArchives }, target);
   if (found.length === 0) throw new CliError(EXIT.notFound, `there are no backups in ${place}`);
   const sha256 = (bytes: Uint8Array): Uint8Array => new Uint8Array(createHash("sha256").update(bytes).digest());
-  const world = { sha256, aead: makeAead(() => randomBytes(12)), archives: realArchives };
-  const opened = found.filter(({ id, folder }) => !key || new Archive(world, target, id, key).folder === folder);
+  const env = { sha256, aead: makeAead(() => randomBytes(12)), archives: realArchives };
+  const opened = found.filter(({ id, folder }) => !key || new Archive(env, target, id, key).folder === folder);
   if (opened.length === 0)
     throw new CliError(EXIT.notFound, `no backup in ${place} is sealed with this key: is it the right --key-file?`);
   const isMeant = ({ id, name, folder }: ClusterBackups): boolean => [id, name, folder].includes(cluster ?? id);
@@ -89,7 +89,7 @@ export async function openArchive(command: Command, notMeant?: string): Promise<
   if (sealed.length > 0)
     outputOf(command).note(`these sealed backups of the same cluster are not read: ${clustersText(sealed)}`);
   if (places.size > 1) await checkPlaces(command, places, one);
-  const archive = new Archive(world, target, one.id, key, one.folder);
+  const archive = new Archive(env, target, one.id, key, one.folder);
   return { archive, places, cluster: { id: one.id, name: one.name }, hasKey: key !== null, values };
 }
 

@@ -1,8 +1,8 @@
 import { Command } from "commander";
+import { withExamples } from "../framework/context.ts";
+import type { OpenRestoring } from "../restore/options.ts";
 import { withArchive } from "./archive-options.ts";
 import { backupNowCommand } from "./backup-now.ts";
-import { withExamples } from "./context.ts";
-import type { OpenRestoring } from "./restore/options.ts";
 
 /** `starling backup`: what is in the archive of a cluster, and whether it is whole. */
 export function backupCommand(open: OpenRestoring): Command {

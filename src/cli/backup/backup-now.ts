@@ -1,8 +1,8 @@
 import { Command } from "commander";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatBytes, formatCount, formatSpan } from "./format.ts";
-import { Progress } from "./progress.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { formatBytes, formatCount, formatSpan } from "../output/format.ts";
+import { Progress } from "../output/progress.ts";
 
 export interface RunAnswer {
   readonly id: string;

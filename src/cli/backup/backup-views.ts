@@ -1,19 +1,19 @@
 import type { Command } from "commander";
-import { timeOfManifest } from "../backup/archive/archive.ts";
-import type { StoredManifest } from "../backup/archive/manifest.ts";
-import { readAll } from "../backup/archive/reading.ts";
-import { coverageOf, type FoundShard, lackingText } from "../backup/archive/shards.ts";
-import { nodesSinceText } from "../backup/archive/shortfall.ts";
-import type { DigestsOf } from "../backup/archive/verify.ts";
-import { type VerifiedCluster, type VerifiedShard, verifyCluster } from "../backup/archive/verify-all.ts";
-import type { Values } from "../config/settings.ts";
+import { timeOfManifest } from "../../cluster/backup/archive/archive.ts";
+import { nodesSinceText } from "../../cluster/backup/archive/coverage.ts";
+import type { StoredManifest } from "../../cluster/backup/archive/manifest.ts";
+import { readAll } from "../../cluster/backup/archive/read-manifests.ts";
+import { coverageOf, type FoundShard, lackingText } from "../../cluster/backup/archive/shards.ts";
+import type { DigestsOf } from "../../cluster/backup/archive/verify.ts";
+import { type VerifiedCluster, type VerifiedShard, verifyCluster } from "../../cluster/backup/archive/verify-all.ts";
+import type { Values } from "../../runtime/config/settings.ts";
+import { outputOf } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { inTemporaryDirectory } from "../framework/temporary.ts";
+import { formatBytes, formatCount } from "../output/format.ts";
+import type { Output } from "../output/output.ts";
+import type { OpenRestoring } from "../restore/options.ts";
 import { openArchive, readingArchive } from "./archive-options.ts";
-import { outputOf } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatBytes, formatCount } from "./format.ts";
-import type { Output } from "./output.ts";
-import type { OpenRestoring } from "./restore/options.ts";
-import { inTemporaryDirectory } from "./temporary.ts";
 
 export function listBackups(command: Command): Promise<void> {
   return readingArchive(async () => {

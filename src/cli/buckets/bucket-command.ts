@@ -1,10 +1,10 @@
 import { Command } from "commander";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { formatCount } from "../output/format.ts";
+import { writeHeaders } from "../records/write-options.ts";
 import { dropCommand } from "./bucket-drop.ts";
 import { createCommand, listAllCommand, setCommand } from "./bucket-settings.ts";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatCount } from "./format.ts";
-import { writeHeaders } from "./write-options.ts";
 
 interface KeyAnswer {
   readonly bucket: string;

@@ -1,9 +1,9 @@
 import { Command, Option } from "commander";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { formatCount } from "../output/format.ts";
+import { writeHeaders } from "../records/write-options.ts";
 import { bucketPath } from "./bucket-settings.ts";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatCount } from "./format.ts";
-import { writeHeaders } from "./write-options.ts";
 
 const POLL_MS = 1_000;
 

@@ -1,9 +1,9 @@
 import { Command } from "commander";
-import { BUCKET_TYPES } from "../../crdt/type-names.ts";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatBytes, formatCount } from "./format.ts";
-import { writeHeaders } from "./write-options.ts";
+import { BUCKET_TYPES } from "../../../crdt/type-names.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { formatBytes, formatCount } from "../output/format.ts";
+import { writeHeaders } from "../records/write-options.ts";
 
 const SETTINGS = ["type", "quota", "history", "ttl"] as const;
 type Setting = (typeof SETTINGS)[number];

@@ -1,9 +1,9 @@
 import { Command } from "commander";
-import { contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatBytes, formatCount, formatEnd, shortId } from "./format.ts";
-import { type NodeView, roleText } from "./nodes.ts";
-import { type Output, stateText } from "./output.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { type NodeView, roleText } from "../framework/node-discovery.ts";
+import { formatBytes, formatCount, formatEnd, shortId } from "../output/format.ts";
+import { type Output, stateText } from "../output/output.ts";
 import { repairCommand } from "./repair-command.ts";
 import { waitCommand } from "./wait-command.ts";
 

@@ -1,22 +1,22 @@
 import { Command } from "commander";
-import { auditCommand } from "./audit-command.ts";
-import { bucketCommand } from "./bucket-command.ts";
+import { bucketCommand } from "../buckets/bucket-command.ts";
+import { policyCommand } from "../conflicts/policy-command.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { type NodeView, roleText } from "../framework/node-discovery.ts";
+import { initCommand, joinCommand } from "../node/join-commands.ts";
+import { formatBytes } from "../output/format.ts";
+import { type Output, stateText } from "../output/output.ts";
+import { writeHeaders } from "../records/write-options.ts";
+import { auditCommand } from "../security/audit-command.ts";
+import { issuerCommand } from "../security/issuer-command.ts";
+import { limitsCommand } from "../security/limits-command.ts";
+import { roleCommand } from "../security/role-command.ts";
+import { securityCommand } from "../security/security-command.ts";
+import { tokenCommand } from "../security/token-command.ts";
+import { upgradeCommand } from "../upgrade/upgrade-command.ts";
 import { statusCommand } from "./cluster-commands.ts";
-import { contextOf, withExamples } from "./context.ts";
-import { formatBytes } from "./format.ts";
-import { issuerCommand } from "./issuer-command.ts";
-import { initCommand, joinCommand } from "./join-commands.ts";
-import { decommissionCommand, drainCommand, leaveCommand, removeCommand } from "./leaving-commands.ts";
-import { limitsCommand } from "./limits-command.ts";
-import { type NodeView, roleText } from "./nodes.ts";
-import { type Output, stateText } from "./output.ts";
-import { policyCommand } from "./policy-command.ts";
+import { decommissionCommand, drainCommand, leaveCommand, removeCommand } from "./decommission-commands.ts";
 import { type Recover, recoverCommand } from "./recover-command.ts";
-import { roleCommand } from "./role-command.ts";
-import { securityCommand } from "./security-command.ts";
-import { tokenCommand } from "./token-command.ts";
-import { upgradeCommand } from "./upgrade-command.ts";
-import { writeHeaders } from "./write-options.ts";
 
 /** The commands for the control plane. @param version the version of this program */
 export function controlCommands(recover: Recover, version: string): Command[] {

@@ -1,8 +1,8 @@
 import { Command } from "commander";
-import { parseDurationMs } from "../config/units.ts";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { writeHeaders } from "./write-options.ts";
+import { parseDurationMs } from "../../runtime/config/units.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { writeHeaders } from "../records/write-options.ts";
 
 interface Obstacle {
   readonly slug: string;

@@ -1,8 +1,8 @@
 import { Command } from "commander";
-import { contextOf, withExamples } from "./context.ts";
-import { formatSpan } from "./format.ts";
-import { type NodeView, nodeViews } from "./nodes.ts";
-import { type Output, stateText } from "./output.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { type NodeView, nodeViews } from "../framework/node-discovery.ts";
+import { formatSpan } from "../output/format.ts";
+import { type Output, stateText } from "../output/output.ts";
 
 /** The commands that show what gossip knows. */
 export function memberCommands(): Command[] {

@@ -1,5 +1,5 @@
-import { formatCount } from "./format.ts";
-import type { NodeView } from "./nodes.ts";
+import type { NodeView } from "../framework/node-discovery.ts";
+import { formatCount } from "../output/format.ts";
 
 /** What one node knows about the others at a moment. */
 export interface Look {

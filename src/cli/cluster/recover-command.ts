@@ -1,10 +1,10 @@
 import { Command } from "commander";
-import { makeConfig, needsOwnCluster } from "../config/config.ts";
-import type { Config } from "../config/types.ts";
-import { effectiveSettings, withSettings } from "./config-sources.ts";
-import { contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { clusterOfData } from "./own-cluster.ts";
+import { makeConfig, needsOwnCluster } from "../../runtime/config/config.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import { effectiveSettings, withSettings } from "../config/config-sources.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { clusterOfData } from "../node/cluster-file.ts";
 
 /** Lets a stopped node's cluster continue without its lost voters. If this isn't possible, it changes nothing, and rejects with InputError. */
 export type Recover = (

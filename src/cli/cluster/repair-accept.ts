@@ -1,6 +1,6 @@
-import type { Context } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatCount } from "./format.ts";
+import type { Context } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { formatCount } from "../output/format.ts";
 
 interface Records {
   readonly count: number;

@@ -1,10 +1,10 @@
 import { Command } from "commander";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatCount, formatSpan } from "./format.ts";
-import { Progress } from "./progress.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { formatCount, formatSpan } from "../output/format.ts";
+import { Progress } from "../output/progress.ts";
+import { terminal } from "../output/prompt.ts";
 import { acceptLoss } from "./repair-accept.ts";
-import { terminal } from "./terminal.ts";
 
 interface RepairAnswer {
   readonly id: string;

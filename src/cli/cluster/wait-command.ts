@@ -1,11 +1,11 @@
 import { Command } from "commander";
-import { parseDurationMs } from "../config/units.ts";
-import { Completeness, type Look } from "./completeness.ts";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT, type ExitCode } from "./exit.ts";
-import { formatSpan } from "./format.ts";
-import type { NodeClient } from "./http-client.ts";
-import { nodeViews } from "./nodes.ts";
+import { parseDurationMs } from "../../runtime/config/units.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT, type ExitCode } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
+import { nodeViews } from "../framework/node-discovery.ts";
+import { formatSpan } from "../output/format.ts";
+import { Completeness, type Look } from "./readiness.ts";
 
 const POLL_MS = 250;
 /** How often a changed number alone is worth a new line. */

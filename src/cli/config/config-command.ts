@@ -1,10 +1,10 @@
 import { Command } from "commander";
-import { READ_IF } from "../config/names.ts";
-import { namesInUse, VARIABLES_ELSEWHERE } from "../config/names-in-use.ts";
+import { READ_IF } from "../../runtime/config/aliases.ts";
+import { namesInUse, VARIABLES_ELSEWHERE } from "../../runtime/config/aliases-in-use.ts";
+import { outputOf, withExamples } from "../framework/context.ts";
 import { configGetCommand } from "./config-get.ts";
 import { effectiveSettings, environmentNow, withSettings } from "./config-sources.ts";
 import { configTextCommand } from "./config-text.ts";
-import { outputOf, withExamples } from "./context.ts";
 
 export function configCommand(): Command {
   const check = withSettings(new Command("check"))

@@ -1,10 +1,10 @@
 import { Command } from "commander";
-import { positive } from "./arguments.ts";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { exactText } from "./exact-json.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { unreachable } from "./http-client.ts";
-import { preview } from "./output.ts";
+import { positive } from "../framework/arguments.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { exactText } from "../framework/exact-json.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { unreachable } from "../framework/http-client.ts";
+import { preview } from "../output/output.ts";
 
 interface GetOptions {
   readonly watch?: boolean;

@@ -1,19 +1,19 @@
 import { networkInterfaces } from "node:os";
 import type { Command } from "commander";
 import { Option } from "commander";
-import type { OwnCluster } from "../config/config.ts";
-import { joinsByItself, problemsOf } from "../config/config.ts";
-import { addressesToTell, type MachineAddress } from "../config/own-address.ts";
-import { badConfig, type Effective, resolveSettings, type Sources } from "../config/resolve.ts";
-import type { Setting } from "../config/setting.ts";
-import type { SettingName, Values } from "../config/settings.ts";
-import { SETTING_NAMES, SETTINGS } from "../config/settings.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { keptClients } from "./own-clients.ts";
-import { hasData, readOwnCluster } from "./own-cluster.ts";
-import { keptSettings } from "./own-security.ts";
-import { pastOfEmpty } from "./past.ts";
-import { bytesIfThere, tomlOf } from "./text-file.ts";
+import { addressesToTell, type MachineAddress } from "../../runtime/config/advertised-address.ts";
+import type { OwnCluster } from "../../runtime/config/config.ts";
+import { joinsByItself, problemsOf } from "../../runtime/config/config.ts";
+import { badConfig, type Effective, resolveSettings, type Sources } from "../../runtime/config/resolve.ts";
+import type { Setting } from "../../runtime/config/setting.ts";
+import type { SettingName, Values } from "../../runtime/config/settings.ts";
+import { SETTING_NAMES, SETTINGS } from "../../runtime/config/settings.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { bytesIfThere, tomlOf } from "../framework/text-file.ts";
+import { keptClients } from "../node/client-auth-file.ts";
+import { hasData, readOwnCluster } from "../node/cluster-file.ts";
+import { keptSettings } from "../node/credential-files.ts";
+import { pastOfEmpty } from "../node/last-run.ts";
 
 export type { OwnCluster };
 

@@ -1,11 +1,11 @@
 import { Command, Option } from "commander";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { bytesIfThere } from "../framework/text-file.ts";
+import { formatBytes } from "../output/format.ts";
+import { type Output, preview } from "../output/output.ts";
+import { writeHeaders } from "../records/write-options.ts";
 import { eventsOf, WATCH_PATIENCE_MS } from "./config-get.ts";
-import { contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatBytes } from "./format.ts";
-import { type Output, preview } from "./output.ts";
-import { bytesIfThere } from "./text-file.ts";
-import { writeHeaders } from "./write-options.ts";
 
 interface TextView {
   readonly name?: string;

@@ -1,5 +1,5 @@
 import { Command } from "commander";
-import { contextOf, withExamples } from "./context.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
 
 interface Changed {
   readonly name: string;

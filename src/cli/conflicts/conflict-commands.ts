@@ -1,13 +1,13 @@
 import { Command } from "commander";
-import { positive } from "./arguments.ts";
+import { positive } from "../framework/arguments.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { keyPath, type NodeClient } from "../framework/http-client.ts";
+import { formatCount } from "../output/format.ts";
+import type { Output } from "../output/output.ts";
+import type { DotView } from "../records/kv-command.ts";
+import { noteCuts, valueText } from "../records/kv-command.ts";
 import { type ConflictFilter, type ConflictView, type PlaceView, queryOf, withFilters } from "./conflict-views.ts";
-import { contextOf, withExamples } from "./context.ts";
-import { formatCount } from "./format.ts";
-import { keyPath, type NodeClient } from "./http-client.ts";
-import type { DotView } from "./kv-command.ts";
-import { noteCuts, valueText } from "./kv-command.ts";
-import type { Output } from "./output.ts";
-import { resolveCommand, undoCommand } from "./settle-commands.ts";
+import { resolveCommand, undoCommand } from "./resolve-commands.ts";
 
 export function conflictsCommand(): Command {
   const command = new Command("conflicts").description(

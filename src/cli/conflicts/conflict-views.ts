@@ -1,7 +1,7 @@
 import type { Command } from "commander";
-import { TYPE_NAMES } from "../../crdt/type-names.ts";
-import { parseDurationMs } from "../config/units.ts";
-import type { DotView, SiblingView } from "./kv-command.ts";
+import { TYPE_NAMES } from "../../../crdt/type-names.ts";
+import { parseDurationMs } from "../../runtime/config/units.ts";
+import type { DotView, SiblingView } from "../records/kv-command.ts";
 
 /** A conflict, as `GET /v1/conflicts` and `/v1/conflicts/{id}` return it. */
 export interface ConflictView {

@@ -1,10 +1,10 @@
 import { Command, Option } from "commander";
-import { POLICY_NAMES } from "../conflicts/policies.ts";
-import { contextOf, withExamples } from "./context.ts";
-import { exactText } from "./exact-json.ts";
-import { CliError, EXIT } from "./exit.ts";
-import type { Output } from "./output.ts";
-import { writeHeaders } from "./write-options.ts";
+import { POLICY_NAMES } from "../../core/conflicts/policy-names.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { exactText } from "../framework/exact-json.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import type { Output } from "../output/output.ts";
+import { writeHeaders } from "../records/write-options.ts";
 
 interface Policy {
   readonly show: string;

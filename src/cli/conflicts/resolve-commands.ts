@@ -1,13 +1,13 @@
 import { Command } from "commander";
-import { isJsonType, isTextType } from "../kernel/content-types.ts";
+import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { parseExact, sendable } from "../framework/exact-json.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
+import { formatCount } from "../output/format.ts";
+import type { Output } from "../output/output.ts";
+import { valueText } from "../records/kv-command.ts";
 import { type ConflictFilter, type ConflictView, queryOf, withFilters } from "./conflict-views.ts";
-import { contextOf, withExamples } from "./context.ts";
-import { parseExact, sendable } from "./exact-json.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatCount } from "./format.ts";
-import type { NodeClient } from "./http-client.ts";
-import { valueText } from "./kv-command.ts";
-import type { Output } from "./output.ts";
 
 interface ResolveOptions extends ConflictFilter {
   readonly choose?: string[];

@@ -1,4 +1,4 @@
-import { NodeClient } from "./http-client.ts";
+import { NodeClient } from "../framework/http-client.ts";
 
 export interface NodeState {
   readonly digest: string;

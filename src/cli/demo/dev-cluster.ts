@@ -2,11 +2,11 @@ import type { ChildProcess } from "node:child_process";
 import { spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { parseLogLine, prettyLine } from "../observability/log-line.ts";
+import { parseLogLine, prettyLine } from "../../runtime/logging/log-line.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { writeSecretFile } from "../node/cluster-file.ts";
 import type { DevNode, DevPlan } from "./dev-plan.ts";
 import { DEV_HOST, nodeToml, planPath } from "./dev-plan.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { writeSecretFile } from "./own-cluster.ts";
 import { checkPortsFree } from "./ports.ts";
 
 /** Reports of the supervisor about its nodes, between start and stop. `at` is the node's index in the plan. */

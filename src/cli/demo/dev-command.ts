@@ -1,16 +1,16 @@
 import { join, relative, resolve } from "node:path";
 import { Command, Option } from "commander";
-import { prettyLine } from "../observability/log-line.ts";
-import { contextOf, outputOf, withExamples } from "./context.ts";
+import { prettyLine } from "../../runtime/logging/log-line.ts";
+import { contextOf, outputOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { listOwners } from "../framework/node-discovery.ts";
+import { formatSpan } from "../output/format.ts";
+import type { Output } from "../output/output.ts";
 import type { DevCluster, DevListener } from "./dev-cluster.ts";
 import { checkNotRunning, removeDevData, startDevCluster } from "./dev-cluster.ts";
 import { nameDevIssuer, startDevIssuer } from "./dev-issuer.ts";
 import { changeRules, type NetworkRules, withCuts } from "./dev-network.ts";
 import { ensurePlan, readPlan } from "./dev-plan.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatSpan } from "./format.ts";
-import { listOwners } from "./nodes.ts";
-import type { Output } from "./output.ts";
 
 interface DevOptions {
   readonly data: string;

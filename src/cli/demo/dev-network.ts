@@ -1,5 +1,5 @@
-import { CliError, EXIT, type ExitCode } from "./exit.ts";
-import { NodeClient } from "./http-client.ts";
+import { CliError, EXIT, type ExitCode } from "../framework/exit.ts";
+import { NodeClient } from "../framework/http-client.ts";
 
 /** The cuts and delays that a node simulates in dev mode. `PUT /v1/dev/network` replaces all of them. */
 export interface NetworkRules {

@@ -1,7 +1,7 @@
 import { join } from "node:path";
-import { fromHex, toHex } from "../kernel/bytes.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { makeOwnCluster, readIfThere, writeSecretFile } from "./own-cluster.ts";
+import { fromHex, toHex } from "../../core/kernel/bytes.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { makeOwnCluster, readIfThere, writeSecretFile } from "../node/cluster-file.ts";
 
 /** The plan of a dev cluster: three regions on one machine. It is made once, and kept in `dev.json` beside the data. */
 export interface DevPlan {

@@ -1,6 +1,6 @@
-import { CliError, EXIT } from "./exit.ts";
-import { formatSpan } from "./format.ts";
-import type { Output } from "./output.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { formatSpan } from "../output/format.ts";
+import type { Output } from "../output/output.ts";
 
 const INDENT = "   ";
 

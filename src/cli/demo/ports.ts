@@ -1,6 +1,6 @@
 import { createSocket } from "node:dgram";
 import { createServer } from "node:net";
-import { CliError, EXIT } from "./exit.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 
 export interface WantedPort {
   readonly host: string;

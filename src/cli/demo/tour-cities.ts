@@ -1,13 +1,13 @@
+import { keyPath, NodeClient } from "../framework/http-client.ts";
+import type { ReachableNode } from "../framework/node-discovery.ts";
+import type { RegionImport } from "../import/command.ts";
+import { importCities, planCities } from "../import/command.ts";
+import { formatCount, formatRate, shortId } from "../output/format.ts";
+import { Progress } from "../output/progress.ts";
 import type { City } from "./cities.ts";
 import { CITIES_BUCKET, cityKey, loadCities, sampleCities } from "./cities.ts";
 import { statesOf, waitForEqualDigests } from "./convergence.ts";
-import { formatCount, formatRate, shortId } from "./format.ts";
-import { keyPath, NodeClient } from "./http-client.ts";
-import type { RegionImport } from "./import/command.ts";
-import { importCities, planCities } from "./import/command.ts";
 import type { Narrator } from "./narrator.ts";
-import type { ReachableNode } from "./nodes.ts";
-import { Progress } from "./progress.ts";
 import type { TourNetwork } from "./tour-network.ts";
 
 /** The nodes of the tour. `far` is the region that is cut off later. */

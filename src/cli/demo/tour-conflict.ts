@@ -1,8 +1,8 @@
-import { type ExplainAnswer, listConflicts, showConflict, showExplanation } from "./conflict-commands.ts";
-import type { ConflictView } from "./conflict-views.ts";
+import { type ExplainAnswer, listConflicts, showConflict, showExplanation } from "../conflicts/conflict-commands.ts";
+import type { ConflictView } from "../conflicts/conflict-views.ts";
+import { keyPath, NodeClient } from "../framework/http-client.ts";
+import { nodeViews, type ReachableNode } from "../framework/node-discovery.ts";
 import { statesOf, waitForEqualDigests, waitUntil } from "./convergence.ts";
-import { keyPath, NodeClient } from "./http-client.ts";
-import { nodeViews, type ReachableNode } from "./nodes.ts";
 import type { TourStage } from "./tour-cities.ts";
 import { digestLine } from "./tour-cities.ts";
 

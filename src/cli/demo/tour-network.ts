@@ -1,5 +1,5 @@
+import { CliError, EXIT } from "../framework/exit.ts";
 import { changeRules, type RegionPair, type RulesChange, withCuts } from "./dev-network.ts";
-import { CliError, EXIT } from "./exit.ts";
 
 /** Makes and heals the tour's cuts in the dev cluster's network. No cut remains, whenever the tour ends. */
 export class TourNetwork {

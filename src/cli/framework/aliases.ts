@@ -1,10 +1,10 @@
 import type { Command } from "commander";
-import { ARGUMENTS, COMMANDS } from "../config/names.ts";
-import { present } from "../kernel/assert.ts";
-import { healthCommand } from "./cluster-commands.ts";
-import { membersCommand } from "./member-commands.ts";
+import { present } from "../../core/kernel/assert.ts";
+import { ARGUMENTS, COMMANDS } from "../../runtime/config/aliases.ts";
+import { healthCommand } from "../cluster/cluster-commands.ts";
+import { membersCommand } from "../cluster/member-commands.ts";
 
-// Commands under the names that people know from other systems (src/config/names.ts).
+// Commands under the names that people know from other systems (src/runtime/config/aliases.ts).
 
 const MAKE: Readonly<Record<(typeof COMMANDS)[keyof typeof COMMANDS], (line: string) => Command>> = {
   health: healthCommand,

@@ -1,8 +1,8 @@
 import type { Command } from "commander";
+import { readIfThere } from "../node/cluster-file.ts";
+import { Output } from "../output/output.ts";
 import { CliError, EXIT } from "./exit.ts";
 import { NodeClient } from "./http-client.ts";
-import { Output } from "./output.ts";
-import { readIfThere } from "./own-cluster.ts";
 
 export const DEFAULT_NODE = "http://127.0.0.1:7001";
 

@@ -1,10 +1,10 @@
-import { InputError } from "../kernel/assert.ts";
-import { toBase64Url, utf8 } from "../kernel/bytes.ts";
-import { whyNotNow } from "./clocks.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
+import { whyNotNow } from "../node/clock-check.ts";
 import { exactText, parseExact } from "./exact-json.ts";
 import { CliError, EXIT, linesOfProblem } from "./exit.ts";
-import { PATIENCE_MS, Patience, Stalled } from "./patience.ts";
-import { send } from "./trust.ts";
+import { PATIENCE_MS, Patience, Stalled } from "./stall-timeout.ts";
+import { send } from "./tls-trust.ts";
 import { upgradeHint } from "./upgrade-hint.ts";
 
 export interface RequestOptions {

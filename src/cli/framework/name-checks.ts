@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import { contextOf } from "./context.ts";
 import { CliError, EXIT, type ExitCode } from "./exit.ts";
 import type { NodeClient } from "./http-client.ts";
-import type { NodeView } from "./nodes.ts";
+import type { NodeView } from "./node-discovery.ts";
 
 // Many commands may name a bucket that has no record yet, or a region that has no node yet. A mistyped name looks the same, so these
 // commands note on standard error that there is none. Their result and their exit code stay as they are.

@@ -3,10 +3,10 @@ import { appendFileSync, mkdtempSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { present } from "../kernel/assert.ts";
-import { EMPTY_BYTES, fromUtf8, utf8 } from "../kernel/bytes.ts";
-import { makeAead } from "../world/real/aead.ts";
-import { tidily } from "./ending.ts";
+import { present } from "../../core/kernel/assert.ts";
+import { EMPTY_BYTES, fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
+import { makeAead } from "../../runtime/env/real/aead.ts";
+import { tidily } from "./signals.ts";
 
 /** A store's thread may make a file while the directory is removed. */
 const REMOVAL_RETRIES = 5;

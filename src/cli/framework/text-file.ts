@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
-import { InputError } from "../kernel/assert.ts";
-import { fromUtf8, utf8 } from "../kernel/bytes.ts";
-import { isJsonType, isTextType } from "../kernel/content-types.ts";
-import { encodingOf, textOf, withoutMark } from "../kernel/saved-text.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
+import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
+import { encodingOf, textOf, withoutMark } from "../../core/kernel/text-encoding.ts";
 import { CliError, EXIT } from "./exit.ts";
 
 /** Returns the bytes of a file, or of standard input (0); null if there is no such file. */

@@ -1,7 +1,7 @@
-import { parseDurationMs } from "../config/units.ts";
-import { InputError } from "../kernel/assert.ts";
-import { type Precision, parseMomentMs } from "../kernel/moment.ts";
-import type { Output } from "./output.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { type Precision, parseMomentMs } from "../../core/kernel/parse-time.ts";
+import { parseDurationMs } from "../../runtime/config/units.ts";
+import type { Output } from "../output/output.ts";
 
 /** Reads an option that is a time, or how long ago it was: `2026-11-30T09:00:00Z`, `90m`. Throws InputError. */
 export function momentMsOf(flag: string, text: string, nowMs: number, least: Precision = "time"): number {

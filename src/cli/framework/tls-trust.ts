@@ -2,9 +2,9 @@ import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { certificatesIn, fingerprintOf } from "../authority/certificates.ts";
+import { certificatesIn, fingerprintOf } from "../../security/pki/certificates.ts";
+import { readIfThere } from "../node/cluster-file.ts";
 import { CliError, EXIT, type ExitCode } from "./exit.ts";
-import { readIfThere } from "./own-cluster.ts";
 
 /** A request to a node, in the form that `fetch` accepts. */
 export interface Asked {

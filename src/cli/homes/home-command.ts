@@ -1,9 +1,9 @@
 import { Command, Option } from "commander";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatBytes, formatCount } from "./format.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { formatBytes, formatCount } from "../output/format.ts";
+import { writeHeaders } from "../records/write-options.ts";
 import { type ConfirmOptions, type Consequences, confirm, showConsequences, YES } from "./home-confirm.ts";
-import { writeHeaders } from "./write-options.ts";
 
 interface ShardView {
   readonly shard: string;

@@ -1,6 +1,6 @@
-import type { Context } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { terminal } from "./terminal.ts";
+import type { Context } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { terminal } from "../output/prompt.ts";
 
 // Before a change of homes, the command asks the node what the change would do to the regions of the data.
 

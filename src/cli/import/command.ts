@@ -1,19 +1,19 @@
 import { Command } from "commander";
-import { positive } from "../arguments.ts";
-import type { City } from "../cities.ts";
-import { cityLine, loadCities, nearestRegion, REGION_SITES, sampleCities } from "../cities.ts";
-import { type Context, contextOf, withExamples } from "../context.ts";
-import { CliError, EXIT } from "../exit.ts";
-import { formatCount } from "../format.ts";
-import { NodeClient } from "../http-client.ts";
-import { listOwners } from "../nodes.ts";
-import { Progress } from "../progress.ts";
+import type { City } from "../demo/cities.ts";
+import { cityLine, loadCities, nearestRegion, REGION_SITES, sampleCities } from "../demo/cities.ts";
+import { positive } from "../framework/arguments.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { NodeClient } from "../framework/http-client.ts";
+import { listOwners } from "../framework/node-discovery.ts";
+import { formatCount } from "../output/format.ts";
+import { Progress } from "../output/progress.ts";
 import { importFile } from "./file.ts";
 import type { LineBlock } from "./lines.ts";
 import { blocksOfLines } from "./lines.ts";
 import { type FileOptions, withFileOptions } from "./options.ts";
 import type { ImportSummary } from "./requests.ts";
-import { report } from "./sending.ts";
+import { report } from "./send.ts";
 import { importBlocks, type Sending } from "./stream.ts";
 
 interface ImportOptions extends FileOptions {

@@ -1,6 +1,6 @@
-import { fnv1a } from "../../kernel/hashing.ts";
-import { formatCount } from "../format.ts";
-import { preview } from "../output.ts";
+import { fnv1a } from "../../core/kernel/hashing.ts";
+import { formatCount } from "../output/format.ts";
+import { preview } from "../output/output.ts";
 
 /** The largest number of keys that are compared. Only a hash of each is kept. */
 const KEYS_KNOWN_MAX = 2_000_000;

@@ -1,7 +1,7 @@
 import { isUtf8 } from "node:buffer";
-import { SavedText } from "../../kernel/saved-text.ts";
-import { CliError, EXIT } from "../exit.ts";
-import { preview } from "../output.ts";
+import { SavedText } from "../../core/kernel/text-encoding.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { preview } from "../output/output.ts";
 
 /** Converts the bytes of a file to UTF-8. */
 export async function* utf8Of(source: AsyncIterable<Uint8Array>, encoding: string | null): AsyncGenerator<Uint8Array> {

@@ -1,18 +1,18 @@
-import { CliError, EXIT } from "../exit.ts";
-import { terminal } from "../terminal.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { terminal } from "../output/prompt.ts";
 import { planOf } from "./csv/plan.ts";
 import { columnsNote, linesOf, notesOn, showPlan } from "./csv/records.ts";
 import { utf8Of } from "./encoding.ts";
 import { Findings } from "./findings.ts";
+import { recognise } from "./formats/detect.ts";
 import type { Format } from "./formats/format.ts";
-import { recognise } from "./formats/recognise.ts";
 import { EACH_OBJECT, valuesIn } from "./json.ts";
 import { blocksOfRecords, type LineBlock, lineBlocks, linesIn } from "./lines.ts";
 import { nestedRecords } from "./nested.ts";
 import { recordsFrom } from "./objects.ts";
 import { type FileOptions, hasTableOptions, tableOptions } from "./options.ts";
-import { beforeWriting } from "./questions.ts";
-import { type Records, type Run, send, tryOnly } from "./sending.ts";
+import { beforeWriting } from "./prompts.ts";
+import { type Records, type Run, send, tryOnly } from "./send.ts";
 import { formOf, openSource, reopened, type Source } from "./source.ts";
 
 // Chooses the reader for a file.

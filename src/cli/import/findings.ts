@@ -1,5 +1,5 @@
-import { formatCount } from "../format.ts";
-import { preview } from "../output.ts";
+import { formatCount } from "../output/format.ts";
+import { preview } from "../output/output.ts";
 import { REFUSED_KEPT, type RefusedLine } from "./requests.ts";
 
 const EXAMPLES_KEPT = 5;

@@ -1,6 +1,6 @@
 import { pipeline, Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
-import { CliError, EXIT } from "../exit.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 
 /** Exports shrink to a tenth or a fiftieth. A file that grows more than this was probably made to fill a disk: gzip can reach 1,000. */
 const RATIO_MAX = 250;

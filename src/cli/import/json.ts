@@ -1,5 +1,5 @@
-import { CliError, EXIT } from "../exit.ts";
-import { preview } from "../output.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { preview } from "../output/output.ts";
 import { textOfLines } from "./encoding.ts";
 import { LINE_BYTES_MAX, type TextLine } from "./lines.ts";
 

@@ -1,5 +1,5 @@
-import { SavedText } from "../../kernel/saved-text.ts";
-import { CliError, EXIT } from "../exit.ts";
+import { SavedText } from "../../core/kernel/text-encoding.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 import { textOfLines } from "./encoding.ts";
 
 /** A block of whole lines of NDJSON. `firstLine` is the number of its first line in the source, from 1. */

@@ -1,5 +1,5 @@
-import { digitsOf, parseExact } from "../exact-json.ts";
-import { CliError, EXIT } from "../exit.ts";
+import { digitsOf, parseExact } from "../framework/exact-json.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 import type { Findings } from "./findings.ts";
 import type { TextLine } from "./lines.ts";
 

@@ -1,4 +1,4 @@
-import { CliError, EXIT } from "../exit.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 import type { Findings } from "./findings.ts";
 import { converted } from "./formats/format.ts";
 import { asRecord } from "./formats/values.ts";

@@ -1,6 +1,6 @@
 import { isSafeNumber } from "lossless-json";
 import { LINE_TYPES } from "../../../crdt/type-names.ts";
-import { digitsOf, exactText, holds, parseExact, sendable } from "../exact-json.ts";
+import { digitsOf, exactText, holds, parseExact, sendable } from "../framework/exact-json.ts";
 import type { LineBlock } from "./lines.ts";
 
 type Members = Readonly<Record<string, unknown>>;

@@ -1,6 +1,6 @@
-import { exactText } from "../exact-json.ts";
-import { CliError, EXIT } from "../exit.ts";
-import { preview } from "../output.ts";
+import { exactText } from "../framework/exact-json.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { preview } from "../output/output.ts";
 import type { Findings } from "./findings.ts";
 import type { TextLine } from "./lines.ts";
 import { isObject, keyIn, type Members, parseValue } from "./members.ts";

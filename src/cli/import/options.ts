@@ -1,9 +1,9 @@
 import { type Command, Option } from "commander";
-import { positive } from "../arguments.ts";
-import { CliError, EXIT } from "../exit.ts";
+import { positive } from "../framework/arguments.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 import { COLUMN_TYPES, DELIMITERS, type TableOptions } from "./csv/options.ts";
+import { FORMATS } from "./formats/detect.ts";
 import type { FormatOptions } from "./formats/format.ts";
-import { FORMATS } from "./formats/recognise.ts";
 
 /** The options as commander returns them. */
 export interface FileOptions extends FormatOptions {

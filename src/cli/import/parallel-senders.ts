@@ -1,4 +1,4 @@
-import type { Deal, Piece } from "./deals.ts";
+import type { Deal, Piece } from "./partitioner.ts";
 
 /** How many bytes may wait for their lane. If more would be needed to find a lane's next line, that lane ends its request instead, so
  *  that a node never has to wait for data. */

@@ -1,6 +1,6 @@
-import { fnv1a } from "../../kernel/hashing.ts";
-import { CliError, EXIT } from "../exit.ts";
-import { formatCount } from "../format.ts";
+import { fnv1a } from "../../core/kernel/hashing.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { formatCount } from "../output/format.ts";
 import type { LineBlock } from "./lines.ts";
 
 // Divides the lines of a source among lanes, by their keys. A lane gets the same lines in the same order in each run, also in one that

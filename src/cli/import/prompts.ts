@@ -1,6 +1,6 @@
-import { CliError, EXIT } from "../exit.ts";
-import { preview } from "../output.ts";
-import type { Ask } from "../terminal.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { preview } from "../output/output.ts";
+import type { Ask } from "../output/prompt.ts";
 
 /** One of several ways to read something in a file. */
 export interface Choice<Options> {

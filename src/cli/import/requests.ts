@@ -1,6 +1,6 @@
-import { CliError, EXIT } from "../exit.ts";
-import type { NodeClient } from "../http-client.ts";
-import type { Piece } from "./deals.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
+import type { Piece } from "./partitioner.ts";
 
 // One request of an import.
 

@@ -1,4 +1,4 @@
-import { formatCount } from "../format.ts";
+import { formatCount } from "../output/format.ts";
 import type { ImportStopped } from "./stream.ts";
 
 const OWN_OPTIONS = /^--(?:skip|name)(=|$)/;

@@ -1,17 +1,17 @@
 import { randomBytes } from "node:crypto";
-import type { Context } from "../context.ts";
-import { tidily } from "../ending.ts";
-import { exactText, parseExact } from "../exact-json.ts";
-import { CliError, EXIT } from "../exit.ts";
-import { formatCount, formatRate, formatSpan } from "../format.ts";
-import { type Output, preview } from "../output.ts";
-import { Progress } from "../progress.ts";
+import type { Context } from "../framework/context.ts";
+import { exactText, parseExact } from "../framework/exact-json.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { tidily } from "../framework/signals.ts";
+import { formatCount, formatRate, formatSpan } from "../output/format.ts";
+import { type Output, preview } from "../output/output.ts";
+import { Progress } from "../output/progress.ts";
+import { RepeatedKeys } from "./duplicate-keys.ts";
 import type { Findings } from "./findings.ts";
-import { stopMessage } from "./going-on.ts";
 import { type LineBlock, linesIn } from "./lines.ts";
 import { withAllDigits } from "./numbers.ts";
-import { RepeatedKeys } from "./repeated-keys.ts";
 import { type ImportSummary, knowsDryRuns } from "./requests.ts";
+import { stopMessage } from "./resume-hint.ts";
 import { ImportStopped, importBlocks, type Sending } from "./stream.ts";
 
 // Sends the records of a file to the node, or has it judge them, and tells the result.

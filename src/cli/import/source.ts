@@ -2,8 +2,8 @@ import { createReadStream, mkdtempSync, rmSync, statSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { extname, join } from "node:path";
-import { encodingOf } from "../../kernel/saved-text.ts";
-import { CliError, EXIT } from "../exit.ts";
+import { encodingOf } from "../../core/kernel/text-encoding.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 import { gunzipped, isGzip } from "./gzip.ts";
 
 /** The source of an import: a file, or standard input, which can be read only once. */

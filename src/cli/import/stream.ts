@@ -1,10 +1,10 @@
-import { InputError } from "../../kernel/assert.ts";
-import { CliError, EXIT } from "../exit.ts";
-import type { NodeClient } from "../http-client.ts";
-import { writeHeaders } from "../write-options.ts";
-import { type Deal, type Dealing, dealsOf } from "./deals.ts";
-import { Lanes, type Watermark } from "./lanes.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
+import { writeHeaders } from "../records/write-options.ts";
 import type { LineBlock } from "./lines.ts";
+import { Lanes, type Watermark } from "./parallel-senders.ts";
+import { type Deal, type Dealing, dealsOf } from "./partitioner.ts";
 import { type ImportSummary, sendRequest, takesNames } from "./requests.ts";
 
 /** Called whenever the node has confirmed lines, which are then durable. */

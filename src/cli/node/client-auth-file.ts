@@ -1,6 +1,6 @@
 import { join } from "node:path";
-import type { Values } from "../config/settings.ts";
-import { readIfThere, writeSecretFile } from "./own-cluster.ts";
+import type { Values } from "../../runtime/config/settings.ts";
+import { readIfThere, writeSecretFile } from "./cluster-file.ts";
 
 const pathIn = (dataDir: string): string => join(dataDir, "security", "clients");
 

@@ -1,4 +1,4 @@
-import { formatSpan } from "./format.ts";
+import { formatSpan } from "../output/format.ts";
 
 // Checks this machine's clock, because certificates that are made with a wrong clock can't be used.
 

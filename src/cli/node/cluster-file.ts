@@ -1,12 +1,12 @@
 import { randomBytes, randomUUID } from "node:crypto";
 import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readFileSync, renameSync, writeSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { OwnCluster } from "../config/config.ts";
-import { seeds as seedList } from "../config/kinds.ts";
-import { SETTINGS } from "../config/settings.ts";
-import type { Config } from "../config/types.ts";
-import { equalBytes, fromHex, toHex } from "../kernel/bytes.ts";
-import { CliError, EXIT } from "./exit.ts";
+import { equalBytes, fromHex, toHex } from "../../core/kernel/bytes.ts";
+import type { OwnCluster } from "../../runtime/config/config.ts";
+import { SETTINGS } from "../../runtime/config/settings.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import { seeds as seedList } from "../../runtime/config/value-parsers.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 
 /** Returns the cluster of a node whose settings don't name one. It is read from the data directory; if there is none yet, a new one is made
  *  and stored there. */

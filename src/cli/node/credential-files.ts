@@ -1,13 +1,13 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import type { Kept, Keychain } from "../authority/keychain.ts";
-import { hostsOf } from "../authority/keychain.ts";
-import type { SettingName, Values } from "../config/settings.ts";
-import type { Config } from "../config/types.ts";
-import { InputError } from "../kernel/assert.ts";
-import { toBase64 } from "../kernel/bytes.ts";
-import { readIfThere, writeSecretFile } from "./own-cluster.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { toBase64 } from "../../core/kernel/bytes.ts";
+import type { SettingName, Values } from "../../runtime/config/settings.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { Kept, Keychain } from "../../security/pki/keychain.ts";
+import { hostsOf } from "../../security/pki/keychain.ts";
+import { readIfThere, writeSecretFile } from "./cluster-file.ts";
 
 // Certificates and keys in the data directory, for clusters with their own authority. Operators need not copy files or name them.
 
@@ -70,7 +70,7 @@ export function keepSecurity(dataDir: string, kept: Kept): void {
 
 /** Makes an authority, and the first node's certificate. @returns the path of the authority's certificate */
 export async function foundSecurity(dataDir: string, values: Values, cluster: string): Promise<string> {
-  const { issue, makeAuthority, makeKeyPair } = await import("../authority/authority.ts");
+  const { issue, makeAuthority, makeKeyPair } = await import("../../security/pki/authority.ts");
   const authority = makeAuthority(cluster);
   const { privateKey, publicKey } = makeKeyPair();
   const subject = { node: values["node.id"], publicKey, hosts: hostsOf(listenerOf(values)) };

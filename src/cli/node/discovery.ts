@@ -1,27 +1,27 @@
 import { request as askPlain, type IncomingMessage } from "node:http";
 import { request as askSecurely } from "node:https";
-import { DEFAULT_NAME, type OwnCluster } from "../config/config.ts";
-import { address as addressKind } from "../config/kinds.ts";
-import type { Values } from "../config/settings.ts";
-import { Invitations } from "../joining/invitations.ts";
-import { Search, type SearchOptions, type Ways } from "../joining/search.ts";
-import { ANSWER_BYTES_MAX } from "../joining/secret.ts";
-import type { Wait } from "../joining/wait.ts";
-import { enterCluster, foundCluster } from "./entering.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { readIfThere, readOwnCluster } from "./own-cluster.ts";
-import { pastOfEmpty } from "./past.ts";
+import { Search, type SearchOptions, type Ways } from "../../cluster/bootstrap/discovery.ts";
+import { Invitations } from "../../cluster/bootstrap/invitations.ts";
+import { ANSWER_BYTES_MAX } from "../../cluster/bootstrap/shared-secret.ts";
+import type { Wait } from "../../cluster/bootstrap/wait.ts";
+import { DEFAULT_NAME, type OwnCluster } from "../../runtime/config/config.ts";
+import type { Values } from "../../runtime/config/settings.ts";
+import { address as addressKind } from "../../runtime/config/value-parsers.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { readIfThere, readOwnCluster } from "./cluster-file.ts";
+import { enterCluster, foundCluster } from "./enrollment.ts";
+import { pastOfEmpty } from "./last-run.ts";
 
 /** Lets a node with an empty data directory look for its cluster among the nodes that it expects.
  *  @param isAnew an operator wants a new cluster, whatever there was before */
-export function searchFor(values: Values, isAnew: boolean, world: SearchOptions["world"]): Wait<OwnCluster> {
+export function searchFor(values: Values, isAnew: boolean, env: SearchOptions["env"]): Wait<OwnCluster> {
   const { "node.id": self, "node.data_dir": dataDir, "cluster.expect": expect } = values;
   const secret = secretIn(values["cluster.secret_file"]);
   const before = pastOfEmpty(dataDir)?.cluster ?? null;
   const expected = [...expect].map(([name, address]) => ({ name, address }));
   const cluster = values["cluster.name"];
-  const ways = waysOf(values, world);
-  const search = new Search({ self, cluster, before, isAnew, expected, secret, ways, world });
+  const ways = waysOf(values, env);
+  const search = new Search({ self, cluster, before, isAnew, expected, secret, ways, env });
   return {
     why: () => search.why,
     async look() {
@@ -30,7 +30,7 @@ export function searchFor(values: Values, isAnew: boolean, world: SearchOptions[
       return own ?? ((await search.look()) ? readOwnCluster(dataDir) : null);
     },
     open: {
-      invitations: new Invitations(world, secret),
+      invitations: new Invitations(env, secret),
       told: { node: self, state: "none", expects: [...expect.keys()], before },
     },
   };
@@ -41,7 +41,7 @@ export function secretIn(path: string): () => string | null {
   return () => readIfThere(path)?.trim() || null;
 }
 
-function waysOf(values: Values, { log }: SearchOptions["world"]): Ways {
+function waysOf(values: Values, { log }: SearchOptions["env"]): Ways {
   return {
     ask,
     async join(member, token, replace) {
@@ -70,8 +70,8 @@ function waysOf(values: Values, { log }: SearchOptions["world"]): Ways {
 async function backupIn(values: Values): Promise<string | null> {
   const place = values["backup.to"];
   if (place === "") return null;
-  const { Archive } = await import("../backup/archive/archive.ts");
-  const { realArchives } = await import("../world/real/archives/archives.ts");
+  const { Archive } = await import("../../cluster/backup/archive/archive.ts");
+  const { realArchives } = await import("../../runtime/env/real/backup-targets/targets.ts");
   const name = values["cluster.name"] ?? DEFAULT_NAME;
   const clusters = await Archive.clusters({ archives: realArchives }, realArchives.open(place));
   const found = clusters.find((cluster) => cluster.name === name);

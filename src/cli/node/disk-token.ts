@@ -1,6 +1,6 @@
 import { createHash, randomBytes } from "node:crypto";
 import { join } from "node:path";
-import { readIfThere, writeSecretFile } from "./own-cluster.ts";
+import { readIfThere, writeSecretFile } from "./cluster-file.ts";
 
 /** An administrator's token in the data directory. Whoever can read it can also read all data there. With this token one makes the first
  *  token, or a new one if all are lost. Each start makes another one, and only this node accepts it. */

@@ -1,15 +1,15 @@
-import { hostsOf } from "../authority/keychain.ts";
-import { DEFAULT_NAME, type OwnCluster } from "../config/config.ts";
-import { address as addressKind } from "../config/kinds.ts";
-import type { Values } from "../config/settings.ts";
-import { whyOff } from "./clocks.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { NodeClient } from "./http-client.ts";
-import { keepClients } from "./own-clients.ts";
-import { keepOwnCluster, makeOwnCluster, ownClusterOf } from "./own-cluster.ts";
-import { foundSecurity, keepSecurity, listenerOf } from "./own-security.ts";
-import { keepPast, readPast } from "./past.ts";
-import { learnAuthority } from "./trust.ts";
+import { DEFAULT_NAME, type OwnCluster } from "../../runtime/config/config.ts";
+import type { Values } from "../../runtime/config/settings.ts";
+import { address as addressKind } from "../../runtime/config/value-parsers.ts";
+import { hostsOf } from "../../security/pki/keychain.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { NodeClient } from "../framework/http-client.ts";
+import { learnAuthority } from "../framework/tls-trust.ts";
+import { keepClients } from "./client-auth-file.ts";
+import { whyOff } from "./clock-check.ts";
+import { keepOwnCluster, makeOwnCluster, ownClusterOf } from "./cluster-file.ts";
+import { foundSecurity, keepSecurity, listenerOf } from "./credential-files.ts";
+import { keepPast, readPast } from "./last-run.ts";
 
 // Founding and joining: both write to an empty data directory which cluster it belongs to.
 
@@ -101,7 +101,7 @@ async function memberAt(address: string, fingerprint: string | undefined): Promi
 }
 
 async function newKeys(): Promise<{ readonly privateKey: string; readonly publicKey: string }> {
-  return (await import("../authority/authority.ts")).makeKeyPair();
+  return (await import("../../security/pki/authority.ts")).makeKeyPair();
 }
 
 function securityOf({ security }: Welcome, url: string): NonNullable<Welcome["security"]> {

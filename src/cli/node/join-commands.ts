@@ -1,13 +1,13 @@
 import { Command, Option } from "commander";
-import type { Values } from "../config/settings.ts";
-import { whyBehind } from "./clocks.ts";
-import { effectiveSettings, lineOf, withSettings } from "./config-sources.ts";
-import { outputOf, withExamples } from "./context.ts";
-import { enterCluster, foundCluster } from "./entering.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { mustBeFresh, readIfThere } from "./own-cluster.ts";
-import { pastOfEmpty } from "./past.ts";
-import { writeHeaders } from "./write-options.ts";
+import type { Values } from "../../runtime/config/settings.ts";
+import { effectiveSettings, lineOf, withSettings } from "../config/config-sources.ts";
+import { outputOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { writeHeaders } from "../records/write-options.ts";
+import { whyBehind } from "./clock-check.ts";
+import { mustBeFresh, readIfThere } from "./cluster-file.ts";
+import { enterCluster, foundCluster } from "./enrollment.ts";
+import { pastOfEmpty } from "./last-run.ts";
 
 // `starling init` and `starling join`: they write to a data directory which cluster it belongs to, before its node first starts.
 

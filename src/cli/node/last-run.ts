@@ -1,7 +1,7 @@
 import { rmSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { CliError, EXIT } from "./exit.ts";
-import { readIfThere, writeSecretFile } from "./own-cluster.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { readIfThere, writeSecretFile } from "./cluster-file.ts";
 
 /** The last known facts about a data directory. They are stored beside it, because the directory may be lost, or its disk may not be mounted.
  *  An empty directory would then look like that of a new node. The file has no secrets. */

@@ -1,4 +1,6 @@
 import { Command } from "commander";
+import type { Wait } from "../../cluster/bootstrap/wait.ts";
+import { unreadWarning } from "../../runtime/config/aliases-in-use.ts";
 import {
   configOfNode,
   joinsByItself,
@@ -7,26 +9,24 @@ import {
   needsOwnCluster,
   type OwnCluster,
   othersAddress,
-} from "../config/config.ts";
-import { unreadWarning } from "../config/names-in-use.ts";
-import { badConfig, type Effective } from "../config/resolve.ts";
-import type { Values } from "../config/settings.ts";
-import type { Config } from "../config/types.ts";
-import type { Wait } from "../joining/wait.ts";
-import type { World } from "../world/world.ts";
-import { effectiveSettings, environmentNow, lineOf, withSettings } from "./config-sources.ts";
-import { withExamples } from "./context.ts";
-import { CliError } from "./exit.ts";
-import { clusterOfData, hasData, ownCluster, readOwnCluster } from "./own-cluster.ts";
-import { pastOfEmpty } from "./past.ts";
-import { mustBeWhole } from "./unfinished.ts";
+} from "../../runtime/config/config.ts";
+import { badConfig, type Effective } from "../../runtime/config/resolve.ts";
+import type { Values } from "../../runtime/config/settings.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { effectiveSettings, environmentNow, lineOf, withSettings } from "../config/config-sources.ts";
+import { withExamples } from "../framework/context.ts";
+import { CliError } from "../framework/exit.ts";
+import { mustBeWhole } from "../restore/unfinished-marker.ts";
+import { clusterOfData, hasData, ownCluster, readOwnCluster } from "./cluster-file.ts";
+import { pastOfEmpty } from "./last-run.ts";
 
 /** Runs a node until it is told to stop, and writes the `warnings` to its log at the start. `reread` reads all settings again. */
 export type RunNode = (config: Config, warnings: readonly string[], reread: () => Values) => Promise<void>;
 
 /** Waits until the node finds a cluster, and reports meanwhile what it waits for. Returns null if it was told to stop before that. */
 export type WaitFor = (
-  begin: (world: World) => Wait<OwnCluster>,
+  begin: (env: Env) => Wait<OwnCluster>,
   config: Omit<Config, "cluster">,
 ) => Promise<OwnCluster | null>;
 
@@ -97,8 +97,8 @@ async function clusterIn(
   const own = clusterOfData(dataDir);
   if (own) return own;
   if (joinsByItself(values)) {
-    const { searchFor } = await import("./searching.ts");
-    return waitFor((world) => searchFor(values, isAnew, world), configOfNode(values, "", true));
+    const { searchFor } = await import("./discovery.ts");
+    return waitFor((env) => searchFor(values, isAnew, env), configOfNode(values, "", true));
   }
   const why = whyNotToFound(effective, self);
   if (why === null) return ownCluster(dataDir);

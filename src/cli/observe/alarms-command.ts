@@ -1,7 +1,7 @@
 import { Command } from "commander";
-import { RUNBOOK, rules, yamlOf } from "../observability/alarms.ts";
-import { dashboard } from "../observability/dashboard.ts";
-import { outputOf, withExamples } from "./context.ts";
+import { RUNBOOK, rules, yamlOf } from "../../api/metrics/alarms.ts";
+import { dashboard } from "../../api/metrics/dashboard.ts";
+import { outputOf, withExamples } from "../framework/context.ts";
 
 export function alarmsCommand(): Command {
   return new Command("alarms")

@@ -1,11 +1,11 @@
 import { writeFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import { Command } from "commander";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatBytes } from "./format.ts";
-import type { NodeClient } from "./http-client.ts";
-import { type NodeView, nodeViews } from "./nodes.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
+import { type NodeView, nodeViews } from "../framework/node-discovery.ts";
+import { formatBytes } from "../output/format.ts";
 
 /** `starling debug`: for people who look for a fault, and for those whom they ask for help. */
 export function debugCommand(): Command {

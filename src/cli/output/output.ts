@@ -1,8 +1,8 @@
 import { randomUUID } from "node:crypto";
 import pc from "picocolors";
 import stringWidth from "string-width";
+import { exactText } from "../framework/exact-json.ts";
 import { escapedData, escapedLine } from "./escaping.ts";
-import { exactText } from "./exact-json.ts";
 import { standardOutput } from "./standard-output.ts";
 
 /** A stream for the text of a command, such as `process.stdout`. */

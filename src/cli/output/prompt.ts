@@ -1,6 +1,6 @@
 import { createInterface } from "node:readline/promises";
+import { CliError, EXIT } from "../framework/exit.ts";
 import { escapedLine } from "./escaping.ts";
-import { CliError, EXIT } from "./exit.ts";
 
 /** Asks a question of one or more lines at the terminal, and returns what was typed. */
 export type Ask = (...question: string[]) => Promise<string>;

@@ -1,5 +1,5 @@
-import { end } from "./ending.ts";
-import { EXIT } from "./exit.ts";
+import { EXIT } from "../framework/exit.ts";
+import { end } from "../framework/signals.ts";
 
 let isWatched = false;
 

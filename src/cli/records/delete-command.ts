@@ -1,8 +1,8 @@
 import { Command } from "commander";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatCount } from "./format.ts";
-import { keyPath } from "./http-client.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { keyPath } from "../framework/http-client.ts";
+import { formatCount } from "../output/format.ts";
 import { tellWritten, type WriteOptions, withWriteOptions, writeHeaders, writeQuery } from "./write-options.ts";
 
 interface DeleteOptions extends WriteOptions {

@@ -1,15 +1,15 @@
 import { Command } from "commander";
 import { structuredPatch } from "diff";
-import { toBase64Url, utf8 } from "../kernel/bytes.ts";
-import { positive } from "./arguments.ts";
-import { eventsOf } from "./config-get.ts";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { exactText, parseExact } from "./exact-json.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatBytes, formatCount } from "./format.ts";
+import { toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
+import { eventsOf } from "../config/config-get.ts";
+import { positive } from "../framework/arguments.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { exactText, parseExact } from "../framework/exact-json.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { understood } from "../framework/time-options.ts";
+import { formatBytes, formatCount } from "../output/format.ts";
+import { type Output, preview } from "../output/output.ts";
 import { putValue } from "./kv-command.ts";
-import { understood } from "./moments.ts";
-import { type Output, preview } from "./output.ts";
 import { tellWritten, type WriteOptions, withWriteOptions, writeHeaders } from "./write-options.ts";
 
 /** The formats of an update, for both libraries. */

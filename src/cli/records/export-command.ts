@@ -1,11 +1,11 @@
 import { open } from "node:fs/promises";
 import { Command } from "commander";
-import { contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT, type ExitCode } from "./exit.ts";
-import { formatBytes, formatCount, formatRate, formatSpan } from "./format.ts";
-import { unreachable } from "./http-client.ts";
-import type { Output } from "./output.ts";
-import { Progress } from "./progress.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT, type ExitCode } from "../framework/exit.ts";
+import { unreachable } from "../framework/http-client.ts";
+import { formatBytes, formatCount, formatRate, formatSpan } from "../output/format.ts";
+import type { Output } from "../output/output.ts";
+import { Progress } from "../output/progress.ts";
 
 export const EXPORT_LEAVES_OUT: string =
   "an export has records only. It leaves out the configuration (such as settings of buckets), histories and the bytes of objects above " +

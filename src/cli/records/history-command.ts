@@ -1,7 +1,7 @@
 import { Command } from "commander";
-import { positive } from "./arguments.ts";
-import { contextOf, withExamples } from "./context.ts";
-import { keyPath } from "./http-client.ts";
+import { positive } from "../framework/arguments.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { keyPath } from "../framework/http-client.ts";
 import { type DotView, valueText } from "./kv-command.ts";
 
 interface HistoryAnswer {

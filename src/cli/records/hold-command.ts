@@ -1,7 +1,7 @@
 import { Command } from "commander";
-import { contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { keyPath } from "./http-client.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { keyPath } from "../framework/http-client.ts";
 import { type ValueOptions, writeHeaders, writeQuery } from "./write-options.ts";
 
 const LEVEL = "which nodes must have the write on disk before it is confirmed, as for `kv put`";

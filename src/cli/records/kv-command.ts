@@ -1,15 +1,15 @@
 import { Command } from "commander";
-import { isJsonType, isTextType } from "../kernel/content-types.ts";
-import { positive } from "./arguments.ts";
-import { type Context, contextOf, withExamples } from "./context.ts";
+import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
+import { positive } from "../framework/arguments.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { exactText } from "../framework/exact-json.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { keyPath } from "../framework/http-client.ts";
+import { bytesIfThere, fileValue, TEXT_TYPE } from "../framework/text-file.ts";
+import { formatBytes, formatCount, shortId } from "../output/format.ts";
+import { type Output, preview } from "../output/output.ts";
 import { deleteCommand } from "./delete-command.ts";
-import { exactText } from "./exact-json.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatBytes, formatCount, shortId } from "./format.ts";
-import { keyPath } from "./http-client.ts";
 import { kvOpsCommands } from "./kv-ops.ts";
-import { type Output, preview } from "./output.ts";
-import { bytesIfThere, fileValue, TEXT_TYPE } from "./text-file.ts";
 import { ttlCommand } from "./ttl-command.ts";
 import { tellWritten, type ValueOptions, withValueOptions, writeHeaders, writeQuery } from "./write-options.ts";
 

@@ -1,8 +1,8 @@
 import { Command } from "commander";
-import { contextOf, withExamples } from "./context.ts";
-import { digitsOf, exactText, parseExact, sendable } from "./exact-json.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { keyPath } from "./http-client.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { digitsOf, exactText, parseExact, sendable } from "../framework/exact-json.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { keyPath } from "../framework/http-client.ts";
 import { type ValueOptions, withValueOptions, writeHeaders, writeQuery } from "./write-options.ts";
 
 type OpJson = Readonly<Record<string, unknown>>;

@@ -1,5 +1,5 @@
 import { type Command, Option } from "commander";
-import type { Context } from "./context.ts";
+import type { Context } from "../framework/context.ts";
 
 /** The options that any write can have besides its value. */
 export interface WriteOptions {

@@ -1,8 +1,8 @@
-import type { Past } from "../../backup/restoring/restoring.ts";
-import { BUCKET_KEY } from "../../chunks/body.ts";
-import { type Difference, differences } from "../differences.ts";
-import type { NodeClient } from "../http-client.ts";
-import { livingLines } from "./living.ts";
+import type { Past } from "../../cluster/backup/restore/restorer.ts";
+import { BUCKET_KEY } from "../../replica/chunks/manifest.ts";
+import type { NodeClient } from "../framework/http-client.ts";
+import { type Difference, differences } from "./export-diff.ts";
+import { livingLines } from "./live-cluster.ts";
 
 // The record that makes a bucket one of objects says whether it has versioning. A restore only brings it back if it is gone: without
 // versioning, each later upload would destroy a version.

@@ -1,24 +1,24 @@
 import { join, resolve } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import type { Command } from "commander";
-import type { ObjectRecord } from "../../backup/restoring/objects.ts";
-import type { Past, Restoring, Scope } from "../../backup/restoring/restoring.ts";
-import type { UnsureSettings } from "../../backup/restoring/unsure.ts";
-import { BUCKET_KEY, OWN_KEYS } from "../../chunks/body.ts";
-import { type OpenedArchive, openArchive } from "../archive-options.ts";
-import { backUp } from "../backup-now.ts";
-import { effectiveSettings } from "../config-sources.ts";
-import { type Context, contextOf } from "../context.ts";
-import { columnsOf, type Difference, differences, type ExportLine } from "../differences.ts";
-import { Ended } from "../ending.ts";
-import { CliError, EXIT } from "../exit.ts";
-import { formatCount } from "../format.ts";
-import { preview } from "../output.ts";
-import { inTemporaryDirectory } from "../temporary.ts";
-import { terminal } from "../terminal.ts";
+import type { ObjectRecord } from "../../cluster/backup/restore/objects.ts";
+import type { Past, Restoring, Scope } from "../../cluster/backup/restore/restorer.ts";
+import type { UnsureSettings } from "../../cluster/backup/restore/uncertain-config.ts";
+import { BUCKET_KEY, OWN_KEYS } from "../../replica/chunks/manifest.ts";
+import { type OpenedArchive, openArchive } from "../backup/archive-options.ts";
+import { backUp } from "../backup/backup-now.ts";
+import { effectiveSettings } from "../config/config-sources.ts";
+import { type Context, contextOf } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { Ended } from "../framework/signals.ts";
+import { inTemporaryDirectory } from "../framework/temporary.ts";
+import { formatCount } from "../output/format.ts";
+import { preview } from "../output/output.ts";
+import { terminal } from "../output/prompt.ts";
 import { bucketRecordOf, changedVersioning, type Versioning, versioningText } from "./bucket-record.ts";
-import { coverMoment } from "./fresh.ts";
-import { catchUpWith, livingLines } from "./living.ts";
+import { columnsOf, type Difference, differences, type ExportLine } from "./export-diff.ts";
+import { coverMoment } from "./fresh-backup.ts";
+import { catchUpWith, livingLines } from "./live-cluster.ts";
 import {
   askOf,
   asOfText,
@@ -28,8 +28,8 @@ import {
   type RestoreOptions,
   timeOf,
 } from "./options.ts";
-import { pastOf } from "./past.ts";
 import { type Changes, isReplacing, Named, RestorePlan } from "./plan.ts";
+import { pastOf } from "./point-in-time.ts";
 import { type RestoredSettings, restoreSettings, settingsText, unsureText } from "./settings.ts";
 import { writeChanges } from "./writes.ts";
 

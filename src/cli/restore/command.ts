@@ -1,8 +1,8 @@
 import { Command, Option } from "commander";
-import { fromOption, readingArchive } from "../archive-options.ts";
-import { withSettings } from "../config-sources.ts";
-import { withExamples } from "../context.ts";
-import { CliError, EXIT } from "../exit.ts";
+import { fromOption, readingArchive } from "../backup/archive-options.ts";
+import { withSettings } from "../config/config-sources.ts";
+import { withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 import { restoreInto } from "./into.ts";
 import { restoreOffer } from "./offer.ts";
 import type { OpenRestoring, RestoreOptions } from "./options.ts";

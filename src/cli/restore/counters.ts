@@ -1,7 +1,7 @@
 import { createHash, randomUUID } from "node:crypto";
-import { comparable, differences, type ExportLine, hasExpired } from "../differences.ts";
-import { exactText, parseExact } from "../exact-json.ts";
-import { SealedLines } from "../temporary.ts";
+import { exactText, parseExact } from "../framework/exact-json.ts";
+import { SealedLines } from "../framework/temporary.ts";
+import { comparable, differences, type ExportLine, hasExpired } from "./export-diff.ts";
 
 // A counter that two nodes have set adds up. So each record with counters is written by a request of its own, whose Idempotency-Key is the
 // same in each restore that makes the same change. Nodes also drop that request if a restore made the same change hours ago. Reading back

@@ -1,6 +1,6 @@
-import { compareBytes, utf8 } from "../kernel/bytes.ts";
-import { exactText, parseExact } from "./exact-json.ts";
-import { preview } from "./output.ts";
+import { compareBytes, utf8 } from "../../core/kernel/bytes.ts";
+import { exactText, parseExact } from "../framework/exact-json.ts";
+import { preview } from "../output/output.ts";
 
 /** A record that isn't the same in two exports. */
 export interface Difference {

@@ -1,6 +1,6 @@
-import { nodesSinceText } from "../../backup/archive/shortfall.ts";
-import type { ReplicaShortfall } from "../../backup/restoring/survey.ts";
-import { CliError, EXIT } from "../exit.ts";
+import { nodesSinceText } from "../../cluster/backup/archive/coverage.ts";
+import type { ReplicaShortfall } from "../../cluster/backup/restore/bucket-locations.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 
 /** A backup that was running already may be too old, and under load the last writes of other nodes come with the next one. */
 const BACKUPS_MAX = 4;

@@ -1,18 +1,17 @@
 import type { Command } from "commander";
-import type { BoundedCounter } from "../../backup/restoring/counters.ts";
-import type { RestoredShard } from "../../backup/restoring/directory.ts";
-import type { ClusterPlan } from "../../backup/restoring/homes.ts";
-import { makeConfig } from "../../config/config.ts";
-import { openArchive } from "../archive-options.ts";
-import { effectiveSettings, lineOf } from "../config-sources.ts";
-import { outputOf } from "../context.ts";
-import { formatCount } from "../format.ts";
-import { mustNameNoCluster } from "../join-commands.ts";
-import { type Output, preview } from "../output.ts";
-import { keepClients } from "../own-clients.ts";
-import { keepOwnCluster, makeOwnCluster } from "../own-cluster.ts";
-import { foundSecurity } from "../own-security.ts";
-import { beginRestore, endRestore, undoRestore } from "../unfinished.ts";
+import type { BoundedCounter } from "../../cluster/backup/restore/counters.ts";
+import type { RestoredShard } from "../../cluster/backup/restore/directory.ts";
+import type { ClusterPlan } from "../../cluster/backup/restore/homes.ts";
+import { makeConfig } from "../../runtime/config/config.ts";
+import { openArchive } from "../backup/archive-options.ts";
+import { effectiveSettings, lineOf } from "../config/config-sources.ts";
+import { outputOf } from "../framework/context.ts";
+import { keepClients } from "../node/client-auth-file.ts";
+import { keepOwnCluster, makeOwnCluster } from "../node/cluster-file.ts";
+import { foundSecurity } from "../node/credential-files.ts";
+import { mustNameNoCluster } from "../node/join-commands.ts";
+import { formatCount } from "../output/format.ts";
+import { type Output, preview } from "../output/output.ts";
 import {
   asOfText,
   lackingText,
@@ -24,6 +23,7 @@ import {
   type RestoreOptions,
   timeOf,
 } from "./options.ts";
+import { beginRestore, endRestore, undoRestore } from "./unfinished-marker.ts";
 
 const COUNTERS_SHOWN = 10;
 const ENTRIES_SHOWN = 20;

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from "node:timers/promises";
-import { CliError, EXIT } from "../exit.ts";
-import type { NodeClient, RequestOptions } from "../http-client.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient, RequestOptions } from "../framework/http-client.ts";
 
 // How `restore --bucket` asks the living cluster.
 

@@ -1,9 +1,9 @@
 import type { Command } from "commander";
-import { openArchive } from "../archive-options.ts";
-import { effectiveSettings } from "../config-sources.ts";
-import { contextOf } from "../context.ts";
-import { CliError, EXIT } from "../exit.ts";
-import { formatCount } from "../format.ts";
+import { openArchive } from "../backup/archive-options.ts";
+import { effectiveSettings } from "../config/config-sources.ts";
+import { contextOf } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { formatCount } from "../output/format.ts";
 import { askOf, lackingText, namesOf, type OpenRestoring } from "./options.ts";
 
 /** `starling restore --offer`: gives the living cluster what only the backups have, such as the last writes of a lost node. */

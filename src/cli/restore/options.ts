@@ -1,13 +1,13 @@
-import { nodesSinceText } from "../../backup/archive/shortfall.ts";
-import type { Ask, ObjectRecord } from "../../backup/restoring/objects.ts";
-import type { Restoring } from "../../backup/restoring/restoring.ts";
-import type { ShardPlan } from "../../backup/restoring/survey.ts";
-import type { Values } from "../../config/settings.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { CliError, EXIT } from "../exit.ts";
-import type { NodeClient } from "../http-client.ts";
-import { momentMsOf } from "../moments.ts";
-import { type Output, preview } from "../output.ts";
+import { nodesSinceText } from "../../cluster/backup/archive/coverage.ts";
+import type { ShardPlan } from "../../cluster/backup/restore/bucket-locations.ts";
+import type { Ask, ObjectRecord } from "../../cluster/backup/restore/objects.ts";
+import type { Restoring } from "../../cluster/backup/restore/restorer.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Values } from "../../runtime/config/settings.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
+import { momentMsOf } from "../framework/time-options.ts";
+import { type Output, preview } from "../output/output.ts";
 
 const OBJECTS_NAMED = 10;
 

@@ -1,8 +1,8 @@
-import { OWN_KEYS } from "../../chunks/body.ts";
-import { type Difference, type ExportLine, hasExpired } from "../differences.ts";
-import { preview } from "../output.ts";
-import { SealedLines } from "../temporary.ts";
+import { OWN_KEYS } from "../../replica/chunks/manifest.ts";
+import { SealedLines } from "../framework/temporary.ts";
+import { preview } from "../output/output.ts";
 import { CounterWrites, hasBounds, hasCounters } from "./counters.ts";
+import { type Difference, type ExportLine, hasExpired } from "./export-diff.ts";
 import type { RestoreOptions } from "./options.ts";
 import { additionsFor, opOf } from "./versions.ts";
 

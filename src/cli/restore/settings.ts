@@ -1,9 +1,9 @@
-import type { BucketView } from "../../backup/restoring/restoring.ts";
-import type { UnsureSettings } from "../../backup/restoring/unsure.ts";
-import { bucketPath } from "../bucket-settings.ts";
-import { CliError } from "../exit.ts";
-import type { NodeClient } from "../http-client.ts";
-import { writeHeaders } from "../write-options.ts";
+import type { BucketView } from "../../cluster/backup/restore/restorer.ts";
+import type { UnsureSettings } from "../../cluster/backup/restore/uncertain-config.ts";
+import { bucketPath } from "../buckets/bucket-settings.ts";
+import { CliError } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
+import { writeHeaders } from "../records/write-options.ts";
 
 // A drop removes a bucket's settings, and a restore brings them back. They go from one node's answer to the other node's request, so no
 // setting is named here.

@@ -1,16 +1,16 @@
 import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Command } from "commander";
-import type { RestoredShard } from "../../backup/restoring/directory.ts";
-import { makeConfig } from "../../config/config.ts";
-import { equalBytes } from "../../kernel/bytes.ts";
-import { openArchive } from "../archive-options.ts";
-import { effectiveSettings } from "../config-sources.ts";
-import { outputOf } from "../context.ts";
-import { CliError, EXIT } from "../exit.ts";
-import { formatCount } from "../format.ts";
-import { readOwnCluster } from "../own-cluster.ts";
-import { removingAfter } from "../temporary.ts";
+import type { RestoredShard } from "../../cluster/backup/restore/directory.ts";
+import { equalBytes } from "../../core/kernel/bytes.ts";
+import { makeConfig } from "../../runtime/config/config.ts";
+import { openArchive } from "../backup/archive-options.ts";
+import { effectiveSettings } from "../config/config-sources.ts";
+import { outputOf } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { removingAfter } from "../framework/temporary.ts";
+import { readOwnCluster } from "../node/cluster-file.ts";
+import { formatCount } from "../output/format.ts";
 import { tellCounters } from "./into.ts";
 import {
   asOfText,

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, rmdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { CliError, EXIT } from "./exit.ts";
-import { mustBeFresh, readIfThere, writeSecretFile } from "./own-cluster.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { mustBeFresh, readIfThere, writeSecretFile } from "../node/cluster-file.ts";
 
 // While a restore writes to a data directory, a file there says so. If the restore is interrupted, no node starts on the directory, and the
 // restore can be repeated.

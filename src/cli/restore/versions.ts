@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
-import { MANIFEST_TYPE } from "../../chunks/body.ts";
-import { compareText } from "../../kernel/bytes.ts";
-import type { ExportLine } from "../differences.ts";
+import { compareText } from "../../core/kernel/bytes.ts";
+import { MANIFEST_TYPE } from "../../replica/chunks/manifest.ts";
+import type { ExportLine } from "./export-diff.ts";
 
 // Pure: what a restore adds to an object that has versions. All versions of a key are fields of one record (docs/object-store.md, Records
 // and files), so writing the earlier record again would remove the later versions.

@@ -1,14 +1,14 @@
-import type { Scope } from "../../backup/restoring/restoring.ts";
-import { CliError, EXIT } from "../exit.ts";
-import { formatCount } from "../format.ts";
-import type { NodeClient } from "../http-client.ts";
+import type { Scope } from "../../cluster/backup/restore/restorer.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
+import type { SealedLines } from "../framework/temporary.ts";
 import { lineBlocks } from "../import/lines.ts";
 import { takesNames } from "../import/requests.ts";
 import { importBlocks } from "../import/stream.ts";
-import type { SealedLines } from "../temporary.ts";
-import { writeHeaders } from "../write-options.ts";
+import { formatCount } from "../output/format.ts";
+import { writeHeaders } from "../records/write-options.ts";
 import type { CounterTarget, Written } from "./counters.ts";
-import { catchUpWith, livingLines, requestPatiently } from "./living.ts";
+import { catchUpWith, livingLines, requestPatiently } from "./live-cluster.ts";
 import type { Changes } from "./plan.ts";
 
 const ITEMS_AT_ONCE = 500;

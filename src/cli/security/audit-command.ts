@@ -2,15 +2,15 @@ import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { Command } from "commander";
-import { type ReadLine, readLine } from "../audit/line.ts";
-import { type Finding, Verifier } from "../audit/verify.ts";
-import { positive } from "./arguments.ts";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { exactText } from "./exact-json.ts";
-import { CliError, EXIT } from "./exit.ts";
-import type { NodeClient } from "./http-client.ts";
-import { understood } from "./moments.ts";
-import type { NodeView } from "./nodes.ts";
+import { type ReadLine, readLine } from "../../security/audit/line.ts";
+import { type Finding, Verifier } from "../../security/audit/verify.ts";
+import { positive } from "../framework/arguments.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { exactText } from "../framework/exact-json.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
+import type { NodeView } from "../framework/node-discovery.ts";
+import { understood } from "../framework/time-options.ts";
 
 const sha256 = (bytes: Uint8Array): Uint8Array => new Uint8Array(createHash("sha256").update(bytes).digest());
 

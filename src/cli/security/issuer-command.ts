@@ -1,9 +1,9 @@
 import { randomUUID } from "node:crypto";
 import { Command } from "commander";
-import { formatDuration, parseDurationMs } from "../config/units.ts";
-import { contextOf, outputOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { serveTrialIssuer, TRIAL_AUDIENCE, TRIAL_WARNING } from "./trial-issuer.ts";
+import { formatDuration, parseDurationMs } from "../../runtime/config/units.ts";
+import { serveTrialIssuer, TRIAL_AUDIENCE, TRIAL_WARNING } from "../demo/trial-issuer.ts";
+import { contextOf, outputOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 
 interface IssuerView {
   readonly issuer: string;

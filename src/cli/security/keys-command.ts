@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { Command } from "commander";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 
 interface KeysAnswer {
   readonly key?: string;

@@ -1,7 +1,7 @@
 import { Command } from "commander";
-import { formatSize, parseSizeBytes } from "../config/units.ts";
-import { contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
+import { formatSize, parseSizeBytes } from "../../runtime/config/units.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 
 interface Limits {
   readonly reads?: number;

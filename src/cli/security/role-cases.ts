@@ -1,6 +1,6 @@
-import { CliError, EXIT } from "./exit.ts";
-import type { Output } from "./output.ts";
-import { readIfThere } from "./own-cluster.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { readIfThere } from "../node/cluster-file.ts";
+import type { Output } from "../output/output.ts";
 
 // The cases by which `starling role` tries rules: how people write them, and how their verdicts are shown.
 

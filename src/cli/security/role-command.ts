@@ -1,8 +1,8 @@
 import { Command } from "commander";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { writeHeaders } from "../records/write-options.ts";
 import { type Case, casesIn, claimsOf, showVerdict, type Verdict } from "./role-cases.ts";
-import { writeHeaders } from "./write-options.ts";
 
 interface Grant {
   readonly verb: string;

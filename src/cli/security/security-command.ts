@@ -1,6 +1,6 @@
 import { Argument, Command } from "commander";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { writeHeaders } from "./write-options.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { writeHeaders } from "../records/write-options.ts";
 
 interface SecurityAnswer {
   readonly fingerprint: string;

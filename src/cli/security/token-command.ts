@@ -1,10 +1,10 @@
 import { Command } from "commander";
-import { parseDurationMs } from "../config/units.ts";
-import { positive } from "./arguments.ts";
-import { contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import type { NodeClient } from "./http-client.ts";
-import type { Output } from "./output.ts";
+import { parseDurationMs } from "../../runtime/config/units.ts";
+import { positive } from "../framework/arguments.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
+import type { Output } from "../output/output.ts";
 
 const USES_MAX = 1_000;
 

@@ -3,10 +3,10 @@ import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command, Option } from "commander";
-import { parseDurationMs } from "../config/units.ts";
-import { contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import type { NodeClient } from "./http-client.ts";
+import { parseDurationMs } from "../../runtime/config/units.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
 
 interface LockOptions {
   readonly ttl: string;

@@ -1,14 +1,14 @@
 import { Command } from "commander";
-import { packetBytesOf, secretSent } from "../gateways/hkp/armor.ts";
-import { encodePacket, packetsOf, TAG } from "../gateways/hkp/packets.ts";
-import type { Report } from "../gateways/hkp/uploads.ts";
-import { InputError } from "../kernel/assert.ts";
-import { concatBytes } from "../kernel/bytes.ts";
-import { contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { keyPath, type NodeClient } from "./http-client.ts";
-import { preview } from "./output.ts";
-import { bytesIfThere } from "./text-file.ts";
+import { packetBytesOf, secretSent } from "../../api/hkp/armor.ts";
+import { encodePacket, packetsOf, TAG } from "../../api/hkp/packets.ts";
+import type { Report } from "../../api/hkp/uploads.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes } from "../../core/kernel/bytes.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { keyPath, type NodeClient } from "../framework/http-client.ts";
+import { bytesIfThere } from "../framework/text-file.ts";
+import { preview } from "../output/output.ts";
 
 const UPLOAD_CERTIFICATES = 50;
 const UPLOAD_BYTES = 4 * 2 ** 20;

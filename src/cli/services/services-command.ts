@@ -1,6 +1,6 @@
 import { Command } from "commander";
-import { contextOf, withExamples } from "./context.ts";
-import type { Output } from "./output.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import type { Output } from "../output/output.ts";
 
 interface Instance {
   readonly service: string;

@@ -1,9 +1,9 @@
 import { Command } from "commander";
-import { eventsOf } from "./config-get.ts";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { parseExact } from "./exact-json.ts";
-import { CliError, EXIT } from "./exit.ts";
-import type { Output } from "./output.ts";
+import { eventsOf } from "../config/config-get.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { parseExact } from "../framework/exact-json.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import type { Output } from "../output/output.ts";
 
 type Value = string | number | null | { readonly $b64: string };
 type Row = readonly Value[];

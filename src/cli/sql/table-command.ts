@@ -1,9 +1,9 @@
 import { Command } from "commander";
-import { contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatCount } from "./format.ts";
-import type { Output } from "./output.ts";
-import { writeHeaders } from "./write-options.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { formatCount } from "../output/format.ts";
+import type { Output } from "../output/output.ts";
+import { writeHeaders } from "../records/write-options.ts";
 
 interface Column {
   readonly name: string;

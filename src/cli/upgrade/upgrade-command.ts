@@ -1,10 +1,10 @@
 import { Command } from "commander";
-import { contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { type Output, stateText } from "./output.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { type Output, stateText } from "../output/output.ts";
+import { writeHeaders } from "../records/write-options.ts";
 import { levelsAt, levelsText, type UpgradeAnswer } from "./upgrade-levels.ts";
 import { runCommand } from "./upgrade-run.ts";
-import { writeHeaders } from "./write-options.ts";
 
 /** `starling upgrade`: for changing the version of the software, node by node. */
 export function upgradeCommand(): Command {

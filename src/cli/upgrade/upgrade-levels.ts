@@ -1,5 +1,5 @@
-import type { NodeClient } from "./http-client.ts";
-import type { NodeView } from "./nodes.ts";
+import type { NodeClient } from "../framework/http-client.ts";
+import type { NodeView } from "../framework/node-discovery.ts";
 
 // The feature levels that members support, and what follows from them for `starling upgrade finalize`.
 

@@ -1,4 +1,4 @@
-import type { NodeView } from "./nodes.ts";
+import type { NodeView } from "../framework/node-discovery.ts";
 import type { UpgradeAnswer } from "./upgrade-levels.ts";
 
 /** What `starling upgrade run` does with each member, in this order. */

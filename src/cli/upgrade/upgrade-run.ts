@@ -1,11 +1,13 @@
 import { spawn } from "node:child_process";
 import { Command } from "commander";
-import { parseDurationMs } from "../config/units.ts";
-import { type Context, contextOf, withExamples } from "./context.ts";
-import { CliError, EXIT } from "./exit.ts";
-import { formatSpan } from "./format.ts";
-import type { NodeClient } from "./http-client.ts";
-import { type NodeView, nodeViews, roleText } from "./nodes.ts";
+import { parseDurationMs } from "../../runtime/config/units.ts";
+import { waitFor } from "../cluster/wait-command.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
+import { type NodeView, nodeViews, roleText } from "../framework/node-discovery.ts";
+import { formatSpan } from "../output/format.ts";
+import { writeHeaders } from "../records/write-options.ts";
 import { levelsAt, levelsText, mayFinalize, type UpgradeAnswer } from "./upgrade-levels.ts";
 import {
   misplacedOf,
@@ -16,8 +18,6 @@ import {
   planOf,
   type ShardHolders,
 } from "./upgrade-plan.ts";
-import { waitFor } from "./wait-command.ts";
-import { writeHeaders } from "./write-options.ts";
 
 interface RunOptions {
   readonly with: string;

@@ -2,7 +2,7 @@
 
 import { refused } from "../json.ts";
 import type { Op } from "../recorder.ts";
-import { isTyped, type Typed } from "../typed.ts";
+import { isTyped, type Typed } from "../typed-values.ts";
 import type { TypeName } from "../types.ts";
 
 type Fields = Readonly<Record<string, unknown>>;

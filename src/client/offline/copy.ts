@@ -1,4 +1,4 @@
-import { plain, type Typed } from "../typed.ts";
+import { plain, type Typed } from "../typed-values.ts";
 import { applied, fieldOf } from "./apply.ts";
 import type { Change, Device, Edit, News, Part, Place, Sending, Status, Told } from "./device.ts";
 import type { Shown } from "./types.ts";

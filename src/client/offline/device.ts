@@ -2,7 +2,7 @@
 // tests provide it in virtual time.
 
 import type { Op } from "../recorder.ts";
-import type { Typed } from "../typed.ts";
+import type { Typed } from "../typed-values.ts";
 
 /** The surroundings of one tab. All tabs of a copy share one disk, one lock and one channel. */
 export interface Device {

@@ -1,9 +1,9 @@
 import { StarlingError } from "../errors.ts";
+import { type Ask, type Link, OTHER_RIGHTS } from "./connection.ts";
 import type { Copy } from "./copy.ts";
 import type { News, Status, Told } from "./device.ts";
-import { type Ask, type Link, OTHER_RIGHTS } from "./link.ts";
+import { makeSave, type Save } from "./persistence.ts";
 import { noteOwn, offerLost } from "./restored.ts";
-import { makeSave, type Save } from "./saving.ts";
 import { Sender } from "./sender.ts";
 
 // Nodes send a sign of life every 15 s.

@@ -3,14 +3,14 @@
 import { StarlingError } from "../errors.ts";
 import { checkReturned, refused, toJson } from "../json.ts";
 import { recorder } from "../recorder.ts";
-import type { Typed } from "../typed.ts";
+import type { Typed } from "../typed-values.ts";
 import type { NamedBucket } from "../types.ts";
 import { applied, checkSizes } from "./apply.ts";
+import { Link } from "./connection.ts";
 import { Copy } from "./copy.ts";
 import type { Device, Edit, News, Part, Status } from "./device.ts";
+import { sightOf } from "./edit-context.ts";
 import { Leader } from "./leader.ts";
-import { Link } from "./link.ts";
-import { sightOf } from "./sight.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
 
 type Change = (at: (key: string, options?: OfflineEditOptions) => never) => unknown;

@@ -4,7 +4,7 @@ import type { Op } from "../recorder.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, OwnOp, Refusal, Told } from "./device.ts";
-import { placeOf } from "./sight.ts";
+import { placeOf } from "./edit-context.ts";
 
 const LACKS = "the cluster was restored from a backup that lacks this work";
 /** The operations that a device remembers of each record, and the deleted records. Operations that a later one has replaced don't count. */

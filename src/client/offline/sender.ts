@@ -1,11 +1,11 @@
 import { StarlingError } from "../errors.ts";
 import { CHARS_MAX, firstBatch, joined, nameOf } from "./batch.ts";
+import type { Link } from "./connection.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Refusal, Sending, Wrote } from "./device.ts";
+import { removes } from "./edit-context.ts";
 import { termsOf } from "./items.ts";
-import type { Link } from "./link.ts";
-import type { Save } from "./saving.ts";
-import { removes } from "./sight.ts";
+import type { Save } from "./persistence.ts";
 
 // Nodes know the name of a request for a day at least.
 const NAME_LIFE_MS = 20 * 3_600_000;

@@ -1,4 +1,4 @@
-import type { Clock } from "../world/world.ts";
+import type { Clock } from "../../runtime/env/env.ts";
 
 const FIRST_MS = 2_000;
 /** An operator who has removed the cause waits at most this long. */

@@ -1,4 +1,4 @@
-import type { Answer } from "./words.ts";
+import type { Answer } from "./messages.ts";
 
 /** What a node with an empty data directory knows. */
 export interface Situation {

@@ -1,9 +1,9 @@
-import { toHex } from "../kernel/bytes.ts";
-import type { Address, World } from "../world/world.ts";
+import { toHex } from "../../core/kernel/bytes.ts";
+import type { Address, Env } from "../../runtime/env/env.ts";
+import { Pauses } from "./backoff.ts";
 import { decide, type Situation } from "./decision.ts";
-import { Pauses } from "./pauses.ts";
-import { SharedSecret } from "./secret.ts";
-import { type Answer, NONCE_BYTES, type Question } from "./words.ts";
+import { type Answer, NONCE_BYTES, type Question } from "./messages.ts";
+import { SharedSecret } from "./shared-secret.ts";
 
 export interface Expected {
   readonly name: string;
@@ -26,7 +26,7 @@ export interface Ways {
 }
 
 export interface SearchOptions extends Pick<Situation, "self" | "cluster" | "before" | "isAnew"> {
-  readonly world: Pick<World, "clock" | "sha256" | "aead" | "secretBytes" | "log">;
+  readonly env: Pick<Env, "clock" | "sha256" | "aead" | "secretBytes" | "log">;
   readonly secret: () => string | null;
   readonly expected: readonly Expected[];
   readonly ways: Ways;
@@ -44,8 +44,8 @@ export class Search {
 
   constructor(options: SearchOptions) {
     this.#o = options;
-    this.#lookingBack = new Pauses(options.world.clock);
-    this.#joining = new Pauses(options.world.clock);
+    this.#lookingBack = new Pauses(options.env.clock);
+    this.#joining = new Pauses(options.env.clock);
   }
 
   /** Asks everybody once, and does what follows from the answers. Returns true if the node has a cluster now. */
@@ -60,7 +60,7 @@ export class Search {
   }
 
   async #look(): Promise<boolean> {
-    const { self, cluster, before, isAnew, expected, ways, world } = this.#o;
+    const { self, cluster, before, isAnew, expected, ways, env } = this.#o;
     const answers = new Map<string, Answer | null>();
     let objection: string | null | undefined;
     const names = expected.map(({ name }) => name);
@@ -80,7 +80,7 @@ export class Search {
         case "replace":
           return await this.#join(decision.through, decision.kind === "replace");
         case "found":
-          world.log.info("joining.founds", { expected: names });
+          env.log.info("joining.founds", { expected: names });
           await ways.found();
           return true;
         case "wait":
@@ -97,7 +97,7 @@ export class Search {
   }
 
   async #join(through: string, isReplacing: boolean): Promise<boolean> {
-    const { self, expected, ways, world } = this.#o;
+    const { self, expected, ways, env } = this.#o;
     const { reason } = this.#joining;
     if (reason !== null) {
       this.why = reason;
@@ -106,7 +106,7 @@ export class Search {
     const member = expected.find(({ name }) => name === through);
     const invited = member && (await this.#ask(member.address, "token"));
     if (member && invited?.state === "token") {
-      world.log.info("joining.joins", { through, replaces: isReplacing });
+      env.log.info("joining.joins", { through, replaces: isReplacing });
       await this.#joining.afterFailure(ways.join(member.address, invited.token, isReplacing ? self : null));
       return true;
     }
@@ -115,12 +115,12 @@ export class Search {
   }
 
   async #ask(to: Address, wants: Question["wants"]): Promise<Answer | null> {
-    const { self, secret, ways, world } = this.#o;
+    const { self, secret, ways, env } = this.#o;
     const text = secret();
     if (text === null) throw new Error("cluster.secret_file names no file with a secret: all nodes need the same one");
-    const shared = new SharedSecret(text, world);
-    const nonce = toHex(world.secretBytes(NONCE_BYTES));
-    const question: Question = { node: self, nonce, atMs: Math.floor(world.clock.wallMs()), wants };
+    const shared = new SharedSecret(text, env);
+    const nonce = toHex(env.secretBytes(NONCE_BYTES));
+    const question: Question = { node: self, nonce, atMs: Math.floor(env.clock.wallMs()), wants };
     const sealed = await ways.ask(to, shared.sign(question), ASK_MS[wants]);
     return sealed && shared.open(question, sealed);
   }

@@ -1,9 +1,9 @@
-import type { Aead } from "../kernel/aead.ts";
-import { InputError } from "../kernel/assert.ts";
-import type { Sha256 } from "../kernel/hashing.ts";
-import type { Clock } from "../world/world.ts";
-import { QUESTION_BYTES_MAX, SharedSecret } from "./secret.ts";
-import type { Answer, Question } from "./words.ts";
+import type { Aead } from "../../core/kernel/aead.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import type { Clock } from "../../runtime/env/env.ts";
+import type { Answer, Question } from "./messages.ts";
+import { QUESTION_BYTES_MAX, SharedSecret } from "./shared-secret.ts";
 
 /** How far the clocks of two nodes may differ. A recorded question is of no use for longer than that. */
 const CLOCKS_MS = 60_000;
@@ -12,7 +12,7 @@ const NONCES_MAX = 20_000;
 /** Most nodes that this one lets in within a minute. Each costs an agreement of the cluster. */
 const TOKENS_MAX = 16;
 
-export interface InvitationWorld {
+export interface InvitationEnv {
   readonly clock: Clock;
   readonly sha256: Sha256;
   readonly aead: Aead;
@@ -20,7 +20,7 @@ export interface InvitationWorld {
 
 /** Answers questions of nodes that look for a cluster. Whoever doesn't have the secret learns nothing, not even that there is one. */
 export class Invitations {
-  readonly #world: InvitationWorld;
+  readonly #env: InvitationEnv;
   readonly #secret: () => string | null;
   /** When each nonce can be forgotten, because its question is too old by then. */
   readonly #nonces = new Map<string, number>();
@@ -31,8 +31,8 @@ export class Invitations {
   readonly counts = { invited: 0, refused: 0 };
 
   /** @param secret returns the text of the secret now; null if there is none */
-  constructor(world: InvitationWorld, secret: () => string | null) {
-    this.#world = world;
+  constructor(env: InvitationEnv, secret: () => string | null) {
+    this.#env = env;
     this.#secret = secret;
   }
 
@@ -50,7 +50,7 @@ export class Invitations {
       this.counts.refused += 1;
       return null;
     }
-    const nowMs = this.#world.clock.wallMs();
+    const nowMs = this.#env.clock.wallMs();
     if (Math.abs(nowMs - question.atMs) > CLOCKS_MS)
       return secret.seal(question, { node, state: "other-time", atMs: Math.floor(nowMs) });
     if (!this.#isNew(question, nowMs)) return null;
@@ -59,7 +59,7 @@ export class Invitations {
 
   #current(): SharedSecret | null {
     const text = this.#secret();
-    if (this.#read?.text !== text) this.#read = text === null ? null : { text, secret: secretOf(text, this.#world) };
+    if (this.#read?.text !== text) this.#read = text === null ? null : { text, secret: secretOf(text, this.#env) };
     return this.#read?.secret ?? null;
   }
 
@@ -92,9 +92,9 @@ export class Invitations {
 }
 
 /** Null if the text is no secret: then nobody is let in. */
-function secretOf(text: string, world: InvitationWorld): SharedSecret | null {
+function secretOf(text: string, env: InvitationEnv): SharedSecret | null {
   try {
-    return new SharedSecret(text, world);
+    return new SharedSecret(text, env);
   } catch (error) {
     if (error instanceof InputError) return null;
     throw error;

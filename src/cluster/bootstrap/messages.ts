@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { NAME } from "../kernel/ids.ts";
+import { NAME } from "../../core/kernel/ids.ts";
 
 // What nodes that join by themselves ask, and what they are answered.
 

@@ -1,5 +1,5 @@
 import type { Invitations } from "./invitations.ts";
-import type { Answer } from "./words.ts";
+import type { Answer } from "./messages.ts";
 
 /** What a node does until it finds what it needs. */
 export interface Wait<T> {

@@ -1,14 +1,14 @@
-import { OutcomeUnknown } from "../consensus/driver/refusal.ts";
-import type { Result } from "../control/apply.ts";
-import { MAX } from "../control/schemas.ts";
-import { type ControlState, sorted } from "../control/state.ts";
-import { InputError } from "../kernel/assert.ts";
-import type { World } from "../world/world.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Result } from "../../core/metadata/apply.ts";
+import { MAX } from "../../core/metadata/schemas.ts";
+import { type ControlState, sorted } from "../../core/metadata/state.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { OutcomeUnknown } from "../raft-driver/refusal.ts";
 import type { Wish } from "./api.ts";
 import type { PlaneOptions } from "./options.ts";
 
 export interface EndingsOptions extends Pick<PlaneOptions, "config" | "copy" | "owners"> {
-  readonly world: Pick<World, "clock">;
+  readonly env: Pick<Env, "clock">;
   readonly state: () => ControlState | null;
   readonly isLeader: () => boolean;
   readonly propose: (wish: Wish, timeoutMs: number) => Promise<Result>;
@@ -34,12 +34,12 @@ export class Endings {
   }
 
   async look(): Promise<void> {
-    const { config, world, owners, copy } = this.#o;
+    const { config, env, owners, copy } = this.#o;
     const state = this.#o.state();
     if (state === null || state.featureLevel < 3) return;
     owners.endedRuns.agree(state.endedRuns);
     owners.endedRuns.look();
-    if (world.clock.monotonicMs() < this.#notBeforeMs) return;
+    if (env.clock.monotonicMs() < this.#notBeforeMs) return;
     const me = state.members.get(config.node.id);
     if (me?.state !== "active" && me?.state !== "maintenance") return;
     const found = (await copy.endingRuns.own()) ?? this.#former(state);
@@ -48,9 +48,9 @@ export class Endings {
 
   /** Checks one former member at each call: there may be hundreds. */
   #former({ removed, members, endedRuns }: ControlState): RunsToEnd | null {
-    const { world, copy, isLeader } = this.#o;
+    const { env, copy, isLeader } = this.#o;
     if (removed.ids.size === 0 || !isLeader()) return null;
-    const dueMs = world.clock.wallMs() - FORMER_MS;
+    const dueMs = env.clock.wallMs() - FORMER_MS;
     const hasRoom = endedRuns.size < MAX.endedRuns;
     const former = sorted(removed.ids).filter(
       ({ id, atMs }) => atMs <= dueMs && !members.has(id) && (hasRoom || endedRuns.has(id)),
@@ -60,8 +60,8 @@ export class Endings {
   }
 
   async #propose(found: RunsToEnd): Promise<void> {
-    const { config, world, propose } = this.#o;
-    this.#notBeforeMs = world.clock.monotonicMs() + RETRY_MS;
+    const { config, env, propose } = this.#o;
+    this.#notBeforeMs = env.clock.monotonicMs() + RETRY_MS;
     try {
       await propose(
         { kind: "end-runs", ...found, by: config.node.id, reason: null, ifVersion: null },

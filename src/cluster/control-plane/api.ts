@@ -1,13 +1,13 @@
-import type { Snapshotted } from "../consensus/driver/ready-loop.ts";
-import type { RaftStatus } from "../consensus/driver/status.ts";
-import type { Result } from "../control/apply.ts";
-import type { Going, Obstacle } from "../control/checks.ts";
-import type { Command } from "../control/commands.ts";
-import type { Feed } from "../control/feed.ts";
-import type { ControlState } from "../control/state.ts";
+import type { Result } from "../../core/metadata/apply.ts";
+import type { Command } from "../../core/metadata/commands.ts";
+import type { Going, Obstacle } from "../../core/metadata/removal-checks.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import type { Feed } from "../../core/metadata/watch-feed.ts";
+import type { Snapshotted } from "../raft-driver/ready-loop.ts";
+import type { RaftStatus } from "../raft-driver/status.ts";
 
-export { OutcomeUnknown, RaftRefusal } from "../consensus/driver/refusal.ts";
-export { type RaftStatus, seatIn } from "../consensus/driver/status.ts";
+export { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
+export { type RaftStatus, seatIn } from "../raft-driver/status.ts";
 
 type Envelope = "id" | "basis" | "level" | "atMs";
 type Without<C, K extends string> = C extends unknown ? Omit<C, K> : never;

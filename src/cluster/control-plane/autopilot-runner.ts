@@ -1,13 +1,13 @@
-import type { GroupChange } from "../consensus/core/configuration.ts";
-import { OutcomeUnknown, RaftRefusal } from "../consensus/driver/refusal.ts";
-import type { RaftStatus } from "../consensus/driver/status.ts";
-import type { Result } from "../control/apply.ts";
-import { advise } from "../control/autopilot.ts";
-import type { Decision, GroupView, Hearsay, Situation } from "../control/group.ts";
-import type { ControlState } from "../control/state.ts";
-import type { World } from "../world/world.ts";
+import type { Result } from "../../core/metadata/apply.ts";
+import { advise } from "../../core/metadata/autopilot.ts";
+import type { Decision, GroupView, Hearsay, Situation } from "../../core/metadata/raft-roles.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import type { GroupChange } from "../../core/raft/configuration.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
+import type { RaftStatus } from "../raft-driver/status.ts";
 import type { Wish } from "./api.ts";
-import { Looks } from "./looks.ts";
+import { Looks } from "./periodic-task.ts";
 
 /** What the steward can see and do. */
 export interface Stewardship {
@@ -31,7 +31,7 @@ const REASON_CHARS_MAX = 256;
 
 /** Carries out autopilot's advice on the leader, one step at a time. */
 export class Steward {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #o: Stewardship;
   /** When the last message from each other member arrived. */
   readonly #heardMs = new Map<string, number>();
@@ -39,10 +39,10 @@ export class Steward {
   #leaderSinceMs: number | null = null;
   advice: string | null = null;
 
-  constructor(world: World, stewardship: Stewardship) {
-    this.#world = world;
+  constructor(env: Env, stewardship: Stewardship) {
+    this.#env = env;
     this.#o = stewardship;
-    this.#looks = new Looks(world, async () => ((await this.#look()) ? SOON_MS : LOOK_MS));
+    this.#looks = new Looks(env, async () => ((await this.#look()) ? SOON_MS : LOOK_MS));
   }
 
   start(): void {
@@ -61,21 +61,21 @@ export class Steward {
   /** Notes a Raft message from this member. */
   heard(node: string): void {
     if (!this.#heardMs.has(node)) this.soon();
-    this.#heardMs.set(node, this.#world.clock.monotonicMs());
+    this.#heardMs.set(node, this.#env.clock.monotonicMs());
   }
 
   /** What the leader knows about which members answer; null if this node doesn't lead, or has only just begun to. */
   evidence(): { readonly group: GroupView; readonly nowMs: number } | null {
     const status = this.#o.status();
     if (status.role !== "leader" || this.#leaderSinceMs === null) return null;
-    return { group: this.#group(status, this.#leaderSinceMs), nowMs: this.#world.clock.monotonicMs() };
+    return { group: this.#group(status, this.#leaderSinceMs), nowMs: this.#env.clock.monotonicMs() };
   }
 
   /** Returns true if it changed something. */
   async #look(): Promise<boolean> {
     const status = this.#o.status();
     const state = this.#o.state();
-    const nowMs = this.#world.clock.monotonicMs();
+    const nowMs = this.#env.clock.monotonicMs();
     if (status.role !== "leader" || status.state !== "running" || state === null) {
       this.#leaderSinceMs = null;
       this.advice = null;
@@ -122,7 +122,7 @@ export class Steward {
   async #act(decision: Decision): Promise<boolean> {
     // How long one has been silent is no news each second.
     if (withoutNumbers(decision.why) !== withoutNumbers(this.advice ?? ""))
-      this.#world.log.info("autopilot", { kind: decision.kind, why: decision.why });
+      this.#env.log.info("autopilot", { kind: decision.kind, why: decision.why });
     this.advice = decision.why;
     try {
       if (decision.kind === "command") {
@@ -136,7 +136,7 @@ export class Steward {
     } catch (error) {
       // The next look, with what is known then, decides anew.
       if (!(error instanceof RaftRefusal || error instanceof OutcomeUnknown)) throw error;
-      this.#world.log.info("autopilot.not-done", { why: decision.why, reason: error.message });
+      this.#env.log.info("autopilot.not-done", { why: decision.why, reason: error.message });
       return false;
     }
   }

@@ -1,12 +1,12 @@
-import type { Config } from "../config/types.ts";
-import { RaftRefusal } from "../consensus/driver/refusal.ts";
-import type { ControlState } from "../control/state.ts";
-import { InputError } from "../kernel/assert.ts";
-import type { Sha256 } from "../kernel/hashing.ts";
-import { saltProof } from "./founding.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import { RaftRefusal } from "../raft-driver/refusal.ts";
+import { saltProof } from "./init-cluster.ts";
 
 // Some facts are both in a node's settings and in the agreed state. A node announces a new zone, new addresses and a new feature level
-// (seat.ts), and its Raft log guards its own id and the cluster's. The region and the salt can't change: data is placed by them.
+// (raft-membership.ts), and its Raft log guards its own id and the cluster's. The region and the salt can't change: data is placed by them.
 
 type Settings = Pick<Config, "node" | "cluster">;
 

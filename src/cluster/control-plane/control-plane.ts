@@ -1,38 +1,38 @@
-import { RaftHost } from "../consensus/driver/host.ts";
-import { type RaftLinkStatus, RaftLinks } from "../consensus/driver/links.ts";
-import type { Snapshotted } from "../consensus/driver/ready-loop.ts";
-import { RaftRefusal } from "../consensus/driver/refusal.ts";
-import { RAFT_SETTINGS } from "../consensus/driver/settings.ts";
-import type { RaftStatus } from "../consensus/driver/status.ts";
-import type { Result } from "../control/apply.ts";
-import { type Going, type Obstacle, obstaclesTo } from "../control/checks.ts";
-import { encodeCommand } from "../control/codec.ts";
-import type { Feed } from "../control/feed.ts";
-import { ControlMachine } from "../control/machine.ts";
-import type { ControlState } from "../control/state.ts";
-import { present } from "../kernel/assert.ts";
-import { EMPTY_BYTES } from "../kernel/bytes.ts";
-import { Answers } from "./answers.ts";
+import { present } from "../../core/kernel/assert.ts";
+import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import type { Result } from "../../core/metadata/apply.ts";
+import { encodeCommand } from "../../core/metadata/codec.ts";
+import { type Going, type Obstacle, obstaclesTo } from "../../core/metadata/removal-checks.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import { ControlMachine } from "../../core/metadata/state-machine.ts";
+import type { Feed } from "../../core/metadata/watch-feed.ts";
+import { RaftHost } from "../raft-driver/host.ts";
+import { type RaftLinkStatus, RaftLinks } from "../raft-driver/links.ts";
+import type { Snapshotted } from "../raft-driver/ready-loop.ts";
+import { RaftRefusal } from "../raft-driver/refusal.ts";
+import { RAFT_SETTINGS } from "../raft-driver/settings.ts";
+import type { RaftStatus } from "../raft-driver/status.ts";
+import { Endings } from "./actor-retirement.ts";
 import type { PlaneApi, Wish } from "./api.ts";
-import { Applying } from "./applying.ts";
-import { commandOf } from "./command-of.ts";
-import { Contradictions } from "./contradictions.ts";
-import { Endings } from "./endings.ts";
-import { Following } from "./following.ts";
-import { whyNoData } from "./former.ts";
-import { Forming } from "./forming.ts";
-import { Keeper } from "./keeper.ts";
-import { Looks } from "./looks.ts";
-import { type StateTag, tagOf, tagsOf } from "./neighbours.ts";
+import { Steward } from "./autopilot-runner.ts";
+import { Contradictions } from "./config-drift.ts";
+import { type StateTag, tagOf, tagsOf } from "./gossip-tags.ts";
+import { Forming } from "./group-completeness.ts";
+import { EARLY_LOOK_MS, EARLY_MS, LOOK_MS, STEWARD_TIMEOUT_MS } from "./intervals.ts";
+import { commandOf } from "./make-command.ts";
+import { Residence } from "./member-lifecycle.ts";
 import type { PlaneOptions } from "./options.ts";
-import { Outside } from "./outside.ts";
 import { Ownership, peerAddressIn } from "./ownership.ts";
-import { EARLY_LOOK_MS, EARLY_MS, LOOK_MS, STEWARD_TIMEOUT_MS } from "./paces.ts";
-import { Residence } from "./residence.ts";
-import { Seat } from "./seat.ts";
-import { Steward } from "./steward.ts";
-import { untilSettled } from "./trying.ts";
-import { Waits } from "./waits.ts";
+import { Looks } from "./periodic-task.ts";
+import { Seat } from "./raft-membership.ts";
+import { whyNoData } from "./removed-members.ts";
+import { untilSettled } from "./retry.ts";
+import { Outside } from "./rpc-client.ts";
+import { Answers } from "./rpc-server.ts";
+import { Keeper } from "./state-cache.ts";
+import { Applying } from "./state-machine-adapter.ts";
+import { Following } from "./state-publisher.ts";
+import { Waits } from "./wait-log.ts";
 
 /** A node's part in what the cluster agrees on: its seat in the Raft group, the latest committed state, and what follows from that state
  *  here. No read or write of data depends on it (I10). */
@@ -65,27 +65,27 @@ export class ControlPlane implements PlaneApi {
   }
 
   private constructor(options: PlaneOptions) {
-    const { world, notebook, config, copy, onGone } = options;
+    const { env, notebook, config, copy, onGone } = options;
     this.#o = options;
-    this.#openedMs = world.clock.monotonicMs();
-    this.#looks = new Looks(world, () => this.#lookNow());
-    this.#machine = new ControlMachine(world.sha256);
+    this.#openedMs = env.clock.monotonicMs();
+    this.#looks = new Looks(env, () => this.#lookNow());
+    this.#machine = new ControlMachine(env.sha256);
     this.#contradictions = new Contradictions({
-      ...{ config, sha256: world.sha256, onFailure: options.onFailure },
+      ...{ config, sha256: env.sha256, onFailure: options.onFailure },
       state: () => this.#machine.state,
       refresh: (timeoutMs) => this.#refresh(timeoutMs),
     });
-    this.#keeper = new Keeper(notebook, world);
+    this.#keeper = new Keeper(notebook, env);
     this.#ownership = new Ownership(options, () => this.#contradictions.why);
     this.#following = new Following({
       ...{ owners: options.owners, ownership: this.#ownership, keeper: this.#keeper },
       encode: () => this.state && this.#machine.tell(0),
       onMembers: (before, state) => this.#membersChanged(before, state),
     });
-    this.#waits = new Waits(world, "node.waiting");
+    this.#waits = new Waits(env, "node.waiting");
     this.#forming = new Forming({
       self: config.node.id,
-      world,
+      env,
       state: () => this.state,
       status: () => this.status(),
       waitsFor: () => this.waitsFor,
@@ -93,7 +93,7 @@ export class ControlPlane implements PlaneApi {
     this.#seat = this.#makeSeat();
     this.#outside = this.#makeOutside();
     this.#answers = this.#makeAnswers();
-    this.#steward = new Steward(world, {
+    this.#steward = new Steward(env, {
       status: () => this.#raft.status(),
       state: () => this.#machine.appliedState,
       hearsay: () => this.#outside.hearsay(),
@@ -108,7 +108,7 @@ export class ControlPlane implements PlaneApi {
       propose: (wish, timeoutMs) => this.propose(wish, timeoutMs),
     });
     this.#residence = new Residence({
-      ...{ self: config.node.id, world, copy, hasShards: options.hasShards, chunks: options.chunks },
+      ...{ self: config.node.id, env, copy, hasShards: options.hasShards, chunks: options.chunks },
       state: () => this.state,
       isSettled: () => this.#seat.why === null,
       isNeeded: () => this.#raft.status().leader !== null && this.#isInGroup(config.node.id),
@@ -119,17 +119,17 @@ export class ControlPlane implements PlaneApi {
   }
 
   async #open(): Promise<void> {
-    const { config, world, settings } = this.#o;
+    const { config, env, settings } = this.#o;
     this.#keeper.restore((bytes) => this.#machine.adopt(bytes));
     this.#contradictions.mustFit();
-    const store = await world.disk.openRaftStore(config.node.dataDir);
+    const store = await env.disk.openRaftStore(config.node.dataDir);
     const machine = new Applying(
       this.#machine,
       () => this.#changed(),
       () => this.#following.tell(),
     );
     const host = await RaftHost.open<Result>({
-      world,
+      env,
       identity: { cluster: config.cluster.id, node: config.node.id },
       store,
       machine,
@@ -151,10 +151,10 @@ export class ControlPlane implements PlaneApi {
   }
 
   #makeSeat(): Seat {
-    const { config, world, partitionBits, neighbours, addresses } = this.#o;
+    const { config, env, partitionBits, neighbours, addresses } = this.#o;
     return new Seat({
       config,
-      world,
+      env,
       partitionBits,
       neighbours,
       addresses,
@@ -169,9 +169,9 @@ export class ControlPlane implements PlaneApi {
   }
 
   #makeOutside(): Outside {
-    const { world, neighbours } = this.#o;
+    const { env, neighbours } = this.#o;
     return new Outside({
-      world,
+      env,
       self: this.#o.config.node.id,
       neighbours,
       state: () => this.state,
@@ -200,10 +200,10 @@ export class ControlPlane implements PlaneApi {
   }
 
   #openLinks(host: RaftHost<Result>): RaftLinks {
-    const { world, door, config } = this.#o;
-    if (config.tls) door.judge = (caller) => whyNoData(this.state, caller, world.clock.wallMs());
+    const { env, door, config } = this.#o;
+    if (config.tls) door.judge = (caller) => whyNoData(this.state, caller, env.clock.wallMs());
     return new RaftLinks({
-      world,
+      env,
       hello: door.mine,
       heartbeatMs: door.heartbeatMs,
       door,
@@ -302,10 +302,10 @@ export class ControlPlane implements PlaneApi {
   /** Resolves with the command's result once it was applied. Rejects with RaftRefusal if nothing has happened, with OutcomeUnknown if
    *  nobody can tell, and with InputError if the command is invalid. */
   async propose(wish: Wish, timeoutMs: number): Promise<Result> {
-    const { world } = this.#o;
-    const bytes = encodeCommand(commandOf(wish, this.state?.version ?? 0, world));
+    const { env } = this.#o;
+    const bytes = encodeCommand(commandOf(wish, this.state?.version ?? 0, env));
     return untilSettled(
-      world,
+      env,
       timeoutMs,
       (ms) => this.#try(bytes, ms),
       () => this.#isStopped,
@@ -339,7 +339,7 @@ export class ControlPlane implements PlaneApi {
   readonly keep = (): Promise<boolean> => this.#keeper.save();
 
   preview(wish: Wish): Result {
-    return this.#machine.preview(commandOf(wish, this.state?.version ?? 0, this.#o.world));
+    return this.#machine.preview(commandOf(wish, this.state?.version ?? 0, this.#o.env));
   }
 
   obstacles(going: Going, id: string): readonly Obstacle[] {
@@ -390,10 +390,10 @@ export class ControlPlane implements PlaneApi {
     } catch (error) {
       if (this.#isStopped) return LOOK_MS;
       // No room now, or a seat that is just ending: the next look tries again. All else is a failure (I13).
-      if (error instanceof RaftRefusal) this.#o.world.log.info("plane.not-now", { reason: error.message });
+      if (error instanceof RaftRefusal) this.#o.env.log.info("plane.not-now", { reason: error.message });
       else this.#o.onFailure(error instanceof Error ? error.message : String(error));
     }
-    const isEarly = this.waitsFor !== null && this.#o.world.clock.monotonicMs() < this.#openedMs + EARLY_MS;
+    const isEarly = this.waitsFor !== null && this.#o.env.clock.monotonicMs() < this.#openedMs + EARLY_MS;
     return isEarly ? EARLY_LOOK_MS : LOOK_MS;
   }
 }

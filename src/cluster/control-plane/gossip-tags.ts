@@ -1,6 +1,6 @@
-import type { Config } from "../config/types.ts";
-import { type RaftStatus, type Seat, seatIn } from "../consensus/driver/status.ts";
-import type { ControlState } from "../control/state.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import { type RaftStatus, type Seat, seatIn } from "../raft-driver/status.ts";
 
 /** Identifies the state that a node has: enough to see which node is behind, and whether two nodes have different states. */
 export interface StateTag {

@@ -1,10 +1,10 @@
-import type { RaftStatus } from "../consensus/driver/status.ts";
-import { type ControlState, votersWanted } from "../control/state.ts";
-import type { World } from "../world/world.ts";
+import { type ControlState, votersWanted } from "../../core/metadata/state.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import type { RaftStatus } from "../raft-driver/status.ts";
 
 export interface FormingOptions {
   readonly self: string;
-  readonly world: Pick<World, "clock">;
+  readonly env: Pick<Env, "clock">;
   readonly state: () => ControlState | null;
   readonly status: () => RaftStatus;
   readonly waitsFor: () => string | null;
@@ -24,14 +24,14 @@ export class Forming {
 
   constructor(options: FormingOptions) {
     this.#o = options;
-    this.#startedMs = options.world.clock.monotonicMs();
+    this.#startedMs = options.env.clock.monotonicMs();
   }
 
   check(): { readonly ready: boolean; readonly warning?: string } {
     const why = this.#hasBeenWhole ? null : this.#why();
     this.#hasBeenWhole = why === null;
     if (why === null) return { ready: true };
-    const isLate = this.#o.world.clock.monotonicMs() - this.#startedMs >= FORMING_MS_MAX;
+    const isLate = this.#o.env.clock.monotonicMs() - this.#startedMs >= FORMING_MS_MAX;
     return { ready: isLate, warning: `${why}: the loss of one node may end all changes of the configuration` };
   }
 

@@ -1,14 +1,14 @@
-import type { ClusterConfig, Config } from "../config/types.ts";
-import { encodeCommand } from "../control/codec.ts";
-import { COMMAND_LEVEL, type CommandOf } from "../control/commands.ts";
-import { ControlMachine } from "../control/machine.ts";
-import { LEVEL_KNOWN } from "../control/state.ts";
-import { present } from "../kernel/assert.ts";
-import { toHex, utf8, Writer } from "../kernel/bytes.ts";
-import type { Sha256 } from "../kernel/hashing.ts";
-import { formatAddress } from "../world/world.ts";
+import { present } from "../../core/kernel/assert.ts";
+import { toHex, utf8, Writer } from "../../core/kernel/bytes.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { encodeCommand } from "../../core/metadata/codec.ts";
+import { COMMAND_LEVEL, type CommandOf } from "../../core/metadata/commands.ts";
+import { LEVEL_KNOWN } from "../../core/metadata/state.ts";
+import { ControlMachine } from "../../core/metadata/state-machine.ts";
+import type { ClusterConfig, Config } from "../../runtime/config/types.ts";
+import { formatAddress } from "../../runtime/env/env.ts";
 import type { PlaneApi } from "./api.ts";
-import type { Neighbour } from "./neighbours.ts";
+import type { Neighbour } from "./gossip-tags.ts";
 
 /** A node that is a member from the founding on. */
 export interface Founder {

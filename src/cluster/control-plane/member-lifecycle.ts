@@ -1,10 +1,10 @@
-import { OutcomeUnknown } from "../consensus/driver/refusal.ts";
-import type { Result } from "../control/apply.ts";
-import type { Member } from "../control/schemas.ts";
-import type { ControlState } from "../control/state.ts";
-import { InputError } from "../kernel/assert.ts";
-import type { Replica } from "../replication/replica.ts";
-import type { World } from "../world/world.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Result } from "../../core/metadata/apply.ts";
+import type { Member } from "../../core/metadata/schemas.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import type { Replica } from "../../replica/replica.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { OutcomeUnknown } from "../raft-driver/refusal.ts";
 import type { Wish } from "./api.ts";
 
 /** Progress of this node's copy of the data. */
@@ -26,7 +26,7 @@ export type CopyMark = Parameters<Replica["isHandedOver"]>[0];
 
 export interface ResidenceOptions {
   readonly self: string;
-  readonly world: World;
+  readonly env: Env;
   readonly copy: CopyProgress;
   /** True while this node has a folder of a shard, or the table gives it one. */
   readonly hasShards: () => boolean;
@@ -73,7 +73,7 @@ export class Residence {
   }
 
   async look(): Promise<void> {
-    const { self, state, world } = this.#o;
+    const { self, state, env } = this.#o;
     const known = state();
     const me = known?.members.get(self);
     if (!me) {
@@ -81,7 +81,7 @@ export class Residence {
       return;
     }
     this.#wasMember = true;
-    const nowMs = world.clock.monotonicMs();
+    const nowMs = env.clock.monotonicMs();
     this.#drainingSinceMs = me.state === "draining" ? (this.#drainingSinceMs ?? nowMs) : null;
     if (me.state !== "draining") this.#toHandOver = undefined;
     if (me.state === "joining") await this.#arrive();
@@ -102,7 +102,7 @@ export class Residence {
 
   /** A group of two voters can't remove one of them without its vote. */
   #isStillNeeded(): boolean {
-    const nowMs = this.#o.world.clock.monotonicMs();
+    const nowMs = this.#o.env.clock.monotonicMs();
     this.#gone ??= { sinceMs: nowMs, neededMs: nowMs };
     if (this.#o.isNeeded()) this.#gone.neededMs = nowMs;
     this.why = "the Raft group has to let go of it";
@@ -143,8 +143,8 @@ export class Residence {
   }
 
   async #propose(wish: Wish): Promise<void> {
-    const { world, propose } = this.#o;
-    const nowMs = world.clock.monotonicMs();
+    const { env, propose } = this.#o;
+    const nowMs = env.clock.monotonicMs();
     if (nowMs < this.#notBeforeMs) return;
     this.#notBeforeMs = nowMs + RETRY_MS;
     try {

@@ -1,23 +1,23 @@
-import type { Config } from "../config/types.ts";
-import type { RaftSettings } from "../consensus/driver/settings.ts";
-import type { Member } from "../control/schemas.ts";
-import type { PeerDoor } from "../peer/door.ts";
-import type { Notebook } from "../replication/api.ts";
-import type { Replica } from "../replication/replica.ts";
-import type { Owners } from "../replication/terms/owners.ts";
-import type { Address, World } from "../world/world.ts";
-import type { Neighbour } from "./neighbours.ts";
-import type { CopyProgress } from "./residence.ts";
+import type { Member } from "../../core/metadata/schemas.ts";
+import type { LocalState } from "../../replica/api.ts";
+import type { Replica } from "../../replica/replica.ts";
+import type { ReplicaSet } from "../../replica/types/replica-set.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { Address, Env } from "../../runtime/env/env.ts";
+import type { PeerDoor } from "../../runtime/transport/listener.ts";
+import type { RaftSettings } from "../raft-driver/settings.ts";
+import type { Neighbour } from "./gossip-tags.ts";
+import type { CopyProgress } from "./member-lifecycle.ts";
 
 /** What a node's part in the control plane needs from the rest of the node. */
 export interface PlaneOptions {
   readonly config: Config;
-  readonly world: World;
+  readonly env: Env;
   readonly partitionBits: number;
   /** The plane updates these owners from the committed members. */
-  readonly owners: Owners;
+  readonly owners: ReplicaSet;
   readonly door: PeerDoor;
-  readonly notebook: Notebook;
+  readonly notebook: LocalState;
   readonly copy: CopyProgress & { readonly endingRuns: Pick<Replica["endingRuns"], "own" | "former"> };
   /** True while this node has a folder of a shard, or the table gives it one. */
   readonly hasShards: () => boolean;

@@ -1,18 +1,18 @@
-import type { Config } from "../config/types.ts";
-import { ControlMachine } from "../control/machine.ts";
-import { ownersOf } from "../control/state.ts";
-import type { World } from "../world/world.ts";
-import { replay } from "./recovery.ts";
+import { ownersOf } from "../../core/metadata/state.ts";
+import { ControlMachine } from "../../core/metadata/state-machine.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { replay } from "./quorum-recovery.ts";
 
 /** Whether other nodes own the data too, judged by the files of a node that can't run. False if in doubt: these files may be the
  *  only copy. */
-export async function hasOtherOwners({ cluster, node }: Config, world: World): Promise<boolean> {
+export async function hasOtherOwners({ cluster, node }: Config, env: Env): Promise<boolean> {
   try {
-    const store = await world.disk.openRaftStore(node.dataDir);
+    const store = await env.disk.openRaftStore(node.dataDir);
     try {
       const load = await store.load();
       if (load.kind === "damaged") return false;
-      const machine = new ControlMachine(world.sha256);
+      const machine = new ControlMachine(env.sha256);
       if (load.kind === "whole") replay(machine, load.saved);
       // Whoever has no state of the cluster never had a vote: others do.
       if (machine.state === null) return cluster.start.kind !== "alone" && cluster.owners.length !== 1;
@@ -21,7 +21,7 @@ export async function hasOtherOwners({ cluster, node }: Config, world: World): P
       await store.close();
     }
   } catch (error) {
-    world.log.warn("members.unknown", { reason: error instanceof Error ? error.message : String(error) });
+    env.log.warn("members.unknown", { reason: error instanceof Error ? error.message : String(error) });
     return false;
   }
 }

@@ -1,9 +1,9 @@
-import type { ClusterConfig } from "../config/types.ts";
-import { type ControlState, ownersOf } from "../control/state.ts";
-import { present } from "../kernel/assert.ts";
-import { type NodeId, parseNodeId, parseRegion } from "../kernel/ids.ts";
-import type { Owner } from "../replication/terms/owners.ts";
-import { type Address, parseAddress } from "../world/world.ts";
+import { present } from "../../core/kernel/assert.ts";
+import { type NodeId, parseNodeId, parseRegion } from "../../core/kernel/ids.ts";
+import { type ControlState, ownersOf } from "../../core/metadata/state.ts";
+import type { Owner } from "../../replica/types/replica-set.ts";
+import type { ClusterConfig } from "../../runtime/config/types.ts";
+import { type Address, parseAddress } from "../../runtime/env/env.ts";
 import type { PlaneOptions } from "./options.ts";
 
 /** Name of the notebook entry that says that the copy was lost. */

@@ -1,14 +1,14 @@
-import type { World } from "../world/world.ts";
-import type { Neighbour } from "./neighbours.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import type { Neighbour } from "./gossip-tags.ts";
 
 /** Chooses which node to ask next. Gossip says which nodes are alive, but only a request shows whether this node reaches them:
  *  the connection to a single node may be cut, and that node may be the leader. */
 export class Turns {
-  readonly #clock: World["clock"];
+  readonly #clock: Env["clock"];
   /** When each node last failed to answer. */
   readonly #failedAtMs = new Map<string, number>();
 
-  constructor(clock: World["clock"]) {
+  constructor(clock: Env["clock"]) {
     this.#clock = clock;
   }
 

@@ -1,8 +1,8 @@
-import type { Timer, World } from "../world/world.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
 
 /** Runs a periodic check, never twice at the same time. */
 export class Looks {
-  readonly #world: Pick<World, "clock" | "timers">;
+  readonly #env: Pick<Env, "clock" | "timers">;
   /** Runs the check. Returns after how many ms to run it again. Never rejects. */
   readonly #look: () => Promise<number>;
   #timer: Timer | null = null;
@@ -12,8 +12,8 @@ export class Looks {
   #againMs = Number.POSITIVE_INFINITY;
   #isStopped = false;
 
-  constructor(world: Pick<World, "clock" | "timers">, look: () => Promise<number>) {
-    this.#world = world;
+  constructor(env: Pick<Env, "clock" | "timers">, look: () => Promise<number>) {
+    this.#env = env;
     this.#look = look;
   }
 
@@ -24,11 +24,11 @@ export class Looks {
       this.#againMs = Math.min(this.#againMs, ms);
       return;
     }
-    const dueMs = this.#world.clock.monotonicMs() + ms;
+    const dueMs = this.#env.clock.monotonicMs() + ms;
     if (this.#timer !== null && this.#dueMs <= dueMs) return;
     this.#timer?.cancel();
     this.#dueMs = dueMs;
-    this.#timer = this.#world.timers.after(ms, () => void this.#run());
+    this.#timer = this.#env.timers.after(ms, () => void this.#run());
   }
 
   async #run(): Promise<void> {

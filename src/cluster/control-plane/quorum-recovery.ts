@@ -1,23 +1,23 @@
-import type { Config } from "../config/types.ts";
-import { goesOnAlone, type Saved } from "../consensus/core/core.ts";
-import { unframe } from "../consensus/driver/proposals.ts";
-import { encodeCommand, encodeControl, encodeState } from "../control/codec.ts";
-import { COMMAND_LEVEL } from "../control/commands.ts";
-import { ControlMachine } from "../control/machine.ts";
-import { encodeTold } from "../control/past.ts";
-import type { ControlState } from "../control/state.ts";
-import { InputError, present } from "../kernel/assert.ts";
-import { toHex } from "../kernel/bytes.ts";
-import type { RaftLoad, RaftStore } from "../storage/raft-store.ts";
-import { commitOf, type Store } from "../storage/store.ts";
-import type { World } from "../world/world.ts";
-import { contradictionOf, isFreeToMove } from "./contradictions.ts";
-import { Keeper, keptEntry } from "./keeper.ts";
-import { compareTags, tagOf } from "./neighbours.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { toHex } from "../../core/kernel/bytes.ts";
+import { encodeCommand, encodeControl, encodeState } from "../../core/metadata/codec.ts";
+import { COMMAND_LEVEL } from "../../core/metadata/commands.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import { ControlMachine } from "../../core/metadata/state-machine.ts";
+import { encodeTold } from "../../core/metadata/state-transfer.ts";
+import { goesOnAlone, type Saved } from "../../core/raft/core.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import type { RaftLoad, RaftStore } from "../../storage/raft-store.ts";
+import { commitOf, type Store } from "../../storage/store.ts";
+import { unframe } from "../raft-driver/proposals.ts";
+import { contradictionOf, isFreeToMove } from "./config-drift.ts";
+import { compareTags, tagOf } from "./gossip-tags.ts";
+import { Keeper, keptEntry } from "./state-cache.ts";
 
 export interface RecoveryOptions {
   readonly config: Config;
-  readonly world: Pick<World, "disk" | "clock" | "sha256" | "secretBytes" | "timers" | "log">;
+  readonly env: Pick<Env, "disk" | "clock" | "sha256" | "secretBytes" | "timers" | "log">;
   /** The voters from now on, this node among them. The others join as soon as they run. */
   readonly voters: readonly string[];
   /** The cluster's name, so that nobody gives up the quorum of another cluster by mistake. */
@@ -38,12 +38,12 @@ export interface Recovered {
  *  may have acknowledged entries that look uncommitted here. A higher incarnation fences off the old voters. Rejects with
  *  InputError, and has changed nothing, if there is nothing to go on from. */
 export async function recover(options: RecoveryOptions): Promise<Recovered> {
-  const { config, world } = options;
+  const { config, env } = options;
   const { dataDir } = config.node;
-  const store = await world.disk.openStore(dataDir);
+  const store = await env.disk.openStore(dataDir);
   try {
     const { settings } = await store.load();
-    const raft = await world.disk.openRaftStore(dataDir);
+    const raft = await env.disk.openRaftStore(dataDir);
     try {
       return await recoverFrom(options, raft, store, settings);
     } finally {
@@ -55,7 +55,7 @@ export async function recover(options: RecoveryOptions): Promise<Recovered> {
 }
 
 async function recoverFrom(
-  { config, world, voters, cluster, by = config.node.id }: RecoveryOptions,
+  { config, env, voters, cluster, by = config.node.id }: RecoveryOptions,
   store: RaftStore,
   data: Store,
   remembered: ReadonlyMap<string, string>,
@@ -63,7 +63,7 @@ async function recoverFrom(
   const self = config.node.id;
   const load = await store.load();
   mustBeOurs(load, config);
-  const machine = newestOf(load, remembered, world);
+  const machine = newestOf(load, remembered, env);
   const before = machine.state;
   if (before === null)
     throw new InputError("no-cluster", "this data directory knows of no cluster: there is nothing to recover from");
@@ -72,13 +72,13 @@ async function recoverFrom(
   if (!voters.includes(self))
     throw new InputError("bad-voters", `name ${self} itself among the voters: it alone has the configuration then`);
   const placed = inOwnRegion(before, config);
-  const contradiction = contradictionOf(placed, config, world.sha256);
+  const contradiction = contradictionOf(placed, config, env.sha256);
   if (contradiction !== null) throw new InputError("settings-differ", contradiction);
   if (placed !== before) machine.restore(snapshotOf(placed));
-  const instance = toHex(world.secretBytes(16));
+  const instance = toHex(env.secretBytes(16));
   const last = lastOf(load, before);
   const index = last.index + 1;
-  const atMs = Math.max(0, Math.floor(world.clock.wallMs()));
+  const atMs = Math.max(0, Math.floor(env.clock.wallMs()));
   const bytes = encodeCommand({
     kind: "raise-incarnation",
     id: `recover-${instance}`,
@@ -127,7 +127,7 @@ function mustBeOurs(load: RaftLoad, { cluster, node }: Config): void {
 function newestOf(
   load: RaftLoad,
   remembered: ReadonlyMap<string, string>,
-  { sha256, timers, log }: Pick<World, "sha256" | "timers" | "log">,
+  { sha256, timers, log }: Pick<Env, "sha256" | "timers" | "log">,
 ): ControlMachine {
   const told = new ControlMachine(sha256);
   const notebook = { remembered, remember: () => Promise.resolve(false) };

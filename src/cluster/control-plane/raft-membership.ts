@@ -1,24 +1,24 @@
-import type { Config } from "../config/types.ts";
-import type { RaftHost } from "../consensus/driver/host.ts";
-import { OutcomeUnknown, RaftRefusal } from "../consensus/driver/refusal.ts";
-import type { Result } from "../control/apply.ts";
-import type { Member } from "../control/schemas.ts";
-import { type ControlState, LEVEL_KNOWN } from "../control/state.ts";
-import { InputError } from "../kernel/assert.ts";
-import { toHex } from "../kernel/bytes.ts";
-import { LinkError } from "../peer/link.ts";
-import type { World } from "../world/world.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { toHex } from "../../core/kernel/bytes.ts";
+import type { Result } from "../../core/metadata/apply.ts";
+import type { Member } from "../../core/metadata/schemas.ts";
+import { type ControlState, LEVEL_KNOWN } from "../../core/metadata/state.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
+import type { RaftHost } from "../raft-driver/host.ts";
+import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
 import type { Wish } from "./api.ts";
-import { type FoundingPlan, foundingOf, foundingPlan } from "./founding.ts";
-import { Inquiry } from "./inquiry.ts";
-import { leaderAmong, type Neighbour } from "./neighbours.ts";
-import { decodeFoundAnswer, type FoundAnswer } from "./requests.ts";
+import { leaderAmong, type Neighbour } from "./gossip-tags.ts";
+import { type FoundingPlan, foundingOf, foundingPlan } from "./init-cluster.ts";
+import { Inquiry } from "./rollback-check.ts";
+import { decodeFoundAnswer, type FoundAnswer } from "./rpc-messages.ts";
 
 export interface SeatOptions {
   /** The host may be called only after it was opened. */
   readonly host: () => Pick<RaftHost<Result>, "status" | "found" | "renew" | "reconsider" | "read">;
   readonly config: Config;
-  readonly world: World;
+  readonly env: Env;
   readonly partitionBits: number;
   readonly state: () => ControlState | null;
   /** The state that the log leads to. It may be older than `state`. */
@@ -100,7 +100,7 @@ export class Seat {
     }
     if (this.#drawn !== null && me.instance === this.#drawn) await this.#renew(this.#drawn);
     else if (doing === "damaged" || instance === null || me.instance !== instance) {
-      this.#drawn ??= toHex(this.#o.world.secretBytes(INSTANCE_BYTES));
+      this.#drawn ??= toHex(this.#o.env.secretBytes(INSTANCE_BYTES));
       await this.#claim(this.#drawn, me);
     } else if (this.lacks !== null) this.why = this.lacks;
     else if (this.#waitsForLongerLog(me)) this.why = BEHIND;
@@ -152,7 +152,7 @@ export class Seat {
     }
     if (!isBehind()) return;
     this.#lackedOf = shown;
-    this.#o.world.log.error("seat.changes-lost", { version: shown.version, logged: this.#o.logged()?.version });
+    this.#o.env.log.error("seat.changes-lost", { version: shown.version, logged: this.#o.logged()?.version });
   }
 
   /** Whether a log may take part; otherwise the reason why not. */
@@ -173,23 +173,23 @@ export class Seat {
   // ---- a cluster that isn't there yet
 
   async #found(): Promise<void> {
-    const { config, world, partitionBits } = this.#o;
+    const { config, env, partitionBits } = this.#o;
     const plan = foundingPlan(config, this.#o.neighbours());
     if (plan.kind === "wait") {
       this.why = plan.why;
       return;
     }
     if (!(await this.#isLetFound(plan))) return;
-    const instance = toHex(world.secretBytes(INSTANCE_BYTES));
-    const atMs = Math.max(0, Math.floor(world.clock.wallMs()));
+    const instance = toHex(env.secretBytes(INSTANCE_BYTES));
+    const atMs = Math.max(0, Math.floor(env.clock.wallMs()));
     const { cluster } = config;
     const data = foundingOf(
       { cluster, self: this.#self },
       plan.founders,
       { instance, partitionBits, atMs },
-      world.sha256,
+      env.sha256,
     );
-    world.log.info("cluster.founded", { founders: plan.founders.map(({ id }) => id).join(" ") });
+    env.log.info("cluster.founded", { founders: plan.founders.map(({ id }) => id).join(" ") });
     await this.#host.found([this.#self], data, instance);
     this.why = null;
   }
@@ -199,7 +199,7 @@ export class Seat {
       this.why = `waiting for ${this.#promised?.to} to found the cluster, as it was promised`;
       return false;
     }
-    const { clock } = this.#o.world;
+    const { clock } = this.#o.env;
     const untilMs = clock.monotonicMs() + PROMISE_MS / 2;
     // Nobody else is let meanwhile: of two that ask each other, one would go on and the other too.
     this.#promised = { to: this.#self, untilMs: clock.monotonicMs() + PROMISE_MS };
@@ -226,13 +226,13 @@ export class Seat {
   answerFound(caller: string): FoundAnswer {
     if (this.#o.state() !== null || this.#host.status().state !== "empty") return "state";
     if (this.#isPromised(caller)) return "other";
-    this.#promised = { to: caller, untilMs: this.#o.world.clock.monotonicMs() + PROMISE_MS };
+    this.#promised = { to: caller, untilMs: this.#o.env.clock.monotonicMs() + PROMISE_MS };
     return "yes";
   }
 
   #isPromised(butTo: string): boolean {
     const promise = this.#promised;
-    return promise !== null && promise.to !== butTo && this.#o.world.clock.monotonicMs() < promise.untilMs;
+    return promise !== null && promise.to !== butTo && this.#o.env.clock.monotonicMs() < promise.untilMs;
   }
 
   // ---- the log of a member
@@ -257,11 +257,11 @@ export class Seat {
   }
 
   async #claim(instance: string, { weight, addresses: before }: Readonly<Member>): Promise<void> {
-    const { world, propose } = this.#o;
+    const { env, propose } = this.#o;
     const mine = this.#o.addresses();
-    if (mine === null || world.clock.monotonicMs() < this.#claimNotBeforeMs) return;
+    if (mine === null || env.clock.monotonicMs() < this.#claimNotBeforeMs) return;
     const addresses = this.#claimable(mine, before);
-    this.#claimNotBeforeMs = world.clock.monotonicMs() + CLAIM_RETRY_MS;
+    this.#claimNotBeforeMs = env.clock.monotonicMs() + CLAIM_RETRY_MS;
     const wish: Wish = {
       kind: "update-member",
       member: this.#self,
@@ -278,7 +278,7 @@ export class Seat {
       const result = await propose(wish, CLAIM_TIMEOUT_MS);
       this.why = result.ok ? null : result.message;
       if (result.ok) this.#claimNotBeforeMs = 0;
-      else world.log.warn("seat.refused", { reason: result.message });
+      else env.log.warn("seat.refused", { reason: result.message });
     } catch (error) {
       // An address that no member may have is refused before it is asked for: the data goes on without a seat (I10).
       if (!(error instanceof InputError || error instanceof OutcomeUnknown)) throw error;

@@ -1,6 +1,6 @@
-import type { Removed } from "../control/schemas.ts";
-import type { ControlState } from "../control/state.ts";
-import type { Hello } from "../peer/frames.ts";
+import type { Removed } from "../../core/metadata/schemas.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import type { Hello } from "../../runtime/transport/frames.ts";
 
 /** A leaving node still sends its last writes. This is longer than it needs for them. */
 const HAND_OVER_MS = 60_000;

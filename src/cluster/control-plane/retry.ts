@@ -1,5 +1,5 @@
-import { OutcomeUnknown, RaftRefusal } from "../consensus/driver/refusal.ts";
-import type { World } from "../world/world.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
 
 /** Time limit for one try of a proposal, about two elections: it may have been forwarded to a leader that is gone. */
 const ATTEMPT_MS = 2_000;
@@ -9,7 +9,7 @@ const RETRY_MS = 100;
 /** Repeats a command while that may help. Its id makes sure that it is applied only once (apply.ts, Recent). Rejects with
  *  RaftRefusal if nothing has happened, and with OutcomeUnknown if nobody can tell. */
 export async function untilSettled<T>(
-  { clock, timers }: Pick<World, "clock" | "timers">,
+  { clock, timers }: Pick<Env, "clock" | "timers">,
   timeoutMs: number,
   attempt: (timeoutMs: number) => Promise<T>,
   isOver: () => boolean,

@@ -1,10 +1,10 @@
-import type { ControlState } from "../control/state.ts";
-import type { World } from "../world/world.ts";
-import { compareTags, type Neighbour, tagOf } from "./neighbours.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { compareTags, type Neighbour, tagOf } from "./gossip-tags.ts";
 
 export interface InquiryOptions {
   readonly self: string;
-  readonly world: Pick<World, "clock">;
+  readonly env: Pick<Env, "clock">;
   readonly state: () => ControlState | null;
   readonly neighbours: () => readonly Neighbour[];
   /** Fetches a member's state. Resolves when it has answered, or failed to. */
@@ -35,7 +35,7 @@ export class Inquiry {
   /** True while this node must neither ask for votes nor give one. The first call asks the members. */
   holdsVotes(): boolean {
     if (this.#isOver) return false;
-    const nowMs = this.#o.world.clock.monotonicMs();
+    const nowMs = this.#o.env.clock.monotonicMs();
     if (this.#untilMs !== null) return nowMs < this.#untilMs;
     const asked = this.#mayKnowMore();
     this.#untilMs = asked.length === 0 ? nowMs : nowMs + ANSWER_MS;

@@ -1,20 +1,20 @@
-import { OutcomeUnknown, RaftRefusal } from "../consensus/driver/refusal.ts";
-import type { RaftStatus, Seat } from "../consensus/driver/status.ts";
-import type { Result } from "../control/apply.ts";
-import type { Hearsay } from "../control/group.ts";
-import type { ControlState } from "../control/state.ts";
-import { InputError } from "../kernel/assert.ts";
-import { EMPTY_BYTES } from "../kernel/bytes.ts";
-import { LinkError } from "../peer/link.ts";
-import type { World } from "../world/world.ts";
-import { compareTags, leaderAmong, type Neighbour, newestAmong, type StateTag, worthAsking } from "./neighbours.ts";
-import { decodeLetGoAnswer, decodeOutcome, encodeSeen, type Op, type ProposeOutcome } from "./requests.ts";
-import { Turns } from "./turns.ts";
-import { Waits } from "./waits.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import type { Result } from "../../core/metadata/apply.ts";
+import type { Hearsay } from "../../core/metadata/raft-roles.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
+import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
+import type { RaftStatus, Seat } from "../raft-driver/status.ts";
+import { compareTags, leaderAmong, type Neighbour, newestAmong, type StateTag, worthAsking } from "./gossip-tags.ts";
+import { Turns } from "./peer-picker.ts";
+import { decodeLetGoAnswer, decodeOutcome, encodeSeen, type Op, type ProposeOutcome } from "./rpc-messages.ts";
+import { Waits } from "./wait-log.ts";
 
 export interface OutsideOptions {
   readonly self: string;
-  readonly world: World;
+  readonly env: Env;
   readonly neighbours: () => readonly Neighbour[];
   readonly state: () => ControlState | null;
   readonly tag: () => StateTag | null;
@@ -51,17 +51,17 @@ export class Outside {
 
   constructor(options: OutsideOptions) {
     this.#o = options;
-    this.#openedMs = options.world.clock.monotonicMs();
+    this.#openedMs = options.env.clock.monotonicMs();
     this.#ledAtMs = this.#openedMs;
-    this.#waits = new Waits(options.world, "plane.state-not-pulled");
-    this.#turns = new Turns(options.world.clock);
+    this.#waits = new Waits(options.env, "plane.state-not-pulled");
+    this.#turns = new Turns(options.env.clock);
   }
 
   /** True if this node has no seat, or if its seat has known no leader for longer than an election takes. */
   get isNeeded(): boolean {
     const seat = this.#o.seat();
     if (seat === null) return true;
-    return seat.leader === null && this.#o.world.clock.monotonicMs() - this.#ledAtMs >= PATIENCE_MS;
+    return seat.leader === null && this.#o.env.clock.monotonicMs() - this.#ledAtMs >= PATIENCE_MS;
   }
 
   /** Whether Raft tells this node what was agreed. Nobody tells the leader. */
@@ -72,8 +72,8 @@ export class Outside {
 
   /** Fetches the newest state that any node claims to have, if it is newer than the state here. Called each second. */
   async pull(): Promise<void> {
-    const { world, seat, tag } = this.#o;
-    const nowMs = world.clock.monotonicMs();
+    const { env, seat, tag } = this.#o;
+    const nowMs = env.clock.monotonicMs();
     if (seat()?.leader) this.#ledAtMs = nowMs;
     const mine = tag();
     const neighbours = this.#o.neighbours();
@@ -132,13 +132,13 @@ export class Outside {
       ({ isAlive, state }) => isAlive && state && compareTags(state, mine) === 0 && state.hash !== mine.hash,
     );
     if (other && !this.#differs)
-      this.#o.world.log.error("plane.states-differ", { with: other.id, version: mine.version });
+      this.#o.env.log.error("plane.states-differ", { with: other.id, version: mine.version });
     this.#differs = other !== undefined;
   }
 
   /** Asks a node with a seat to propose the command. Resolves and rejects as `RaftHost.propose` does. */
   async propose(bytes: Uint8Array, timeoutMs: number): Promise<Result> {
-    const { clock } = this.#o.world;
+    const { clock } = this.#o.env;
     const untilMs = clock.monotonicMs() + timeoutMs;
     // Where the whole group is out of reach, a node of it says that nothing has happened. It couldn't if a proposal had got
     // lost: so it asks first who reaches a leader.
@@ -221,7 +221,7 @@ export class Outside {
 
   /** When gossip last heard of the member as alive (wall ms; the present time if it is alive). Null: never. */
   heardAtMs(node: string): number | null {
-    const { clock } = this.#o.world;
+    const { clock } = this.#o.env;
     const told = this.hearsay()(node);
     if (told === null) return null;
     const agoMs = told.isAlive ? 0 : Math.max(0, clock.monotonicMs() - told.sinceMs);

@@ -1,9 +1,9 @@
 import { z } from "zod";
-import type { Result } from "../control/apply.ts";
-import { REFUSALS, type Slug } from "../control/refusals.ts";
-import { count } from "../control/schemas.ts";
-import { InputError } from "../kernel/assert.ts";
-import { utf8 } from "../kernel/bytes.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { utf8 } from "../../core/kernel/bytes.ts";
+import type { Result } from "../../core/metadata/apply.ts";
+import { REFUSALS, type Slug } from "../../core/metadata/refusals.ts";
+import { count } from "../../core/metadata/schemas.ts";
 
 // Requests about the control plane that nodes send each other on `control` links, beside Raft's own messages. The node that is
 // asked has checked that the caller knows the cluster's salt.

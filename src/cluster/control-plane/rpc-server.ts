@@ -1,9 +1,9 @@
-import { OutcomeUnknown, RaftRefusal } from "../consensus/driver/refusal.ts";
-import type { Result } from "../control/apply.ts";
-import { decodeCommand } from "../control/codec.ts";
-import type { ControlState } from "../control/state.ts";
-import { InputError } from "../kernel/assert.ts";
-import type { Hello } from "../peer/frames.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Result } from "../../core/metadata/apply.ts";
+import { decodeCommand } from "../../core/metadata/codec.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import type { Hello } from "../../runtime/transport/frames.ts";
+import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
 import {
   decodeSeen,
   encodeFoundAnswer,
@@ -12,7 +12,7 @@ import {
   type FoundAnswer,
   type ProposeOutcome,
   parseOp,
-} from "./requests.ts";
+} from "./rpc-messages.ts";
 
 export interface AnswersOptions {
   readonly state: () => ControlState | null;
@@ -30,7 +30,7 @@ export interface AnswersOptions {
 /** Longest time that a peer's request may take here: longer than two elections. */
 const ANSWER_TIMEOUT_MS = 5_000;
 
-/** Answers the requests of nodes that can't use Raft directly (outside.ts). */
+/** Answers the requests of nodes that can't use Raft directly (rpc-client.ts). */
 export class Answers {
   readonly #o: AnswersOptions;
 

@@ -1,8 +1,8 @@
-import type { ControlState } from "../control/state.ts";
-import { InputError } from "../kernel/assert.ts";
-import { fromBase64, toBase64 } from "../kernel/bytes.ts";
-import type { Notebook } from "../replication/api.ts";
-import type { Timer, World } from "../world/world.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { fromBase64, toBase64 } from "../../core/kernel/bytes.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import type { LocalState } from "../../replica/api.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
 
 const NAME = "control.state";
 
@@ -24,8 +24,8 @@ const SAVE_AFTER_MS = 5_000;
 /** Saves the newest state for the next start. A node without a seat has no log to find the state in, and it must know who owns
  *  the data before it can ask anybody. */
 export class Keeper {
-  readonly #notebook: Notebook;
-  readonly #world: Pick<World, "timers" | "log">;
+  readonly #notebook: LocalState;
+  readonly #env: Pick<Env, "timers" | "log">;
   #timer: Timer | null = null;
   /** The state to save next, and a function that encodes it. */
   #newest: { readonly state: ControlState; readonly bytes: () => Uint8Array | null } | null = null;
@@ -33,9 +33,9 @@ export class Keeper {
   #saving: Promise<boolean> = Promise.resolve(true);
   #isStopped = false;
 
-  constructor(notebook: Notebook, world: Pick<World, "timers" | "log">) {
+  constructor(notebook: LocalState, env: Pick<Env, "timers" | "log">) {
     this.#notebook = notebook;
-    this.#world = world;
+    this.#env = env;
   }
 
   /** Passes the saved state to `adopt`. Ignores one that can't be read (damaged, or of another version): other nodes tell it
@@ -47,13 +47,13 @@ export class Keeper {
       adopt(fromBase64(text));
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
-      this.#world.log.warn("plane.kept-unreadable", { reason: error.message });
+      this.#env.log.warn("plane.kept-unreadable", { reason: error.message });
     }
   }
 
   changed(state: ControlState, bytes: () => Uint8Array | null): void {
     this.#newest = { state, bytes };
-    this.#timer ??= this.#world.timers.after(SAVE_AFTER_MS, () => {
+    this.#timer ??= this.#env.timers.after(SAVE_AFTER_MS, () => {
       this.#timer = null;
       void this.save();
     });
@@ -76,10 +76,10 @@ export class Keeper {
         this.#saved = newest.state;
         return true;
       }
-      this.#world.log.warn("plane.state-not-kept", { reason: "the disk is full" });
+      this.#env.log.warn("plane.state-not-kept", { reason: "the disk is full" });
     } catch (error) {
       // Storage failed, which is known where it must be; others tell the state again after a start.
-      this.#world.log.warn("plane.state-not-kept", { reason: String(error) });
+      this.#env.log.warn("plane.state-not-kept", { reason: String(error) });
     }
     return false;
   }

@@ -1,8 +1,8 @@
-import type { Applied, StateMachine } from "../consensus/driver/state-machine.ts";
-import type { Result } from "../control/apply.ts";
-import { decodeCommand } from "../control/codec.ts";
-import type { ControlMachine } from "../control/machine.ts";
-import { InputError } from "../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Result } from "../../core/metadata/apply.ts";
+import { decodeCommand } from "../../core/metadata/codec.ts";
+import type { ControlMachine } from "../../core/metadata/state-machine.ts";
+import type { Applied, StateMachine } from "../raft-driver/state-machine.ts";
 
 /** Adapts the control state to the state machine interface of the Raft driver. */
 export class Applying implements StateMachine<Result> {

@@ -1,10 +1,10 @@
-import { type ControlState, ttlsOf } from "../control/state.ts";
-import type { Owners } from "../replication/terms/owners.ts";
-import type { Keeper } from "./keeper.ts";
+import { type ControlState, ttlsOf } from "../../core/metadata/state.ts";
+import type { ReplicaSet } from "../../replica/types/replica-set.ts";
 import type { Ownership } from "./ownership.ts";
+import type { Keeper } from "./state-cache.ts";
 
 export interface FollowingOptions {
-  readonly owners: Owners;
+  readonly owners: ReplicaSet;
   readonly ownership: Ownership;
   readonly keeper: Keeper;
   /** Encodes the newest state for the next start. */

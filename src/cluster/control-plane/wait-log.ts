@@ -1,4 +1,4 @@
-import type { World } from "../world/world.ts";
+import type { Env } from "../../runtime/env/env.ts";
 
 /** A wait that is shorter than this isn't logged. Reasons that change faster are logged at this interval. */
 const PATIENCE_MS = 3_000;
@@ -6,15 +6,15 @@ const SAY_AGAIN_MS = 60_000;
 
 /** Logs what a node waits for, so that operators see why it doesn't serve data or follow the cluster. */
 export class Waits {
-  readonly #world: Pick<World, "clock" | "log">;
+  readonly #env: Pick<Env, "clock" | "log">;
   readonly #event: string;
   readonly #patienceMs: number;
   /** Start of the present silence in the log: when the wait began, or when it was last logged. */
   #quietSinceMs: number | null = null;
   #said: string | null = null;
 
-  constructor(world: Pick<World, "clock" | "log">, event: string, patienceMs = PATIENCE_MS) {
-    this.#world = world;
+  constructor(env: Pick<Env, "clock" | "log">, event: string, patienceMs = PATIENCE_MS) {
+    this.#env = env;
     this.#event = event;
     this.#patienceMs = patienceMs;
   }
@@ -22,7 +22,7 @@ export class Waits {
   /** Call this about once a second.
    *  @param why null if the node waits for nothing */
   say(why: string | null): void {
-    const nowMs = this.#world.clock.monotonicMs();
+    const nowMs = this.#env.clock.monotonicMs();
     if (why === null) {
       this.#quietSinceMs = null;
       this.#said = null;
@@ -30,7 +30,7 @@ export class Waits {
     }
     this.#quietSinceMs ??= nowMs;
     if (nowMs - this.#quietSinceMs < (why === this.#said ? SAY_AGAIN_MS : this.#patienceMs)) return;
-    this.#world.log.warn(this.#event, { detail: why });
+    this.#env.log.warn(this.#event, { detail: why });
     this.#quietSinceMs = nowMs;
     this.#said = why;
   }

@@ -1,21 +1,21 @@
-import type { NodeId } from "../kernel/ids.ts";
-import { peerAddressIn } from "../plane/ownership.ts";
-import type { ControlPlane } from "../plane/plane.ts";
-import type { Closer } from "../storage/closing.ts";
-import type { RowKey } from "../storage/store.ts";
-import type { Address } from "../world/world.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Address } from "../../runtime/env/env.ts";
+import type { Closer } from "../../storage/close-all.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { ControlPlane } from "../control-plane/control-plane.ts";
+import { peerAddressIn } from "../control-plane/ownership.ts";
+import { ShardSteward } from "./balancer/balancer.ts";
 import { Buckets } from "./buckets/buckets.ts";
-import type { ShardParts } from "./holding/held-shard.ts";
-import type { Portions } from "./holding/portions.ts";
-import { Shards } from "./holding/shards.ts";
-import { Census } from "./load/census.ts";
+import { Census } from "./load/bucket-census.ts";
 import { Reports, type ReportsOptions } from "./load/reports.ts";
-import { EVERYWHERE, type Shard, shardOfKey } from "./map.ts";
-import { Moves } from "./moving/moves.ts";
-import { ShardSteward } from "./planning/steward.ts";
-import { ClientLinks } from "./sending/client-links.ts";
-import { HolderOrder } from "./sending/holder-order.ts";
-import { SendingOn } from "./sending/sending-on.ts";
+import { Moves } from "./migration/bucket-moves.ts";
+import { ClientLinks } from "./rpc/client-links.ts";
+import { HolderOrder } from "./rpc/replica-selector.ts";
+import { SendingOn } from "./rpc/shard-rpc.ts";
+import { EVERYWHERE, type Shard, shardOfKey } from "./shard-map.ts";
+import type { ShardParts } from "./shards/held-shard.ts";
+import type { Portions } from "./shards/memory-budget.ts";
+import { Shards } from "./shards/shards.ts";
 
 export interface PlacementParts extends Omit<ShardParts, "config">, Pick<ReportsOptions, "usage"> {
   readonly plane: ControlPlane;
@@ -41,25 +41,25 @@ export interface Placement {
 
 export function openPlacement({ portions, ...given }: PlacementParts, closers: Closer[]): Placement {
   const config = portions.ofShard;
-  const { world, plane, everywhere, gossipedAddress, onFailure } = given;
+  const { env, plane, everywhere, gossipedAddress, onFailure } = given;
   const shards = new Shards({ ...given, config }, portions);
   closers.push(() => shards.stop());
   const addressOf = (node: string): Address | null =>
     gossipedAddress(node as NodeId) ?? peerAddressIn(plane.state, node, config.cluster);
-  const links = new ClientLinks({ world, door: everywhere.door, addressOf, onFailure });
+  const links = new ClientLinks({ env, door: everywhere.door, addressOf, onFailure });
   closers.push(() => links.stop());
   const reports = new Reports({ ...given, shards });
   closers.push(() => reports.stop());
   const steward = new ShardSteward({ ...given, config, reports, isAlive: (node) => given.isAlive(node as NodeId) });
   closers.push(async () => steward.stop());
-  const order = new HolderOrder({ world, everywhere, reports });
+  const order = new HolderOrder({ env, everywhere, reports });
   const census = new Census({ ...given, config, shards, links, reports });
-  const sending = new SendingOn({ world, self: config.node.id, plane, shards, links, order });
+  const sending = new SendingOn({ env, self: config.node.id, plane, shards, links, order });
   const moves = new Moves({ ...given, config, shards, links });
   closers.push(() => moves.stop());
   const buckets = new Buckets({ ...given, self: config.node.id, replicas: moves.replicas, shards, links, order });
   closers.push(() => buckets.stop());
-  const hashing = { sha256: world.sha256, salt: config.cluster.salt };
+  const hashing = { sha256: env.sha256, salt: config.cluster.salt };
   const shardOf = (key: RowKey): Shard => (plane.state ? shardOfKey(plane.state, hashing, key) : EVERYWHERE);
   return { shards, moves, buckets, sending, links, order, reports, census, steward, shardOf };
 }

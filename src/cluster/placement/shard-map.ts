@@ -1,9 +1,9 @@
-import { hashKey } from "../../crdt/index.ts";
-import { EVERYWHERE_NAME, type Holders, type Home, type HomeMap, homeOf } from "../control/homes.ts";
-import { sorted } from "../control/state.ts";
-import type { Sha256 } from "../kernel/hashing.ts";
-import { isMarkKey, shardIndexOfMark } from "../kernel/mark-keys.ts";
-import type { RowKey } from "../storage/store.ts";
+import { hashKey } from "../../../crdt/index.ts";
+import { isMarkKey, shardIndexOfMark } from "../../core/kernel/device-mark-keys.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { EVERYWHERE_NAME, type Holders, type Home, type HomeMap, homeOf } from "../../core/metadata/homes.ts";
+import { sorted } from "../../core/metadata/state.ts";
+import type { RowKey } from "../../storage/store.ts";
 
 // Pure: in which shard a key is.
 

@@ -1,6 +1,6 @@
-import { sizeOf } from "../core/log.ts";
-import type { Append, AppendReply, Message } from "../core/messages.ts";
-import type { Id } from "../core/quorum.ts";
+import { sizeOf } from "../../core/raft/log.ts";
+import type { Append, AppendReply, Message } from "../../core/raft/messages.ts";
+import type { Id } from "../../core/raft/quorum.ts";
 
 /** Joins messages to the same member. The core makes one for each proposal and each acknowledgement, and many gather while the
  *  disk is busy. Appends that continue each other become one; of several replies about the end of a log, the last is enough. The

@@ -1,26 +1,26 @@
-import { InputError, present } from "../../kernel/assert.ts";
-import { EMPTY_BYTES } from "../../kernel/bytes.ts";
-import { closeAll } from "../../storage/closing.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import type { GroupChange } from "../../core/raft/configuration.ts";
+import { founded, NOTHING_SAVED, type Saved } from "../../core/raft/core.ts";
+import type { LostLogError } from "../../core/raft/log.ts";
+import type { Message } from "../../core/raft/messages.ts";
+import type { Id } from "../../core/raft/quorum.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { closeAll } from "../../storage/close-all.ts";
+import { Turns } from "../../storage/mutex.ts";
 import type { RaftIdentity, RaftLoad, RaftStore, WholeRaftLoad } from "../../storage/raft-store.ts";
 import { DiskFullError } from "../../storage/store.ts";
-import { Turns } from "../../storage/turns.ts";
-import type { World } from "../../world/world.ts";
-import type { GroupChange } from "../core/configuration.ts";
-import { founded, NOTHING_SAVED, type Saved } from "../core/core.ts";
-import type { LostLogError } from "../core/log.ts";
-import type { Message } from "../core/messages.ts";
-import type { Id } from "../core/quorum.ts";
 import type { Outcome } from "./proposals.ts";
+import { Run } from "./raft-node.ts";
 import { ROOM_RETRY_MS, type Snapshotted } from "./ready-loop.ts";
 import { RaftRefusal } from "./refusal.ts";
-import { Run } from "./run.ts";
 import type { RaftSettings } from "./settings.ts";
 import type { StateMachine } from "./state-machine.ts";
 import { figuresOf, type HostState, NO_FIGURES, type RaftStatus, statusOf } from "./status.ts";
 import { decodeMessage } from "./wire.ts";
 
 export interface RaftHostOptions<Result> {
-  readonly world: World;
+  readonly env: Env;
   readonly identity: Omit<RaftIdentity, "instance">;
   /** The host owns the store from now on: `stop` closes it. */
   readonly store: RaftStore;
@@ -46,7 +46,7 @@ export interface LogInHand {
 
 export type LeaderListener = (leader: Id | null, term: number) => void;
 
-/** Drives one member of a Raft group on a World. Holds its log, decides whether the member may take part with it, and runs a `Run` while it may. */
+/** Drives one member of a Raft group on an Env. Holds its log, decides whether the member may take part with it, and runs a `Run` while it may. */
 export class RaftHost<Result> {
   readonly node: Id;
   readonly #o: RaftHostOptions<Result>;
@@ -93,7 +93,7 @@ export class RaftHost<Result> {
   }
 
   async #load(): Promise<void> {
-    const { store, world } = this.#o;
+    const { store, env } = this.#o;
     try {
       const load = await store.load();
       if (!this.#hasEnded) this.#take(load);
@@ -101,8 +101,8 @@ export class RaftHost<Result> {
       if (!(error instanceof DiskFullError)) throw error;
       if (this.#hasEnded) return;
       this.#be("waiting", "the disk is full: this member takes part again when there is room");
-      world.log.warn("raft.no-room", { retryMs: ROOM_RETRY_MS });
-      world.timers.after(ROOM_RETRY_MS, () => this.#later(() => this.#load()));
+      env.log.warn("raft.no-room", { retryMs: ROOM_RETRY_MS });
+      env.timers.after(ROOM_RETRY_MS, () => this.#later(() => this.#load()));
     }
   }
 
@@ -117,7 +117,7 @@ export class RaftHost<Result> {
     if (load.kind === "nothing") this.#be("empty", "no group was founded or joined here yet");
     else if (load.kind === "damaged") {
       this.#be("damaged", damagedReason(load.reason));
-      this.#o.world.log.error("raft.damaged", { reason: load.reason });
+      this.#o.env.log.error("raft.damaged", { reason: load.reason });
     } else {
       const { cluster, node } = this.#o.identity;
       const { identity } = load;
@@ -140,7 +140,7 @@ export class RaftHost<Result> {
       this.#begin(load);
       return;
     }
-    if (this.#state !== "aside") this.#o.world.log.info("raft.aside", { instance, reason: answer });
+    if (this.#state !== "aside") this.#o.env.log.info("raft.aside", { instance, reason: answer });
     this.#be("aside", answer);
     this.#instance = instance;
     this.#loaded = load;
@@ -175,7 +175,7 @@ export class RaftHost<Result> {
     const instance = present(this.#instance, "a log that runs has one");
     const answer = this.#o.mayTakePart({ instance, isEmpty: raft.indexes.last === 0 });
     if (answer === true) return;
-    this.#o.world.log.info("raft.aside", { instance, reason: answer });
+    this.#o.env.log.info("raft.aside", { instance, reason: answer });
     this.#be("aside", answer);
     this.#instance = instance;
     // Another life begins with it: ids of proposals and reads are never used twice.
@@ -184,9 +184,9 @@ export class RaftHost<Result> {
 
   /** Ends this member's part in the group, not the node: serving data needs no log. */
   #lost({ message }: LostLogError): void {
-    const { store, world } = this.#o;
+    const { store, env } = this.#o;
     this.#be("damaged", damagedReason(message));
-    world.log.error("raft.damaged", { reason: message });
+    env.log.error("raft.damaged", { reason: message });
     this.#later(async () => {
       for (let isDone = false; !isDone && !this.#hasEnded; ) {
         try {
@@ -195,7 +195,7 @@ export class RaftHost<Result> {
         } catch (error) {
           if (!(error instanceof DiskFullError)) throw error;
           await new Promise<void>((resolve) => {
-            world.timers.after(ROOM_RETRY_MS, resolve);
+            env.timers.after(ROOM_RETRY_MS, resolve);
           });
         }
       }
@@ -302,7 +302,7 @@ export class RaftHost<Result> {
   }
 
   #onLeader(leader: Id | null, term: number): void {
-    this.#o.world.log.info("raft.leader", { leader, term });
+    this.#o.env.log.info("raft.leader", { leader, term });
     for (const listener of this.#listeners) listener(leader, term);
   }
 
@@ -359,7 +359,7 @@ export class RaftHost<Result> {
     if (this.#hasEnded) return;
     const reason = error instanceof Error ? error.message : String(error);
     this.#be("failed", reason);
-    this.#o.world.log.error("raft.failed", { reason });
+    this.#o.env.log.error("raft.failed", { reason });
     this.#o.onFailure(reason);
   }
 

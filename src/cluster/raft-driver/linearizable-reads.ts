@@ -1,5 +1,5 @@
-import type { Timer, World } from "../../world/world.ts";
-import type { ReadState } from "../core/reads.ts";
+import type { ReadState } from "../../core/raft/read-index.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
 import { RaftRefusal } from "./refusal.ts";
 
 interface Waiting {
@@ -21,7 +21,7 @@ const LIVES = 2 ** 21;
 /** Linearizable reads of this node. Each first waits for a quorum, then until the entries up to the index from its answer are
  *  applied here. */
 export class LinearReads {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #ask: (id: number) => void;
   readonly #max: number;
   readonly #retryTicks: number;
@@ -32,8 +32,8 @@ export class LinearReads {
    *  new one
    *  @param ask throws RaftRefusal if there is nobody to ask
    *  @param retryTicks an answer that takes longer than this counts as lost */
-  constructor(world: World, life: number, max: number, retryTicks: number, ask: (id: number) => void) {
-    this.#world = world;
+  constructor(env: Env, life: number, max: number, retryTicks: number, ask: (id: number) => void) {
+    this.#env = env;
     this.#ask = ask;
     this.#max = max;
     this.#retryTicks = retryTicks;
@@ -55,7 +55,7 @@ export class LinearReads {
         this.#waiting.delete(id);
         reject(new RaftRefusal("no-leader", `no quorum answered within ${timeoutMs} ms: try again`, timeoutMs));
       };
-      const timer = this.#world.timers.after(timeoutMs, giveUp);
+      const timer = this.#env.timers.after(timeoutMs, giveUp);
       this.#waiting.set(id, { resolve, reject, timer, index: null, age: 0 });
       try {
         this.#ask(id);

@@ -1,16 +1,16 @@
-import { InputError } from "../../kernel/assert.ts";
-import { dial } from "../../peer/dial.ts";
-import type { PeerDoor } from "../../peer/door.ts";
-import { bytes, FRAME, type Hello, parseBody } from "../../peer/frames.ts";
-import { type Link, LinkError } from "../../peer/link.ts";
-import type { Address, World } from "../../world/world.ts";
-import type { Message } from "../core/messages.ts";
-import type { Id } from "../core/quorum.ts";
-import { Asks, checkAnswer } from "./asks.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Message } from "../../core/raft/messages.ts";
+import type { Id } from "../../core/raft/quorum.ts";
+import type { Address, Env } from "../../runtime/env/env.ts";
+import { dial } from "../../runtime/transport/dial.ts";
+import { bytes, FRAME, type Hello, parseBody } from "../../runtime/transport/frames.ts";
+import { type Link, LinkError } from "../../runtime/transport/link.ts";
+import type { PeerDoor } from "../../runtime/transport/listener.ts";
+import { Asks, checkAnswer } from "./rpc.ts";
 import { encodeMessage } from "./wire.ts";
 
 export interface RaftLinksOptions {
-  readonly world: World;
+  readonly env: Env;
   /** How this node introduces itself on all its links. */
   readonly hello: Omit<Hello, "traffic">;
   readonly heartbeatMs: number;
@@ -178,12 +178,12 @@ class RaftPeer {
       : Promise.reject(new LinkError("no link"));
     const ended = (arrived: boolean): void => {
       if (!arrived) this.#dropped += 1;
-      this.#o.world.timers.soon(() => this.#isStopped || this.#o.snapshotEnded(this.#node, arrived));
+      this.#o.env.timers.soon(() => this.#isStopped || this.#o.snapshotEnded(this.#node, arrived));
     };
     asked.then(
       () => ended(true),
       (error: unknown) => {
-        this.#o.world.log.warn("raft.snapshot-not-sent", { to: this.#node, reason: String(error) });
+        this.#o.env.log.warn("raft.snapshot-not-sent", { to: this.#node, reason: String(error) });
         ended(false);
       },
     );
@@ -192,7 +192,7 @@ class RaftPeer {
   #wait(encoded: Uint8Array): void {
     // Who left the group and was taken in again may have another log since: a heartbeat for the old one would tell it that its
     // new one has lost entries.
-    const nowMs = this.#o.world.clock.monotonicMs();
+    const nowMs = this.#o.env.clock.monotonicMs();
     if (nowMs - this.#waitedMs >= SILENT_MS) {
       this.#dropped += this.#waiting.length;
       this.#forget();
@@ -207,9 +207,9 @@ class RaftPeer {
   }
 
   #dial(): void {
-    const { world, hello, heartbeatMs, addressOf } = this.#o;
+    const { env, hello, heartbeatMs, addressOf } = this.#o;
     const epoch = this.#o.epoch();
-    if (this.#isDialing || this.#isStopped || world.clock.monotonicMs() < this.#notBeforeMs) return;
+    if (this.#isDialing || this.#isStopped || env.clock.monotonicMs() < this.#notBeforeMs) return;
     const address = addressOf(this.#node);
     if (!address) {
       this.#down("its peer address is not known yet", FIRST_RETRY_MS);
@@ -217,7 +217,7 @@ class RaftPeer {
     }
     this.#isDialing = true;
     const dialing = dial({
-      world,
+      env,
       address,
       node: this.#node,
       hello: { ...hello, traffic: "control", epoch },
@@ -244,7 +244,7 @@ class RaftPeer {
   }
 
   #onClose(reason: string): void {
-    const livedMs = this.#o.world.clock.monotonicMs() - this.#upSinceMs;
+    const livedMs = this.#o.env.clock.monotonicMs() - this.#upSinceMs;
     if (livedMs >= STEADY_MS) this.#retryMs = FIRST_RETRY_MS;
     this.#down(reason, this.#nextRetryMs());
     if (!this.#isStopped) this.#o.broke(this.#node);
@@ -266,20 +266,20 @@ class RaftPeer {
       return;
     }
     this.#link = link;
-    this.#upSinceMs = this.#o.world.clock.monotonicMs();
+    this.#upSinceMs = this.#o.env.clock.monotonicMs();
     for (const encoded of this.#waiting) link.send(FRAME.note, encoded);
     this.#forget();
-    this.#o.world.log.debug("raft.link-up", { peer: this.#node });
+    this.#o.env.log.debug("raft.link-up", { peer: this.#node });
   }
 
   /** The first message after `retryMs` dials again. */
   #down(reason: string, retryMs: number): void {
-    const { world } = this.#o;
+    const { env } = this.#o;
     this.#link = null;
     this.#dropped += this.#waiting.length;
     this.#forget();
-    this.#notBeforeMs = world.clock.monotonicMs() + retryMs + world.rng.below(Math.ceil(retryMs / 2));
-    world.log.warn("raft.link-down", { peer: this.#node, reason });
+    this.#notBeforeMs = env.clock.monotonicMs() + retryMs + env.rng.below(Math.ceil(retryMs / 2));
+    env.log.warn("raft.link-down", { peer: this.#node, reason });
     this.#reason = reason;
   }
 

@@ -1,6 +1,6 @@
-import { InputError } from "../../kernel/assert.ts";
-import type { Message } from "../core/messages.ts";
-import type { Raft } from "../core/raft.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Message } from "../../core/raft/messages.ts";
+import type { Raft } from "../../core/raft/raft.ts";
 
 /** Most terms that a member can be behind: each term needs an election, and there is at most one per second. */
 const TERMS_AHEAD_MAX = 2 ** 32;

@@ -1,8 +1,8 @@
-import { InputError } from "../../kernel/assert.ts";
-import { Reader, Writer } from "../../kernel/bytes.ts";
-import type { Timer, World } from "../../world/world.ts";
-import type { Payload } from "../core/log.ts";
-import type { Id } from "../core/quorum.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { Reader, Writer } from "../../core/kernel/bytes.ts";
+import type { Payload } from "../../core/raft/log.ts";
+import type { Id } from "../../core/raft/quorum.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
 import { Latencies } from "./latencies.ts";
 import { OutcomeUnknown, RaftRefusal } from "./refusal.ts";
 
@@ -55,7 +55,7 @@ export function checkForwarded(payload: Payload, bytesMax: number, check: (data:
 
 /** Proposals of this node without an outcome yet. Each gets exactly one outcome, and none waits for ever. */
 export class Proposals<Result> {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #node: Id;
   readonly #log: string;
   readonly #life: number;
@@ -68,8 +68,8 @@ export class Proposals<Result> {
   refused = 0;
 
   /** @param life never the same for two runs of the log with that instance */
-  constructor(world: World, node: Id, { instance, life }: { instance: string; life: number }, max: number) {
-    this.#world = world;
+  constructor(env: Env, node: Id, { instance, life }: { instance: string; life: number }, max: number) {
+    this.#env = env;
     this.#node = node;
     this.#log = instance.slice(0, LOG_DIGITS);
     this.#life = life;
@@ -90,8 +90,8 @@ export class Proposals<Result> {
     this.#counter += 1;
     const counter = this.#counter;
     return new Promise((resolve, reject) => {
-      const timer = this.#world.timers.after(timeoutMs, () => this.#giveUp(counter, `within ${timeoutMs} ms`));
-      this.#waiting.set(counter, { resolve, reject, timer, askedMs: this.#world.clock.monotonicMs() });
+      const timer = this.#env.timers.after(timeoutMs, () => this.#giveUp(counter, `within ${timeoutMs} ms`));
+      this.#waiting.set(counter, { resolve, reject, timer, askedMs: this.#env.clock.monotonicMs() });
       try {
         hand(this.#frame(counter, bytes));
       } catch (error) {
@@ -113,7 +113,7 @@ export class Proposals<Result> {
     const waiting = this.#take(id.counter);
     if (!waiting) return; // its time was over
     this.applied += 1;
-    this.latencies.add(this.#world.clock.monotonicMs() - waiting.askedMs);
+    this.latencies.add(this.#env.clock.monotonicMs() - waiting.askedMs);
     waiting.resolve({ index, result });
   }
 

@@ -1,12 +1,12 @@
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { LostLogError, type Payload } from "../../core/raft/log.ts";
+import type { Message } from "../../core/raft/messages.ts";
+import type { Id } from "../../core/raft/quorum.ts";
+import { Raft } from "../../core/raft/raft.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { RaftStore, WholeRaftLoad } from "../../storage/raft-store.ts";
-import type { World } from "../../world/world.ts";
-import { LostLogError, type Payload } from "../core/log.ts";
-import type { Message } from "../core/messages.ts";
-import type { Id } from "../core/quorum.ts";
-import { Raft } from "../core/raft.ts";
-import { LinearReads } from "./linear-reads.ts";
-import { checkPlausible } from "./plausible.ts";
+import { LinearReads } from "./linearizable-reads.ts";
+import { checkPlausible } from "./message-validation.ts";
 import { checkForwarded, type Outcome, Proposals } from "./proposals.ts";
 import { ReadyLoop } from "./ready-loop.ts";
 import { RaftRefusal, refusalOf } from "./refusal.ts";
@@ -16,7 +16,7 @@ import type { FigureSources } from "./status.ts";
 import { Ticker } from "./ticker.ts";
 
 export interface RunOptions<Result> {
-  readonly world: World;
+  readonly env: Env;
   readonly node: Id;
   readonly store: RaftStore;
   readonly machine: StateMachine<Result>;
@@ -43,22 +43,22 @@ export class Run<Result> implements FigureSources<Result> {
 
   /** Call `begin` afterwards. */
   constructor(options: RunOptions<Result>, { identity, saved, life }: WholeRaftLoad) {
-    const { world, node, machine, settings } = options;
+    const { env, node, machine, settings } = options;
     this.#o = options;
     const { snapshot } = saved;
     if (snapshot) machine.restore(snapshot.data, snapshot.index);
-    const raft = new Raft(coreConfig(node, settings), saved, world.rng.fork());
+    const raft = new Raft(coreConfig(node, settings), saved, env.rng.fork());
     const { inFlightMax, electionTicks } = settings;
-    const proposals = new Proposals<Result>(world, node, { instance: identity.instance, life }, inFlightMax);
+    const proposals = new Proposals<Result>(env, node, { instance: identity.instance, life }, inFlightMax);
     // An emptied node counts its lives from one again, but with another log.
     const readsFrom = Number.parseInt(identity.instance.slice(0, 5), 16) + life;
-    const reads = new LinearReads(world, readsFrom, inFlightMax, electionTicks, (id) =>
+    const reads = new LinearReads(env, readsFrom, inFlightMax, electionTicks, (id) =>
       this.#ask((core) => core.read(id)),
     );
     const onLeader = (leader: Id | null, term: number): void => this.#onLeader(leader, term);
     const send = (message: Message): void => (this.#isUnfitCandidate(message) ? undefined : options.send(message));
     this.loop = new ReadyLoop<Result>({ ...options, send, raft, proposals, reads, onLeader }, saved.hardState);
-    this.ticker = new Ticker(world, settings.tickMs, () => {
+    this.ticker = new Ticker(env, settings.tickMs, () => {
       this.step((core) => core.tick());
       if (raft.leader !== null) this.#guarded(() => reads.askAgain(false));
     });

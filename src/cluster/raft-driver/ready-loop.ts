@@ -1,15 +1,15 @@
-import { present } from "../../kernel/assert.ts";
+import { present } from "../../core/kernel/assert.ts";
+import type { HardState } from "../../core/raft/core.ts";
+import type { Entry } from "../../core/raft/log.ts";
+import { sizeOf } from "../../core/raft/log.ts";
+import type { Message } from "../../core/raft/messages.ts";
+import type { Id } from "../../core/raft/quorum.ts";
+import type { Raft, Ready } from "../../core/raft/raft.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { RaftSave, RaftStore } from "../../storage/raft-store.ts";
 import { DiskFullError } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import type { HardState } from "../core/core.ts";
-import type { Entry } from "../core/log.ts";
-import { sizeOf } from "../core/log.ts";
-import type { Message } from "../core/messages.ts";
-import type { Id } from "../core/quorum.ts";
-import type { Raft, Ready } from "../core/raft.ts";
 import { Latencies } from "./latencies.ts";
-import type { LinearReads } from "./linear-reads.ts";
+import type { LinearReads } from "./linearizable-reads.ts";
 import { type Proposals, unframe } from "./proposals.ts";
 import { RaftRefusal } from "./refusal.ts";
 import { Sender } from "./sender.ts";
@@ -20,7 +20,7 @@ import type { StateMachine } from "./state-machine.ts";
 export const ROOM_RETRY_MS = 1_000;
 
 export interface ReadyLoopOptions<Result> {
-  readonly world: World;
+  readonly env: Env;
   readonly raft: Raft;
   readonly store: RaftStore;
   readonly machine: StateMachine<Result>;
@@ -79,7 +79,7 @@ export class ReadyLoop<Result> {
 
   constructor(options: ReadyLoopOptions<Result>, saved: HardState) {
     this.#o = options;
-    this.sender = new Sender(options.world.timers, options.send);
+    this.sender = new Sender(options.env.timers, options.send);
     this.#term = options.raft.term;
     this.#promised = saved;
     this.applied = options.raft.indexes.applied;
@@ -117,8 +117,8 @@ export class ReadyLoop<Result> {
   }
 
   async #drain(): Promise<void> {
-    const { raft, onFailure, world } = this.#o;
-    await new Promise<void>((resolve) => world.timers.soon(resolve));
+    const { raft, onFailure, env } = this.#o;
+    await new Promise<void>((resolve) => env.timers.soon(resolve));
     try {
       for (;;) {
         this.#watch();
@@ -151,28 +151,28 @@ export class ReadyLoop<Result> {
   }
 
   async #save(ready: Ready): Promise<void> {
-    const { store, world } = this.#o;
+    const { store, env } = this.#o;
     const save = this.#saveOf(ready);
     if (!save) return;
-    const startMs = world.clock.monotonicMs();
+    const startMs = env.clock.monotonicMs();
     await this.#whenThereIsRoom(() => store.save(save));
-    if (!this.#isStopped) this.saveMs.add(world.clock.monotonicMs() - startMs);
+    if (!this.#isStopped) this.saveMs.add(env.clock.monotonicMs() - startMs);
   }
 
   /** Repeats a write while the disk is full. Earlier writes are still sound then, so this member only says nothing new until
    *  there is room. The others go on without it. */
   async #whenThereIsRoom(write: () => Promise<void>): Promise<void> {
-    const { world } = this.#o;
+    const { env } = this.#o;
     for (let tries = 0; !this.#isStopped; tries++) {
       try {
         await write();
         return;
       } catch (error) {
         if (!(error instanceof DiskFullError)) throw error;
-        if (tries === 0) world.log.warn("raft.no-room", { retryMs: ROOM_RETRY_MS });
+        if (tries === 0) env.log.warn("raft.no-room", { retryMs: ROOM_RETRY_MS });
       }
       await new Promise<void>((resolve) => {
-        world.timers.after(ROOM_RETRY_MS, resolve);
+        env.timers.after(ROOM_RETRY_MS, resolve);
       });
     }
   }
@@ -195,9 +195,9 @@ export class ReadyLoop<Result> {
   }
 
   #apply({ snapshot, committed, reads }: Ready): void {
-    const { machine, world, raft, reads: waiting } = this.#o;
+    const { machine, env, raft, reads: waiting } = this.#o;
     if (snapshot) {
-      const startMs = world.clock.monotonicMs();
+      const startMs = env.clock.monotonicMs();
       machine.restore(snapshot.data, snapshot.index);
       this.#noteSnapshot(snapshot.data.length, startMs);
       this.snapshotsRestored += 1;
@@ -243,17 +243,17 @@ export class ReadyLoop<Result> {
 
   /** Takes a snapshot while no batch is in work, so that the state machine has seen exactly what is applied. */
   async #compact(): Promise<void> {
-    const { machine, raft, settings, store, world } = this.#o;
+    const { machine, raft, settings, store, env } = this.#o;
     const { applied, first } = raft.indexes;
     if (applied < first) {
       this.#settle((asked) => asked.resolve({ index: first - 1, bytes: this.snapshotBytes, isNew: false }));
       return;
     }
-    const startMs = world.clock.monotonicMs();
+    const startMs = env.clock.monotonicMs();
     const data = machine.snapshot();
     this.oversizedBytes = data.length > settings.snapshotBytesMax ? data.length : null;
     if (this.oversizedBytes !== null) {
-      world.log.error("raft.state-too-large", { bytes: data.length, limit: settings.snapshotBytesMax });
+      env.log.error("raft.state-too-large", { bytes: data.length, limit: settings.snapshotBytesMax });
       this.#compactFrom = applied + settings.compactEntries;
       this.#settle((asked) => asked.reject(tooLarge(data.length, settings.snapshotBytesMax)));
       return;
@@ -275,7 +275,7 @@ export class ReadyLoop<Result> {
 
   #noteSnapshot(bytes: number, startMs: number): void {
     this.snapshotBytes = bytes;
-    this.snapshotMs.add(this.#o.world.clock.monotonicMs() - startMs);
+    this.snapshotMs.add(this.#o.env.clock.monotonicMs() - startMs);
   }
 }
 

@@ -1,4 +1,4 @@
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
 
 /** Nothing has happened, and nothing will. `slug` says why:
  *  - `no-room`, `no-leader`, `leader-leaves`, `change-under-way`, `too-much-uncommitted`, `too-many-in-flight`, `too-many-reads`:

@@ -1,12 +1,12 @@
-import { InputError } from "../../kernel/assert.ts";
-import { dial } from "../../peer/dial.ts";
-import { bytes, type Hello, MAX_FRAME_BYTES, parseBody } from "../../peer/frames.ts";
-import { type Link, LinkError } from "../../peer/link.ts";
-import type { Address, Timer, World } from "../../world/world.ts";
-import type { Id } from "../core/quorum.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Id } from "../../core/raft/quorum.ts";
+import type { Address, Env, Timer } from "../../runtime/env/env.ts";
+import { dial } from "../../runtime/transport/dial.ts";
+import { bytes, type Hello, MAX_FRAME_BYTES, parseBody } from "../../runtime/transport/frames.ts";
+import { type Link, LinkError } from "../../runtime/transport/link.ts";
 
 export interface AsksOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly hello: Omit<Hello, "traffic">;
   readonly heartbeatMs: number;
   readonly addressOf: (node: Id) => Address | null;
@@ -73,7 +73,7 @@ class Asked {
   }
 
   async ask(op: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
-    const { clock } = this.#o.world;
+    const { clock } = this.#o.env;
     if (this.#inFlight >= ASKS_MAX) throw new LinkError(`${ASKS_MAX} questions to ${this.#node} wait for an answer`);
     this.#inFlight += 1;
     this.#idle?.cancel();
@@ -93,7 +93,7 @@ class Asked {
     const dialing = this.#link;
     return new Promise((resolve, reject) => {
       const late = new LinkError(`no link to ${this.#node} within ${timeoutMs} ms`);
-      const timer = this.#o.world.timers.after(timeoutMs, () => reject(late));
+      const timer = this.#o.env.timers.after(timeoutMs, () => reject(late));
       void dialing.then(resolve, (error: unknown) => reject(linkErrorOf(error))).finally(() => timer.cancel());
     });
   }
@@ -109,11 +109,11 @@ class Asked {
   }
 
   async #connect(onClose: () => void): Promise<Link> {
-    const { world, hello, heartbeatMs, addressOf, epoch } = this.#o;
+    const { env, hello, heartbeatMs, addressOf, epoch } = this.#o;
     const address = addressOf(this.#node);
     if (!address) throw new LinkError(`the peer address of ${this.#node} is not known yet`);
     const { link } = await dial({
-      world,
+      env,
       address,
       node: this.#node,
       hello: { ...hello, traffic: "control", epoch: epoch() },
@@ -134,7 +134,7 @@ class Asked {
 
   #whenIdle(): void {
     if (this.#stopReason === null)
-      this.#idle = this.#o.world.timers.after(IDLE_MS, () => this.stop("nothing is asked any more"));
+      this.#idle = this.#o.env.timers.after(IDLE_MS, () => this.stop("nothing is asked any more"));
   }
 
   stop(reason: string): void {

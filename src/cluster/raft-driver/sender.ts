@@ -1,6 +1,6 @@
-import type { Timer, World } from "../../world/world.ts";
-import type { Message } from "../core/messages.ts";
-import type { Id } from "../core/quorum.ts";
+import type { Message } from "../../core/raft/messages.ts";
+import type { Id } from "../../core/raft/quorum.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
 import { coalesced } from "./coalesce.ts";
 import { MESSAGE_BYTES_MAX } from "./settings.ts";
 
@@ -13,14 +13,14 @@ export const WORD_MS = 3;
  *  all that a commit sends, and each wakes a process. So it travels with the next entries if there are any soon. A member that
  *  forwarded a proposal hears of it at once, because a client waits there. */
 export class Sender {
-  readonly #timers: World["timers"];
+  readonly #timers: Env["timers"];
   readonly #send: (message: Message) => void;
   #held: Message[] = [];
   #timer: Timer | null = null;
   /** For each member that waits for a commit: the index that it waits for. */
   readonly #waiting = new Map<Id, number>();
 
-  constructor(timers: World["timers"], send: (message: Message) => void) {
+  constructor(timers: Env["timers"], send: (message: Message) => void) {
     this.#timers = timers;
     this.#send = send;
   }

@@ -1,4 +1,4 @@
-import type { RaftConfig } from "../core/core.ts";
+import type { RaftConfig } from "../../core/raft/core.ts";
 
 /** Settings of a member's driver. Times are in ms, sizes in bytes. */
 export interface RaftSettings {

@@ -1,4 +1,4 @@
-import type { GroupChange } from "../core/configuration.ts";
+import type { GroupChange } from "../../core/raft/configuration.ts";
 
 /** A committed entry. */
 export interface Applied {

@@ -1,8 +1,8 @@
-import type { Role } from "../core/core.ts";
-import type { Id } from "../core/quorum.ts";
-import type { Raft } from "../core/raft.ts";
+import type { Role } from "../../core/raft/core.ts";
+import type { Id } from "../../core/raft/quorum.ts";
+import type { Raft } from "../../core/raft/raft.ts";
 import { Latencies, type LatencyFigures } from "./latencies.ts";
-import type { LinearReads } from "./linear-reads.ts";
+import type { LinearReads } from "./linearizable-reads.ts";
 import type { Proposals } from "./proposals.ts";
 import type { ReadyLoop } from "./ready-loop.ts";
 import type { Ticker } from "./ticker.ts";

@@ -1,4 +1,4 @@
-import type { Timer, World } from "../../world/world.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
 
 /** If a timer is later than this share of a tick, the process stood still, or other work held the event loop. */
 const LATE_SHARE = 1 / 2;
@@ -8,22 +8,22 @@ const TURNS = 2;
 /** Makes one tick per timer, never several at once. A process that stood still must not take the time that it slept for silence
  *  of its leader: messages that arrived meanwhile are read first. */
 export class Ticker {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #tickMs: number;
   readonly #tick: () => void;
   #timer: Timer;
   #isStopped = false;
   stalls = 0;
 
-  constructor(world: World, tickMs: number, tick: () => void) {
-    this.#world = world;
+  constructor(env: Env, tickMs: number, tick: () => void) {
+    this.#env = env;
     this.#tickMs = tickMs;
     this.#tick = tick;
     this.#timer = this.#schedule();
   }
 
   #schedule(): Timer {
-    const { clock, timers } = this.#world;
+    const { clock, timers } = this.#env;
     const dueMs = clock.monotonicMs() + this.#tickMs;
     return timers.after(this.#tickMs, () => {
       const isLate = clock.monotonicMs() - dueMs > LATE_SHARE * this.#tickMs;
@@ -35,7 +35,7 @@ export class Ticker {
   #fire(turns: number): void {
     if (this.#isStopped) return;
     if (turns > 0) {
-      this.#world.timers.soon(() => this.#fire(turns - 1));
+      this.#env.timers.soon(() => this.#fire(turns - 1));
       return;
     }
     this.#timer = this.#schedule();

@@ -1,5 +1,5 @@
-import { assertNever } from "../../kernel/assert.ts";
-import { Reader, Writer } from "../../kernel/bytes.ts";
+import { assertNever } from "../../core/kernel/assert.ts";
+import { Reader, Writer } from "../../core/kernel/bytes.ts";
 import {
   malformed,
   readChoice,
@@ -10,9 +10,9 @@ import {
   writeFlag,
   writePayload,
   writeSnapshot,
-} from "../core/codec.ts";
-import type { Entry, Payload } from "../core/log.ts";
-import type { Append, Message } from "../core/messages.ts";
+} from "../../core/raft/codec.ts";
+import type { Entry, Payload } from "../../core/raft/log.ts";
+import type { Append, Message } from "../../core/raft/messages.ts";
 
 /** Version of the message format. Messages of another version are refused: nodes of different versions agree on one in their
  *  hello. */

@@ -1,5 +1,5 @@
-import type { Entry, Row } from "../../crdt/index.ts";
-import { countBelow, hasKind, hasOnly, LOOKS_EACH, largeCells, samePath, slotTypeOf } from "../../crdt/index.ts";
+import type { Entry, Row } from "../../../crdt/index.ts";
+import { countBelow, hasKind, hasOnly, LOOKS_EACH, largeCells, samePath, slotTypeOf } from "../../../crdt/index.ts";
 
 // Nearly all large rows are without conflict, and nearly all writes leave them so. To find that out again for each write would take as long
 // as the row is large.

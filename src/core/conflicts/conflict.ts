@@ -1,12 +1,12 @@
-import type { Cell, DotKey, Op, Row, Sibling, TypeName } from "../../crdt/index.ts";
-import { compareDots, dotKey, parseDotKey, register, samePath, startsWith, writeDots } from "../../crdt/index.ts";
+import type { Cell, DotKey, Op, Row, Sibling, TypeName } from "../../../crdt/index.ts";
+import { compareDots, dotKey, parseDotKey, register, samePath, startsWith, writeDots } from "../../../crdt/index.ts";
 import { InputError } from "../kernel/assert.ts";
 import { fromBase64Url, toBase64Url, Writer } from "../kernel/bytes.ts";
 import type { Sha256 } from "../kernel/hashing.ts";
-import { isKnownCalm, noteCalm } from "./calm.ts";
+import { isKnownCalm, noteCalm } from "./conflict-free-cache.ts";
 import { LWW, type Policy } from "./policy.ts";
 import { fieldsOf, nameOfType, placeOf } from "./projection.ts";
-import { leading, showRegister } from "./rules.ts";
+import { leading, showRegister } from "./resolution-rules.ts";
 
 /** One place of a row where concurrent writes stand side by side. */
 export interface Conflict {

@@ -1,8 +1,8 @@
-import type { Cell, Row, SlotType } from "../../crdt/index.ts";
-import { register } from "../../crdt/index.ts";
+import type { Cell, Row, SlotType } from "../../../crdt/index.ts";
+import { register } from "../../../crdt/index.ts";
 import { LWW, type Policy } from "./policy.ts";
 import { fieldsOf, nameOfType, placeOf, typeAt } from "./projection.ts";
-import { leading, showRegister } from "./rules.ts";
+import { leading, showRegister } from "./resolution-rules.ts";
 
 /** One live dot of a row, and whether the policy shows its value. */
 export interface ExplainedCell {

@@ -1,10 +1,10 @@
-import type { Add, Cell, Dot, Row, Trace, VersionVector } from "../../crdt/index.ts";
-import { compareDots, comparePaths, dotKey, MAX_DEPTH, samePath, startsWith } from "../../crdt/index.ts";
+import type { Add, Cell, Dot, Row, Trace, VersionVector } from "../../../crdt/index.ts";
+import { compareDots, comparePaths, dotKey, MAX_DEPTH, samePath, startsWith } from "../../../crdt/index.ts";
 import { isWellFormed } from "../kernel/bytes.ts";
 import { type ActorId, makeActorId, nodeOfActor, startOfActor } from "../kernel/ids.ts";
-import type { OfflineWrite } from "./dating.ts";
 import { isBeside, mergeJson } from "./json-merge.ts";
 import { jsonOf, membersOf } from "./json-text.ts";
+import type { OfflineWrite } from "./offline-timestamps.ts";
 
 // Finds out which fields a write changes, for json-merge.ts. This happens when the value is written, because only then the value before it
 // is here.

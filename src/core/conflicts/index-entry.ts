@@ -1,4 +1,4 @@
-import type { Cell } from "../../crdt/index.ts";
+import type { Cell } from "../../../crdt/index.ts";
 import { compareText } from "../kernel/bytes.ts";
 import { type NodeId, nodeOfActor } from "../kernel/ids.ts";
 import type { Conflict } from "./conflict.ts";

@@ -1,7 +1,7 @@
-import type { Cell, Dot } from "../../crdt/index.ts";
-import { compareDots, MAX_DEPTH } from "../../crdt/index.ts";
+import type { Cell, Dot } from "../../../crdt/index.ts";
+import { compareDots, MAX_DEPTH } from "../../../crdt/index.ts";
 import { jsonOf, membersOf, objectOf } from "./json-text.ts";
-import { contentOf, latest } from "./preference.ts";
+import { contentOf, latest } from "./orderings.ts";
 
 // A three-way merge of JSON objects that doesn't need their common ancestor. Each value says which write set which of its fields, and which
 // writes its author knew (crdt/trace.ts). One side's field gives way if another side knew it and holds something else. So the merge depends
@@ -80,7 +80,7 @@ function knownTo(cell: Cell): ReadonlyMap<string, number> {
   return isBeside(cell) ? known : known.set(dot.actor, dot.seq);
 }
 
-/** True for a device's value whose changes stand in a step of their own (tracing.ts). Its dot says nothing about what its writer knew. */
+/** True for a device's value whose changes stand in a step of their own (field-provenance.ts). Its dot says nothing about what its writer knew. */
 export function isBeside({ dot, content }: Cell): boolean {
   if (content.kind !== "register" || !content.origin) return false;
   return content.trace?.own.length === 0 && compareDots(content.origin.dot, dot) === 0;

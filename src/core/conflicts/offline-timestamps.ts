@@ -1,7 +1,7 @@
-import type { Add, Dot, Hlc, Row, Stamp } from "../../crdt/index.ts";
-import { compareHlc, dotKey, samePath, tickHlc } from "../../crdt/index.ts";
+import type { Add, Dot, Hlc, Row, Stamp } from "../../../crdt/index.ts";
+import { compareHlc, dotKey, samePath, tickHlc } from "../../../crdt/index.ts";
+import { originOf } from "./orderings.ts";
 import type { Policy } from "./policy.ts";
-import { originOf } from "./preference.ts";
 
 // A device's value arrives long after it was written. Its stamp says when it arrived, since history and backups go by stamps. Its origin
 // says when it was written, and policies go by that.

@@ -1,5 +1,5 @@
-import type { Cell, Origin, RegisterContent } from "../../crdt/index.ts";
-import { compareDots, compareHlc } from "../../crdt/index.ts";
+import type { Cell, Origin, RegisterContent } from "../../../crdt/index.ts";
+import { compareDots, compareHlc } from "../../../crdt/index.ts";
 import { assert } from "../kernel/assert.ts";
 
 // Total orders of cells. So what shows never depends on the order in which cells arrived.

@@ -1,6 +1,6 @@
-/** All policies. The API, the CLI, the control plane and tests take their lists from here; rules.ts says how each one chooses.
+/** All policies. The API, the CLI, the control plane and tests take their lists from here; resolution-rules.ts says how each one chooses.
  *  - `shows`: what shows, in a few words.
- *  - `level`: the lowest feature level at which all nodes know this policy. A new one takes `LEVEL_KNOWN` (control/state.ts), or the
+ *  - `level`: the lowest feature level at which all nodes know this policy. A new one takes `LEVEL_KNOWN` (core/metadata/state.ts), or the
  *    next level if a released version has that one. */
 export const POLICIES = {
   lww: { shows: "the latest value", level: 1 },

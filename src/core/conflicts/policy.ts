@@ -1,6 +1,6 @@
 import { compareText, utf8 } from "../kernel/bytes.ts";
 import { fnv1a } from "../kernel/hashing.ts";
-import type { PolicyName } from "./policies.ts";
+import type { PolicyName } from "./policy-names.ts";
 
 /** Decides which value shows if several stand side by side. It holds everything that this depends on: projection reads nothing else. */
 export interface Policy {
@@ -11,7 +11,7 @@ export interface Policy {
   readonly mark: string;
   /** For `region-order`: the position of each node's region in the order. Nodes of other regions come after all of these. */
   readonly ranks: ReadonlyMap<string, number>;
-  /** True if the policy also settles the conflicts that it can decide (replication/settling/settler.ts). */
+  /** True if the policy also settles the conflicts that it can decide (replica/resolver/resolver.ts). */
   readonly settles: boolean;
 }
 

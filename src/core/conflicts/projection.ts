@@ -1,11 +1,11 @@
-import type { Bounded, Cell, DocumentContent, ElementValue, Row, SlotType, TypeName } from "../../crdt/index.ts";
-import { bounded, counter, decodeElement, largeCells, set, slotTypeOf, typesAtKey } from "../../crdt/index.ts";
+import type { Bounded, Cell, DocumentContent, ElementValue, Row, SlotType, TypeName } from "../../../crdt/index.ts";
+import { bounded, counter, decodeElement, largeCells, set, slotTypeOf, typesAtKey } from "../../../crdt/index.ts";
 import { assert, present } from "../kernel/assert.ts";
 import { compareText } from "../kernel/bytes.ts";
+import { latest } from "./orderings.ts";
 import { LWW, type Policy } from "./policy.ts";
-import { latest } from "./preference.ts";
-import type { ShownRegister } from "./registers.ts";
-import { leading, showRegister } from "./rules.ts";
+import type { ShownRegister } from "./register-merge.ts";
+import { leading, showRegister } from "./resolution-rules.ts";
 
 /** What a row shows. It depends on the row and the policy alone. */
 export type Shown =

@@ -1,8 +1,8 @@
-import type { Cell } from "../../crdt/index.ts";
+import type { Cell } from "../../../crdt/index.ts";
 import { utf8 } from "../kernel/bytes.ts";
 import { mergeJson } from "./json-merge.ts";
 import { elementsOf, jsonOf } from "./json-text.ts";
-import { contentOf, inTime, latest } from "./preference.ts";
+import { contentOf, inTime, latest } from "./orderings.ts";
 
 export interface ShownRegister {
   readonly type: "register";

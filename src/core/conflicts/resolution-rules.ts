@@ -1,12 +1,12 @@
-import type { Cell, RegisterContent } from "../../crdt/index.ts";
+import type { Cell, RegisterContent } from "../../../crdt/index.ts";
 import { compareText, fromUtf8 } from "../kernel/bytes.ts";
 import { isTextType } from "../kernel/content-types.ts";
 import { nodeOfActor } from "../kernel/ids.ts";
 import { compareNumbers, isNumber, jsonOf } from "./json-text.ts";
-import type { PolicyName } from "./policies.ts";
+import { contentOf, earlier, later, latest, originOf, preferred } from "./orderings.ts";
 import type { Policy } from "./policy.ts";
-import { contentOf, earlier, later, latest, originOf, preferred } from "./preference.ts";
-import { mergeOf, type ShownRegister, unionOf, valueIn } from "./registers.ts";
+import type { PolicyName } from "./policy-names.ts";
+import { mergeOf, type ShownRegister, unionOf, valueIn } from "./register-merge.ts";
 
 /** What a policy does with several values that stand at one place. */
 type Rule =

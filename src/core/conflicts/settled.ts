@@ -1,9 +1,9 @@
-import type { Cell, Dot, Op } from "../../crdt/index.ts";
-import { compareDots, tickHlc } from "../../crdt/index.ts";
+import type { Cell, Dot, Op } from "../../../crdt/index.ts";
+import { compareDots, tickHlc } from "../../../crdt/index.ts";
 import { equalBytes } from "../kernel/bytes.ts";
+import { originOf } from "./orderings.ts";
 import type { Policy } from "./policy.ts";
-import { originOf } from "./preference.ts";
-import { showRegister } from "./rules.ts";
+import { showRegister } from "./resolution-rules.ts";
 
 // A region delivers only the last of its values, but a device's queue may take several batches. Between two of them, a policy may settle
 // a conflict with a value that the device has long replaced. The settled value has a new dot, so the next batch can't remove it.

@@ -1,5 +1,5 @@
-import type { BackOp, Cell, Content, SlotType } from "../../crdt/index.ts";
-import { bounded, countedAgain, register, slotTypeOf } from "../../crdt/index.ts";
+import type { BackOp, Cell, Content, SlotType } from "../../../crdt/index.ts";
+import { bounded, countedAgain, register, slotTypeOf } from "../../../crdt/index.ts";
 import { InputError } from "../kernel/assert.ts";
 
 /** The operations that put removed values back, beside whatever stands there now. They leave out documents, whose bytes are stored

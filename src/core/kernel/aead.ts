@@ -1,7 +1,7 @@
 import { InputError } from "./assert.ts";
 import { fromBase64 } from "./bytes.ts";
 
-/** Authenticated encryption. The World hands it to pure folders, which have neither `crypto` nor randomness of their own. */
+/** Authenticated encryption. The Env hands it to pure folders, which have neither `crypto` nor randomness of their own. */
 export interface Aead {
   /** Returns the nonce (12 bytes), the ciphertext and the tag (16 bytes). `key` has 16, 24 or 32 bytes.
    *  @param nonce must never be the same for two plain texts under one key. If absent, each call takes a fresh one */

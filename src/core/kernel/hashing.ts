@@ -1,4 +1,4 @@
-/** SHA-256. The World hands it to pure folders, which have no `crypto` of their own. */
+/** SHA-256. The Env hands it to pure folders, which have no `crypto` of their own. */
 export type Sha256 = (bytes: Uint8Array) => Uint8Array;
 
 /** FNV-1a, a hash of 32 bits. For traces and hash tables, never to identify data. */

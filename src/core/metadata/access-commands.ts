@@ -3,11 +3,11 @@ import type { CommandOf } from "./commands.ts";
 import { keptApart, setIssuer } from "./issuer-commands.ts";
 import { refuse } from "./refusals.ts";
 import { type AccessRole, MAX, TOKEN_LIFE_MS_MAX } from "./schemas.ts";
-import { dropped, put, putOfMany } from "./settings.ts";
+import { dropped, put, putOfMany } from "./setting-commands.ts";
 import { type ControlState, sorted } from "./state.ts";
 
 // Commands about who may join and who may do what. The state holds only hashes of secrets. The functions work like those of
-// members.ts.
+// member-commands.ts.
 
 interface Expiring {
   readonly expiresAtMs: number;

@@ -1,4 +1,4 @@
-import { followRoles } from "./follow-roles.ts";
+import { removeLost } from "./dead-member-removal.ts";
 import {
   answers,
   type Decision,
@@ -8,15 +8,15 @@ import {
   type Situation,
   silentMs,
   slackOf,
-} from "./group.ts";
-import { removeLost } from "./removal.ts";
+} from "./raft-roles.ts";
+import { followRoles } from "./reconcile-roles.ts";
 import type { Member } from "./schemas.ts";
-import { rankedBySpread } from "./spread.ts";
 import { sorted, votersFor, votersWanted } from "./state.ts";
+import { rankedBySpread } from "./voter-ranking.ts";
 
 // Chooses the voters (after Consul's autopilot). The leader calls `advise` regularly and carries out the one step that it
 // returns. The steps first bring the Raft group to the committed roles, then end joins, then choose better roles if autopilot is
-// switched on. The last step removes members that are lost (removal.ts).
+// switched on. The last step removes members that are lost (dead-member-removal.ts).
 //
 // Gossip is hearsay (I11): it chooses among candidates and may delay a step. Whatever gossip says, these promises hold as long as
 // every member that answered Raft's leader within ANSWER_MS is alive:

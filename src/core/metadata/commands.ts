@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { BUCKET_TYPE_LEVELS, type BucketType } from "../../crdt/type-names.ts";
-import { POLICIES } from "../conflicts/policies.ts";
+import { BUCKET_TYPE_LEVELS, type BucketType } from "../../../crdt/type-names.ts";
+import { POLICIES } from "../conflicts/policy-names.ts";
 import { homeName, homeSettingsSchema, nodesSchema, READS_BY, SHARDS_MAX, SHARDS_OF_HOME_MAX } from "./homes.ts";
 import { issuerSchema } from "./issuers.ts";
 import { causeSchema, orderSchema } from "./rebalancing.ts";

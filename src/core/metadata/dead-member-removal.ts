@@ -1,5 +1,5 @@
-import { answers, type Decision, type Situation, silentMs } from "./group.ts";
 import { mayLoseQuorumWrites } from "./quorum-overlap.ts";
+import { answers, type Decision, type Situation, silentMs } from "./raft-roles.ts";
 import type { Member } from "./schemas.ts";
 import { ownersOf, sorted } from "./state.ts";
 

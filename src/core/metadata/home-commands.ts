@@ -16,7 +16,7 @@ import { refuse } from "./refusals.ts";
 import type { BucketKey } from "./schemas.ts";
 import { type ControlState, sorted } from "./state.ts";
 
-// Commands that make, change and remove homes. The functions work like those of members.ts.
+// Commands that make, change and remove homes. The functions work like those of member-commands.ts.
 
 export function setHome(state: ControlState, command: CommandOf<"set-home">, version: number): ControlState {
   const { home: name, settings } = command;

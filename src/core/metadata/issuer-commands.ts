@@ -1,7 +1,7 @@
 import type { CommandOf } from "./commands.ts";
 import { ISSUERS_MAX } from "./issuers.ts";
 import { refuse } from "./refusals.ts";
-import { dropped, put } from "./settings.ts";
+import { dropped, put } from "./setting-commands.ts";
 import { type ControlState, sorted } from "./state.ts";
 
 export function setIssuer(state: ControlState, command: CommandOf<"set-issuer">, version: number): ControlState {

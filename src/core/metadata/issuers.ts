@@ -2,7 +2,7 @@ import { z } from "zod";
 import { isLoopbackHost } from "../kernel/host-port.ts";
 import { count, MAX, name, text } from "./schemas.ts";
 
-// Issuers: the services of OpenID Connect whose JWTs say who a person is (src/users). The cluster agrees on them from feature level 3 on.
+// Issuers: the services of OpenID Connect whose JWTs say who a person is (src/security/oidc). The cluster agrees on them from feature level 3 on.
 
 export const ISSUERS_MAX = 16;
 const SKEW_MS_MAX = 600_000;

@@ -1,13 +1,12 @@
 import { present } from "../kernel/assert.ts";
 import { compareText, fromHex } from "../kernel/bytes.ts";
 import { equalMacs } from "../kernel/mac.ts";
-import { type Going, obstaclesTo } from "./checks.ts";
 import type { CommandOf } from "./commands.ts";
 import { withoutNode } from "./holder-commands.ts";
 import { withNewcomer } from "./rebalance-commands.ts";
 import { Refusal, refuse } from "./refusals.ts";
+import { type Going, obstaclesTo } from "./removal-checks.ts";
 import { type JoinToken, MAX, type Member, type NewMember, type Removed } from "./schemas.ts";
-import { rankedBySpread } from "./spread.ts";
 import {
   AUTOPILOT_DEFAULTS,
   behind,
@@ -18,6 +17,7 @@ import {
   votersFor,
   votersWanted,
 } from "./state.ts";
+import { rankedBySpread } from "./voter-ranking.ts";
 
 // Commands about the life of a cluster and its members. Each function takes a state and returns the next one without its version.
 // It returns the same state if there is nothing to change, or throws a Refusal.

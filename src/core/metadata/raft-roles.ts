@@ -1,4 +1,4 @@
-import type { Configuration, GroupChange } from "../consensus/core/configuration.ts";
+import type { Configuration, GroupChange } from "../raft/configuration.ts";
 import type { Member } from "./schemas.ts";
 import type { ControlState } from "./state.ts";
 

@@ -1,10 +1,10 @@
-import type { GroupChange, MemberChange } from "../consensus/core/configuration.ts";
-import { answers, type Decision, isLevel, roleIn, type Situation, slackOf } from "./group.ts";
+import type { GroupChange, MemberChange } from "../raft/configuration.ts";
+import { answers, type Decision, isLevel, roleIn, type Situation, slackOf } from "./raft-roles.ts";
 import { sorted } from "./state.ts";
 
 // Brings the Raft group to the committed roles, one change at a time. Each change is made only if Raft itself shows that the
 // group can decide both before and after it. A committed role may have to wait for that; it never costs the group its quorum. A
-// member that claimed another log has no role from then on (members.ts). The group removes it before it returns with the new log,
+// member that claimed another log has no role from then on (member-commands.ts). The group removes it before it returns with the new log,
 // because Raft would otherwise use what it knew about the old one.
 
 /** The next step that brings the group to the roles; null if nothing is possible or necessary. */

@@ -1,5 +1,5 @@
-import { answers, type GroupView } from "./group.ts";
 import { shardsByNode } from "./homes.ts";
+import { answers, type GroupView } from "./raft-roles.ts";
 import type { Slug } from "./refusals.ts";
 import { type ControlState, ownersOf, sorted, votersWanted } from "./state.ts";
 

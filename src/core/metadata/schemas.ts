@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { BUCKET_TYPES } from "../../crdt/type-names.ts";
-import { POLICIES, POLICY_NAMES, type PolicyName } from "../conflicts/policies.ts";
+import { BUCKET_TYPES } from "../../../crdt/type-names.ts";
+import { POLICIES, POLICY_NAMES, type PolicyName } from "../conflicts/policy-names.ts";
 import { isWellFormed } from "../kernel/bytes.ts";
 import { splitHostPort } from "../kernel/host-port.ts";
 import { NAME } from "../kernel/ids.ts";
@@ -13,7 +13,7 @@ import { isPattern, KEY_VERBS, PATTERN_CHARS_MAX } from "./key-patterns.ts";
  *  take less than 4 MiB as bytes, or 7 MiB with three tables of MANY_BYTES_MAX. */
 export const MAX = {
   members: 256,
-  /** Members that own data. The replica has the same limit (replication/terms/owners.ts). */
+  /** Members that own data. The replica has the same limit (replica/types/replica-set.ts). */
   owners: 128,
   /** Ids of former members; the oldest are forgotten (see `Removed`). */
   removed: 512,
@@ -164,7 +164,7 @@ export const endedRunsSchema = z.strictObject({
 /** From feature level 2 on: true if conflicts that the policy can decide are settled automatically. */
 const settle = z.boolean().exactOptional();
 const level = z.string().regex(/^[A-Za-z0-9][A-Za-z0-9:,_-]{0,63}$/, "must be a level, such as quorum");
-/** The level of the bucket's writes that name none (kernel/levels.ts). From feature level 2 on. */
+/** The level of the bucket's writes that name none (core/kernel/consistency-levels.ts). From feature level 2 on. */
 const w = level.exactOptional();
 /** The level of the bucket's reads that name none. From feature level 3 on. */
 const r = level.exactOptional();

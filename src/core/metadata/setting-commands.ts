@@ -8,7 +8,7 @@ import { jsonBytesOf, withRow } from "./table-sizes.ts";
 import { TABLES_MAX } from "./tables.ts";
 import { setText } from "./text-commands.ts";
 
-// Commands that change settings: of buckets, placement, autopilot and keys. The functions work like those of members.ts.
+// Commands that change settings: of buckets, placement, autopilot and keys. The functions work like those of member-commands.ts.
 
 function setPolicy(state: ControlState, command: CommandOf<"set-policy">, version: number): ControlState {
   const { bucket, prefix, policy, by, reason, atMs } = command;

@@ -11,10 +11,10 @@ import {
   mustKnowLevel,
 } from "./codec.ts";
 import type { Command } from "./commands.ts";
-import { Feed } from "./feed.ts";
-import { decodeTold, encodeTold } from "./past.ts";
-import { withSoundHomes } from "./sound-homes.ts";
+import { withSoundHomes } from "./home-validation.ts";
 import { type ControlState, LEVEL_KNOWN } from "./state.ts";
+import { decodeTold, encodeTold } from "./state-transfer.ts";
+import { Feed } from "./watch-feed.ts";
 
 /** The state machine to which the Raft driver applies committed entries, and the state that this node shows. It shows the newest
  *  state that it has from its log or from peers. A member outside the group only gets states from peers; one in the group may

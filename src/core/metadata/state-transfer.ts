@@ -3,8 +3,8 @@ import { InputError } from "../kernel/assert.ts";
 import { fromUtf8, Reader, utf8, Writer } from "../kernel/bytes.ts";
 import { canonicalJson, type Json } from "./codec.ts";
 import { commandSchema, type Kind } from "./commands.ts";
-import { FEED_EVENTS_MAX, type PastVersion, type VersionEvent } from "./feed.ts";
 import { author, count, reasonText, requestId, timeMs } from "./schemas.ts";
+import { FEED_EVENTS_MAX, type PastVersion, type VersionEvent } from "./watch-feed.ts";
 
 // The form in which nodes send a state to others and save it for the next start: with the last versions that led to it, so that
 // watchers miss none.

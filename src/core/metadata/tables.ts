@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { bucketName, count, keyPrefix, text } from "./schemas.ts";
 
-// Tables: a bucket's records as rows for SQL (src/queries). The cluster agrees on them from feature level 2 on.
+// Tables: a bucket's records as rows for SQL (src/db/sql). The cluster agrees on them from feature level 2 on.
 
 export const TABLES_MAX = 32;
 export const COLUMNS_MAX = 32;

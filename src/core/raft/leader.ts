@@ -1,11 +1,11 @@
-import { assert, InputError, present } from "../../kernel/assert.ts";
+import { assert, InputError, present } from "../kernel/assert.ts";
 import { changed, committedOf, type GroupChange, isJoint, voteOf } from "./configuration.ts";
 import type { Core } from "./core.ts";
 import { type Entry, fitting, type Payload, sizeOf } from "./log.ts";
 import type { AppendReply, HeartbeatReply } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import type { Id } from "./quorum.ts";
-import { Reads } from "./reads.ts";
+import { Reads } from "./read-index.ts";
 
 const END_JOINT: GroupChange = { transition: "joint-explicit", changes: [] };
 

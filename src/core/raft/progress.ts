@@ -1,4 +1,4 @@
-import { assert } from "../../kernel/assert.ts";
+import { assert } from "../kernel/assert.ts";
 
 /** How a leader sends to a follower. `probe`: it isn't known up to where the logs agree, so one message is sent at a time.
  *  `replicate`: that is known, and several messages may be on their way. `snapshot`: the follower needs a snapshot, and gets

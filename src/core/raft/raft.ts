@@ -1,14 +1,14 @@
-import { assert, assertNever, InputError } from "../../kernel/assert.ts";
-import type { Rng } from "../../kernel/rng.ts";
+import { assert, assertNever, InputError } from "../kernel/assert.ts";
+import type { Rng } from "../kernel/rng.ts";
 import { type Configuration, isJoint } from "./configuration.ts";
 import { Core, type HardState, type RaftConfig, type Role, restored, type Saved, savedGroup } from "./core.ts";
 import { Election } from "./election.ts";
-import { Leading } from "./leading.ts";
+import { Leading } from "./leader.ts";
 import { type Entry, LostLogError, type Payload, type Snapshot } from "./log.ts";
 import type { Append, Heartbeat, InstallSnapshot, Message } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import type { Id } from "./quorum.ts";
-import type { ReadState } from "./reads.ts";
+import type { ReadState } from "./read-index.ts";
 
 /** What the driver has to do now. It writes to disk first: `afterDurable` is sent once hard state, snapshot and entries are
  *  durable. */

@@ -1,8 +1,8 @@
-import type { AgreedTable, Column } from "../control/tables.ts";
-import { InputError } from "../kernel/assert.ts";
-import type { Reads } from "./sight.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { AgreedTable, Column } from "../../core/metadata/tables.ts";
+import type { Reads } from "./row-security.ts";
 
-export { type Reads, sees, seesProgress } from "./sight.ts";
+export { type Reads, sees, seesProgress } from "./row-security.ts";
 
 /** A value as SQLite knows it: a boolean is 0 or 1, JSON is text. A bigint is an integer beyond 2^53, with at most 64 bits. */
 export type SqlValue = string | number | bigint | Uint8Array | null;

@@ -1,5 +1,5 @@
-import type { AgreedTable } from "../control/tables.ts";
-import type { RuleRanges } from "../kernel/key-ranges.ts";
+import type { RuleRanges } from "../../core/kernel/key-ranges.ts";
+import type { AgreedTable } from "../../core/metadata/tables.ts";
 import type { LiveRow, QueryResult, ResultColumn, RowChange, SqlValue } from "./api.ts";
 import type { TableRow } from "./rows.ts";
 
@@ -15,7 +15,7 @@ export interface KeptTable extends AgreedTable {
 export interface Mark {
   /** The version vector seen of each partition, as bytes. Empty while the table is being filled. */
   readonly seen: readonly (readonly [partition: number, vector: Uint8Array])[];
-  /** A mark of the policies by which the rows were made (conflicts/policy.ts). */
+  /** A mark of the policies by which the rows were made (core/conflicts/policy.ts). */
   readonly policies: string;
   /** Records that had expired by this time (wall ms, on the clock that reads use) have no rows. Older versions didn't store it. */
   readonly endedMs?: number;

@@ -1,4 +1,4 @@
-import type { RowKey } from "../storage/store.ts";
+import type { RowKey } from "../../storage/store.ts";
 import type { SqlValue } from "./api.ts";
 import type { TableRow } from "./rows.ts";
 

@@ -1,7 +1,7 @@
-import type { AgreedTable } from "../control/tables.ts";
-import { InputError } from "../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { AgreedTable } from "../../core/metadata/tables.ts";
 import type { Query } from "./api.ts";
-import { sees } from "./sight.ts";
+import { sees } from "./row-security.ts";
 import { readStatement } from "./statement.ts";
 
 /** Subscriptions over whole buckets that a node serves. More would allow more live screens; each one runs its statement again after

@@ -1,11 +1,11 @@
-import { type ChangedKeys, type PartitionSeen, StoreFailedError, Unavailable } from "../replication/api.ts";
-import type { OpeningPlace, RowKey } from "../storage/store.ts";
-import type { Timer } from "../world/world.ts";
-import type { KeeperParts, TableKeeper } from "./keeping.ts";
-import { type Copied, type KeptTable, type Mark, TableDamaged, type TableSink } from "./machine.ts";
-import { seenOf, UNFILLED } from "./marks.ts";
-import { Moment } from "./moment.ts";
+import { type ChangedKeys, type PartitionSeen, StoreFailedError, Unavailable } from "../../replica/api.ts";
+import type { Timer } from "../../runtime/env/env.ts";
+import type { OpeningPlace, RowKey } from "../../storage/store.ts";
+import { type Copied, type KeptTable, type Mark, TableDamaged, type TableSink } from "./backend.ts";
+import { Moment } from "./change-batch.ts";
 import { type Found, type TableRow, tableRow } from "./rows.ts";
+import type { KeeperParts, TableKeeper } from "./table-state.ts";
+import { seenOf, UNFILLED } from "./watermarks.ts";
 
 const PAGE = { limit: 500, maxBytes: 2 ** 20 };
 /** A single change is written at once. Changes within this time after it are written together. */
@@ -113,7 +113,7 @@ export class Keeper implements TableKeeper {
   async #failed(error: unknown): Promise<void> {
     if (error instanceof TableDamaged) this.damage();
     const problem = error instanceof Error ? error.message : String(error);
-    if (problem !== this.problem) this.#o.world.log.warn("queries.table-waits", { table: this.table.table, problem });
+    if (problem !== this.problem) this.#o.env.log.warn("queries.table-waits", { table: this.table.table, problem });
     this.problem = problem;
     this.#o.onChange(this);
     await this.#pause(AGAIN_MS);
@@ -229,7 +229,7 @@ export class Keeper implements TableKeeper {
   /** Reads records through the node in small steps, for tables that can't be copied. */
   async #scanned(file: TableSink, after: string | null): Promise<Copied> {
     const { bucket, prefix = "" } = this.table.declaration;
-    const startedMs = this.#o.world.clock.monotonicMs();
+    const startedMs = this.#o.env.clock.monotonicMs();
     const page = await this.#o.replica.scan({ bucket, prefix, ...PAGE, ...(after !== null && { after }) });
     const next = page.next?.key ?? null;
     await file.fill(
@@ -245,8 +245,8 @@ export class Keeper implements TableKeeper {
   async #rest(startedMs: number): Promise<void> {
     const busy = this.#others > 0;
     this.#others = 0;
-    if (busy) await this.#pause(REST * (this.#o.world.clock.monotonicMs() - startedMs));
-    else await new Promise<void>((resume) => this.#o.world.timers.soon(resume));
+    if (busy) await this.#pause(REST * (this.#o.env.clock.monotonicMs() - startedMs));
+    else await new Promise<void>((resume) => this.#o.env.timers.soon(resume));
   }
 
   /** Updates rows after a change of policy. Only records in conflict may show another value. */
@@ -364,7 +364,7 @@ export class Keeper implements TableKeeper {
   }
 
   #markIfDue(): Mark | null {
-    const nowMs = this.#o.world.clock.monotonicMs();
+    const nowMs = this.#o.env.clock.monotonicMs();
     if (nowMs - this.#markedMs < MARK_MS) return null;
     this.#markedMs = nowMs;
     return this.#mark();
@@ -380,7 +380,7 @@ export class Keeper implements TableKeeper {
   async #pause(ms: number, untilRoused = false): Promise<void> {
     if (this.#stopped) return;
     await new Promise<void>((resume) => {
-      this.#timer = this.#o.world.timers.after(ms, resume);
+      this.#timer = this.#o.env.timers.after(ms, resume);
       this.#wake = () => (untilRoused || this.#stopped) && resume();
     });
     this.#timer?.cancel();

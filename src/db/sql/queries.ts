@@ -1,12 +1,12 @@
-import { InputError } from "../kernel/assert.ts";
-import { areSame } from "../kernel/key-ranges.ts";
-import type { ReplicaApi } from "../replication/api.ts";
-import { Pace } from "../world/pace.ts";
-import type { Timer, World } from "../world/world.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { areSame } from "../../core/kernel/key-ranges.ts";
+import type { ReplicaApi } from "../../replica/api.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
+import { Pace } from "../../runtime/env/pace.ts";
 import { type LiveEvent, type LiveQuery, type Query, type QueryResult, TableMissing, type TableStatus } from "./api.ts";
-import { LiveRoom, LiveTurns } from "./live-room.ts";
-import type { Ask, Engine } from "./machine.ts";
-import { rowsSeen, sees, seesProgress } from "./sight.ts";
+import type { Ask, Engine } from "./backend.ts";
+import { LiveRoom, LiveTurns } from "./live-query-limits.ts";
+import { rowsSeen, sees, seesProgress } from "./row-security.ts";
 import { readStatement } from "./statement.ts";
 import { Tables, type TablesParts } from "./tables.ts";
 
@@ -27,7 +27,7 @@ const LOOK_EVERY_MS = 100;
 export class Queries {
   readonly #tables: Tables;
   readonly #engine: Engine | null;
-  readonly #world: Pick<World, "clock" | "timers">;
+  readonly #env: Pick<Env, "clock" | "timers">;
   readonly #readiness: ReplicaApi["readiness"];
   readonly #room = new LiveRoom();
   readonly #turns = new LiveTurns();
@@ -37,8 +37,8 @@ export class Queries {
   constructor({ engine, ...parts }: QueriesParts) {
     this.#tables = new Tables(parts);
     this.#engine = engine;
-    this.#world = parts.world;
-    this.#pace = new Pace(parts.world);
+    this.#env = parts.env;
+    this.#pace = new Pace(parts.env);
     this.#readiness = parts.replica.readiness;
     if (engine) engine.onDamage = (table) => this.#tables.damaged(table);
   }
@@ -72,7 +72,7 @@ export class Queries {
       for (const one of before) if (!followed.includes(one)) one.stop();
     };
     const live = new Live({
-      world: this.#world,
+      env: this.#env,
       isReady: () => this.#readiness.check(true).ready,
       // The rows that this run can see are those whose changes cause the next one.
       ask: (wake) =>
@@ -129,7 +129,7 @@ function catchingUp(): InputError {
 }
 
 interface LiveParts {
-  readonly world: Pick<World, "clock" | "timers">;
+  readonly env: Pick<Env, "clock" | "timers">;
   /** True if this node has every atomic batch as a whole. */
   readonly isReady: () => boolean;
   readonly ask: (wake: () => void) => ReturnType<Engine["follow"]>;
@@ -177,7 +177,7 @@ class Live implements LiveQuery {
     if (first) return first;
     while (!this.#ended) {
       if (!this.#hasChanged) await this.#woken(null);
-      const restMs = this.#restsUntilMs - this.#o.world.clock.monotonicMs();
+      const restMs = this.#restsUntilMs - this.#o.env.clock.monotonicMs();
       if (restMs > 0) await this.#woken(restMs);
       await this.#whole();
       if (this.#ended) break;
@@ -196,7 +196,7 @@ class Live implements LiveQuery {
   }
 
   async #whole(): Promise<void> {
-    const { clock } = this.#o.world;
+    const { clock } = this.#o.env;
     for (const untilMs = clock.monotonicMs() + WHOLE_WITHIN_MS; !this.#ended && !this.#o.isReady(); ) {
       if (clock.monotonicMs() >= untilMs) {
         this.end();
@@ -208,7 +208,7 @@ class Live implements LiveQuery {
 
   /** Null if the result hasn't changed. */
   async #again(): Promise<LiveEvent | null> {
-    const { clock } = this.#o.world;
+    const { clock } = this.#o.env;
     const startedMs = clock.monotonicMs();
     try {
       return await this.#o.turns.run(() => this.#ask());
@@ -234,7 +234,7 @@ class Live implements LiveQuery {
   async #woken(afterMs: number | null): Promise<void> {
     let timer: Timer | null = null;
     await new Promise<void>((resolve) => {
-      if (afterMs !== null) timer = this.#o.world.timers.after(afterMs, resolve);
+      if (afterMs !== null) timer = this.#o.env.timers.after(afterMs, resolve);
       this.#wake = () => (afterMs === null || this.#ended) && resolve();
     });
     (timer as Timer | null)?.cancel();

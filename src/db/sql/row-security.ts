@@ -1,5 +1,5 @@
-import type { AgreedTable } from "../control/tables.ts";
-import { type RuleRanges, under } from "../kernel/key-ranges.ts";
+import { type RuleRanges, under } from "../../core/kernel/key-ranges.ts";
+import type { AgreedTable } from "../../core/metadata/tables.ts";
 
 // Which rows of tables a caller sees.
 

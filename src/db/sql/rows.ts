@@ -1,13 +1,13 @@
-import { decodeRow, lifeOf, type PlainValue, plainValues, type Row } from "../../crdt/index.ts";
-import { conflictsOf } from "../conflicts/conflict.ts";
-import { LWW, type Policy } from "../conflicts/policy.ts";
-import { project, type Shown } from "../conflicts/projection.ts";
-import type { ShownRegister } from "../conflicts/registers.ts";
-import type { Column, Declaration } from "../control/tables.ts";
-import { fromUtf8 } from "../kernel/bytes.ts";
-import { isJsonType, isTextType } from "../kernel/content-types.ts";
-import { isMarkKey } from "../kernel/mark-keys.ts";
-import type { RowRead } from "../storage/store.ts";
+import { decodeRow, lifeOf, type PlainValue, plainValues, type Row } from "../../../crdt/index.ts";
+import { conflictsOf } from "../../core/conflicts/conflict.ts";
+import { LWW, type Policy } from "../../core/conflicts/policy.ts";
+import { project, type Shown } from "../../core/conflicts/projection.ts";
+import type { ShownRegister } from "../../core/conflicts/register-merge.ts";
+import { fromUtf8 } from "../../core/kernel/bytes.ts";
+import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
+import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
+import type { Column, Declaration } from "../../core/metadata/tables.ts";
+import type { RowRead } from "../../storage/store.ts";
 import { integerOf, type SqlValue } from "./api.ts";
 
 /** A record as a row of a table. */

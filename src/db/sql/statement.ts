@@ -1,4 +1,4 @@
-import { InputError } from "../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
 import type { SqlValue } from "./api.ts";
 
 export interface Statement {

@@ -1,11 +1,11 @@
-import type { Policies } from "../conflicts/policy.ts";
-import type { Ends, ReplicaApi } from "../replication/api.ts";
-import type { RowKey } from "../storage/store.ts";
-import type { World } from "../world/world.ts";
+import type { Policies } from "../../core/conflicts/policy.ts";
+import type { Ends, ReplicaApi } from "../../replica/api.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import type { RowKey } from "../../storage/store.ts";
 import type { TableState } from "./api.ts";
-import type { KeptTable, TableFiles, TableSink } from "./machine.ts";
+import type { KeptTable, TableFiles, TableSink } from "./backend.ts";
 
-/** Keeps one version of one table: from this node's replica (keeper.ts), or from the shards of a home (homes/home-table.ts). */
+/** Keeps one version of one table: from this node's replica (materializer.ts), or from the shards of a home (db/sql/homes/home-table.ts). */
 export interface TableKeeper extends Omit<TableState, "state"> {
   readonly table: KeptTable;
   /** True if the table may answer queries. */
@@ -29,7 +29,7 @@ export interface KeeperParts {
     readonly placeRows: () => Promise<void>;
   };
   readonly policies: Pick<Policies, "of" | "markOf">;
-  readonly world: Pick<World, "clock" | "timers" | "log">;
+  readonly env: Pick<Env, "clock" | "timers" | "log">;
   readonly files: Pick<TableFiles, "copiesFrom" | "remove"> & { open(table: KeptTable): Promise<TableSink> };
   /** True if the table's bucket has left the replica, or may have left it by a state that this node doesn't know yet. */
   readonly mayHaveMoved?: (table: KeptTable) => boolean;

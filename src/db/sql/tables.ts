@@ -1,22 +1,22 @@
-import type { Policies } from "../conflicts/policy.ts";
-import type { ControlState } from "../control/state.ts";
-import { sorted } from "../control/state.ts";
-import type { AgreedTable } from "../control/tables.ts";
-import { KeyIndex } from "../kernel/key-index.ts";
-import type { RuleRanges } from "../kernel/key-ranges.ts";
-import type { ReplicaApi } from "../replication/api.ts";
-import { Turns } from "../storage/turns.ts";
-import type { World } from "../world/world.ts";
+import type { Policies } from "../../core/conflicts/policy.ts";
+import { KeyIndex } from "../../core/kernel/key-index.ts";
+import type { RuleRanges } from "../../core/kernel/key-ranges.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import { sorted } from "../../core/metadata/state.ts";
+import type { AgreedTable } from "../../core/metadata/tables.ts";
+import type { ReplicaApi } from "../../replica/api.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { Turns } from "../../storage/mutex.ts";
 import type { TableStatus } from "./api.ts";
-import { Keeper } from "./keeper.ts";
-import { type KeeperParts, type OnChange, stateOf, type TableKeeper } from "./keeping.ts";
-import type { KeptTable, TableFiles } from "./machine.ts";
+import type { KeptTable, TableFiles } from "./backend.ts";
+import { Keeper } from "./materializer.ts";
+import { type KeeperParts, type OnChange, stateOf, type TableKeeper } from "./table-state.ts";
 
 export interface TablesParts {
   readonly replica: KeeperParts["replica"] & Pick<ReplicaApi, "subscribe">;
   readonly policies: Pick<Policies, "of" | "markOf">;
   readonly plane: { readonly state: Pick<ControlState, "tables"> | null; onChange(listener: () => void): () => void };
-  readonly world: Pick<World, "clock" | "timers" | "log">;
+  readonly env: Pick<Env, "clock" | "timers" | "log">;
   readonly files: TableFiles;
   /** Without this part the node keeps all tables from its own replica. */
   readonly homes?: TableHomes;

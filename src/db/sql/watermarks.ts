@@ -1,8 +1,8 @@
-import { VersionVector } from "../../crdt/index.ts";
-import { InputError } from "../kernel/assert.ts";
-import { fromBase64Url, toBase64Url } from "../kernel/bytes.ts";
-import type { PartitionSeen } from "../replication/api.ts";
-import type { Mark } from "./machine.ts";
+import { VersionVector } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
+import type { PartitionSeen } from "../../replica/api.ts";
+import type { Mark } from "./backend.ts";
 
 /** The mark of a table that has only some of the records. */
 export const UNFILLED: Mark = { seen: [], policies: "" };

@@ -1,11 +1,11 @@
 import { z } from "zod";
-import type { ReplicaApi } from "../replication/api.ts";
-import type { RowKey } from "../storage/store.ts";
-import type { World } from "../world/world.ts";
-import type { Body } from "./body.ts";
-import { failed, type Shelf } from "./shelf.ts";
-import { ChunkMissing, type Supply } from "./supply.ts";
-import { type SurveyParts, survey } from "./survey.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { ReplicaApi } from "../api.ts";
+import { failed, type Shelf } from "./chunk-store.ts";
+import { ChunkMissing, type Supply } from "./fetch.ts";
+import type { Body } from "./manifest.ts";
+import { type SurveyParts, survey } from "./reference-scan.ts";
 
 /** Each sweep reads one part of so many of the chunks, to find damage in those that no client reads. */
 const SCRUB_PARTS = 32;
@@ -24,7 +24,7 @@ type Note = z.infer<typeof noteSchema>;
 
 export interface SweeperParts extends SurveyParts {
   readonly replica: SurveyParts["replica"] & Pick<ReplicaApi, "ends">;
-  readonly world: Pick<World, "timers" | "log">;
+  readonly env: Pick<Env, "timers" | "log">;
   readonly shelf: Shelf;
   readonly supply: Supply;
   readonly keepMs: () => number;

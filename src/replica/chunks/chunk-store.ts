@@ -1,7 +1,7 @@
-import { toHex } from "../kernel/bytes.ts";
-import { roomLevelOf, Unavailable } from "../replication/api.ts";
-import { BlobError, type BlobStore } from "../storage/blobs/blob-store.ts";
-import type { World } from "../world/world.ts";
+import { toHex } from "../../core/kernel/bytes.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { BlobError, type BlobStore } from "../../storage/blobs/blob-store.ts";
+import { roomLevelOf, Unavailable } from "../api.ts";
 
 /** Chunks that some work needs. The sweeper spares them until the work lets go. */
 export class Pins {
@@ -31,7 +31,7 @@ export class Pins {
  *  was found stays until its pin is released. Methods reject with Unavailable if the disk fails or has too little room. */
 export class Shelf {
   readonly blobs: BlobStore;
-  readonly #world: Pick<World, "sha256" | "log">;
+  readonly #env: Pick<Env, "sha256" | "log">;
   readonly #pinned = new Map<string, number>();
   /** By name: the last change of the file that has not ended yet. */
   readonly #changing = new Map<string, Promise<unknown>>();
@@ -41,9 +41,9 @@ export class Shelf {
   #spared: Set<string> | null = null;
   onDamage: () => void = () => {};
 
-  constructor(blobs: BlobStore, world: Pick<World, "sha256" | "log">) {
+  constructor(blobs: BlobStore, env: Pick<Env, "sha256" | "log">) {
     this.blobs = blobs;
-    this.#world = world;
+    this.#env = env;
   }
 
   pins(): Pins {
@@ -66,7 +66,7 @@ export class Shelf {
   }
 
   nameOf(bytes: Uint8Array): string {
-    return toHex(this.#world.sha256(bytes));
+    return toHex(this.#env.sha256(bytes));
   }
 
   /** Records need the last room of a disk more than chunks do. */
@@ -101,7 +101,7 @@ export class Shelf {
     if (bytes === null || (!(bytes instanceof BlobError) && this.nameOf(bytes) === name)) return bytes;
     if (this.#damaged.has(name)) return null;
     this.#damaged.add(name);
-    this.#world.log.warn("chunks.damaged", { chunk: name });
+    this.#env.log.warn("chunks.damaged", { chunk: name });
     this.onDamage();
     return null;
   }

@@ -1,10 +1,10 @@
-import { concatBytes, EMPTY_BYTES, fromBase64, toBase64 } from "../kernel/bytes.ts";
-import { Unavailable } from "../replication/api.ts";
-import type { Timers, World } from "../world/world.ts";
-import { type Body, CHUNK_BYTES, type Piece, packPieces } from "./body.ts";
-import type { Neighbours } from "./neighbours.ts";
-import type { Pins, Shelf } from "./shelf.ts";
-import { AT_ONCE, type Supply } from "./supply.ts";
+import { concatBytes, EMPTY_BYTES, fromBase64, toBase64 } from "../../core/kernel/bytes.ts";
+import type { Env, Timers } from "../../runtime/env/env.ts";
+import { Unavailable } from "../api.ts";
+import type { Pins, Shelf } from "./chunk-store.ts";
+import { AT_ONCE, type Supply } from "./fetch.ts";
+import { type Body, CHUNK_BYTES, type Piece, packPieces } from "./manifest.ts";
+import type { Neighbours } from "./peers.ts";
 
 /** Up to this size, bytes cost less in a record than in a file. */
 const INLINE_BYTES_MAX = 4_096;
@@ -24,13 +24,13 @@ export interface Writing {
 
 /** Cuts streams of bytes into chunks, and puts them together again, with a few chunks in memory. */
 export class Bodies {
-  readonly #world: Pick<World, "aead" | "timers">;
+  readonly #env: Pick<Env, "aead" | "timers">;
   readonly #shelf: Shelf;
   readonly #supply: Supply;
   readonly #neighbours: Neighbours;
 
-  constructor(world: Pick<World, "aead" | "timers">, shelf: Shelf, supply: Supply, neighbours: Neighbours) {
-    this.#world = world;
+  constructor(env: Pick<Env, "aead" | "timers">, shelf: Shelf, supply: Supply, neighbours: Neighbours) {
+    this.#env = env;
     this.#shelf = shelf;
     this.#supply = supply;
     this.#neighbours = neighbours;
@@ -45,10 +45,10 @@ export class Bodies {
       await this.#shelf.put(pins, name, stored);
       if (neighbour && !(await this.#neighbours.ask(neighbour, "put/", stored, PASS_ON_MS))) neighbour = undefined;
     };
-    for await (const bytes of inChunks(source, this.#world.timers)) {
+    for await (const bytes of inChunks(source, this.#env.timers)) {
       if (mayInline && pieces.length === 0 && bytes.length <= INLINE_BYTES_MAX)
         return { size: bytes.length, data: toBase64(bytes) };
-      const stored = key === undefined ? bytes : this.#world.aead.seal(fromBase64(key), bytes, EMPTY_BYTES);
+      const stored = key === undefined ? bytes : this.#env.aead.seal(fromBase64(key), bytes, EMPTY_BYTES);
       const name = this.#shelf.nameOf(stored);
       pieces.push({ name, size: bytes.length });
       if (storing.push(awaitedLater(store(name, stored))) >= AT_ONCE) await storing.shift();
@@ -97,7 +97,7 @@ export class Bodies {
 
   async #open(pins: Pins, { name, size }: Piece, { key }: Body): Promise<Uint8Array> {
     const stored = await this.#supply.read(pins, name);
-    const bytes = key === undefined ? stored : this.#world.aead.open(fromBase64(key), stored, EMPTY_BYTES);
+    const bytes = key === undefined ? stored : this.#env.aead.open(fromBase64(key), stored, EMPTY_BYTES);
     if (bytes?.length !== size) throw broken();
     return bytes;
   }

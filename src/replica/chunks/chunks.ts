@@ -1,19 +1,19 @@
-import type { Config } from "../config/types.ts";
-import { isPassing, type ReadRequest, type ReplicaApi, type ReplicaEvent } from "../replication/api.ts";
-import { BLOB_NAME, type BlobStore } from "../storage/blobs/blob-store.ts";
-import type { RowKey } from "../storage/store.ts";
-import { Turns } from "../storage/turns.ts";
-import type { Timer, WholeAnswer, World } from "../world/world.ts";
-import { Bodies } from "./bodies.ts";
-import { bodiesIn, mayHaveBodies } from "./body.ts";
-import { Gatherer } from "./gatherer.ts";
-import { HandingOver } from "./handing-over.ts";
-import { type AskNode, Neighbours, PREFIX } from "./neighbours.ts";
-import { Returning } from "./returning.ts";
-import { failed, Shelf } from "./shelf.ts";
-import { Spreading } from "./spreading.ts";
-import { Supply } from "./supply.ts";
-import { Sweeper, type Swept } from "./sweeper.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { BufferedResponse, Env, Timer } from "../../runtime/env/env.ts";
+import { BLOB_NAME, type BlobStore } from "../../storage/blobs/blob-store.ts";
+import { Turns } from "../../storage/mutex.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { isPassing, type ReadRequest, type ReplicaApi, type ReplicaEvent } from "../api.ts";
+import { Sweeper, type Swept } from "./chunk-gc.ts";
+import { failed, Shelf } from "./chunk-store.ts";
+import { Bodies } from "./chunker.ts";
+import { Spreading } from "./durability.ts";
+import { Supply } from "./fetch.ts";
+import { HandingOver } from "./handoff.ts";
+import { bodiesIn, mayHaveBodies } from "./manifest.ts";
+import { type AskNode, Neighbours, PREFIX } from "./peers.ts";
+import { Returning } from "./restore.ts";
+import { Gatherer } from "./resync.ts";
 
 /** The gossip tag of a node that takes objects or has chunks. */
 export const CHUNKS_TAG = "chunks";
@@ -22,7 +22,7 @@ const LOOK_EVERY_MS = 60_000;
 
 export interface ChunksParts {
   readonly config: Pick<Config, "settings">;
-  readonly world: Pick<World, "timers" | "clock" | "log" | "sha256" | "aead">;
+  readonly env: Pick<Env, "timers" | "clock" | "log" | "sha256" | "aead">;
   readonly replica: ReplicaApi;
   readonly blobs: BlobStore;
   readonly askNode: AskNode;
@@ -61,14 +61,14 @@ export class Chunks {
   #isStopped = false;
 
   constructor(parts: ChunksParts) {
-    const { world, replica, config } = parts;
+    const { env, replica, config } = parts;
     this.#parts = parts;
-    this.shelf = new Shelf(parts.blobs, world);
+    this.shelf = new Shelf(parts.blobs, env);
     this.neighbours = new Neighbours(replica, parts.askNode);
     this.supply = new Supply(this.shelf, this.neighbours);
     const { shelf, neighbours, supply } = this;
-    const shared = { world, replica, shelf, neighbours, supply, isStopped: () => this.#isStopped };
-    this.bodies = new Bodies(world, shelf, supply, neighbours);
+    const shared = { env, replica, shelf, neighbours, supply, isStopped: () => this.#isStopped };
+    this.bodies = new Bodies(env, shelf, supply, neighbours);
     this.#gatherer = new Gatherer(shared);
     this.spreading = new Spreading({ ...shared, gatherer: this.#gatherer });
     this.returning = new Returning({ ...shared, gatherer: this.#gatherer });
@@ -119,7 +119,7 @@ export class Chunks {
   sweep(): Promise<Swept> {
     return this.#sweeps.run(async () => {
       this.#swept = await this.#sweeper.sweep();
-      this.#parts.world.log.info("chunks.swept", { ...this.#swept });
+      this.#parts.env.log.info("chunks.swept", { ...this.#swept });
       // Somebody may have deleted files.
       this.#gatherer.wantAll();
       return this.#swept;
@@ -133,13 +133,13 @@ export class Chunks {
   }
 
   #lookLater(): void {
-    const { world, config } = this.#parts;
+    const { env, config } = this.#parts;
     const delayMs = Math.min(LOOK_EVERY_MS, config.settings["s3.sweep_every"]);
-    if (!this.#isStopped) this.#timer = world.timers.after(delayMs, () => void this.#look());
+    if (!this.#isStopped) this.#timer = env.timers.after(delayMs, () => void this.#look());
   }
 
   async #look(): Promise<void> {
-    const { world, config, blobs, replica } = this.#parts;
+    const { env, config, blobs, replica } = this.#parts;
     try {
       this.#sweptMs ??= await this.#sweeper.sweptMs();
       const nowMs = replica.ends.nowMs();
@@ -150,17 +150,17 @@ export class Chunks {
       }
     } catch (error) {
       if (!isPassing(error)) throw error;
-      world.log.warn("chunks.not-swept", { reason: error.message });
+      env.log.warn("chunks.not-swept", { reason: error.message });
     }
     this.#lookLater();
   }
 
   /** Null if the request of another node is not about chunks. */
-  answer({ target, body: sent }: ReadRequest): Promise<WholeAnswer> | null {
+  answer({ target, body: sent }: ReadRequest): Promise<BufferedResponse> | null {
     if (!target.startsWith(PREFIX)) return null;
     this.begin();
     const slash = target.indexOf("/", PREFIX.length);
-    const reply = (body: Uint8Array | null): WholeAnswer => ({ status: body ? 200 : 404, headers: {}, body });
+    const reply = (body: Uint8Array | null): BufferedResponse => ({ status: body ? 200 : 404, headers: {}, body });
     return this.#answer(target.slice(PREFIX.length, slash), target.slice(slash + 1), sent).then(
       reply,
       (error: unknown) => {

@@ -1,13 +1,13 @@
 import { z } from "zod";
-import { VersionVector } from "../../crdt/index.ts";
-import { fromBase64, toBase64 } from "../kernel/bytes.ts";
-import type { NodeId } from "../kernel/ids.ts";
-import { isMet, type Level, type PartitionSeen, type ReplicaApi, Unavailable } from "../replication/api.ts";
-import type { RowKey } from "../storage/store.ts";
-import { within } from "../world/within.ts";
-import type { World } from "../world/world.ts";
-import type { Gatherer } from "./gatherer.ts";
-import type { Neighbours } from "./neighbours.ts";
+import { VersionVector } from "../../../crdt/index.ts";
+import { fromBase64, toBase64 } from "../../core/kernel/bytes.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { within } from "../../runtime/env/timeout.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { isMet, type Level, type PartitionSeen, type ReplicaApi, Unavailable } from "../api.ts";
+import type { Neighbours } from "./peers.ts";
+import type { Gatherer } from "./resync.ts";
 
 /** How long a write waits for nodes that it doesn't need. */
 const COURTESY_MS = 1_000;
@@ -18,7 +18,7 @@ const questionSchema = z.object({ bucket: z.string(), key: z.string(), partition
 
 export interface SpreadingParts {
   readonly replica: Pick<ReplicaApi, "durability" | "owners" | "node" | "region" | "waitFor">;
-  readonly world: Pick<World, "timers" | "clock">;
+  readonly env: Pick<Env, "timers" | "clock">;
   readonly neighbours: Neighbours;
   readonly gatherer: Gatherer;
 }
@@ -60,7 +60,7 @@ export class Spreading {
     level: Level,
     timeoutMs: number,
   ): Promise<boolean> {
-    const { neighbours, replica, world } = this.#parts;
+    const { neighbours, replica, env } = this.#parts;
     const question = `hold/${JSON.stringify({ bucket: key.bucket, key: key.key, partition, vector: toBase64(vector.encode()) })}`;
     const have = new Set<NodeId>([replica.node]);
     const placed = { owners: replica.owners.all, region: replica.region };
@@ -70,14 +70,14 @@ export class Spreading {
     const enough = new Promise<void>((resolve) => {
       const ask = async (node: NodeId): Promise<void> => {
         while (!isOver && !(await neighbours.ask(node, question)))
-          await new Promise<void>((resume) => void world.timers.after(ASK_AGAIN_MS, resume));
+          await new Promise<void>((resume) => void env.timers.after(ASK_AGAIN_MS, resume));
         if (!isOver) have.add(node);
         if (isEnough()) resolve();
       };
       if (isOver) resolve();
       for (const { id } of asked) void ask(id);
     });
-    await within(world, timeoutMs, enough);
+    await within(env, timeoutMs, enough);
     isOver = true;
     return isEnough();
   }

@@ -1,8 +1,8 @@
-import { concatBytes } from "../kernel/bytes.ts";
-import { Unavailable } from "../replication/api.ts";
-import { type Body, type Piece, piecesIn, unpackPieces } from "./body.ts";
-import type { Neighbours } from "./neighbours.ts";
-import type { Pins, Shelf } from "./shelf.ts";
+import { concatBytes } from "../../core/kernel/bytes.ts";
+import { Unavailable } from "../api.ts";
+import type { Pins, Shelf } from "./chunk-store.ts";
+import { type Body, type Piece, piecesIn, unpackPieces } from "./manifest.ts";
+import type { Neighbours } from "./peers.ts";
 
 /** Chunks that one body fetches at a time. More: faster over long distances; less: less memory. */
 export const AT_ONCE = 4;

@@ -1,15 +1,15 @@
-import type { NodeId } from "../kernel/ids.ts";
-import { isPassing, Unavailable } from "../replication/api.ts";
-import type { World } from "../world/world.ts";
-import type { Neighbours } from "./neighbours.ts";
-import type { Shelf } from "./shelf.ts";
-import type { Supply } from "./supply.ts";
-import { type SurveyParts, survey } from "./survey.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { isPassing, Unavailable } from "../api.ts";
+import type { Shelf } from "./chunk-store.ts";
+import type { Supply } from "./fetch.ts";
+import type { Neighbours } from "./peers.ts";
+import { type SurveyParts, survey } from "./reference-scan.ts";
 
 const NAMES_AT_ONCE = 32;
 
 export interface HandingParts extends SurveyParts {
-  readonly world: Pick<World, "timers" | "log">;
+  readonly env: Pick<Env, "timers" | "log">;
   readonly shelf: Shelf;
   readonly supply: Supply;
   readonly neighbours: Neighbours;
@@ -46,7 +46,7 @@ export class HandingOver {
       this.#doneFor = mark;
     } catch (error) {
       if (!isPassing(error)) throw error;
-      this.#parts.world.log.info("chunks.not-handed-over", { reason: error.message });
+      this.#parts.env.log.info("chunks.not-handed-over", { reason: error.message });
     } finally {
       this.#isRunning = false;
     }

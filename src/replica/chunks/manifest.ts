@@ -1,9 +1,9 @@
 import { z } from "zod";
-import type { Cell, Row } from "../../crdt/index.ts";
-import { InputError } from "../kernel/assert.ts";
-import { concatBytes, fromBase64, fromHex, fromUtf8, toHex } from "../kernel/bytes.ts";
-import { bigEndian, Cursor } from "../kernel/cursor.ts";
-import { LAST_CHARACTER } from "../kernel/last-character.ts";
+import type { Cell, Row } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { bigEndian, Cursor } from "../../core/kernel/binary-cursor.ts";
+import { concatBytes, fromBase64, fromHex, fromUtf8, toHex } from "../../core/kernel/bytes.ts";
+import { LAST_CHARACTER } from "../../core/kernel/max-character.ts";
 
 // How a record names bytes that lie outside the store (docs/object-store.md, Records and files).
 

@@ -1,15 +1,15 @@
-import { InputError } from "../kernel/assert.ts";
-import type { NodeId } from "../kernel/ids.ts";
-import { LinkError } from "../peer/link.ts";
-import type { ReadRequest, ReplicaApi } from "../replication/api.ts";
-import type { WholeAnswer } from "../world/world.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
+import type { ReadRequest, ReplicaApi } from "../api.ts";
 
 /** No path of the HTTP API begins so, and clients can't send requests over the links between nodes. */
 export const PREFIX = "/$chunks/";
 /** A chunk shares its link with others, and the bytes between regions may be limited. A link that is cut ends sooner. */
 const TIMEOUT_MS = 60_000;
 
-export type AskNode = (node: string, request: ReadRequest, timeoutMs?: number) => Promise<WholeAnswer>;
+export type AskNode = (node: string, request: ReadRequest, timeoutMs?: number) => Promise<BufferedResponse>;
 
 /** The other nodes, as far as chunks are concerned. */
 export class Neighbours {

@@ -1,14 +1,14 @@
-import { type ReplicaApi, Unavailable } from "../replication/api.ts";
-import type { RowKey } from "../storage/store.ts";
-import type { World } from "../world/world.ts";
-import { type Body, BUCKET_KEY, bodiesIn, mayHaveBodies } from "./body.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { type ReplicaApi, Unavailable } from "../api.ts";
+import { type Body, BUCKET_KEY, bodiesIn, mayHaveBodies } from "./manifest.ts";
 
 /** Small pages, because clients' requests wait while one is read. */
 const PAGE = { prefix: "", limit: 250, maxBytes: 2 ** 20 };
 
 export interface SurveyParts {
   readonly replica: Pick<ReplicaApi, "buckets" | "read" | "scan" | "readiness" | "owners">;
-  readonly world: Pick<World, "timers">;
+  readonly env: Pick<Env, "timers">;
   readonly isStopped: () => boolean;
 }
 
@@ -20,7 +20,7 @@ export async function* survey(
   parts: SurveyParts,
   buckets: Buckets = "all",
 ): AsyncGenerator<{ key: RowKey; bodies: Body[] }> {
-  const { replica, world } = parts;
+  const { replica, env } = parts;
   mustBeWhole(parts);
   for (const { bucket } of await replica.buckets()) {
     if (bucket.startsWith("$") || replica.owners.destroyed.has(bucket)) continue;
@@ -31,7 +31,7 @@ export async function* survey(
         const bodies = bodiesIn(row);
         if (bodies.length > 0) yield { key: { bucket, key }, bodies };
       }
-      await new Promise<void>((resume) => world.timers.soon(resume));
+      await new Promise<void>((resume) => env.timers.soon(resume));
       mustBeWhole(parts);
       if (!next) break;
       after = next.key;
@@ -41,10 +41,10 @@ export async function* survey(
 
 /** A bucket lacks its own record if an object was written while another region deleted the bucket. */
 async function isOfObjects(parts: SurveyParts, bucket: string): Promise<boolean> {
-  const { replica, world } = parts;
+  const { replica, env } = parts;
   const [first] = (await replica.scan({ bucket, ...PAGE, limit: 1 })).rows;
   const { row } = await replica.read({ bucket, key: BUCKET_KEY });
-  await new Promise<void>((resume) => world.timers.soon(resume));
+  await new Promise<void>((resume) => env.timers.soon(resume));
   mustBeWhole(parts);
   return row.cells.size > 0 || (first !== undefined && mayHaveBodies(first.row));
 }

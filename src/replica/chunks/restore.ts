@@ -1,11 +1,11 @@
-import { InputError } from "../kernel/assert.ts";
-import type { ReplicaApi } from "../replication/api.ts";
-import { BLOB_NAME } from "../storage/blobs/blob-store.ts";
-import type { Timer, World } from "../world/world.ts";
-import { type Body, bodiesIn } from "./body.ts";
-import type { Gatherer } from "./gatherer.ts";
-import type { Pins, Shelf } from "./shelf.ts";
-import { ChunkMissing, type Supply } from "./supply.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
+import { BLOB_NAME } from "../../storage/blobs/blob-store.ts";
+import type { ReplicaApi } from "../api.ts";
+import type { Pins, Shelf } from "./chunk-store.ts";
+import { ChunkMissing, type Supply } from "./fetch.ts";
+import { type Body, bodiesIn } from "./manifest.ts";
+import type { Gatherer } from "./resync.ts";
 
 /** A restore sends all chunks first, and then the records. Its chunks stay pinned for so long after the last one. */
 const PINNED_MS = 3_600_000;
@@ -15,7 +15,7 @@ type Wanted = { bucket: string; key: string; bodies: Pick<Body, "size" | "pieces
 
 export interface ReturningParts {
   readonly replica: Pick<ReplicaApi, "read">;
-  readonly world: Pick<World, "timers">;
+  readonly env: Pick<Env, "timers">;
   readonly shelf: Shelf;
   readonly supply: Supply;
   readonly gatherer: Gatherer;
@@ -32,12 +32,12 @@ export class Returning {
 
   /** True if this node holds the chunk now. Without bytes, it looks on its disk and asks the other nodes. Rejects with Unavailable. */
   async take(name: string, bytes: Uint8Array): Promise<boolean> {
-    const { shelf, supply, world } = this.#parts;
+    const { shelf, supply, env } = this.#parts;
     if (bytes.length > 0 ? shelf.nameOf(bytes) !== name : !BLOB_NAME.test(name))
       throw new InputError("bad-parameter", "`chunk` is the SHA-256 of the chunk's bytes, in hex");
     this.#pinned?.timer.cancel();
     const pins = this.#pinned?.pins ?? shelf.pins();
-    this.#pinned = { pins, timer: world.timers.after(PINNED_MS, () => this.stop()) };
+    this.#pinned = { pins, timer: env.timers.after(PINNED_MS, () => this.stop()) };
     try {
       await (bytes.length > 0 ? shelf.put(pins, name, bytes) : supply.keep(pins, [name]));
       return true;

@@ -1,10 +1,10 @@
-import { isPassing, type ReplicaApi } from "../replication/api.ts";
-import type { RowKey } from "../storage/store.ts";
-import type { Timer, World } from "../world/world.ts";
-import { type Body, bodiesIn } from "./body.ts";
-import type { Shelf } from "./shelf.ts";
-import type { Supply } from "./supply.ts";
-import { type Buckets, type SurveyParts, survey } from "./survey.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { isPassing, type ReplicaApi } from "../api.ts";
+import type { Shelf } from "./chunk-store.ts";
+import type { Supply } from "./fetch.ts";
+import { type Body, bodiesIn } from "./manifest.ts";
+import { type Buckets, type SurveyParts, survey } from "./reference-scan.ts";
 
 /** Records that are remembered as incomplete. Further ones are found by a survey. */
 const WAITING_MAX = 50_000;
@@ -14,7 +14,7 @@ const RETRY_MS = { least: 500, most: 30_000 };
 
 export interface GathererParts extends SurveyParts {
   readonly replica: SurveyParts["replica"] & Pick<ReplicaApi, "read">;
-  readonly world: Pick<World, "timers" | "log">;
+  readonly env: Pick<Env, "timers" | "log">;
   readonly shelf: Shelf;
   readonly supply: Supply;
 }
@@ -107,7 +107,7 @@ export class Gatherer {
     this.#isRunning = false;
     this.trouble = trouble;
     if (trouble === null || this.#parts.isStopped()) return;
-    this.#timer = this.#parts.world.timers.after(this.#retryMs, () => {
+    this.#timer = this.#parts.env.timers.after(this.#retryMs, () => {
       this.#timer = null;
       this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS.most);
       void this.#run();

@@ -1,6 +1,6 @@
 import * as A from "@automerge/automerge";
-import { InputError } from "../kernel/assert.ts";
-import { toHex } from "../kernel/bytes.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { toHex } from "../../core/kernel/bytes.ts";
 
 const HEAD_BYTES = 32;
 

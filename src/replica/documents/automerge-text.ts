@@ -1,6 +1,6 @@
 import * as A from "@automerge/automerge";
-import { InputError } from "../kernel/assert.ts";
-import { concatBytes, fromHex, toHex, utf8 } from "../kernel/bytes.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes, fromHex, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import type { Rewriting } from "./engine.ts";
 import { textEdits } from "./text-diff.ts";
 

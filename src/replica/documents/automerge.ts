@@ -1,6 +1,6 @@
 import * as A from "@automerge/automerge";
-import { InputError } from "../kernel/assert.ts";
-import { concatBytes, fromHex, toBase64Url } from "../kernel/bytes.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes, fromHex, toBase64Url } from "../../core/kernel/bytes.ts";
 import { changesOf, chunksOf, headsOf, NOBODY } from "./automerge-changes.ts";
 import { rewriteText } from "./automerge-text.ts";
 import { undo } from "./automerge-undo.ts";

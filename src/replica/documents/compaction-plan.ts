@@ -1,5 +1,5 @@
-import type { Dot, DotKey, Part, Steps } from "../../crdt/index.ts";
-import { chainsOf, valueInSteps } from "../../crdt/index.ts";
+import type { Dot, DotKey, Part, Steps } from "../../../crdt/index.ts";
+import { chainsOf, valueInSteps } from "../../../crdt/index.ts";
 
 /** Edits of one author within this time become one part in the history. It still shows who wrote what and when, and a document on
  *  which people typed for hours has hundreds of parts instead of a hundred thousand. */

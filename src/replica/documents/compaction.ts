@@ -1,14 +1,14 @@
-import type { Dot, DotKey, Part, VersionVector } from "../../crdt/index.ts";
-import { dotKey, foldChain } from "../../crdt/index.ts";
-import { InputError } from "../kernel/assert.ts";
-import type { ReplicaApi } from "../replication/api.ts";
-import { StoreFailedError, Unavailable } from "../replication/api.ts";
-import type { RowKey } from "../storage/store.ts";
-import { finishInTurns } from "../storage/turns.ts";
-import type { Clock, Log, Timer, Timers } from "../world/world.ts";
+import type { Dot, DotKey, Part, VersionVector } from "../../../crdt/index.ts";
+import { dotKey, foldChain } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Clock, Log, Timer, Timers } from "../../runtime/env/env.ts";
+import { finishInTurns } from "../../storage/mutex.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { ReplicaApi } from "../api.ts";
+import { StoreFailedError, Unavailable } from "../api.ts";
+import { dotsBelowTop, planFold } from "./compaction-plan.ts";
 import { updatesOf } from "./engine.ts";
 import type { Engines } from "./engines.ts";
-import { dotsBelowTop, planFold } from "./fold-plan.ts";
 
 export interface HousekeepingOptions {
   readonly replica: Pick<ReplicaApi, "documents" | "deletion" | "owners">;

@@ -1,10 +1,10 @@
-import type { Part, Row } from "../../crdt/index.ts";
-import { documentValue, ENGINES, isDocument } from "../../crdt/index.ts";
-import { InputError } from "../kernel/assert.ts";
-import type { ReplicaApi, ReplicaEvent } from "../replication/api.ts";
-import { StoreFailedError, Unavailable } from "../replication/api.ts";
-import type { RowKey } from "../storage/store.ts";
-import type { Timer, Timers } from "../world/world.ts";
+import type { Part, Row } from "../../../crdt/index.ts";
+import { documentValue, ENGINES, isDocument } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Timer, Timers } from "../../runtime/env/env.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { ReplicaApi, ReplicaEvent } from "../api.ts";
+import { StoreFailedError, Unavailable } from "../api.ts";
 import type { Engine, EngineName } from "./engine.ts";
 import { type Engines, engineOf } from "./engines.ts";
 import { Room, type RoomHost } from "./room.ts";

@@ -1,8 +1,8 @@
-import { InputError } from "../kernel/assert.ts";
-import type { WriteRequest, WriteResult } from "../replication/api.ts";
-import type { RowKey } from "../storage/store.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { WriteRequest, WriteResult } from "../api.ts";
 import type { Engine } from "./engine.ts";
-import type { Memory } from "./memory.ts";
+import type { Memory } from "./tombstone-state.ts";
 
 /** The author of an edit. With `mark` the edit counts once, and gets a log entry of its own. */
 export type Editor = Pick<WriteRequest, "author" | "reason" | "requestId" | "mark" | "hasOwnValues" | "life">;

@@ -1,6 +1,6 @@
-import type { DocumentContent } from "../../crdt/index.ts";
-import { InputError } from "../kernel/assert.ts";
-import type { Sha256 } from "../kernel/hashing.ts";
+import type { DocumentContent } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
 
 export type EngineName = DocumentContent["engine"];
 

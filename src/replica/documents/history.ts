@@ -1,7 +1,7 @@
-import type { Part } from "../../crdt/index.ts";
-import { compareDots, compareHlc, documentValue, dotKey } from "../../crdt/index.ts";
+import type { Part } from "../../../crdt/index.ts";
+import { compareDots, compareHlc, documentValue, dotKey } from "../../../crdt/index.ts";
 
-// In time edits are folded into fewer parts (fold-plan.ts): first those of one author, and after the history's time those of all
+// In time edits are folded into fewer parts (compaction-plan.ts): first those of one author, and after the history's time those of all
 // authors.
 
 /** True if a part may hold edits of several authors, though it names only the last one. */

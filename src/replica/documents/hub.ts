@@ -1,12 +1,12 @@
-import type { Documents } from "../../documents/documents.ts";
-import type { Editor } from "../../documents/edits.ts";
-import type { EngineName } from "../../documents/engine.ts";
-import type { Room } from "../../documents/room.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { PeerHint, ReplicaApi } from "../../replication/api.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Clock } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { Clock } from "../../world/world.ts";
+import type { PeerHint, ReplicaApi } from "../api.ts";
+import type { Documents } from "./documents.ts";
+import type { Editor } from "./edits.ts";
+import type { EngineName } from "./engine.ts";
 import { Presence } from "./presence.ts";
+import type { Room } from "./room.ts";
 
 /** The default for how many documents one connection may have open. Most of them are only on disk, not in memory. */
 const DOCUMENTS_MAX = 10_000;

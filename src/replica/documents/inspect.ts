@@ -1,4 +1,4 @@
-import type { Part } from "../../crdt/index.ts";
+import type { Part } from "../../../crdt/index.ts";
 import { type EngineName, type OpenDocument, updatesOf } from "./engine.ts";
 import type { Engines } from "./engines.ts";
 

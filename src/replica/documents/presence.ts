@@ -1,6 +1,6 @@
 import { createDecoder, hasContent, readVarString, readVarUint } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
 
 /** The most editors of one document that are shown. */
 const STATES_MAX = 1_000;

@@ -1,12 +1,21 @@
-import type { Part, Row } from "../../crdt/index.ts";
-import { dotKey, isDocument } from "../../crdt/index.ts";
-import { InputError } from "../kernel/assert.ts";
-import type { WriteRequest, WriteResult } from "../replication/api.ts";
-import type { RowKey } from "../storage/store.ts";
-import { Turns } from "../storage/turns.ts";
+import type { Part, Row } from "../../../crdt/index.ts";
+import { dotKey, isDocument } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { Turns } from "../../storage/mutex.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { WriteRequest, WriteResult } from "../api.ts";
 import { type Batch, type Editor, GoneError, KEEPER, mayShareEntry, requestOf } from "./edits.ts";
 import { type Engine, isComplete, isNoBase, type OpenDocument, updatesOf } from "./engine.ts";
-import { checkSize, type DocumentDisk, forget, isBeyond, type Memory, remember, revive, spokenOf } from "./memory.ts";
+import {
+  checkSize,
+  type DocumentDisk,
+  forget,
+  isBeyond,
+  type Memory,
+  remember,
+  revive,
+  spokenOf,
+} from "./tombstone-state.ts";
 
 export interface RoomHost extends DocumentDisk {
   readonly limits: { readonly documentBytes: number };

@@ -1,15 +1,15 @@
-import type { Dot, Part, VersionVector } from "../../crdt/index.ts";
-import { documentValue, dotKey } from "../../crdt/index.ts";
-import { InputError } from "../kernel/assert.ts";
-import type { Sha256 } from "../kernel/hashing.ts";
-import type { WriteResult } from "../replication/api.ts";
-import type { RowKey } from "../storage/store.ts";
+import type { Dot, Part, VersionVector } from "../../../crdt/index.ts";
+import { documentValue, dotKey } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { WriteResult } from "../api.ts";
 import type { Documents } from "./documents.ts";
 import type { Editor } from "./edits.ts";
 import type { EngineName, OpenDocument, Rewriting } from "./engine.ts";
 import type { Engines } from "./engines.ts";
 import { type Selection, toUndo } from "./history.ts";
-import { lookAt } from "./look.ts";
+import { lookAt } from "./inspect.ts";
 
 // Edits that a node makes because of a request. Editors send their own edits.
 

@@ -1,7 +1,7 @@
-import { type DotKey, dotKey, type Part } from "../../crdt/index.ts";
-import { InputError } from "../kernel/assert.ts";
-import type { DocumentRead } from "../replication/reading/documents.ts";
-import type { RowKey } from "../storage/store.ts";
+import { type DotKey, dotKey, type Part } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { DocumentRead } from "../read/documents.ts";
 import { type Engine, isNoBase, type OpenDocument, updatesOf } from "./engine.ts";
 
 /** The documents of one library on this node's disk. `read` rejects with `wrong-engine` if the record is a document of another

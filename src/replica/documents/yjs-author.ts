@@ -1,6 +1,6 @@
 import * as Y from "yjs";
-import { concatBytes } from "../kernel/bytes.ts";
-import type { Sha256 } from "../kernel/hashing.ts";
+import { concatBytes } from "../../core/kernel/bytes.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
 
 /** Gives a document an author that it doesn't know yet (see the end of engine.ts).
  *  @param from everything from which the edit follows */

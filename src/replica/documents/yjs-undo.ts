@@ -1,5 +1,5 @@
 import * as Y from "yjs";
-import type { Sha256 } from "../kernel/hashing.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { PastEdit } from "./engine.ts";
 import { editOf, nameAuthor } from "./yjs-author.ts";
 

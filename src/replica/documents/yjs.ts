@@ -1,5 +1,5 @@
 import * as Y from "yjs";
-import { InputError } from "../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
 import type { Engine, OpenDocument, Rewriting } from "./engine.ts";
 import { fieldOf, jsonOf, rewriteText, textOf } from "./yjs-fields.ts";
 import { undo } from "./yjs-undo.ts";

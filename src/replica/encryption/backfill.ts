@@ -1,9 +1,9 @@
 import { bucketOfEntry } from "../../../crdt/index.ts";
 import type { RowRead, Store } from "../../storage/store.ts";
 import { commitOf, DiskFullError } from "../../storage/store.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import { pagesOf, scopesOf } from "../upkeep/whole-buckets.ts";
-import { isSealed } from "./bodies.ts";
+import { pagesOf, scopesOf } from "../gc/bucket-scopes.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import { isSealed } from "./envelope.ts";
 
 const LOG_STEP = { records: 2_000, bytes: 4 * 2 ** 20 };
 const JOURNAL_STEP = 500;

@@ -1,16 +1,16 @@
-import { InputError, present } from "../../kernel/assert.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Store, StoredRow } from "../../storage/store.ts";
 import { StoreFailedError } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
 import type { Replica } from "../replica.ts";
-import { isPassing } from "../terms/passing.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import { isSealed, kindOfEntry, kindOfRow, open } from "./bodies.ts";
-import { type Among, KeyQuestions, type KeyState, type KeyStateOf } from "./key-questions.ts";
+import { isPassing } from "../types/transient-errors.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import { hasOldValues, type OldValues, sealOldRows } from "./backfill.ts";
+import { SealedStore } from "./encrypted-store.ts";
+import { isSealed, kindOfEntry, kindOfRow, open } from "./envelope.ts";
+import { type Among, KeyQuestions, type KeyState, type KeyStateOf } from "./key-rpc.ts";
+import { type AgreedKey, noKey, Wrapping } from "./key-wrapping.ts";
 import { Keyring } from "./keyring.ts";
-import { hasOldValues, type OldValues, sealOldRows } from "./old-values.ts";
-import { SealedStore } from "./store.ts";
-import { type AgreedKey, noKey, Wrapping } from "./wrapping.ts";
 
 export type { AgreedKey, Among, KeyStateOf };
 
@@ -36,7 +36,7 @@ type Host = Pick<Replica, "door" | "owners" | "readiness" | "remember" | "alone"
 /** One replica's part in the keys of buckets. It unwraps agreed keys, keeps them wrapped for the next start, and forgets those that are
  *  destroyed. */
 export class BucketKeys {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #fail: (reason: string) => void;
   readonly #keyring: Keyring;
   readonly #wrapping: Wrapping;
@@ -57,11 +57,11 @@ export class BucketKeys {
   /** The keys of this node's other replicas. The node's answers about a bucket cover them, too. */
   ofShards: () => readonly BucketKeys[] = () => [];
 
-  constructor(world: World, fail: (reason: string) => void) {
-    this.#world = world;
+  constructor(env: Env, fail: (reason: string) => void) {
+    this.#env = env;
     this.#fail = fail;
-    this.#keyring = new Keyring(world);
-    this.#wrapping = new Wrapping(world);
+    this.#keyring = new Keyring(env);
+    this.#wrapping = new Wrapping(env);
   }
 
   /** Puts a store that seals bodies over this one. Loading it rejects with an InputError if the key of a bucket can't be had. */
@@ -173,7 +173,7 @@ export class BucketKeys {
 
   async #pause(ms: number): Promise<void> {
     await new Promise<void>((resolve) => {
-      this.#world.timers.after(ms, resolve);
+      this.#env.timers.after(ms, resolve);
     });
     if (this.#isStopped) throw new Unavailable("stopping", "this replica is closed");
   }
@@ -191,7 +191,7 @@ export class BucketKeys {
     } catch (error) {
       if (this.#isStopped) return;
       if (!isPassing(error)) throw error;
-      this.#world.log.warn("bucket.not-sealed-yet", { bucket, reason: String(error) });
+      this.#env.log.warn("bucket.not-sealed-yet", { bucket, reason: String(error) });
     } finally {
       this.#looking.delete(bucket);
     }
@@ -199,9 +199,9 @@ export class BucketKeys {
 
   async #destroyWrapping(bucket: string): Promise<void> {
     this.#tidied.add(bucket);
-    const left = (await this.#world.wrappingKeys?.destroy(bucket)) ?? null;
+    const left = (await this.#env.wrappingKeys?.destroy(bucket)) ?? null;
     this.#ended.set(bucket, left);
-    this.#world.log[left === null ? "info" : "warn"]("bucket.key-destroyed", {
+    this.#env.log[left === null ? "info" : "warn"]("bucket.key-destroyed", {
       bucket,
       ...(left !== null && { left }),
     });

@@ -1,4 +1,4 @@
-import type { ActorId } from "../../kernel/ids.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
 import type {
   Commit,
   ConflictRange,
@@ -15,8 +15,8 @@ import type {
   StoredRow,
 } from "../../storage/store.ts";
 import { damagedCopy, damagedLog } from "../../storage/store.ts";
-import { decodeRows, encodeRows } from "../copy/staged-rows.ts";
-import { isSealed, type Kind, kindOfEntry, kindOfJournal, kindOfRow, open, seal } from "./bodies.ts";
+import { decodeRows, encodeRows } from "../snapshot/staged-rows.ts";
+import { isSealed, type Kind, kindOfEntry, kindOfJournal, kindOfRow, open, seal } from "./envelope.ts";
 import type { Keyring } from "./keyring.ts";
 
 /** A store that seals the bodies of buckets that have a key. Its callers see plain bodies, or what remains of them. While no bucket has

@@ -11,13 +11,13 @@ import {
   remainsOfRow,
   stampOfEntry,
 } from "../../../crdt/index.ts";
-import { concatBytes, fromUtf8, Reader, utf8, Writer } from "../../kernel/bytes.ts";
+import { concatBytes, fromUtf8, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { isDue } from "../ends/due.ts";
-import { encodeReceipt, readReceipt } from "../requests/receipts.ts";
-import { isBeside, recordBeside } from "../rows/beside.ts";
+import { isDue } from "../expiry/expiry-index.ts";
+import { encodeReceipt, readReceipt } from "../idempotency/receipts.ts";
+import { isBeside, recordBeside } from "../rows/aux-rows.ts";
 import { documentOf, isPart } from "../rows/document-parts.ts";
-import type { JournalBody } from "../writing/journal.ts";
+import type { JournalBody } from "../write/conflict-journal.ts";
 import type { Keyring } from "./keyring.ts";
 
 // A sealed body has three parts: a byte with which no other body begins, what remains readable without the key, and the sealed whole. A

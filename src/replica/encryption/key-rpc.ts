@@ -1,10 +1,10 @@
 import { z } from "zod";
-import { InputError } from "../../kernel/assert.ts";
-import { parseBody } from "../../peer/frames.ts";
-import { LinkError } from "../../peer/link.ts";
-import { bucketKeyBody, bucketKeyReply, type KeyTold } from "../exchange/bodies.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
 import type { Replica } from "../replica.ts";
-import type { AgreedKey, Wrapped, Wrapping } from "./wrapping.ts";
+import { bucketKeyBody, bucketKeyReply, type KeyTold } from "../sync/messages.ts";
+import type { AgreedKey, Wrapped, Wrapping } from "./key-wrapping.ts";
 
 /** How far a node has encrypted a bucket. */
 export interface KeyState {

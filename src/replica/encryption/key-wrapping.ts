@@ -1,6 +1,6 @@
-import { InputError } from "../../kernel/assert.ts";
-import { concatBytes, fromBase64, toBase64, toHex, utf8 } from "../../kernel/bytes.ts";
-import type { World } from "../../world/world.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes, fromBase64, toBase64, toHex, utf8 } from "../../core/kernel/bytes.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import { DATA_KEY_BYTES } from "./keyring.ts";
 
 /** A bucket's key, as all nodes have it. */
@@ -22,10 +22,10 @@ const FINGERPRINT_CHARS = 32;
 
 /** Wraps and unwraps the keys of buckets with the keys in this node's key file. All methods reject with InputError `no-bucket-key`. */
 export class Wrapping {
-  readonly #world: World;
+  readonly #env: Env;
 
-  constructor(world: World) {
-    this.#world = world;
+  constructor(env: Env) {
+    this.#env = env;
   }
 
   /** Null if the key is destroyed. */
@@ -34,8 +34,8 @@ export class Wrapping {
     const found = await this.#find(bucket);
     if (found === "destroyed") return null;
     for (const key of found) {
-      const dataKey = this.#world.aead.open(key, fromBase64(wrapped), aboutKey(bucket));
-      if (dataKey && toHex(this.#world.sha256(dataKey)) === fingerprint) return dataKey;
+      const dataKey = this.#env.aead.open(key, fromBase64(wrapped), aboutKey(bucket));
+      if (dataKey && toHex(this.#env.sha256(dataKey)) === fingerprint) return dataKey;
     }
     throw noKey(bucket, found.length === 0 ? "there is none for it" : "none of those for it is the right one");
   }
@@ -45,9 +45,9 @@ export class Wrapping {
     const found = await this.#find(bucket);
     const newest = found === "destroyed" ? undefined : found.at(-1);
     if (!newest) throw noKey(bucket, found === "destroyed" ? "it is destroyed" : "there is none for it");
-    const dataKey = (agreed && (await this.unwrap(agreed))) ?? this.#world.secretBytes(DATA_KEY_BYTES);
-    const wrapped = toBase64(this.#world.aead.seal(newest, dataKey, aboutKey(bucket)));
-    const key = { bucket, wrapped, fingerprint: toHex(this.#world.sha256(dataKey)) };
+    const dataKey = (agreed && (await this.unwrap(agreed))) ?? this.#env.secretBytes(DATA_KEY_BYTES);
+    const wrapped = toBase64(this.#env.aead.seal(newest, dataKey, aboutKey(bucket)));
+    const key = { bucket, wrapped, fingerprint: toHex(this.#env.sha256(dataKey)) };
     return { key, wrapping: this.#fingerprint(newest) };
   }
 
@@ -58,7 +58,7 @@ export class Wrapping {
   }
 
   async #find(bucket: string): Promise<readonly Uint8Array[] | "destroyed"> {
-    const { wrappingKeys } = this.#world;
+    const { wrappingKeys } = this.#env;
     if (!wrappingKeys) throw noKey(bucket, "security.key_file isn't set");
     try {
       return await wrappingKeys.find(bucket);
@@ -68,7 +68,7 @@ export class Wrapping {
   }
 
   #fingerprint(key: Uint8Array): string {
-    return toHex(this.#world.sha256(concatBytes([utf8("starling wrapping key"), key]))).slice(0, FINGERPRINT_CHARS);
+    return toHex(this.#env.sha256(concatBytes([utf8("starling wrapping key"), key]))).slice(0, FINGERPRINT_CHARS);
   }
 }
 

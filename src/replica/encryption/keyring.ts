@@ -1,6 +1,6 @@
-import { LruMap } from "../../kernel/bounded-map.ts";
-import { concatBytes, toHex, utf8, Writer } from "../../kernel/bytes.ts";
-import type { World } from "../../world/world.ts";
+import { concatBytes, toHex, utf8, Writer } from "../../core/kernel/bytes.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import type { Env } from "../../runtime/env/env.ts";
 
 export const DATA_KEY_BYTES = 32;
 
@@ -19,14 +19,14 @@ interface Subkey {
 
 /** The keys of buckets, in memory alone. Sealed bytes name what they are about, and open nowhere else. */
 export class Keyring {
-  readonly #world: Pick<World, "aead" | "sha256" | "secretBytes">;
+  readonly #env: Pick<Env, "aead" | "sha256" | "secretBytes">;
   /** Null: the key was destroyed. */
   readonly #keys = new Map<string, Uint8Array | null>();
   readonly #writing = new Map<string, Subkey>();
   readonly #subkeys = new LruMap<string, Uint8Array>(SUBKEYS_MAX);
 
-  constructor(world: Pick<World, "aead" | "sha256" | "secretBytes">) {
-    this.#world = world;
+  constructor(env: Pick<Env, "aead" | "sha256" | "secretBytes">) {
+    this.#env = env;
   }
 
   /** True if no bucket has a key, or ever had one. */
@@ -59,12 +59,12 @@ export class Keyring {
     if (!dataKey) return null;
     let subkey = this.#writing.get(bucket);
     if (!subkey || subkey.messages >= MESSAGES_MAX) {
-      const salt = this.#world.secretBytes(SALT_BYTES);
+      const salt = this.#env.secretBytes(SALT_BYTES);
       subkey = { salt, key: this.#derive(dataKey, salt), messages: 0 };
       this.#writing.set(bucket, subkey);
     }
     subkey.messages += 1;
-    return concatBytes([subkey.salt, this.#world.aead.seal(subkey.key, plain, utf8(about))]);
+    return concatBytes([subkey.salt, this.#env.aead.seal(subkey.key, plain, utf8(about))]);
   }
 
   /** Null if the key was destroyed, or if these bytes were sealed with another key, or as being about something else. */
@@ -78,11 +78,11 @@ export class Keyring {
       key = this.#derive(dataKey, salt);
       this.#subkeys.set(name, key, 1);
     }
-    return this.#world.aead.open(key, sealed.subarray(SALT_BYTES), utf8(about)) ?? null;
+    return this.#env.aead.open(key, sealed.subarray(SALT_BYTES), utf8(about)) ?? null;
   }
 
   /** The one-step derivation of NIST SP 800-56C: SHA-256(1 ‖ key ‖ salt). */
   #derive(dataKey: Uint8Array, salt: Uint8Array): Uint8Array {
-    return new Writer().u8(0).u8(0).u8(0).u8(1).raw(dataKey).raw(salt).finishInto(this.#world.sha256);
+    return new Writer().u8(0).u8(0).u8(0).u8(1).raw(dataKey).raw(salt).finishInto(this.#env.sha256);
   }
 }

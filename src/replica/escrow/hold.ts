@@ -10,11 +10,11 @@ import {
   samePath,
   withoutCopies,
 } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../kernel/bytes.ts";
-import type { Sha256 } from "../../kernel/hashing.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { WriteRequest } from "../terms/records.ts";
+import type { WriteRequest } from "../types/records.ts";
 
 // A hold takes some of a counter with bounds for a while. It is a record with an end, written together with what it takes. A client ends it
 // by keeping it or giving it back, or a node does once its time is over. Whoever ends it writes, together with its removal, a request to

@@ -1,9 +1,9 @@
 import type { Cell, Content, Dot, Entry, Op } from "../../../crdt/index.ts";
 import { decodeEntry, dotKey, isDeleted, runOf, withoutCopies } from "../../../crdt/index.ts";
-import { type NodeId, nodeOfActor } from "../../kernel/ids.ts";
+import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Store } from "../../storage/store.ts";
-import type { WorkingRow } from "../writing/batch.ts";
-import type { Pipeline, Published } from "../writing/pipeline.ts";
+import type { Pipeline, Published } from "../write/pipeline.ts";
+import type { WorkingRow } from "../write/transaction.ts";
 
 const GONE = { author: "starling", reason: "its counter was deleted" };
 /** Reads one entry, even the largest that there is. */

@@ -1,9 +1,9 @@
 import type { Side } from "../../../crdt/index.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import type { Reading } from "../reading/reading.ts";
-import { isPassing } from "../terms/passing.ts";
-import type { Page } from "../terms/records.ts";
+import type { Reading } from "../read/reader.ts";
+import type { Page } from "../types/records.ts";
+import { isPassing } from "../types/transient-errors.ts";
 
 /** One counter with bounds, at a key or in a map. */
 export interface Counter extends RowKey {
@@ -16,7 +16,7 @@ export interface Passed extends Counter {
 }
 
 export interface HandingOnOptions {
-  readonly world: Pick<World, "clock" | "timers" | "log">;
+  readonly env: Pick<Env, "clock" | "timers" | "log">;
   readonly reading: Pick<Reading, "scan">;
   readonly buckets: () => Promise<readonly { readonly bucket: string }[]>;
   /** This node's shares in a row, as far as there is anything in them. */
@@ -45,13 +45,13 @@ export class HandingOn {
   }
 
   get isGoing(): boolean {
-    return this.#o.world.clock.monotonicMs() - this.#askedMs < ASKED_MS;
+    return this.#o.env.clock.monotonicMs() - this.#askedMs < ASKED_MS;
   }
 
   /** Has everything been handed on? The first question begins the work. */
   isDone(): boolean {
     if (!this.isGoing && this.#state === "done") this.#state = "none";
-    this.#askedMs = this.#o.world.clock.monotonicMs();
+    this.#askedMs = this.#o.env.clock.monotonicMs();
     if (this.#state === "none") void this.#run();
     return this.#state === "done";
   }
@@ -68,7 +68,7 @@ export class HandingOn {
   }
 
   async #handOn(): Promise<void> {
-    const { clock, timers, log } = this.#o.world;
+    const { clock, timers, log } = this.#o.env;
     const untilMs = clock.monotonicMs() + MOST_MS;
     let left = await this.#round();
     while (left > 0 && clock.monotonicMs() < untilMs && this.isGoing) {

@@ -1,26 +1,26 @@
 import type { Dot, GivenSince, Held, Op, Row, Side } from "../../../crdt/index.ts";
 import { boundedIn, dotKey, lastSeq, OutOfBounds, parseDotKey, samePath, VersionVector } from "../../../crdt/index.ts";
-import { InputError, present } from "../../kernel/assert.ts";
-import { type NodeId, parseNodeId } from "../../kernel/ids.ts";
-import { parseBody } from "../../peer/frames.ts";
-import { LinkError } from "../../peer/link.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { type NodeId, parseNodeId } from "../../core/kernel/ids.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
 import type { RowKey, Store, StoreState } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import { shareBody, shareReply, takeBody } from "../exchange/bodies.ts";
-import type { OutgoingPeer } from "../exchange/outgoing.ts";
-import { Hearing } from "../holders/hearing.ts";
-import type { Peers } from "../holders/peers.ts";
-import type { DiskRoom } from "../limits/disk-room.ts";
-import type { Reading } from "../reading/reading.ts";
-import { isBeside } from "../rows/beside.ts";
-import type { Owners } from "../terms/owners.ts";
-import { ignorePassing, isPassing } from "../terms/passing.ts";
-import type { WriteRequest } from "../terms/records.ts";
-import type { Waiting } from "../terms/waiting.ts";
-import type { Accepted } from "../writing/jobs.ts";
-import type { Pipeline, Published } from "../writing/pipeline.ts";
-import { type Counter, HandingOn, type Passed } from "./handing-on.ts";
-import { Outlived } from "./outlived.ts";
+import type { DiskRoom } from "../limits/disk-space.ts";
+import type { Peers } from "../peers/peers.ts";
+import { Hearing } from "../peers/sync-barrier.ts";
+import type { Reading } from "../read/reader.ts";
+import { isBeside } from "../rows/aux-rows.ts";
+import { shareBody, shareReply, takeBody } from "../sync/messages.ts";
+import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { WriteRequest } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import { ignorePassing, isPassing } from "../types/transient-errors.ts";
+import type { Waiting } from "../types/waiters.ts";
+import type { Accepted } from "../write/jobs.ts";
+import type { Pipeline, Published } from "../write/pipeline.ts";
+import { Outlived } from "./orphan-shares.ts";
+import { type Counter, HandingOn, type Passed } from "./share-handoff.ts";
 import { explained, shortageIn, sumOf, waitingIn } from "./shortage.ts";
 
 /** How long a write waits for what other nodes hold. Longer: more is sold while links are slow; shorter: refused clients know sooner. */
@@ -38,8 +38,8 @@ const DIALS_UNTIL_AWAY = 2;
 
 export interface SharingOptions {
   readonly node: NodeId;
-  readonly world: World;
-  readonly owners: Owners;
+  readonly env: Env;
+  readonly owners: ReplicaSet;
   readonly pipeline: Pipeline;
   readonly waiting: Waiting;
   readonly room: DiskRoom;
@@ -66,12 +66,12 @@ export class Sharing {
 
   constructor(options: SharingOptions) {
     this.#o = options;
-    const { world, reading, store, saved } = options;
+    const { env, reading, store, saved } = options;
     this.#outlived = new Outlived(options.node, store, options.pipeline);
     this.#hearing = new Hearing(options);
     this.#hasAny = saved.settings.has(ANY_NOTE);
     this.handingOn = new HandingOn({
-      world,
+      env,
       reading,
       buckets: async () => (this.#hasAny ? (await store.buckets()).filter(this.#hasRecords) : []),
       sharesIn: (row) => this.#passedIn(row),
@@ -111,7 +111,7 @@ export class Sharing {
     refused: readonly (Accepted | Error)[],
     wasLevel: boolean,
   ): Promise<(Accepted | Error)[]> {
-    const { clock } = this.#o.world;
+    const { clock } = this.#o.env;
     const untilMs = clock.monotonicMs() + FIND_MS;
     const { runs } = this.#o.pipeline;
     let [results, hadOwn] = [[...refused], wasLevel];
@@ -188,9 +188,9 @@ export class Sharing {
     if (!to) return false;
     const wished = this.handingOn.isGoing ? 0n : this.#evenShare(held, side);
     const body = { ...counter, to: dotKey(to), side, least: String(least), wished: String(wished) };
-    const untilMs = this.#o.world.clock.monotonicMs() + FIND_MS;
+    const untilMs = this.#o.env.clock.monotonicMs() + FIND_MS;
     for (const { node } of others.sort((a, b) => Number((b[side] ?? 0n) - (a[side] ?? 0n)))) {
-      if (this.#o.world.clock.monotonicMs() >= untilMs) return false;
+      if (this.#o.env.clock.monotonicMs() >= untilMs) return false;
       const peer = this.#o.peers.outgoing.find((one) => one.node === node);
       if (peer?.isUp && (await this.#hasGiven(peer, counter, body))) return true;
     }
@@ -203,16 +203,16 @@ export class Sharing {
 
   /** After a start, waits a moment until the others have shown that nothing of this node's earlier runs was forgotten. */
   async #regains(held: readonly Held[]): Promise<boolean> {
-    const { pipeline, peers, world } = this.#o;
+    const { pipeline, peers, env } = this.#o;
     const own = held.filter(({ run }) => pipeline.runs.isOwn(run));
     if (own.length === 0 || pipeline.runs.isLevel()) return false;
-    const untilMs = world.clock.monotonicMs() + ASK_MS;
+    const untilMs = env.clock.monotonicMs() + ASK_MS;
     const mayCome = (): boolean =>
-      world.clock.monotonicMs() < untilMs &&
+      env.clock.monotonicMs() < untilMs &&
       peers.outgoing.every(({ shownAtStart, failedDials }) => shownAtStart !== null || failedDials < DIALS_UNTIL_AWAY);
     while (!pipeline.runs.isLevel() && mayCome())
       await new Promise<void>((resolve) => {
-        world.timers.after(LOOK_MS, resolve);
+        env.timers.after(LOOK_MS, resolve);
       });
     return own.some(this.#isOwn);
   }
@@ -285,7 +285,7 @@ export class Sharing {
 
   /** Passes a share on when others know what was just written. */
   #passSoon(share: Passed): void {
-    this.#o.world.timers.after(KNOWN_MS, () => void this.#pass(share).catch(ignorePassing));
+    this.#o.env.timers.after(KNOWN_MS, () => void this.#pass(share).catch(ignorePassing));
   }
 
   async #pass({ bucket, key, path, side }: Passed): Promise<boolean> {
@@ -364,7 +364,7 @@ export class Sharing {
   }
 
   async #askAhead(counter: Counter, side: Side, ask: () => Promise<boolean>): Promise<void> {
-    const { clock } = this.#o.world;
+    const { clock } = this.#o.env;
     const id = idOf(counter, side);
     if ((this.#quietUntilMs.get(id) ?? 0) > clock.monotonicMs()) return;
     this.#quietUntilMs.delete(id);

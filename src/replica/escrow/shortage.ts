@@ -1,9 +1,9 @@
 import type { GivenSince, Held, Side } from "../../../crdt/index.ts";
 import { OutOfBounds } from "../../../crdt/index.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import { RefusedItem } from "../terms/records.ts";
-import { NOBODY } from "../terms/sellers.ts";
-import type { Accepted } from "../writing/jobs.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import { RefusedItem } from "../types/records.ts";
+import { NOBODY } from "../types/share-owners.ts";
+import type { Accepted } from "../write/jobs.ts";
 
 /** A write was refused because this node lacks some of a counter with bounds. */
 export interface Shortage {

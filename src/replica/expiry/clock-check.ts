@@ -1,11 +1,11 @@
 import { hasKind, type Row } from "../../../crdt/index.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import type { Owners } from "../terms/owners.ts";
-import type { WriteRequest } from "../terms/records.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import { dueBucket } from "./due.ts";
-import type { Lives } from "./lives.ts";
+import type { WriteRequest } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import type { Lives } from "./expiry-filter.ts";
+import { dueBucket } from "./expiry-index.ts";
 
 /** With fewer peers nobody can tell whose clock is wrong. */
 const PEERS_MIN = 2;
@@ -16,8 +16,8 @@ const WAIT_MS = 4_000;
 const LOOK_EVERY_MS = 20;
 
 export interface ClockCheckOptions {
-  readonly world: Pick<World, "clock" | "timers">;
-  readonly owners: Pick<Owners, "notServing">;
+  readonly env: Pick<Env, "clock" | "timers">;
+  readonly owners: Pick<ReplicaSet, "notServing">;
   readonly stamping: { readonly isCompared: boolean };
 }
 
@@ -33,13 +33,13 @@ export class ClockCheck {
 
   constructor(options: ClockCheckOptions) {
     this.#o = options;
-    this.#startedMs = options.world.clock.monotonicMs();
+    this.#startedMs = options.env.clock.monotonicMs();
   }
 
   get isPending(): boolean {
     if (this.#isOver) return false;
-    const { world, owners, stamping } = this.#o;
-    const isLate = world.clock.monotonicMs() - this.#startedMs > PENDING_MAX_MS;
+    const { env, owners, stamping } = this.#o;
+    const isLate = env.clock.monotonicMs() - this.#startedMs > PENDING_MAX_MS;
     if (!isLate && !stamping.isCompared && this.reachablePeers() >= PEERS_MIN) return true;
     // A node that doesn't serve yet may not know its peers.
     this.#isOver = isLate || owners.notServing === null;
@@ -50,7 +50,7 @@ export class ClockCheck {
    *  @param stored returns the row with its ends; null if it is damaged */
   async admit(
     requests: readonly WriteRequest[],
-    ttls: Owners["ttls"],
+    ttls: ReplicaSet["ttls"],
     stored: (request: WriteRequest) => Promise<Row | null>,
   ): Promise<void> {
     for (const request of requests) {
@@ -63,7 +63,7 @@ export class ClockCheck {
   }
 
   async #done(): Promise<void> {
-    const { clock, timers } = this.#o.world;
+    const { clock, timers } = this.#o.env;
     const untilMs = clock.monotonicMs() + WAIT_MS;
     while (this.isPending) {
       if (clock.monotonicMs() >= untilMs)

@@ -1,7 +1,7 @@
 import type { RowKey, Store } from "../../storage/store.ts";
-import { recordBeside } from "../rows/beside.ts";
-import { dueBucket, dueFrom, dueMs } from "./due.ts";
-import type { Lives } from "./lives.ts";
+import { recordBeside } from "../rows/aux-rows.ts";
+import type { Lives } from "./expiry-filter.ts";
+import { dueBucket, dueFrom, dueMs } from "./expiry-index.ts";
 
 const PAGE = { limit: 500, maxBytes: 2 ** 20 };
 /** A record that was prolonged may stand at its old end for this time, until the sweeper has moved it to the new one. */

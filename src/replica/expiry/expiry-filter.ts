@@ -1,10 +1,10 @@
 import type { Dot, Life, LifeWish, Row, SureTimes } from "../../../crdt/index.ts";
 import { compareDots, lifeOf, onceOf, phaseAt, rowsBeforeCopies } from "../../../crdt/index.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
-import type { Place } from "../rows/places.ts";
-import type { Owners } from "../terms/owners.ts";
-import type { WriteRequest } from "../terms/records.ts";
-import { dueMs, dueRows } from "./due.ts";
+import type { Place } from "../rows/row-ids.ts";
+import type { WriteRequest } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import { dueMs, dueRows } from "./expiry-index.ts";
 
 /** A row as it is shown: without its end, and without what is over. */
 export interface Shown {
@@ -27,13 +27,13 @@ export function withEnd<T extends object>(answer: T, { expiresMs, ended }: Shown
 /** Author and reason of the writes that remove records whose time is over. */
 export const OVER = { author: "starling", reason: "its time to live was over" };
 
-/** Judges by this node's clock which records are over. This hides records, and removes nothing (sure.ts). All that is read or told
+/** Judges by this node's clock which records are over. This hides records, and removes nothing (expiry-horizon.ts). All that is read or told
  *  passes through here, so nobody outside of replication meets a row that has an end in it. */
 export class Lives {
   /** The present time (wall ms), as the cluster's clocks have it. */
   readonly nowMs: () => number;
-  readonly #owners: Pick<Owners, "ttls">;
-  /** Rows are read far more often than written, and facts are kept by row (src/http/call/facts.ts). */
+  readonly #owners: Pick<ReplicaSet, "ttls">;
+  /** Rows are read far more often than written, and facts are kept by row (src/api/http/request/facts.ts). */
   readonly #known = new WeakMap<Row, Life | null>();
 
   /** True once a record got an end in this process. */
@@ -45,7 +45,7 @@ export class Lives {
   /** What may be removed of a record, if a write at `nowMs` finds that it is over. */
   sure: (key: RowKey, nowMs: number) => SureTimes = () => NOTHING_SURE;
 
-  constructor(nowMs: () => number, owners: Pick<Owners, "ttls">) {
+  constructor(nowMs: () => number, owners: Pick<ReplicaSet, "ttls">) {
     this.nowMs = nowMs;
     this.#owners = owners;
   }

@@ -1,13 +1,13 @@
 import type { OwnerTimes, SureTimes } from "../../../crdt/index.ts";
-import type { Config } from "../../config/types.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import type { World } from "../../world/world.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { Owners } from "../terms/owners.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
 
 export interface SureOptions {
-  readonly world: Pick<World, "clock">;
-  readonly owners: Pick<Owners, "others" | "notServing">;
+  readonly env: Pick<Env, "clock">;
+  readonly owners: Pick<ReplicaSet, "others" | "notServing">;
   readonly partitions: readonly Pick<Partition, "state" | "shown">[];
   readonly maxDriftMs: number;
   /** `historyMs`: how long to wait for owners that can't be reached. */
@@ -57,8 +57,8 @@ export class Sure {
   }
 
   #timesOfOwners(partition: number, nowMs: number): OwnerTimes[] {
-    const { owners, partitions, world } = this.#o;
-    const monotonicMs = world.clock.monotonicMs();
+    const { owners, partitions, env } = this.#o;
+    const monotonicMs = env.clock.monotonicMs();
     const aliveMs = (id: NodeId): number => (this.isAlive(id) ? monotonicMs : (this.#aliveMs.get(id) ?? NEVER));
     this.#aliveMs = new Map(owners.others.map(({ id }) => [id, aliveMs(id)]));
     return [...this.#aliveMs].map(([id, lastAliveMs]) => {
@@ -73,10 +73,10 @@ export class Sure {
 
   /** Everything that this owner wrote up to this time is here. */
   #heardMs(owner: NodeId, partition: number, nowMs: number): number {
-    const { partitions, maxDriftMs, world } = this.#o;
+    const { partitions, maxDriftMs, env } = this.#o;
     const p = partitions[partition];
     const shown = p?.shown.get(owner);
     if (!shown || !p?.state.vector.reaches(shown.vector)) return NEVER;
-    return nowMs - (world.clock.monotonicMs() - shown.askedMs) - 2 * maxDriftMs;
+    return nowMs - (env.clock.monotonicMs() - shown.askedMs) - 2 * maxDriftMs;
   }
 }

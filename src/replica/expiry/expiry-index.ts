@@ -1,7 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
 import { endsOf } from "../../../crdt/index.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
-import { besidePrefix } from "../rows/beside.ts";
+import { besidePrefix } from "../rows/aux-rows.ts";
 
 // These rows beside records say when to look at which record, because some of it may be over. They are in the order of their times, and
 // written together with the records. Each node makes them from its own records, and never sends them. A record with an end has such a row

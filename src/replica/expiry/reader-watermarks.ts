@@ -1,9 +1,9 @@
-import type { World } from "../../world/world.ts";
-import type { Ends } from "./ends.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import type { Ends } from "./expired-keys.ts";
 
 export interface EndsToldOptions {
   readonly ends: Pick<Ends, "nowMs">;
-  readonly clock: Pick<World["clock"], "monotonicMs">;
+  readonly clock: Pick<Env["clock"], "monotonicMs">;
 }
 
 /** What ended between these two times (wall ms) has to be told, whatever time it is. */

@@ -1,10 +1,10 @@
 import type { VersionVector } from "../../../crdt/index.ts";
-import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../kernel/ids.ts";
-import type { OutgoingPeer } from "../exchange/outgoing.ts";
+import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { AgreedRuns, EndedRuns } from "../terms/ended-runs.ts";
-import { type RunsSum, sumOfRuns } from "../terms/runs-sum.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
+import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import { type RunsSum, sumOfRuns } from "../types/actor-digest.ts";
+import type { AgreedRuns, EndedRuns } from "../types/retired-actors.ts";
+import type { Pipeline } from "../write/pipeline.ts";
 
 /** Runs of one node on which the cluster can agree: they began before `beforeMs`, are over, and every owner has all their entries. */
 export interface RunsToEnd extends RunsSum {

@@ -1,11 +1,11 @@
-import { utf8Length } from "../../kernel/bytes.ts";
+import { utf8Length } from "../../core/kernel/bytes.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { RowRead, Store } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import { recordBeside } from "../rows/beside.ts";
+import { recordBeside } from "../rows/aux-rows.ts";
 import { partsBucket } from "../rows/document-parts.ts";
-import type { BucketRules } from "../terms/bucket-rules.ts";
-import type { Published } from "../writing/pipeline.ts";
-import { pagesOf } from "./whole-buckets.ts";
+import type { BucketRules } from "../types/bucket-rules.ts";
+import type { Published } from "../write/pipeline.ts";
+import { pagesOf } from "./bucket-scopes.ts";
 
 const STEP = { limit: 500, maxBytes: 2 ** 20 };
 /** After a count, a bucket rests this many times as long as the count took. So counting takes at most 2 % of the time for one bucket. */
@@ -14,7 +14,7 @@ const REST_MS_MIN = 5_000;
 
 export interface BucketBytesOptions {
   readonly store: Store;
-  readonly world: Pick<World, "clock" | "timers">;
+  readonly env: Pick<Env, "clock" | "timers">;
   readonly rules: BucketRules;
 }
 
@@ -82,7 +82,7 @@ export class BucketBytes {
     try {
       for (const bucket of [...this.#due]) {
         const tally = this.#tallies.get(bucket);
-        if (tally && this.#o.world.clock.monotonicMs() >= tally.restsUntilMs) await this.#recount(bucket, tally);
+        if (tally && this.#o.env.clock.monotonicMs() >= tally.restsUntilMs) await this.#recount(bucket, tally);
       }
     } finally {
       this.#isRefreshing = false;
@@ -127,8 +127,8 @@ export class BucketBytes {
   }
 
   async #recount(bucket: string, tally: Tally): Promise<void> {
-    const { rules, world } = this.#o;
-    const startedMs = world.clock.monotonicMs();
+    const { rules, env } = this.#o;
+    const startedMs = env.clock.monotonicMs();
     this.#due.delete(bucket);
     tally.addedBytes = 0;
     const bytes = await this.count(bucket).catch((error: unknown) => {
@@ -136,7 +136,7 @@ export class BucketBytes {
       throw error;
     });
     if (this.#tallies.get(bucket) !== tally) return;
-    const nowMs = world.clock.monotonicMs();
+    const nowMs = env.clock.monotonicMs();
     // The count may have seen some of the commits that came meanwhile. These commits cause another count, which corrects that.
     rules.bytesHere.set(bucket, Math.max(0, bytes + tally.addedBytes));
     tally.isCounted = true;
@@ -163,6 +163,6 @@ export class BucketBytes {
   }
 
   #pause(): Promise<void> {
-    return new Promise((resolve) => this.#o.world.timers.soon(resolve));
+    return new Promise((resolve) => this.#o.env.timers.soon(resolve));
   }
 }

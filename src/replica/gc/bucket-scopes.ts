@@ -1,5 +1,5 @@
 import type { KeyRange, RowRead, Store } from "../../storage/store.ts";
-import { receiptBuckets } from "../requests/receipts.ts";
+import { receiptBuckets } from "../idempotency/receipts.ts";
 import { partsBucket } from "../rows/document-parts.ts";
 
 /** How many rows are read, and written, together. More: fewer commits; fewer: writes wait less behind one. */

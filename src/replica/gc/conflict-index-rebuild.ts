@@ -1,25 +1,25 @@
 import { decodeRow, onceOf, valuesOf } from "../../../crdt/index.ts";
-import { conflictsOf } from "../../conflicts/conflict.ts";
-import { openingOf } from "../../conflicts/opening.ts";
+import { conflictsOf } from "../../core/conflicts/conflict.ts";
+import { openingOf } from "../../core/conflicts/index-entry.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { commitOf, DiskFullError } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import type { Owners } from "../terms/owners.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
 
 const PAGE = { limit: 1_000, maxBytes: 4 * 2 ** 20 };
 
 export interface RestoreOptions {
   readonly store: Store;
-  readonly owners: Owners;
-  readonly world: World;
+  readonly owners: ReplicaSet;
+  readonly env: Env;
 }
 
 /** Lists the conflicts of a store that an older version wrote: that version marked their rows, and had no list by age. At other starts
  *  there is nothing to do, and no row is read. If the disk has no room, the next start goes on. */
-export async function restoreOpenings({ store, owners, world }: RestoreOptions): Promise<void> {
+export async function restoreOpenings({ store, owners, env }: RestoreOptions): Promise<void> {
   const listed = (await store.countOpenings()).reduce((sum, { open }) => sum + open, 0);
   if (listed === (await store.countConflicts())) return;
-  const nowMs = world.clock.wallMs();
+  const nowMs = env.clock.wallMs();
   for (let after: RowKey | undefined; ; ) {
     const reads = await store.scanConflicts(after ? { ...PAGE, after } : PAGE);
     after = reads.at(-1);

@@ -1,17 +1,17 @@
 import type { Store } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
-import type { Peers } from "../holders/peers.ts";
-import type { Owners } from "../terms/owners.ts";
-import type { WriteRequest } from "../terms/records.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
-import { pagesOf, scopesOf } from "./whole-buckets.ts";
+import type { Peers } from "../peers/peers.ts";
+import type { WriteRequest } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import type { Pipeline } from "../write/pipeline.ts";
+import { pagesOf, scopesOf } from "./bucket-scopes.ts";
 
 const ERASED = { author: "starling", reason: "the key of its bucket was destroyed" };
 
 export interface ErasingOptions {
   readonly store: Store;
   readonly pipeline: Pipeline;
-  readonly owners: Owners;
+  readonly owners: ReplicaSet;
   readonly peers: Pick<Peers, "nearestFirst">;
 }
 

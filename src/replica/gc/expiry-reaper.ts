@@ -1,19 +1,19 @@
 import { decodeRow, endsOf, type Row } from "../../../crdt/index.ts";
-import { nodeOfActor } from "../../kernel/ids.ts";
+import { nodeOfActor } from "../../core/kernel/ids.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
 import type { Commit, RowKey, RowRead, Store } from "../../storage/store.ts";
 import { commitOf, StoreFailedError } from "../../storage/store.ts";
-import type { Timer, World } from "../../world/world.ts";
-import { dueBucket, dueMs, dueRow } from "../ends/due.ts";
-import { LATE_MS } from "../ends/ends.ts";
-import { type Lives, OVER } from "../ends/lives.ts";
-import type { Sure } from "../ends/sure.ts";
-import { holdsIn } from "../holds/hold.ts";
-import { recordBeside } from "../rows/beside.ts";
-import type { Owners } from "../terms/owners.ts";
-import type { WriteRequest } from "../terms/records.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
-import { EndedHolds, type EndedHoldsOptions } from "./ended-holds.ts";
+import { holdsIn } from "../escrow/hold.ts";
+import { LATE_MS } from "../expiry/expired-keys.ts";
+import { type Lives, OVER } from "../expiry/expiry-filter.ts";
+import type { Sure } from "../expiry/expiry-horizon.ts";
+import { dueBucket, dueMs, dueRow } from "../expiry/expiry-index.ts";
+import { recordBeside } from "../rows/aux-rows.ts";
+import type { WriteRequest } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import type { Pipeline } from "../write/pipeline.ts";
+import { EndedHolds, type EndedHoldsOptions } from "./hold-expiry.ts";
 
 /** How many records are looked at and removed together. More: fewer commits; fewer: writes wait less behind one. */
 const STEP = { limit: 200, maxBytes: 2 ** 20 };
@@ -32,10 +32,10 @@ const REST = 20;
 const TURN_MS = 60_000;
 
 export interface SweeperOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly store: Store;
   readonly pipeline: Pipeline;
-  readonly owners: Owners;
+  readonly owners: ReplicaSet;
   readonly lives: Lives;
   readonly sure: Sure;
   readonly clocks: Omit<EndedHoldsOptions, "pipeline">;
@@ -44,7 +44,7 @@ export interface SweeperOptions {
 }
 
 /** Removes what is over, by ordinary writes that name what they saw. A record is over without that, because reads judge by the clock.
- *  When it may be removed is decided in sure.ts. */
+ *  When it may be removed is decided in replica/expiry/expiry-horizon.ts. */
 export class Sweeper {
   readonly #o: SweeperOptions;
   readonly #holds: EndedHolds;
@@ -62,7 +62,7 @@ export class Sweeper {
     this.#o = options;
     this.#holds = new EndedHolds({ ...options.clocks, pipeline: options.pipeline });
     this.#toldMs = options.lives.nowMs();
-    this.#lookedAtMs = options.world.clock.monotonicMs();
+    this.#lookedAtMs = options.env.clock.monotonicMs();
   }
 
   start(): void {
@@ -88,7 +88,7 @@ export class Sweeper {
     if (this.#stopped || this.#nextMs === Number.POSITIVE_INFINITY) return;
     const leftMs = this.#nextMs - this.#o.lives.nowMs();
     const afterMs = Math.min(LONGEST_MS, Math.max(LOOK_MS, leftMs));
-    this.#timer = this.#o.world.timers.after(afterMs, () => {
+    this.#timer = this.#o.env.timers.after(afterMs, () => {
       this.#isLooking = true;
       void this.#look().then(() => {
         this.#isLooking = false;
@@ -99,8 +99,8 @@ export class Sweeper {
 
   /** Goes through all records that are due. */
   async #look(): Promise<void> {
-    const { world, lives } = this.#o;
-    const startedMs = world.clock.monotonicMs();
+    const { env, lives } = this.#o;
+    const startedMs = env.clock.monotonicMs();
     const nowMs = lives.nowMs();
     this.#nextMs = Number.POSITIVE_INFINITY;
     // Set back since the last look, the clock shows records again that were told to be over: they end once more.
@@ -112,12 +112,12 @@ export class Sweeper {
         const due = await this.#dueAfter(after, nowMs);
         const last = due.at(-1);
         if (!last) break;
-        const stepMs = world.clock.monotonicMs();
+        const stepMs = env.clock.monotonicMs();
         stay += await this.#step(due, nowMs);
         after = last.key;
         if (due.length < STEP.limit) break;
         // Half of the time is for others.
-        await this.#pause(world.clock.monotonicMs() - stepMs);
+        await this.#pause(env.clock.monotonicMs() - stepMs);
       }
       this.#toldMs = nowMs;
       this.#lookedAtMs = startedMs;
@@ -126,13 +126,13 @@ export class Sweeper {
       if (!(error instanceof Unavailable || error instanceof StoreFailedError || this.#stopped)) throw error;
       stay += 1;
     }
-    const restMs = REST * (world.clock.monotonicMs() - startedMs);
+    const restMs = REST * (env.clock.monotonicMs() - startedMs);
     if (stay > 0) this.#nextMs = Math.min(this.#nextMs, nowMs + Math.max(AGAIN_MS, restMs));
   }
 
   #pause(ms: number): Promise<void> {
     return new Promise((resolve) => {
-      this.#o.world.timers.after(Math.max(1, Math.ceil(ms)), resolve);
+      this.#o.env.timers.after(Math.max(1, Math.ceil(ms)), resolve);
     });
   }
 
@@ -167,7 +167,7 @@ export class Sweeper {
       const at = dueMs(due[i] as RowRead);
       if (row === null || endMs === null || endMs > nowMs) {
         moved.push(dueRow(record, at, false));
-        // Who looked for what ends later, by a clock that was set since, didn't find it here (ends.ts).
+        // Who looked for what ends later, by a clock that was set since, didn't find it here (replica/expiry/expired-keys.ts).
         if (row !== null && at < nowMs - LATE_MS) {
           const { partition } = pipeline.place(record);
           this.#o.onOver({ bucket: record.bucket, key: record.key }, partition, row);

@@ -1,10 +1,10 @@
 import type { Row } from "../../../crdt/index.ts";
 import { lifeOf } from "../../../crdt/index.ts";
-import type { Sha256 } from "../../kernel/hashing.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { Sure, type SureOptions } from "../ends/sure.ts";
-import { ending, holdsIn } from "../holds/hold.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
+import { ending, holdsIn } from "../escrow/hold.ts";
+import { Sure, type SureOptions } from "../expiry/expiry-horizon.ts";
+import type { Pipeline } from "../write/pipeline.ts";
 
 const OVER = { author: "starling", reason: "the time of its hold was over" };
 

@@ -1,12 +1,12 @@
-import type { Config } from "../../config/types.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
+import type { Pipeline } from "../write/pipeline.ts";
 
 export interface JournalRoomOptions {
   readonly store: Pick<Store, "journalSize">;
-  readonly world: Pick<World, "clock" | "log">;
+  readonly env: Pick<Env, "clock" | "log">;
   readonly pipeline: Pick<Pipeline, "housekeep">;
   readonly replication: Pick<Config["replication"], "journalMaxBytes">;
 }
@@ -32,21 +32,21 @@ export class JournalRoom {
   }
 
   async run(): Promise<void> {
-    const { world, replication } = this.#o;
+    const { env, replication } = this.#o;
     const { journalMaxBytes } = replication;
     await this.#look();
-    const endMs = world.clock.wallMs() - KEPT_MS;
+    const endMs = env.clock.wallMs() - KEPT_MS;
     if ((this.#seen.oldestAtMs ?? endMs) < endMs - HOUR_MS && !(await this.#forget(endMs))) return;
     if (this.bytes <= journalMaxBytes) return;
     const before = this.bytes;
     while (this.bytes > journalMaxBytes * (1 - PART) && this.#seen.oldestAtMs !== null) {
-      const ageMs = world.clock.wallMs() - this.#seen.oldestAtMs;
+      const ageMs = env.clock.wallMs() - this.#seen.oldestAtMs;
       // Records from the future are those of a clock that was set back: any may go.
       const upToMs = ageMs > 0 ? this.#seen.oldestAtMs + Math.ceil(ageMs * PART) : Number.MAX_SAFE_INTEGER;
       if (!(await this.#forget(upToMs))) return;
     }
     const oldest = this.#seen.oldestAtMs === null ? null : new Date(this.#seen.oldestAtMs).toISOString();
-    world.log.warn("journal.shortened", { bytes: before, left: this.bytes, oldest });
+    env.log.warn("journal.shortened", { bytes: before, left: this.bytes, oldest });
   }
 
   /** Adds up only what came since the last look. Everything is read once, and again each time that some of it was removed. */

@@ -1,12 +1,12 @@
 import { bucketOfEntry, decodeEntry, mayCut, VersionVector } from "../../../crdt/index.ts";
-import type { Config } from "../../config/types.ts";
-import type { ActorId } from "../../kernel/ids.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
+import type { Config } from "../../runtime/config/types.ts";
 import type { LogRecord } from "../../storage/store.ts";
-import type { DiskRoom } from "../limits/disk-room.ts";
-import type { Repair, RepairOptions } from "../repair/repair.ts";
+import type { DiskRoom } from "../limits/disk-space.ts";
+import type { Repair, RepairOptions } from "../repair/merkle-repair.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { Owners } from "../terms/owners.ts";
-import { JournalRoom } from "./journal-room.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import { JournalRoom } from "./journal-retention.ts";
 
 /** The part of the history, and of the limit in bytes, that is cut at once. All rows of a partition are read before its log is cut. With
  *  this part there are some eight readings in a history, however often this runs. */
@@ -18,7 +18,7 @@ const CUT_BYTES = 4 * 2 ** 20;
 export interface RetentionOptions extends RepairOptions {
   readonly replication: Pick<Config["replication"], "historyMs" | "logMaxBytes" | "journalMaxBytes">;
   /** The acknowledgements of all other owners count. */
-  readonly owners: Owners;
+  readonly owners: ReplicaSet;
   readonly room: Pick<DiskRoom, "logRoomBytes">;
 }
 
@@ -60,9 +60,9 @@ export class Retention {
 
   /** Cuts what is older than the history. It leaves a partition alone until its oldest record is older than that by PART of the history. */
   async #cutOld(): Promise<number> {
-    const { partitions, store, world, replication } = this.#o;
+    const { partitions, store, env, replication } = this.#o;
     const { historyMs } = replication;
-    const beforeMs = world.clock.wallMs() - historyMs;
+    const beforeMs = env.clock.wallMs() - historyMs;
     const dueMs = beforeMs - historyMs * PART;
     const { oldestAtMs } = await store.logSize();
     if (oldestAtMs === null || oldestAtMs >= dueMs) return 0;
@@ -102,7 +102,7 @@ export class Retention {
 
   /** The time that lies PART of the way from `atMs` to now. Records from the future are those of a clock that was set back: any may go. */
   #partAfter(atMs: number): number {
-    const ageMs = this.#o.world.clock.wallMs() - atMs;
+    const ageMs = this.#o.env.clock.wallMs() - atMs;
     return ageMs > 0 ? atMs + Math.ceil(ageMs * PART) : Number.POSITIVE_INFINITY;
   }
 
@@ -136,8 +136,8 @@ export class Retention {
     stretch: number,
     limit: number,
   ): Promise<readonly LogRecord[]> {
-    const { store, owners, world } = this.#o;
-    const nowMs = world.clock.wallMs();
+    const { store, owners, env } = this.#o;
+    const nowMs = env.clock.wallMs();
     const acks = owners.others.map(({ id }) => p.acks.get(id) ?? new VersionVector());
     const stays = ({ atMs, body }: LogRecord): boolean => atMs >= beforeMs || !mayCut(p.state, decodeEntry(body), acks);
     const isHistory = ({ atMs, body }: LogRecord): boolean => {
@@ -152,9 +152,9 @@ export class Retention {
   /** The history of a deleted key begins at the note of its deletion. So these notes stay for the longest history of a bucket, but no
    *  longer than the log does. */
   async #deletionsFromMs(): Promise<number> {
-    const { store, owners, world, replication } = this.#o;
+    const { store, owners, env, replication } = this.#o;
     const { longestHistoryMs } = owners.rules;
-    const nowMs = world.clock.wallMs();
+    const nowMs = env.clock.wallMs();
     const usualMs = nowMs - replication.historyMs;
     if (longestHistoryMs <= replication.historyMs) return usualMs;
     const { oldestAtMs } = await store.logSize();

@@ -2,12 +2,12 @@ import type { Dot } from "../../../crdt/index.ts";
 import { decodeRow, hiddenDots, parseDotKey } from "../../../crdt/index.ts";
 import type { RowKey, RowRead, Store } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
-import type { Lives } from "../ends/lives.ts";
-import { Sure, type SureOptions } from "../ends/sure.ts";
-import { bucketOfDay, DAY_MS, DAYS, dayOf, forgottenBucket, REPEAT_MS, readReceipt } from "../requests/receipts.ts";
-import { recordBeside } from "../rows/beside.ts";
+import type { Lives } from "../expiry/expiry-filter.ts";
+import { Sure, type SureOptions } from "../expiry/expiry-horizon.ts";
+import { bucketOfDay, DAY_MS, DAYS, dayOf, forgottenBucket, REPEAT_MS, readReceipt } from "../idempotency/receipts.ts";
+import { recordBeside } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
+import type { Pipeline } from "../write/pipeline.ts";
 
 /** How many rows are looked at together; writes go on in between. */
 const STEP = { limit: 1_000, maxBytes: 2 ** 20 };

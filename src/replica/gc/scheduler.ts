@@ -1,33 +1,33 @@
+import type { Env, Timer } from "../../runtime/env/env.ts";
+import { Turns } from "../../storage/mutex.ts";
 import { StoreFailedError } from "../../storage/store.ts";
-import { Turns } from "../../storage/turns.ts";
-import type { Timer, World } from "../../world/world.ts";
-import type { SureOptions } from "../ends/sure.ts";
-import type { Peers } from "../holders/peers.ts";
-import type { DiskRoom } from "../limits/disk-room.ts";
-import type { Reading } from "../reading/reading.ts";
+import type { SureOptions } from "../expiry/expiry-horizon.ts";
+import type { DiskRoom } from "../limits/disk-space.ts";
+import type { Peers } from "../peers/peers.ts";
+import type { Reading } from "../read/reader.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { Owners } from "../terms/owners.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import type { Published } from "../writing/pipeline.ts";
-import { eraseWhatIsLeft } from "./erasing.ts";
-import { Forgetting, type ForgettingOptions } from "./forgetting.ts";
-import type { Retention } from "./retention.ts";
-import { StrandedEntries } from "./stranded.ts";
-import type { Sweeper } from "./sweeper.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import type { Published } from "../write/pipeline.ts";
+import { eraseWhatIsLeft } from "./crypto-shredding.ts";
+import type { Sweeper } from "./expiry-reaper.ts";
+import type { Retention } from "./log-retention.ts";
+import { Forgetting, type ForgettingOptions } from "./receipt-gc.ts";
+import { StrandedEntries } from "./stranded-entries.ts";
 
 const SAVE_INTERVAL_MS = 30_000;
 /** When damage is healed after a start: links to peers are mostly up by then. */
 const FIRST_HEAL_MS = 1_000;
 
 export interface UpkeepOptions extends ForgettingOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly partitions: readonly Partition[];
   readonly reading: Reading;
   readonly retention: Retention;
   readonly room: Pick<DiskRoom, "logRoomBytes">;
   readonly replication: SureOptions["replication"];
   readonly sweeper: Sweeper;
-  readonly owners: Owners;
+  readonly owners: ReplicaSet;
   readonly peers: Pick<Peers, "nearestFirst">;
 }
 
@@ -81,7 +81,7 @@ export class Upkeep {
   }
 
   #schedule(afterMs: number): void {
-    this.#timer = this.#o.world.timers.after(afterMs, () => {
+    this.#timer = this.#o.env.timers.after(afterMs, () => {
       void this.#inTurn(() => this.#tend()).then(() => {
         if (!this.#stopped) this.#schedule(this.#everyMs());
       });

@@ -1,13 +1,13 @@
 import type { Entry } from "../../../crdt/index.ts";
-import type { World } from "../../world/world.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { Owners } from "../terms/owners.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import type { Pipeline } from "../write/pipeline.ts";
 
 export interface StrandedOptions {
-  readonly world: Pick<World, "clock" | "log">;
+  readonly env: Pick<Env, "clock" | "log">;
   readonly partitions: readonly Partition[];
-  readonly owners: Pick<Owners, "others">;
+  readonly owners: Pick<ReplicaSet, "others">;
   readonly pipeline: Pick<Pipeline, "alone">;
 }
 
@@ -23,10 +23,9 @@ export class StrandedEntries {
   }
 
   async run(): Promise<void> {
-    const { partitions, pipeline, world } = this.#o;
+    const { partitions, pipeline, env } = this.#o;
     for (const p of partitions) {
-      for (const entry of p.state.early)
-        if (!this.#seenMs.has(entry)) this.#seenMs.set(entry, world.clock.monotonicMs());
+      for (const entry of p.state.early) if (!this.#seenMs.has(entry)) this.#seenMs.set(entry, env.clock.monotonicMs());
       if (p.state.early.some((entry) => this.#isStranded(p, entry))) await pipeline.alone(async () => this.#drop(p));
     }
   }
@@ -34,7 +33,7 @@ export class StrandedEntries {
   #drop(p: Partition): void {
     const { early } = p.state;
     const kept = early.filter((entry) => !this.#isStranded(p, entry));
-    this.#o.world.log.warn("entries.stranded", { partition: p.id, entries: early.length - kept.length });
+    this.#o.env.log.warn("entries.stranded", { partition: p.id, entries: early.length - kept.length });
     early.splice(0, early.length, ...kept);
   }
 

@@ -1,6 +1,6 @@
 import type { Dot, Op, Row } from "../../../crdt/index.ts";
 import { compareDots, countingFor, dotKey, planRecord, slotTypeOf } from "../../../crdt/index.ts";
-import type { ActorId } from "../../kernel/ids.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
 import type { TakenCopy } from "./receipts.ts";
 
 // Below feature level 3, some members can't read which values are copies of each other. What was written there says too little about shares

@@ -11,12 +11,12 @@ import type {
   VersionVector,
 } from "../../../crdt/index.ts";
 import { compareDots, lastSeq, noteChanges, noteCopies, noteCounts, sharedBy } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { equalBytes, toHex } from "../../kernel/bytes.ts";
-import type { ActorId } from "../../kernel/ids.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
 import type { RowKey, StoredRow } from "../../storage/store.ts";
-import { type Place, rowId } from "../rows/places.ts";
-import type { WriteRequest } from "../terms/records.ts";
+import { type Place, rowId } from "../rows/row-ids.ts";
+import type { WriteRequest } from "../types/records.ts";
 import type { Changed, Counted, Receipt, TakenCopy } from "./receipts.ts";
 import { receiptRow } from "./receipts.ts";
 

@@ -1,11 +1,11 @@
 import type { Dot, RequestMark, ShareChange, Sums, Taken } from "../../../crdt/index.ts";
 import { type Entry, readChanges, readDots, writeChanges, writeDots } from "../../../crdt/index.ts";
-import { assert, InputError } from "../../kernel/assert.ts";
-import { Reader, toHex, Writer } from "../../kernel/bytes.ts";
-import { parseActorId } from "../../kernel/ids.ts";
+import { assert, InputError } from "../../core/kernel/assert.ts";
+import { Reader, toHex, Writer } from "../../core/kernel/bytes.ts";
+import { parseActorId } from "../../core/kernel/ids.ts";
 import type { RowKey, StoredRow } from "../../storage/store.ts";
-import { besidePrefix } from "../rows/beside.ts";
-import type { Place } from "../rows/places.ts";
+import { besidePrefix } from "../rows/aux-rows.ts";
+import type { Place } from "../rows/row-ids.ts";
 
 export interface Receipt {
   readonly mark: RequestMark;
@@ -17,7 +17,7 @@ export interface TakenCopy extends Taken {
   /** The time in the entry's stamp (wall ms); 0 if that isn't known. */
   readonly atMs: number;
   /** `alike`: the values are the same in all copies. `own`: they depend on what the node had, as those of a merge patch do. `owed`: if
-   *  there are several copies, all but one are taken back (taking-back.ts). */
+   *  there are several copies, all but one are taken back (compensation.ts). */
   readonly values: "alike" | "own" | "owed";
   readonly counted: readonly Counted[];
   /** What it changed in counters with bounds. */
@@ -41,7 +41,7 @@ export interface Changed extends ShareChange {
   readonly path: readonly string[];
 }
 
-// Receipts of requests are stored in rows beside records (beside.ts). The bucket of these rows stands for the day on which the request was
+// Receipts of requests are stored in rows beside records (replica/rows/aux-rows.ts). The bucket of these rows stands for the day on which the request was
 // first taken, so that the oldest receipts are found together.
 
 export const DAY_MS: number = 24 * 3_600_000;

@@ -1,9 +1,9 @@
 import type { BackOp, Cell, Op, Row } from "../../../crdt/index.ts";
 import { cellsBelow, countBelow, largeCells, MAX_DEPTH, MAX_STEP, register, samePath } from "../../../crdt/index.ts";
-import type { Limits } from "../../config/types.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { isWellFormed, utf8Length } from "../../kernel/bytes.ts";
-import type { WriteRequest } from "../terms/records.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { isWellFormed, utf8Length } from "../../core/kernel/bytes.ts";
+import type { Limits } from "../../runtime/config/types.ts";
+import type { WriteRequest } from "../types/records.ts";
 
 const BUCKET = /^[a-z0-9._-]{1,64}$/;
 

@@ -1,8 +1,8 @@
+import type { Env, Timer } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
-import type { Timer, World } from "../../world/world.ts";
-import type { WriteRequest } from "../terms/records.ts";
-import type { RoomLevel } from "../terms/status.ts";
-import { Unavailable } from "../terms/unavailable.ts";
+import type { WriteRequest } from "../types/records.ts";
+import type { RoomLevel } from "../types/status.ts";
+import { Unavailable } from "../types/unavailable.ts";
 
 const MIB = 2 ** 20;
 
@@ -39,7 +39,7 @@ export function levelOf({ freeBytes, totalBytes }: { freeBytes: number; totalByt
 
 /** Watches the free room on the disk, and says which writes it is still enough for. */
 export class DiskRoom {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #store: Store;
   level: RoomLevel = "ample";
   /** Null if not known. */
@@ -49,8 +49,8 @@ export class DiskRoom {
   #timer: Timer | null = null;
   #stopped = false;
 
-  constructor(world: World, store: Store) {
-    this.#world = world;
+  constructor(env: Env, store: Store) {
+    this.#env = env;
     this.#store = store;
   }
 
@@ -81,12 +81,12 @@ export class DiskRoom {
 
   /** Asks the file system again if its last answer is old. The new answer counts for later callers. */
   refresh(): void {
-    if (this.#world.clock.monotonicMs() - this.#askedMs >= ASK_MS) this.#ask();
+    if (this.#env.clock.monotonicMs() - this.#askedMs >= ASK_MS) this.#ask();
   }
 
   #ask(): void {
     if (this.#stopped) return;
-    this.#askedMs = this.#world.clock.monotonicMs();
+    this.#askedMs = this.#env.clock.monotonicMs();
     void this.#store.usage().then(
       (usage) => {
         this.freeBytes = Number.isFinite(usage.freeBytes) ? usage.freeBytes : null;
@@ -95,7 +95,7 @@ export class DiskRoom {
       },
       (error: unknown) => {
         this.freeBytes = null;
-        this.#world.log.warn("disk.unknown", { reason: error instanceof Error ? error.message : String(error) });
+        this.#env.log.warn("disk.unknown", { reason: error instanceof Error ? error.message : String(error) });
         this.#become(this.level);
       },
     );
@@ -103,16 +103,16 @@ export class DiskRoom {
 
   #noteLogRoom(bytes: number): void {
     if (Number.isFinite(bytes) && !Number.isFinite(this.logRoomBytes))
-      this.#world.log.warn("disk.log-shortened", { logBytes: bytes, freeBytes: this.freeBytes });
+      this.#env.log.warn("disk.log-shortened", { logBytes: bytes, freeBytes: this.freeBytes });
     this.logRoomBytes = bytes;
   }
 
   #become(level: RoomLevel): void {
     if (level !== this.level)
-      this.#world.log[level === "ample" ? "info" : "warn"]("disk.room", { room: level, freeBytes: this.freeBytes });
+      this.#env.log[level === "ample" ? "info" : "warn"]("disk.room", { room: level, freeBytes: this.freeBytes });
     this.level = level;
     if (level === "ample" || this.#timer || this.#stopped) return;
-    this.#timer = this.#world.timers.after(ASK_MS, () => {
+    this.#timer = this.#env.timers.after(ASK_MS, () => {
       this.#timer = null;
       this.#ask();
     });

@@ -1,14 +1,14 @@
 import type { Dot, DotKey, Part, RequestMark, Row, VersionVector } from "../../../crdt/index.ts";
 import { decodeRow, dotKey, EMPTY_ROW, isDocument } from "../../../crdt/index.ts";
-import { toHex } from "../../kernel/bytes.ts";
+import { toHex } from "../../core/kernel/bytes.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { Lives } from "../ends/lives.ts";
-import { type DiskRoom, diskFull } from "../limits/disk-room.ts";
-import { keysOfRequest, type Receipt, readReceipt } from "../requests/receipts.ts";
-import type { Owners } from "../terms/owners.ts";
-import type { CarriedWrite, WriteRequest } from "../terms/records.ts";
-import type { Selling } from "../terms/sellers.ts";
-import { Unavailable } from "../terms/unavailable.ts";
+import type { Lives } from "../expiry/expiry-filter.ts";
+import { keysOfRequest, type Receipt, readReceipt } from "../idempotency/receipts.ts";
+import { type DiskRoom, diskFull } from "../limits/disk-space.ts";
+import type { CarriedWrite, WriteRequest } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import type { Selling } from "../types/share-owners.ts";
+import { Unavailable } from "../types/unavailable.ts";
 import { planBeside, planEdits, planInstead, planRemoval } from "./plan.ts";
 import { type Carried, Source, type SourceOptions, STEP } from "./source.ts";
 import { valuesToCarry } from "./values.ts";
@@ -17,7 +17,7 @@ const MOVED = { author: "starling", reason: "its bucket lives in another home" }
 const NO_PARTS: ReadonlyMap<DotKey, Part> = new Map();
 
 export interface CarryingOptions extends SourceOptions {
-  readonly owners: Owners;
+  readonly owners: ReplicaSet;
   readonly room: DiskRoom;
   readonly lives: Pick<Lives, "nowMs">;
 }

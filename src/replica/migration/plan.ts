@@ -11,9 +11,9 @@ import {
   MAX_REMOVES,
   markCells,
 } from "../../../crdt/index.ts";
-import { originOf } from "../../conflicts/preference.ts";
-import { equalBytes, toHex } from "../../kernel/bytes.ts";
-import type { CarriedStep } from "../terms/records.ts";
+import { originOf } from "../../core/conflicts/orderings.ts";
+import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
+import type { CarriedStep } from "../types/records.ts";
 import { NEVER, type Value } from "./values.ts";
 
 // Pure: the entries that write carried values into a row. Each value keeps its stamp, so authors and times stay.

@@ -10,20 +10,20 @@ import {
   partsOf,
   valueInSteps,
 } from "../../../crdt/index.ts";
-import { EMPTY_BYTES } from "../../kernel/bytes.ts";
-import type { ActorId } from "../../kernel/ids.ts";
+import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
+import { finishInTurns } from "../../storage/mutex.ts";
 import type { RowKey, RowRead, Store } from "../../storage/store.ts";
-import { finishInTurns } from "../../storage/turns.ts";
-import { dueBucket } from "../ends/due.ts";
-import { holdsIn } from "../holds/hold.ts";
-import type { DocumentStore } from "../reading/documents.ts";
-import type { Reading } from "../reading/reading.ts";
-import { type Receipt, readReceipt, receiptBuckets } from "../requests/receipts.ts";
-import { receiptOf } from "../requests/requests.ts";
-import { besidePrefix, recordBeside } from "../rows/beside.ts";
+import { holdsIn } from "../escrow/hold.ts";
+import { dueBucket } from "../expiry/expiry-index.ts";
+import { receiptOf } from "../idempotency/deduplication.ts";
+import { type Receipt, readReceipt, receiptBuckets } from "../idempotency/receipts.ts";
+import type { DocumentStore } from "../read/documents.ts";
+import type { Reading } from "../read/reader.ts";
+import { besidePrefix, recordBeside } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import type { Pipeline } from "../write/pipeline.ts";
 
 /** What one replica has of a record, for another replica. */
 export interface Carried {

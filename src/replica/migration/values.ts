@@ -11,11 +11,11 @@ import {
   slotTypeOf,
   valuesOf,
 } from "../../../crdt/index.ts";
-import { latest, originOf } from "../../conflicts/preference.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { ActorId } from "../../kernel/ids.ts";
-import type { Receipt, TakenCopy } from "../requests/receipts.ts";
-import { NOBODY } from "../terms/sellers.ts";
+import { latest, originOf } from "../../core/conflicts/orderings.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
+import type { Receipt, TakenCopy } from "../idempotency/receipts.ts";
+import { NOBODY } from "../types/share-owners.ts";
 
 // Pure: what of a row is written to another replica. The dots stay behind, because the other replica's vector would cover dots that it
 // never had, and later arrivals from the same replica would look deleted. No clock is read: what is over moves too, with its end (I15).

@@ -1,16 +1,16 @@
-import type { World } from "../../world/world.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { CatchUpStatus } from "../terms/status.ts";
+import type { CatchUpStatus } from "../types/status.ts";
 import { lackedInAll } from "./lag.ts";
 
 /** How far catching up has come, for people who wait for the data. What comes entry by entry is counted in entries. */
 export class Progress {
-  readonly #clock: World["clock"];
+  readonly #clock: Env["clock"];
   readonly #partitions: readonly Partition[];
   readonly #startedMs: number;
   readonly #hadEntries: number;
 
-  constructor({ clock }: Pick<World, "clock">, partitions: readonly Partition[]) {
+  constructor({ clock }: Pick<Env, "clock">, partitions: readonly Partition[]) {
     this.#clock = clock;
     this.#partitions = partitions;
     this.#startedMs = clock.monotonicMs();

@@ -1,5 +1,5 @@
 import type { VersionVector } from "../../../crdt/index.ts";
-import type { NodeId } from "../../kernel/ids.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
 
 /** What a peer had shown at one moment, as far as it isn't here yet. While others write, there may never be a moment at which nothing is

@@ -1,24 +1,24 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import type { Config } from "../../config/types.ts";
-import type { NodeId, Region } from "../../kernel/ids.ts";
-import { nodeOfActor } from "../../kernel/ids.ts";
+import type { NodeId, Region } from "../../core/kernel/ids.ts";
+import { nodeOfActor } from "../../core/kernel/ids.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import type { OutgoingPeer } from "../exchange/outgoing.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { isMet, type Level, type Placed } from "../terms/levels.ts";
-import type { Owner, Owners } from "../terms/owners.ts";
-import { ignorePassing } from "../terms/passing.ts";
-import type { PartitionSeen } from "../terms/records.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import type { Waiters, Waiting } from "../terms/waiting.ts";
+import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { PartitionSeen } from "../types/records.ts";
+import type { Owner, ReplicaSet } from "../types/replica-set.ts";
+import { ignorePassing } from "../types/transient-errors.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import type { Waiters, Waiting } from "../types/waiters.ts";
+import { isMet, type Level, type Placed } from "../types/write-levels.ts";
 import type { Peers } from "./peers.ts";
 
 export interface DurabilityOptions {
-  readonly world: Pick<World, "clock" | "timers">;
+  readonly env: Pick<Env, "clock" | "timers">;
   readonly store: Pick<Store, "readLogOf">;
   readonly config: Pick<Config, "node">;
-  readonly owners: Owners;
+  readonly owners: ReplicaSet;
   readonly partitions: readonly Pick<Partition, "state" | "acks">[];
   readonly peers: Pick<Peers, "outgoing" | "acknowledge" | "isLevelled">;
   /** Requests that wait for what this node hasn't got yet. */
@@ -92,7 +92,7 @@ export class Durability {
     const isSo = (): boolean => this.#isMet(level, holders());
     if (isSo()) return Promise.resolve(true);
     for (const peer of this.#o.peers.outgoing) peer.outbox.hurry();
-    const untilMs = this.#o.world.clock.monotonicMs() + timeoutMs;
+    const untilMs = this.#o.env.clock.monotonicMs() + timeoutMs;
     if (!this.#isPushedFromHere(seen)) void this.#carry(seen, () => isSo() || this.#isAfter(untilMs));
     const partitions = seen.map(({ partition }) => partition);
     return this.#o.waiters.until(partitions, isSo, timeoutMs);
@@ -124,7 +124,7 @@ export class Durability {
   }
 
   #isAfter(untilMs: number): boolean {
-    return this.#o.world.clock.monotonicMs() >= untilMs;
+    return this.#o.env.clock.monotonicMs() >= untilMs;
   }
 
   #isPushedFromHere(seen: readonly PartitionSeen[]): boolean {
@@ -166,7 +166,7 @@ export class Durability {
 
   async #within(work: Promise<unknown>, timeoutMs: number): Promise<void> {
     await new Promise<void>((done) => {
-      const timer = this.#o.world.timers.after(timeoutMs, done);
+      const timer = this.#o.env.timers.after(timeoutMs, done);
       void work.then(() => {
         timer.cancel();
         done();
@@ -175,11 +175,11 @@ export class Durability {
   }
 
   /** Resolves when this node has all that enough owners for the level had when this was called. Returns the owners that the level lacks:
-   *  they didn't answer in time, don't count yet after their start (levelled.ts), or their writes didn't come. Returns [] if the level
+   *  they didn't answer in time, don't count yet after their start (quorum-fence.ts), or their writes didn't come. Returns [] if the level
    *  is met. (For writes, each disk that has them counts.) */
   async join(partitions: readonly number[], level: Level, timeoutMs: number): Promise<readonly NodeId[]> {
-    const { world, owners, peers, waiting } = this.#o;
-    const untilMs = world.clock.monotonicMs() + timeoutMs;
+    const { env, owners, peers, waiting } = this.#o;
+    const untilMs = env.clock.monotonicMs() + timeoutMs;
     const asked = partitions.map((partition) => ({ partition }));
     const answers = new Map<OutgoingPeer, readonly PartitionSeen[]>();
     const answered = (): NodeId[] => [
@@ -204,7 +204,7 @@ export class Durability {
       if (isEnough()) done();
     });
     if (!isEnough()) return owners.all.map(({ id }) => id).filter((id) => !answered().includes(id));
-    const leftMs = (): number => untilMs - world.clock.monotonicMs();
+    const leftMs = (): number => untilMs - env.clock.monotonicMs();
     const late = await Promise.all(
       [...answers].map(async ([peer, seen]) => {
         const missing = await waiting.wait(seen, Math.min(PUSHED_MS, leftMs()));
@@ -237,7 +237,7 @@ export class Durability {
   }
 
   #pause(ms: number): Promise<void> {
-    return new Promise((resume) => void this.#o.world.timers.after(ms, resume));
+    return new Promise((resume) => void this.#o.env.timers.after(ms, resume));
   }
 
   /** Fetches what no push is bringing: the peer may have it from a node that can't reach this one. */

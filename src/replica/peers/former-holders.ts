@@ -1,22 +1,22 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import { dial } from "../../peer/dial.ts";
-import type { PeerDoor } from "../../peer/door.ts";
-import { parseBody } from "../../peer/frames.ts";
-import { type Link, LinkError } from "../../peer/link.ts";
-import type { Timer } from "../../world/world.ts";
-import type { CatchUp } from "../copy/catch-up.ts";
-import { copyOfferBody } from "../exchange/bodies.ts";
-import { BulkLink } from "../exchange/bulk-link.ts";
-import type { BulkSource, PeerHost } from "../exchange/host.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Timer } from "../../runtime/env/env.ts";
+import { dial } from "../../runtime/transport/dial.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { type Link, LinkError } from "../../runtime/transport/link.ts";
+import type { PeerDoor } from "../../runtime/transport/listener.ts";
+import type { CatchUp } from "../snapshot/catch-up.ts";
+import { BulkLink } from "../sync/bulk-link.ts";
+import type { BulkSource, PeerHost } from "../sync/host.ts";
+import { copyOfferBody } from "../sync/messages.ts";
 
 /** The request by which a former holder offers its rows. */
 export const COPY_OFFER = "copy-offer";
 /** A former holder repeats its offer every few seconds for as long as the holders lack something. */
 const OFFER_MS = 30_000;
 
-type Host = Pick<PeerHost, "world" | "partitions" | "heartbeatMs" | "hello" | "addressOf" | "isOwner"> & {
+type Host = Pick<PeerHost, "env" | "partitions" | "heartbeatMs" | "hello" | "addressOf" | "isOwner"> & {
   readonly door: Pick<PeerDoor, "answerTo">;
 };
 
@@ -50,25 +50,25 @@ export class FormerHolders {
   }
 
   #take(node: NodeId, encoded: readonly Uint8Array[]): void {
-    const { world, partitions } = this.#host;
+    const { env, partitions } = this.#host;
     if (!this.#host.isOwner()) throw new InputError("not-holder", "this node doesn't hold the shard");
     if (encoded.length !== partitions.length)
       throw new InputError("bad-frame", "an offer has one floor for each partition");
     const floors = encoded.map((floor) => VersionVector.decode(floor));
     const before = this.#offers.get(node);
     before?.timer.cancel();
-    const link: BulkLink = before?.link ?? new BulkLink(world, () => this.#dial(node, link));
-    this.#offers.set(node, { link, timer: world.timers.after(OFFER_MS, () => this.#end(node)) });
+    const link: BulkLink = before?.link ?? new BulkLink(env, () => this.#dial(node, link));
+    this.#offers.set(node, { link, timer: env.timers.after(OFFER_MS, () => this.#end(node)) });
     for (const [partition, floor] of floors.entries())
       if (!partitions[partition]?.state.vector.reaches(floor)) this.#catchUp.offer(node, partition, floor);
   }
 
   async #dial(node: NodeId, bulk: BulkLink): Promise<Link> {
-    const { world, heartbeatMs } = this.#host;
+    const { env, heartbeatMs } = this.#host;
     const address = this.#host.addressOf(node);
     if (!address || !this.#offers.has(node)) throw new LinkError(`no link to ${node}`);
     const handlers = { onClose: (reason: string, closed: Link) => bulk.onClose(closed, reason) };
-    return (await dial({ world, address, node, hello: this.#host.hello("bulk"), heartbeatMs, handlers })).link;
+    return (await dial({ env, address, node, hello: this.#host.hello("bulk"), heartbeatMs, handlers })).link;
   }
 
   #end(node: NodeId): void {

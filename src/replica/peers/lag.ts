@@ -1,6 +1,6 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import { nodeOfActor } from "../../kernel/ids.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import { nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
 
 /** How many entries a peer has, as far as it told, and this node lacks. Null if it told nothing. */

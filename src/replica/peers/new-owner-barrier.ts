@@ -1,14 +1,14 @@
-import type { NodeId } from "../../kernel/ids.ts";
-import type { World } from "../../world/world.ts";
-import type { OutgoingPeer } from "../exchange/outgoing.ts";
-import type { Owners } from "../terms/owners.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
 
 /** How long a peer may take to push to a new owner. A peer that hasn't by then can't reach it, or doesn't hear what is agreed. */
 const PUSHED_WITHIN_MS = 15_000;
 
 export interface ArrivalOptions {
-  readonly world: Pick<World, "clock">;
-  readonly owners: Owners;
+  readonly env: Pick<Env, "clock">;
+  readonly owners: ReplicaSet;
   readonly peers: () => readonly OutgoingPeer[];
   /** Has this peer opened a link on which it pushes? */
   readonly isPushedBy: (node: NodeId) => boolean;
@@ -32,12 +32,12 @@ export class Arrival {
   }
 
   #follow(): void {
-    const { owners, world, peers, isPushedBy, onArrival } = this.#o;
+    const { owners, env, peers, isPushedBy, onArrival } = this.#o;
     const isOwner = owners.find(owners.self) !== undefined;
     const hasArrived = isOwner && this.#isStranger;
     this.#isStranger = !isOwner && owners.all.length > 0;
     if (!hasArrived) return;
-    this.#arrivedAtMs = world.clock.monotonicMs();
+    this.#arrivedAtMs = env.clock.monotonicMs();
     this.#pushedSinceMs.clear();
     onArrival();
     for (const { node } of peers()) if (isPushedBy(node)) this.pushes(node);
@@ -47,7 +47,7 @@ export class Arrival {
   pushes(node: string): void {
     const peer = this.#o.peers().find((one) => one.node === node);
     if (this.#arrivedAtMs === null || !peer || this.#pushedSinceMs.has(peer.node)) return;
-    this.#pushedSinceMs.set(peer.node, this.#o.world.clock.monotonicMs());
+    this.#pushedSinceMs.set(peer.node, this.#o.env.clock.monotonicMs());
     // Not only in the next round: clients wait for this node.
     void peer.sync(false);
   }

@@ -3,43 +3,43 @@ import { addDigest, readSum, VersionVector } from "../../../crdt/index.ts";
 import { childSums, type LeafSums } from "../../../gossip/antientropy/merkle.ts";
 import type { SyncHost, SyncMessage } from "../../../gossip/antientropy/session.ts";
 import { answerSync, HASH_BYTES } from "../../../gossip/antientropy/session.ts";
-import type { Config } from "../../config/types.ts";
-import { InputError, present } from "../../kernel/assert.ts";
-import { concatBytes } from "../../kernel/bytes.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import { nodeOfActor } from "../../kernel/ids.ts";
-import { PeerDoor } from "../../peer/door.ts";
-import type { Hello } from "../../peer/frames.ts";
-import { makeHello } from "../../peer/hello.ts";
-import type { ClockExchange } from "../../peer/link.ts";
-import { READS_PACKED } from "../../peer/packing.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { concatBytes } from "../../core/kernel/bytes.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import { nodeOfActor } from "../../core/kernel/ids.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { Address, Env, Stream } from "../../runtime/env/env.ts";
+import { READS_PACKED } from "../../runtime/transport/compression.ts";
+import type { Hello } from "../../runtime/transport/frames.ts";
+import { makeHello } from "../../runtime/transport/handshake.ts";
+import type { ClockExchange } from "../../runtime/transport/link.ts";
+import { PeerDoor } from "../../runtime/transport/listener.ts";
+import { Turns } from "../../storage/mutex.ts";
 import type { LogRecord, Store } from "../../storage/store.ts";
-import { Turns } from "../../storage/turns.ts";
-import type { Address, Stream, World } from "../../world/world.ts";
-import type { CatchUp } from "../copy/catch-up.ts";
-import type { CopyServer } from "../copy/serving.ts";
-import { checkGroup, decodeInParts } from "../exchange/entries.ts";
-import type { BulkSource, PeerHost } from "../exchange/host.ts";
-import type { Answers } from "../exchange/incoming.ts";
-import { IncomingPeers } from "../exchange/incoming.ts";
-import type { OtherRegions } from "../exchange/other-regions.ts";
-import { OutgoingPeer } from "../exchange/outgoing.ts";
-import type { Repair } from "../repair/repair.ts";
+import type { Repair } from "../repair/merkle-repair.ts";
 import type { LogTail } from "../rows/log-tail.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { Owners } from "../terms/owners.ts";
-import type { PartitionSeen, PeerHint } from "../terms/records.ts";
-import type { PeerSync } from "../terms/status.ts";
-import type { Traces } from "../terms/traces.ts";
-import type { Received } from "../writing/jobs.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
+import type { CatchUp } from "../snapshot/catch-up.ts";
+import type { CopyServer } from "../snapshot/server.ts";
+import { checkGroup, decodeInParts } from "../sync/entries.ts";
+import type { BulkSource, PeerHost } from "../sync/host.ts";
+import type { Answers } from "../sync/inbound-peers.ts";
+import { IncomingPeers } from "../sync/inbound-peers.ts";
+import { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { OtherRegions } from "../sync/wan-compression.ts";
+import type { PartitionSeen, PeerHint } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import type { PeerSync } from "../types/status.ts";
+import type { Traces } from "../types/traces.ts";
+import type { Received } from "../write/jobs.ts";
+import type { Pipeline } from "../write/pipeline.ts";
 import { FormerHolders } from "./former-holders.ts";
-import { Levelled } from "./levelled.ts";
+import { Levelled } from "./quorum-fence.ts";
 
 export interface PeersOptions {
   readonly config: Config;
-  readonly owners: Owners;
-  readonly world: World;
+  readonly owners: ReplicaSet;
+  readonly env: Env;
   readonly store: Store;
   readonly partitions: readonly Partition[];
   readonly layout: Layout;
@@ -66,7 +66,7 @@ export interface PeersOptions {
 /** All peers of this node: those that it dials, and those that dial it. Gives both what they need from the replica. */
 export class Peers implements PeerHost {
   readonly #o: PeersOptions;
-  readonly world: World;
+  readonly env: Env;
   readonly node: NodeId;
   readonly store: Store;
   readonly tail: LogTail;
@@ -87,7 +87,7 @@ export class Peers implements PeerHost {
 
   constructor(options: PeersOptions) {
     this.#o = options;
-    this.world = options.world;
+    this.env = options.env;
     this.node = options.config.node.id;
     this.store = options.store;
     this.tail = options.pipeline.tail;
@@ -96,12 +96,12 @@ export class Peers implements PeerHost {
     this.syncIntervalMs = options.config.replication.syncIntervalMs;
     this.heartbeatMs = options.heartbeatMs;
     this.#levelled = new Levelled(options.partitions, () => this.#outgoing);
-    const { world, layout, heartbeatMs, attribute } = options;
+    const { env, layout, heartbeatMs, attribute } = options;
     const { cluster, node } = options.config;
-    const features = world.packing ? [READS_PACKED] : [];
-    this.#mine = { ...makeHello({ cluster, node, layout }, world.sha256), features };
+    const features = env.packing ? [READS_PACKED] : [];
+    this.#mine = { ...makeHello({ cluster, node, layout }, env.sha256), features };
     this.otherRegions = options.otherRegions;
-    this.door = new PeerDoor({ world, mine: this.#mine, heartbeatMs, attribute });
+    this.door = new PeerDoor({ env, mine: this.#mine, heartbeatMs, attribute });
     this.door.serve(["delta", "bulk"], new IncomingPeers(this, this.#answers()));
     this.formerHolders = new FormerHolders(this, options.catchUp);
     this.#follow();
@@ -275,7 +275,7 @@ export class Peers implements PeerHost {
     // A peer that knows more of my actor than I do saw what my memory or disk lost (docs/internals.md, Actors, dots and vectors).
     const actor = this.#o.pipeline.currentActor;
     if (actor && vector.seq(actor) > p.state.vector.seq(actor)) {
-      this.world.log.error("actor.known-better-elsewhere", { peer: node, partition, actor });
+      this.env.log.error("actor.known-better-elsewhere", { peer: node, partition, actor });
       this.#o.pipeline.renewActor();
     }
   }
@@ -362,14 +362,14 @@ export class Peers implements PeerHost {
   #vectorHash({ id, state: { vector } }: Partition): Uint8Array {
     const held = this.#vectorHashes.get(id);
     if (held?.vector.equals(vector)) return held.hash;
-    const hash = this.world.sha256(vector.encode());
+    const hash = this.env.sha256(vector.encode());
     this.#vectorHashes.set(id, { vector: vector.copy(), hash });
     return hash;
   }
 
   #summary(): { vectors: Uint8Array; sums: Uint8Array } {
     const vectors = concatBytes(this.partitions.map((p) => this.#vectorHash(p)));
-    return { vectors: this.world.sha256(vectors).slice(0, 16), sums: digestOfAll(this.partitions) };
+    return { vectors: this.env.sha256(vectors).slice(0, 16), sums: digestOfAll(this.partitions) };
   }
 
   #answerSync(message: SyncMessage): SyncMessage {

@@ -1,5 +1,5 @@
-import type { OutgoingPeer } from "../exchange/outgoing.ts";
 import type { Partition } from "../rows/partitions.ts";
+import type { OutgoingPeer } from "../sync/outbound-peer.ts";
 
 /** Does this node's copy count for a read at a level? A write at `quorum` may have been answered when it was on this disk. Since then
  *  the disk may have been emptied, or an older copy put back, and nothing here tells. So after each start this node counts only when it

@@ -1,13 +1,13 @@
-import type { NodeId } from "../../kernel/ids.ts";
-import type { World } from "../../world/world.ts";
-import type { OutgoingPeer } from "../exchange/outgoing.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { Owners } from "../terms/owners.ts";
-import type { Notebook } from "../terms/records.ts";
-import type { Ready } from "../terms/status.ts";
-import { Arrival } from "./arrival.ts";
-import { Goal } from "./goal.ts";
-import { Progress } from "./progress.ts";
+import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { LocalState } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import type { Ready } from "../types/status.ts";
+import { Progress } from "./catch-up-progress.ts";
+import { Goal } from "./catch-up-target.ts";
+import { Arrival } from "./new-owner-barrier.ts";
 
 /** Nodes that start together come up within this time, and a peer that does so may know more than this node. A peer that comes up later
  *  does so because a network cut heals, and both sides go on answering. */
@@ -35,12 +35,12 @@ export interface Hearsay {
 }
 
 export interface ReadinessOptions {
-  readonly world: World;
+  readonly env: Env;
   /** The nearest first. */
   readonly peers: () => readonly OutgoingPeer[];
   readonly partitions: readonly Partition[];
-  readonly owners: Owners;
-  readonly notebook: Notebook;
+  readonly owners: ReplicaSet;
+  readonly notebook: LocalState;
   /** Has this peer opened a link on which it pushes? */
   readonly isPushedBy: (node: NodeId) => boolean;
   /** When some of a copy came last (monotonic ms); null if nothing did. */
@@ -56,7 +56,7 @@ export class Readiness {
   /** True until this node has compared its clock after its start: it might hide records that have not expired. */
   isClockUnchecked: () => boolean = () => false;
   readonly #o: ReadinessOptions;
-  readonly #world: World;
+  readonly #env: Env;
   readonly #levelled = new Set<NodeId>();
   /** By peer: what has to be here before this node has levelled with it. */
   readonly #goals = new Map<NodeId, { readonly goal: Goal; readonly isLast: boolean }>();
@@ -72,19 +72,19 @@ export class Readiness {
   #isSettled = false;
 
   constructor(options: ReadinessOptions) {
-    const { world, peers, partitions, notebook, owners, isPushedBy } = options;
+    const { env, peers, partitions, notebook, owners, isPushedBy } = options;
     this.#o = options;
-    this.#world = world;
+    this.#env = env;
     this.peers = peers;
     this.#wasEmpty = partitions.every(({ state }) => state.vector.size === 0);
     this.#isPartial = notebook.remembered.get(PARTIAL_NOTE) === "yes";
-    this.#startedMs = world.clock.monotonicMs();
-    this.progress = new Progress(world, partitions);
-    this.arrival = new Arrival({ world, owners, peers, isPushedBy, onArrival: () => this.#beginAnew() });
+    this.#startedMs = env.clock.monotonicMs();
+    this.progress = new Progress(env, partitions);
+    this.arrival = new Arrival({ env, owners, peers, isPushedBy, onArrival: () => this.#beginAnew() });
   }
 
   start(): void {
-    this.#startedMs = this.#world.clock.monotonicMs();
+    this.#startedMs = this.#env.clock.monotonicMs();
   }
 
   #beginAnew(): void {
@@ -150,7 +150,7 @@ export class Readiness {
   /** All others went away while copies came, or before they had shown what else there is. One of them may have the other half. */
   #isAloneWithHalf(copiedAtMs: number): boolean {
     const wasLeft = this.peers().some(({ brokeAtMs }) => brokeAtMs !== null && brokeAtMs >= copiedAtMs);
-    return wasLeft && this.#world.clock.monotonicMs() - copiedAtMs <= MAX_WAIT_MS;
+    return wasLeft && this.#env.clock.monotonicMs() - copiedAtMs <= MAX_WAIT_MS;
   }
 
   #check(): Ready {
@@ -161,7 +161,7 @@ export class Readiness {
     if (this.#isSettled) return READY;
     const peers = this.peers();
     const names = peers.filter((peer) => this.#isWaitedFor(peer)).map(({ node }) => node);
-    const nowMs = this.#world.clock.monotonicMs();
+    const nowMs = this.#env.clock.monotonicMs();
     const sinceMs = nowMs - this.#startedMs;
     if (names.length === 0) {
       this.#isSettled = sinceMs >= STARTING_MS || peers.every(({ node }) => this.#levelled.has(node));
@@ -236,7 +236,7 @@ export class Readiness {
       this.#downSinceMs.delete(node);
       return false;
     }
-    const nowMs = this.#world.clock.monotonicMs();
+    const nowMs = this.#env.clock.monotonicMs();
     const sinceMs = this.#downSinceMs.get(node) ?? (shownAtStart === null ? this.#startedMs : nowMs);
     this.#downSinceMs.set(node, sinceMs);
     if (this.hearsay.isAlive(node)) return nowMs - sinceMs >= AWAY_THOUGH_ALIVE_MS;

@@ -1,10 +1,10 @@
 import type { Dot } from "../../../crdt/index.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import type { World } from "../../world/world.ts";
-import type { OutgoingPeer } from "../exchange/outgoing.ts";
-import { ignorePassing } from "../terms/passing.ts";
-import type { Waiting } from "../terms/waiting.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import { ignorePassing } from "../types/transient-errors.ts";
+import type { Waiting } from "../types/waiters.ts";
+import type { Pipeline } from "../write/pipeline.ts";
 import type { Peers } from "./peers.ts";
 
 /** The pause before a peer is asked again while a push is under way. Longer: the write that waits for the push takes longer; shorter:
@@ -19,7 +19,7 @@ const AWAY_MS = 1_000;
 const LOOK_MS = 50;
 
 export interface HearingOptions {
-  readonly world: Pick<World, "clock" | "timers">;
+  readonly env: Pick<Env, "clock" | "timers">;
   readonly pipeline: Pick<Pipeline, "partition" | "runs">;
   readonly waiting: Waiting;
   readonly peers: Pick<Peers, "outgoing" | "showed">;
@@ -38,8 +38,8 @@ export class Hearing {
 
   /** Resolves with false if an owner can't be reached, or didn't hear of all requests in time. */
   async ofAll(partition: number, requests: readonly Dot[], timeoutMs: number): Promise<boolean> {
-    const { pipeline, peers, world } = this.#o;
-    const untilMs = world.clock.monotonicMs() + timeoutMs;
+    const { pipeline, peers, env } = this.#o;
+    const untilMs = env.clock.monotonicMs() + timeoutMs;
     if (peers.outgoing.every(this.#isThere))
       await this.#within(
         timeoutMs,
@@ -49,15 +49,15 @@ export class Hearing {
   }
 
   async #of(peer: OutgoingPeer, partition: number, requests: readonly Dot[], untilMs: number): Promise<void> {
-    const { pipeline, peers, waiting, world } = this.#o;
+    const { pipeline, peers, waiting, env } = this.#o;
     const { levelled } = pipeline.partition(partition);
     const hasHeard = (): boolean => requests.every((dot) => levelled.get(peer.node)?.covers(dot));
-    while (!hasHeard() && this.#isThere(peer) && world.clock.monotonicMs() < untilMs) {
+    while (!hasHeard() && this.#isThere(peer) && env.clock.monotonicMs() < untilMs) {
       if (!peer.isUp) {
         await this.#within(LOOK_MS, null);
         continue;
       }
-      const askedMs = world.clock.monotonicMs();
+      const askedMs = env.clock.monotonicMs();
       const { vectors } = await peer.standing.ask([partition]);
       const vector = vectors.get(partition);
       if (!vector) return;
@@ -73,7 +73,7 @@ export class Hearing {
       this.#downSinceMs.delete(node);
       return true;
     }
-    const nowMs = this.#o.world.clock.monotonicMs();
+    const nowMs = this.#o.env.clock.monotonicMs();
     const sinceMs = this.#downSinceMs.get(node) ?? nowMs;
     this.#downSinceMs.set(node, sinceMs);
     return nowMs - sinceMs < AWAY_MS;
@@ -82,7 +82,7 @@ export class Hearing {
   /** Resolves when the work is done, or after `timeoutMs`. */
   #within(timeoutMs: number, work: Promise<unknown> | null): Promise<void> {
     return new Promise((done) => {
-      const timer = this.#o.world.timers.after(timeoutMs, done);
+      const timer = this.#o.env.timers.after(timeoutMs, done);
       void work?.then(() => {
         timer.cancel();
         done();

@@ -1,8 +1,8 @@
-import { compareText } from "../../kernel/bytes.ts";
-import { isMarkKey } from "../../kernel/mark-keys.ts";
+import { compareText } from "../../core/kernel/bytes.ts";
+import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
 import type { Store } from "../../storage/store.ts";
-import { isBeside } from "../rows/beside.ts";
-import type { WorkingRow } from "../writing/batch.ts";
+import { isBeside } from "../rows/aux-rows.ts";
+import type { WorkingRow } from "../write/transaction.ts";
 
 interface Parts {
   readonly store: Pick<Store, "buckets">;

@@ -1,11 +1,11 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import { decodeEntry, VersionVector as Vector } from "../../../crdt/index.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
-import type { Ends } from "../ends/ends.ts";
-import { EndsTold, type EndTimes, joined } from "../ends/ends-told.ts";
-import { rowId } from "../rows/places.ts";
-import type { PartitionSeen } from "../terms/records.ts";
-import { Ahead, type AheadOptions } from "./ahead.ts";
+import type { Ends } from "../expiry/expired-keys.ts";
+import { EndsTold, type EndTimes, joined } from "../expiry/reader-watermarks.ts";
+import { rowId } from "../rows/row-ids.ts";
+import type { PartitionSeen } from "../types/records.ts";
+import { Ahead, type AheadOptions } from "./unreplicated-reads.ts";
 
 export interface ChangesOptions extends AheadOptions {
   readonly store: Pick<Store, "readLogOf">;

@@ -1,15 +1,15 @@
 import type { Dot, DotKey, Part, VersionVector } from "../../../crdt/index.ts";
 import { dotKey, isDocument, valueInSteps } from "../../../crdt/index.ts";
+import { finishInTurns } from "../../storage/mutex.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
-import { finishInTurns } from "../../storage/turns.ts";
 import { documentOf, noPartRow, partRow, partsBucket, partsOfDocument, readPart } from "../rows/document-parts.ts";
-import { rowId } from "../rows/places.ts";
-import type { Owners } from "../terms/owners.ts";
-import type { ReadResult } from "../terms/records.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import type { WorkingRow } from "../writing/batch.ts";
-import type { Pipeline, Published } from "../writing/pipeline.ts";
+import { rowId } from "../rows/row-ids.ts";
+import type { ReadResult } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import type { Pipeline, Published } from "../write/pipeline.ts";
+import type { WorkingRow } from "../write/transaction.ts";
 
 /** A record that is a document, with the parts that its live edits lead to. */
 export interface DocumentRead extends ReadResult {
@@ -19,7 +19,7 @@ export interface DocumentRead extends ReadResult {
 
 export interface DocumentStoreOptions {
   readonly store: Store;
-  readonly owners: Owners;
+  readonly owners: ReplicaSet;
   readonly pipeline: Pipeline;
   readonly read: (key: RowKey) => Promise<ReadResult>;
   /** Gives other work a turn. */

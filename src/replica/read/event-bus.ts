@@ -1,18 +1,18 @@
 import type { Part } from "../../../crdt/index.ts";
 import { firstEndOf, type Row } from "../../../crdt/index.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import { nodeOfActor } from "../../kernel/ids.ts";
-import { isMarkKey } from "../../kernel/mark-keys.ts";
+import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import { nodeOfActor } from "../../core/kernel/ids.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import type { Lives } from "../ends/lives.ts";
-import { rowId } from "../rows/places.ts";
-import type { PeerHint } from "../terms/records.ts";
-import type { PeerSync } from "../terms/status.ts";
-import type { WorkingRow } from "../writing/batch.ts";
-import type { ConflictChange } from "../writing/conflict-book.ts";
-import type { Published } from "../writing/pipeline.ts";
+import type { Lives } from "../expiry/expiry-filter.ts";
+import { rowId } from "../rows/row-ids.ts";
+import type { PeerHint } from "../types/records.ts";
+import type { PeerSync } from "../types/status.ts";
+import type { ConflictChange } from "../write/conflict-tracker.ts";
+import type { Published } from "../write/pipeline.ts";
+import type { WorkingRow } from "../write/transaction.ts";
 import { thinnedOut } from "./documents.ts";
 
 export type ReplicaEvent =
@@ -50,12 +50,12 @@ export class Telling {
   readonly #listeners = new Set<(event: ReplicaEvent) => void>();
   /** The listeners that also hear of the marks of devices. */
   readonly #ofMarks = new Set<(event: ReplicaEvent) => void>();
-  readonly #clock: Pick<World["clock"], "monotonicMs">;
+  readonly #clock: Pick<Env["clock"], "monotonicMs">;
   readonly #over = new LruMap<string, true>(OVER_MAX);
   /** The time that reads go by, minus the monotonic time, as of the last look. */
   #apartMs = 0;
 
-  constructor(node: NodeId, lives: () => Lives, clock: Pick<World["clock"], "monotonicMs">) {
+  constructor(node: NodeId, lives: () => Lives, clock: Pick<Env["clock"], "monotonicMs">) {
     this.#node = node;
     this.#lives = lives;
     this.#clock = clock;

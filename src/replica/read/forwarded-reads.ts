@@ -1,10 +1,10 @@
-import { LruMap } from "../../kernel/bounded-map.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import { rowId } from "../rows/places.ts";
-import type { PartitionSeen, WriteRequest } from "../terms/records.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import type { Waiting } from "../terms/waiting.ts";
+import { rowId } from "../rows/row-ids.ts";
+import type { PartitionSeen, WriteRequest } from "../types/records.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import type { Waiting } from "../types/waiters.ts";
 
 /** How long a write waits for what was shown. Longer: fewer writes are refused while this node catches up; shorter: clients hear sooner
  *  that they have to ask again. */
@@ -19,12 +19,12 @@ const RECORDS_MAX = 10_000;
  *  standing. */
 export class ShownElsewhere {
   readonly #waiting: Pick<Waiting, "wait">;
-  readonly #clock: World["clock"];
+  readonly #clock: Env["clock"];
   readonly #shown = new LruMap<string, { readonly seen: PartitionSeen; readonly untilMs: number }>(RECORDS_MAX);
   /** When the last of these records is forgotten (monotonic ms). */
   #untilMs = 0;
 
-  constructor(waiting: Pick<Waiting, "wait">, clock: World["clock"]) {
+  constructor(waiting: Pick<Waiting, "wait">, clock: Env["clock"]) {
     this.#waiting = waiting;
     this.#clock = clock;
   }

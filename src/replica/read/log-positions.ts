@@ -1,8 +1,8 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import type { ActorId } from "../../kernel/ids.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
 import type { LogRecord, Store } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { PartitionSeen } from "../terms/records.ts";
+import type { PartitionSeen } from "../types/records.ts";
 
 // One number for a place in a replica's past: how many dots its vectors covered then. The log leads back from that number to the vectors.
 

@@ -1,29 +1,29 @@
 import type { Row } from "../../../crdt/index.ts";
 import { decodeEntry, decodeRow, hashKey, slotOf, VersionVector } from "../../../crdt/index.ts";
-import { equalBytes } from "../../kernel/bytes.ts";
-import { nodeOfActor } from "../../kernel/ids.ts";
+import { equalBytes } from "../../core/kernel/bytes.ts";
+import { nodeOfActor } from "../../core/kernel/ids.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { KeyRange, OpenedRead, OpeningPlace, OpeningRange, RowKey, RowRead, Store } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import { OVER, withEnd } from "../ends/lives.ts";
-import type { BulkSource } from "../exchange/host.ts";
-import type { OutgoingPeer } from "../exchange/outgoing.ts";
+import { OVER, withEnd } from "../expiry/expiry-filter.ts";
 import { checkKey } from "../limits/admission.ts";
-import type { Repair } from "../repair/repair.ts";
-import { rowId } from "../rows/places.ts";
+import type { Repair } from "../repair/merkle-repair.ts";
+import { rowId } from "../rows/row-ids.ts";
 import { rowPages } from "../rows/row-pages.ts";
-import type { Owners } from "../terms/owners.ts";
-import type { Deletion, Page, ReadResult } from "../terms/records.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import type { BatchContext } from "../writing/batch.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
+import type { BulkSource } from "../sync/host.ts";
+import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { Deletion, Page, ReadResult } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import type { Pipeline } from "../write/pipeline.ts";
+import type { BatchContext } from "../write/transaction.ts";
 import { scanWithoutMarks } from "./without-marks.ts";
 
 export interface ReadingOptions extends BatchContext {
-  readonly world: World;
+  readonly env: Env;
   readonly store: Store;
   readonly pipeline: Pipeline;
   readonly repair: Repair;
-  readonly owners: Owners;
+  readonly owners: ReplicaSet;
   readonly peers: () => readonly OutgoingPeer[];
 }
 
@@ -113,7 +113,7 @@ export class Reading {
 
   /** Asks again for a while: peers may be connecting just now, or be ahead of this node by entries that are under way. */
   async #forAWhile(ask: () => Promise<void>, isDone: () => Promise<boolean>): Promise<void> {
-    const { timers, clock } = this.#o.world;
+    const { timers, clock } = this.#o.env;
     const untilMs = clock.monotonicMs() + HEAL_TIMEOUT_MS;
     while (clock.monotonicMs() < untilMs) {
       await ask();
@@ -152,7 +152,7 @@ export class Reading {
   /** Never rejects. */
   async #compare(peer: BulkSource, partition: number, leaves: readonly number[]): Promise<void> {
     await this.#o.repair.compareLeaves(peer, partition, leaves).catch((error: unknown) => {
-      this.#o.world.log.warn("repair.peer-failed", {
+      this.#o.env.log.warn("repair.peer-failed", {
         peer: peer.node,
         partition,
         reason: error instanceof Error ? error.message : String(error),
@@ -250,7 +250,7 @@ export class Reading {
     const { salt, repair } = this.#o;
     const { markChanges } = repair;
     const isMeant = ({ bucket, key }: RowKey): boolean =>
-      equalBytes(hashKey(this.#o.world.sha256, salt, bucket, key), keyHash);
+      equalBytes(hashKey(this.#o.env.sha256, salt, bucket, key), keyHash);
     for await (const rows of rowPages(this.#o.store, { from: slot, to: slot + 1 })) {
       const read = rows.find(isMeant);
       if (read) return this.#o.owners.destroyed.has(read.bucket) ? undefined : this.#resolve(read, markChanges);

@@ -1,13 +1,13 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import type { World } from "../../world/world.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { Owners } from "../terms/owners.ts";
-import type { PartitionSeen } from "../terms/records.ts";
+import type { PartitionSeen } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
 
 export interface AheadOptions {
   readonly partitions: readonly Pick<Partition, "state" | "shown">[];
-  readonly owners: Pick<Owners, "others">;
-  readonly clock: Pick<World["clock"], "monotonicMs">;
+  readonly owners: Pick<ReplicaSet, "others">;
+  readonly clock: Pick<Env["clock"], "monotonicMs">;
 }
 
 /** Our clock and that of the node that told a reader differ by less than this. More: lost writes are noticed later; less: a reader may

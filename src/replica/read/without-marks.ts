@@ -1,4 +1,4 @@
-import { isMarkKey, PAST_MARKS } from "../../kernel/mark-keys.ts";
+import { isMarkKey, PAST_MARKS } from "../../core/kernel/device-mark-keys.ts";
 import type { KeyRange, RowRead, Store } from "../../storage/store.ts";
 
 /** Scans as if the bucket had no marks of devices. It steps over all of them at once, so none ends a page or becomes a cursor. */

@@ -1,22 +1,22 @@
 import type { PartitionState, Row } from "../../../crdt/index.ts";
 import { EMPTY_ROW, isEmptyRow, openRow, repairRow, VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { parseBody } from "../../peer/frames.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { isDue } from "../ends/due.ts";
-import { rowsReply, type WireRow } from "../exchange/bodies.ts";
-import type { BulkSource } from "../exchange/host.ts";
-import { isReceipt } from "../requests/receipts.ts";
-import { recordBeside } from "../rows/beside.ts";
+import { isDue } from "../expiry/expiry-index.ts";
+import { isReceipt } from "../idempotency/receipts.ts";
+import { recordBeside } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { rowId } from "../rows/places.ts";
-import { type Loss, totalLoss } from "../terms/loss.ts";
-import { isPassing } from "../terms/passing.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import type { Batch } from "../writing/batch.ts";
-import { Removals } from "../writing/removals.ts";
-import { type Repair, type RepairOptions, resum } from "./repair.ts";
-import { type GarbledRow, takeBeside } from "./take-beside.ts";
+import { rowId } from "../rows/row-ids.ts";
+import type { BulkSource } from "../sync/host.ts";
+import { rowsReply, type WireRow } from "../sync/messages.ts";
+import { type Loss, totalLoss } from "../types/loss.ts";
+import { isPassing } from "../types/transient-errors.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import { Removals } from "../write/removals.ts";
+import type { Batch } from "../write/transaction.ts";
+import { type GarbledRow, takeBeside } from "./aux-row-sync.ts";
+import { type Repair, type RepairOptions, resum } from "./merkle-repair.ts";
 
 const ROWS_TIMEOUT_MS = 30_000;
 /** The leaves of one transaction. */
@@ -115,7 +115,7 @@ export class Accepting {
     const damaged = leaves.map((leaf) => ({ partition: p.id, leaf, vector: null }));
     await pipeline.adopt(batch, { sums: pipeline.sumsToSave([p]), damaged }, undo);
     this.#repair.noteHealed(p, leaves);
-    this.#o.world.log.warn("storage.loss-accepted", { partition: p.id, leaves, records: lost.length + unnamed });
+    this.#o.env.log.warn("storage.loss-accepted", { partition: p.id, leaves, records: lost.length + unnamed });
     return loss;
   }
 

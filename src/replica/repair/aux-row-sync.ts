@@ -1,15 +1,15 @@
 import { decodePart, EMPTY_ROW, openRow } from "../../../crdt/index.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
-import { isDue } from "../ends/due.ts";
-import type { WireRow } from "../exchange/bodies.ts";
-import type { Receipt } from "../requests/receipts.ts";
-import { isReceipt, keysBeside, readReceipt } from "../requests/receipts.ts";
-import { joinReceipts, requestAt } from "../requests/requests.ts";
-import { recordBeside } from "../rows/beside.ts";
+import { isDue } from "../expiry/expiry-index.ts";
+import { joinReceipts, requestAt } from "../idempotency/deduplication.ts";
+import type { Receipt } from "../idempotency/receipts.ts";
+import { isReceipt, keysBeside, readReceipt } from "../idempotency/receipts.ts";
+import { recordBeside } from "../rows/aux-rows.ts";
 import { documentOf } from "../rows/document-parts.ts";
-import { type Place, rowId } from "../rows/places.ts";
-import type { Batch } from "../writing/batch.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
+import { type Place, rowId } from "../rows/row-ids.ts";
+import type { WireRow } from "../sync/messages.ts";
+import type { Pipeline } from "../write/pipeline.ts";
+import type { Batch } from "../write/transaction.ts";
 
 /** A row with a bad checksum. Its key may be garbled, too, and then says nothing about its slot. */
 export type GarbledRow = RowKey & { readonly slot: number };

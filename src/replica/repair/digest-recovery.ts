@@ -1,17 +1,17 @@
 import type { Layout, VersionVector } from "../../../crdt/index.ts";
 import { decodeRow, hashKey, leafOf, rowDigest, rowInventory, slotsOf, stateOfLeaf } from "../../../crdt/index.ts";
-import type { Config } from "../../config/types.ts";
-import { equalBytes } from "../../kernel/bytes.ts";
+import { equalBytes } from "../../core/kernel/bytes.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
 import { type Commit, commitOf, DamagedError, DiskFullError, type StoreState } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import { isDue } from "../ends/due.ts";
-import { isBeside } from "../rows/beside.ts";
+import { isDue } from "../expiry/expiry-index.ts";
+import { isBeside } from "../rows/aux-rows.ts";
+import { PartitionSums } from "../rows/merkle-digests.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { partitionsWithoutSums } from "../rows/partitions.ts";
 import { rowPages } from "../rows/row-pages.ts";
-import { PartitionSums } from "../rows/sums.ts";
-import type { Owners } from "../terms/owners.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
 
 /** A mark of damage that found no room on the disk. The next commit must write it, before the sums or together with them. */
 export interface UnsavedMark {
@@ -25,8 +25,8 @@ const LOG_BYTES = 4 * 2 ** 20;
 
 export interface SumsOptions {
   readonly config: Pick<Config, "cluster">;
-  readonly owners: Owners;
-  readonly world: World;
+  readonly owners: ReplicaSet;
+  readonly env: Env;
   readonly store: Store;
 }
 
@@ -51,14 +51,14 @@ export async function restoreSums(
 }
 
 async function restore(p: Partition, context: Context, lastPos: number): Promise<UnsavedMark[]> {
-  const { owners, world, layout } = context;
+  const { owners, env, layout } = context;
   const bad = await addRows(p, context);
   const logged = await sumsOfLog(p, context);
   const hasPeers = owners.others.length > 0;
   const isDoubtful = (leaf: number): boolean => bad.has(leaf) || (logged ? !agree(p.sums, logged, leaf) : hasPeers);
   const doubtful = [...Array(2 ** layout.leafBits).keys()].filter(isDoubtful);
   for (const leaf of doubtful) p.damaged.set(leaf, { vector: stateOfLeaf(p.state, leaf).vector.copy(), lack: null });
-  world.log.warn("storage.sums-lost", {
+  env.log.warn("storage.sums-lost", {
     partition: p.id,
     records: p.sums.records,
     from: logged ? "rows and log" : "rows",
@@ -69,7 +69,7 @@ async function restore(p: Partition, context: Context, lastPos: number): Promise
 }
 
 /** Fills the sums from the rows. Returns the leaves that have damaged rows. */
-async function addRows({ id, sums }: Partition, { config, world, store, layout }: Context): Promise<Set<number>> {
+async function addRows({ id, sums }: Partition, { config, env, store, layout }: Context): Promise<Set<number>> {
   const { salt } = config.cluster;
   const bad = new Set<number>();
   for await (const rows of rowPages(store, slotsOf(layout, id)))
@@ -82,9 +82,9 @@ async function addRows({ id, sums }: Partition, { config, world, store, layout }
       }
       if (isBeside({ bucket })) continue;
       const row = decodeRow(body);
-      const keyHash = hashKey(world.sha256, salt, bucket, key);
-      const digest = rowDigest(world.sha256, salt, keyHash, row);
-      sums.add(leaf, digest, rowInventory(world.sha256, salt, keyHash, row), Number(row.cells.size > 0));
+      const keyHash = hashKey(env.sha256, salt, bucket, key);
+      const digest = rowDigest(env.sha256, salt, keyHash, row);
+      sums.add(leaf, digest, rowInventory(env.sha256, salt, keyHash, row), Number(row.cells.size > 0));
     }
   return bad;
 }

@@ -1,13 +1,13 @@
 import { type Layout, slotsOf } from "../../../crdt/index.ts";
-import { utf8Length } from "../../kernel/bytes.ts";
-import { MAX_FRAME_BYTES } from "../../peer/frames.ts";
+import { utf8Length } from "../../core/kernel/bytes.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
 import type { Store } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import { isDue } from "../ends/due.ts";
-import type { RowsAsked, RowsTold, WireRow } from "../exchange/bodies.ts";
+import { isDue } from "../expiry/expiry-index.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { rowPages } from "../rows/row-pages.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
+import type { RowsAsked, RowsTold, WireRow } from "../sync/messages.ts";
+import type { Pipeline } from "../write/pipeline.ts";
 
 /** An answer ends with the leaf that takes it to this size: writes wait while it is read, and a slow link must carry it in time. */
 const ANSWER_BYTES = 4 * 2 ** 20;
@@ -17,7 +17,7 @@ const MAX_ANSWER_BYTES = MAX_FRAME_BYTES - 2 ** 20;
 const ROW_FRAME_BYTES = 32;
 
 interface Options {
-  readonly world: World;
+  readonly env: Env;
   readonly store: Store;
   readonly pipeline: Pipeline;
   readonly layout: Layout;
@@ -54,7 +54,7 @@ export async function answerRows(
 
 /** Null if the leaf has more than `maxBytes`. */
 async function rowsToTell(
-  { store, layout, world }: Options,
+  { store, layout, env }: Options,
   p: Partition,
   leaf: number,
   maxBytes: number,
@@ -69,7 +69,7 @@ async function rowsToTell(
       if (bytes <= maxBytes) continue;
       // Who takes no less than this takes no copies of leaves either: it can't have this one.
       if (maxBytes === MAX_ANSWER_BYTES)
-        world.log.warn("repair.leaf-too-large", { partition: p.id, leaf, record: `${bucket}/${key}` });
+        env.log.warn("repair.leaf-too-large", { partition: p.id, leaf, record: `${bucket}/${key}` });
       return null;
     }
   return { rows, bytes };

@@ -1,11 +1,11 @@
 import type { Layout } from "../../../crdt/index.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { LogRecord, LogSurvey, Store, StoreState, VectorEntry } from "../../storage/store.ts";
 import { commitOf, DamagedError } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
 import { loadPartitions, type Partition, vectorsOf } from "../rows/partitions.ts";
-import { ignorePassing } from "../terms/passing.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
+import { ignorePassing } from "../types/transient-errors.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import type { Pipeline } from "../write/pipeline.ts";
 import { hasGap, highestMissing } from "./log-gaps.ts";
 import { withLog } from "./with-log.ts";
 
@@ -13,7 +13,7 @@ import { withLog } from "./with-log.ts";
 const BACKOFF_MS = 10_000;
 
 export interface LogRepairOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly store: Store;
   readonly pipeline: Pipeline;
   readonly partitions: readonly Partition[];
@@ -72,7 +72,7 @@ export class LogRepair {
   }
 
   async #begin(): Promise<void> {
-    if (this.#running || this.#o.world.clock.monotonicMs() >= this.#notBeforeMs) await this.run();
+    if (this.#running || this.#o.env.clock.monotonicMs() >= this.#notBeforeMs) await this.run();
   }
 
   /** Checks the whole log, and repairs it. Rejects with Unavailable if the disk has no room. */
@@ -84,10 +84,10 @@ export class LogRepair {
   }
 
   async #run(): Promise<void> {
-    const { world, store, pipeline, partitions, scrub } = this.#o;
+    const { env, store, pipeline, partitions, scrub } = this.#o;
     const vectors = partitions.map(({ state }) => state.vector.copy());
     const { sound, damaged } = await store.checks.log();
-    this.#notBeforeMs = world.clock.monotonicMs() + BACKOFF_MS;
+    this.#notBeforeMs = env.clock.monotonicMs() + BACKOFF_MS;
     const isAboveFloor = ({ partition, actor, seq }: VectorEntry): boolean =>
       seq > pipeline.partition(partition).state.floor.seq(actor);
     const lost = highestMissing(vectors, sound).filter(isAboveFloor);
@@ -104,14 +104,14 @@ export class LogRepair {
       await pipeline.adopt(batch, { floors, sums, dropLog: damaged }, () => {});
     });
     this.#notBeforeMs = Number.NEGATIVE_INFINITY;
-    report(world, damaged, lost);
+    report(env, damaged, lost);
   }
 }
 
 /** Does what `loadPartitions` does. If that meets a damaged log record, it repairs the log first. The sums then lack what the lost records
  *  changed, so the caller must check the rows of the partitions in `unchecked`. */
 export async function loadRepairing(
-  { store, world }: Pick<LogRepairOptions, "store" | "world">,
+  { store, env }: Pick<LogRepairOptions, "store" | "env">,
   loaded: StoreState,
   layout: Layout,
 ): Promise<{ readonly saved: StoreState; readonly partitions: Partition[]; readonly unchecked: readonly number[] }> {
@@ -123,7 +123,7 @@ export async function loadRepairing(
     ({ partition, actor, seq }) => seq > (before[partition]?.seq(actor) ?? 0),
   );
   await store.commit(commitOf({ floors, dropLog: damaged }));
-  report(world, damaged, floors);
+  report(env, damaged, floors);
   const saved = { ...loaded, floors: [...loaded.floors, ...floors] };
   return { saved, partitions: await loadPartitions(store, saved, layout), unchecked: partitionsOf(floors) };
 }
@@ -132,8 +132,8 @@ function partitionsOf(entries: readonly VectorEntry[]): number[] {
   return [...new Set(entries.map(({ partition }) => partition))];
 }
 
-function report(world: World, damaged: LogSurvey["damaged"], floors: readonly VectorEntry[]): void {
-  world.log.error("storage.log-repaired", { damagedPieces: damaged.length, partitions: partitionsOf(floors) });
+function report(env: Env, damaged: LogSurvey["damaged"], floors: readonly VectorEntry[]): void {
+  env.log.error("storage.log-repaired", { damagedPieces: damaged.length, partitions: partitionsOf(floors) });
 }
 
 function nullIfDamaged(error: unknown): null {

@@ -16,27 +16,27 @@ import {
   stateOfLeaf,
   VersionVector,
 } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { equalBytes } from "../../kernel/bytes.ts";
-import { parseBody } from "../../peer/frames.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { equalBytes } from "../../core/kernel/bytes.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import { isDue } from "../ends/due.ts";
-import type { WireRow } from "../exchange/bodies.ts";
-import { rowsReply } from "../exchange/bodies.ts";
-import { CopyReader } from "../exchange/copy-reader.ts";
-import type { CopySizes } from "../exchange/copy-sizes.ts";
-import type { BulkSource } from "../exchange/host.ts";
-import type { Answers } from "../exchange/incoming.ts";
-import { isBeside } from "../rows/beside.ts";
+import { isDue } from "../expiry/expiry-index.ts";
+import { isBeside } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { rowId } from "../rows/places.ts";
+import { rowId } from "../rows/row-ids.ts";
 import { rowPages, slotRanges } from "../rows/row-pages.ts";
-import type { BatchContext, WorkingRow } from "../writing/batch.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
-import { Removals } from "../writing/removals.ts";
-import { answerRows } from "./answering.ts";
-import { type GarbledRow, takeBeside } from "./take-beside.ts";
+import type { BulkSource } from "../sync/host.ts";
+import type { Answers } from "../sync/inbound-peers.ts";
+import type { WireRow } from "../sync/messages.ts";
+import { rowsReply } from "../sync/messages.ts";
+import { CopyReader } from "../sync/snapshot-reader.ts";
+import type { CopySizes } from "../sync/snapshot-sizes.ts";
+import type { Pipeline } from "../write/pipeline.ts";
+import { Removals } from "../write/removals.ts";
+import type { BatchContext, WorkingRow } from "../write/transaction.ts";
+import { type GarbledRow, takeBeside } from "./aux-row-sync.ts";
+import { answerRows } from "./leaf-server.ts";
 
 const BULK_TIMEOUT_MS = 30_000;
 /** Leaves asked for in one request: a few rows each. */
@@ -50,7 +50,7 @@ const ROWS_BYTES = 2 ** 20;
 const STUBS_AT_ONCE = 262_144;
 
 export interface RepairOptions extends BatchContext {
-  readonly world: World;
+  readonly env: Env;
   readonly store: Store;
   readonly pipeline: Pipeline;
   readonly sizes: CopySizes;
@@ -139,7 +139,7 @@ export class Repair {
   quarantine(partition: number, leaf: number, lack: Digest | null = null): void {
     this.#mark(this.#o.pipeline.partition(partition), leaf, lack);
     this.#o.pipeline.rows.cache.clear(); // rows here may no longer be what the cache remembers of them
-    this.#o.world.log.error("storage.damage", { partition, leaf });
+    this.#o.env.log.error("storage.damage", { partition, leaf });
     this.#o.onDamage(partition, leaf, false);
   }
 

@@ -1,15 +1,15 @@
-import { toHex } from "../../kernel/bytes.ts";
+import { toHex } from "../../core/kernel/bytes.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import type { OutgoingPeer } from "../exchange/outgoing.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { isPassing } from "../terms/passing.ts";
-import type { RepairProgress } from "../terms/status.ts";
+import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { RepairProgress } from "../types/status.ts";
+import { isPassing } from "../types/transient-errors.ts";
 import type { LogRepair } from "./log-repair.ts";
-import type { Repair } from "./repair.ts";
+import type { Repair } from "./merkle-repair.ts";
 
 export interface RepairRunOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly partitions: readonly Partition[];
   readonly repair: Repair;
   readonly logRepair: LogRepair;
@@ -36,7 +36,7 @@ export class RepairRun {
 
   constructor(options: RepairRunOptions) {
     this.#o = options;
-    const { rng, clock } = options.world;
+    const { rng, clock } = options.env;
     this.#id = `repair-${toHex(Uint8Array.from({ length: 8 }, () => rng.below(256)))}`;
     this.#startedMs = clock.wallMs();
     this.#repairedBefore = options.repair.repairedRows;
@@ -59,7 +59,7 @@ export class RepairRun {
       this.#problem(error.message);
       this.#state = "failed";
     }
-    this.#finishedMs = this.#o.world.clock.wallMs();
+    this.#finishedMs = this.#o.env.clock.wallMs();
   }
 
   async #checkPartition(p: Partition): Promise<void> {

@@ -1,4 +1,4 @@
-import type { RepairProgress } from "../terms/status.ts";
+import type { RepairProgress } from "../types/status.ts";
 import { RepairRun, type RepairRunOptions } from "./repair-run.ts";
 
 /** The repairs of a whole replica: one runs at a time, and the last one is remembered. */
@@ -12,9 +12,9 @@ export class Repairs {
 
   /** From now on, a repair follows each rebuild of an index. */
   watchIndexes(): void {
-    const { store, world } = this.#options();
+    const { store, env } = this.#options();
     store.checks.onReindexed((table) => {
-      world.log.error("storage.index-rebuilt", { table });
+      env.log.error("storage.index-rebuilt", { table });
       this.begin();
     });
   }

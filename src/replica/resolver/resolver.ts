@@ -1,22 +1,22 @@
 import type { Op, Row } from "../../../crdt/index.ts";
 import { dotKey } from "../../../crdt/index.ts";
-import { type Conflict, conflictsOf } from "../../conflicts/conflict.ts";
-import type { Policies, Policy } from "../../conflicts/policy.ts";
-import { latest, originOf } from "../../conflicts/preference.ts";
-import { showRegister } from "../../conflicts/rules.ts";
-import { POLICY_AUTHOR } from "../../conflicts/settled.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { compareText } from "../../kernel/bytes.ts";
-import type { NodeId } from "../../kernel/ids.ts";
+import { type Conflict, conflictsOf } from "../../core/conflicts/conflict.ts";
+import { latest, originOf } from "../../core/conflicts/orderings.ts";
+import type { Policies, Policy } from "../../core/conflicts/policy.ts";
+import { showRegister } from "../../core/conflicts/resolution-rules.ts";
+import { POLICY_AUTHOR } from "../../core/conflicts/settled.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { compareText } from "../../core/kernel/bytes.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
-import type { Timer, World } from "../../world/world.ts";
 import { type ReadResult, type ReplicaApi, StoreFailedError, Unavailable, type WriteRequest } from "../api.ts";
-import type { ConflictChange } from "../writing/conflict-book.ts";
+import type { ConflictChange } from "../write/conflict-tracker.ts";
 
 export interface SettlerOptions {
   readonly replica: Pick<ReplicaApi, "node" | "owners" | "readiness" | "conflicts" | "read" | "writeAll" | "subscribe">;
   readonly policies: Policies;
-  readonly world: Pick<World, "clock" | "timers" | "log">;
+  readonly env: Pick<Env, "clock" | "timers" | "log">;
 }
 
 const EVERY_MS = 1_000;
@@ -82,7 +82,7 @@ export class Settler {
   }
 
   #later(afterMs: number): void {
-    const { clock, timers } = this.#o.world;
+    const { clock, timers } = this.#o.env;
     this.#timer = timers.after(afterMs, () => {
       const startedMs = clock.monotonicMs();
       void this.#round().then((isUrgent) => {
@@ -98,7 +98,7 @@ export class Settler {
     const name = nameOf({ bucket, key });
     this.#new.delete(name);
     if (id === null) return;
-    this.#new.set(name, { key: { bucket, key }, sinceMs: this.#o.world.clock.monotonicMs() });
+    this.#new.set(name, { key: { bucket, key }, sinceMs: this.#o.env.clock.monotonicMs() });
     const [oldest] = this.#new.keys();
     if (oldest === undefined || this.#new.size <= NEW_MAX) return;
     this.#new.delete(oldest);
@@ -110,7 +110,7 @@ export class Settler {
     this.#follow();
     const { owners, readiness } = this.#o.replica;
     if (this.#lists.size === 0 || owners.notServing !== null || !readiness.check().ready) return false;
-    const nowMs = this.#o.world.clock.monotonicMs();
+    const nowMs = this.#o.env.clock.monotonicMs();
     const isTick = nowMs - this.#tickMs >= EVERY_MS;
     if (isTick) this.#tickMs = nowMs;
     try {
@@ -148,11 +148,11 @@ export class Settler {
     const settled = results.filter((result) => !(result instanceof Error)).length;
     if (settled === 0) return;
     if (list) list.hasSettled = true;
-    this.#o.world.log.info("conflicts.settled", { settled });
+    this.#o.env.log.info("conflicts.settled", { settled });
   }
 
   async #dueOfNew(): Promise<WriteRequest[]> {
-    const untilMs = this.#o.world.clock.monotonicMs() - SETTLE_AFTER_MS;
+    const untilMs = this.#o.env.clock.monotonicMs() - SETTLE_AFTER_MS;
     const due: WriteRequest[] = [];
     for (const [name, { key, sinceMs }] of this.#new) {
       if (sinceMs > untilMs || due.length === PAGE.limit || this.#stopped) break;
@@ -182,7 +182,7 @@ export class Settler {
 
   /** Are all owners before this one away, or unable? They settle nothing then, though something waits for them. */
   #isMine({ idleSinceMs, awaited }: Listed, keyHash: Uint8Array): boolean {
-    const nowMs = this.#o.world.clock.monotonicMs();
+    const nowMs = this.#o.env.clock.monotonicMs();
     for (const node of this.#before(keyHash)) {
       awaited.add(node);
       const sinceMs = idleSinceMs.get(node) ?? nowMs;

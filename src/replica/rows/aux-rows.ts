@@ -1,4 +1,4 @@
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
 import type { RowKey } from "../../storage/store.ts";
 
 // Some data belongs to a record but isn't part of its row: the bytes of documents, and receipts of requests. It is stored in rows of
@@ -16,7 +16,7 @@ export function besidePrefix({ bucket, key }: RowKey): string {
 }
 
 /** The record that such a row lies beside, and the rest of the row's key. Keys that are sorted by time begin with `@` and a number
- *  (ends/due.ts). Throws InputError on any other key. */
+ *  (replica/expiry/expiry-index.ts). Throws InputError on any other key. */
 export function recordBeside({ key: text }: Pick<RowKey, "key">): { readonly record: RowKey; readonly name: string } {
   const [{ length: start } = "", bucket = "", length = ""] = /^(?:@\d+\/)?([^/@]+)\/(\d+)\//.exec(text) ?? [];
   const end = start + Number(length);

@@ -1,6 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
 import { changesBetween, decodeRow, encodeRow, rowBytesMax, withChanges } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { Turns } from "../../storage/mutex.ts";
 import type {
   Commit,
   ConflictRange,
@@ -15,10 +16,9 @@ import type {
   StoredRow,
 } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
-import { Turns } from "../../storage/turns.ts";
-import { besidePrefix, isBeside, recordBeside } from "./beside.ts";
+import { besidePrefix, isBeside, recordBeside } from "./aux-rows.ts";
 import { LargeRow } from "./large-row.ts";
-import { rowId } from "./places.ts";
+import { rowId } from "./row-ids.ts";
 import { rowPages } from "./row-pages.ts";
 
 // A row is one piece of bytes, and to store a large one takes long. So a row that has changed a little stays as it is in the store, and what

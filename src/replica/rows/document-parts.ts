@@ -1,7 +1,7 @@
 import type { Dot, Part } from "../../../crdt/index.ts";
 import { decodePart, dotKey, encodePart, parseDotKey } from "../../../crdt/index.ts";
 import type { RowKey, RowRead, StoredRow } from "../../storage/store.ts";
-import { besidePrefix, recordBeside } from "./beside.ts";
+import { besidePrefix, recordBeside } from "./aux-rows.ts";
 
 // The bytes of documents are stored apart from their rows: in the row, each edit would write all of them anew.
 

@@ -1,7 +1,7 @@
 import type { Digest } from "../../../crdt/index.ts";
 import { addDigest, digestDelta, NO_DIGEST, readSum } from "../../../crdt/index.ts";
-import { assert } from "../../kernel/assert.ts";
-import { Reader, Writer } from "../../kernel/bytes.ts";
+import { assert } from "../../core/kernel/assert.ts";
+import { Reader, Writer } from "../../core/kernel/bytes.ts";
 
 /** The digest sums of a partition's leaves. They are derived state: each commit changes them by a difference, and now and then they are
  *  saved, with the log position that they include. They are never rebuilt from rows without a comparison with a peer, because that would

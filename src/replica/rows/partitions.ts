@@ -1,10 +1,10 @@
 import type { Digest, Dot, Layout, PartitionState } from "../../../crdt/index.ts";
 import { decodeEntry, dotKey, emptyPartition, leafOf, VersionVector } from "../../../crdt/index.ts";
-import { present } from "../../kernel/assert.ts";
-import type { NodeId } from "../../kernel/ids.ts";
+import { present } from "../../core/kernel/assert.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
 import type { LogRecord, Store, StoreState, VectorEntry } from "../../storage/store.ts";
-import { readCopyMark } from "./copy-mark.ts";
-import { PartitionSums } from "./sums.ts";
+import { PartitionSums } from "./merkle-digests.ts";
+import { readCopyMark } from "./snapshot-checkpoint.ts";
 
 /** A partition as this node holds it, as of the last durable commit (I1: nothing later is shown to anyone). */
 export interface Partition {
@@ -80,7 +80,7 @@ export function vectorsOf(entries: readonly VectorEntry[], { partitionBits }: La
 }
 
 /** Partitions whose sums the disk lost. Either their record is damaged, or it is gone and the log that would replace it was cut (a cut
- *  saves the sums with the floor). See lost-sums.ts. */
+ *  saves the sums with the floor). See replica/repair/digest-recovery.ts. */
 export function partitionsWithoutSums({ sums, lostSums, floors }: StoreState): Set<number> {
   const lost = new Set([...lostSums, ...floors.map(({ partition }) => partition)]);
   for (const { partition } of sums) lost.delete(partition);

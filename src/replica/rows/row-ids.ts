@@ -1,9 +1,9 @@
 import type { Layout } from "../../../crdt/index.ts";
 import { hashKey, leafOf, partitionOf, slotOf } from "../../../crdt/index.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
-import type { Sha256 } from "../../kernel/hashing.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { isBeside, recordBeside } from "./beside.ts";
+import { isBeside, recordBeside } from "./aux-rows.ts";
 
 /** Where a key lives. */
 export interface Place extends RowKey {

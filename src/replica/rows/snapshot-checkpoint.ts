@@ -1,6 +1,6 @@
 import type { PartitionState } from "../../../crdt/index.ts";
 import { VersionVector } from "../../../crdt/index.ts";
-import { fromBase64Url, Reader, toBase64Url, Writer } from "../../kernel/bytes.ts";
+import { fromBase64Url, Reader, toBase64Url, Writer } from "../../core/kernel/bytes.ts";
 import type { Commit } from "../../storage/store.ts";
 
 const nameOf = (partition: number): string => `copy/${partition}`;

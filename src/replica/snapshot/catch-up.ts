@@ -1,16 +1,16 @@
 import { type VersionVector, wantsCopy } from "../../../crdt/index.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import { AnsweredError, LinkError } from "../../peer/link.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Timer } from "../../runtime/env/env.ts";
+import { AnsweredError, LinkError } from "../../runtime/transport/link.ts";
 import { DiskFullError, StoreFailedError } from "../../storage/store.ts";
-import type { Timer } from "../../world/world.ts";
-import type { BulkSource } from "../exchange/host.ts";
-import type { Repair, RepairOptions } from "../repair/repair.ts";
-import type { Owners } from "../terms/owners.ts";
-import { ignorePassing, isPassing } from "../terms/passing.ts";
-import { Pauses } from "../terms/pauses.ts";
-import type { CatchUpStatus } from "../terms/status.ts";
-import { Adopting } from "./adopting.ts";
-import { Fetching } from "./fetching.ts";
+import type { Repair, RepairOptions } from "../repair/merkle-repair.ts";
+import type { BulkSource } from "../sync/host.ts";
+import { Pauses } from "../types/backoff.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import type { CatchUpStatus } from "../types/status.ts";
+import { ignorePassing, isPassing } from "../types/transient-errors.ts";
+import { Fetching } from "./fetch.ts";
+import { Adopting } from "./install.ts";
 
 /** How many partitions are copied at a time. More: a slow peer holds up less; fewer: less memory and room on the disk. */
 const AT_ONCE = 4;
@@ -19,7 +19,7 @@ const PAUSE_MS = { firstMs: 500, maxMs: 30_000 };
 const FORGET_MS = 10 * 60_000;
 
 export interface CatchUpOptions extends RepairOptions {
-  readonly owners: RepairOptions["owners"] & Pick<Owners, "keys">;
+  readonly owners: RepairOptions["owners"] & Pick<ReplicaSet, "keys">;
   /** The peers, in the order in which to ask them. */
   readonly nearestFirst: () => readonly BulkSource[];
   /** Is this node near? Nodes further away are asked only for what no near node can give. */
@@ -57,14 +57,14 @@ export class CatchUp {
     this.#o = options;
     this.#repair = repair;
     this.#adopting = new Adopting(options, repair);
-    this.#pauses = new Pauses(options.world, PAUSE_MS);
+    this.#pauses = new Pauses(options.env, PAUSE_MS);
     this.#leaves = 2 ** options.layout.leafBits;
   }
 
   /** Goes on with what an earlier run was adopting. */
   start(): void {
     for (const { id, state } of this.#o.partitions) if (state.ahead) this.#want(id);
-    this.#tidying = this.#o.world.timers.after(FORGET_MS, () => {
+    this.#tidying = this.#o.env.timers.after(FORGET_MS, () => {
       if (this.#wanted.size === 0) void this.#o.store.staging.clear().catch(ignorePassing);
     });
     this.#pump();
@@ -93,7 +93,7 @@ export class CatchUp {
     let wanted = this.#wanted.get(partition);
     if (wanted) return wanted;
     if (this.#wanted.size === 0)
-      this.#figures = { sinceMs: this.#o.world.clock.wallMs(), partitions: 0, leavesCame: 0, bytes: 0 };
+      this.#figures = { sinceMs: this.#o.env.clock.wallMs(), partitions: 0, leavesCame: 0, bytes: 0 };
     this.#figures.partitions += 1;
     wanted = { partition, floors: new Map(), isRunning: false, leavesDone: 0 };
     this.#wanted.set(partition, wanted);
@@ -104,7 +104,7 @@ export class CatchUp {
   #pump(afterMs = 0): void {
     if (this.#stopped || (this.#timer && afterMs > 0)) return;
     this.#timer?.cancel();
-    this.#timer = this.#o.world.timers.after(afterMs, () => {
+    this.#timer = this.#o.env.timers.after(afterMs, () => {
       this.#timer = null;
       this.#beginAll();
       // What pauses is looked at now and then.
@@ -171,7 +171,7 @@ export class CatchUp {
       },
       received: (bytes: number) => {
         this.#figures.bytes += bytes;
-        this.copiedAtMs = this.#o.world.clock.monotonicMs();
+        this.copiedAtMs = this.#o.env.clock.monotonicMs();
       },
     };
     const fetched = await new Fetching(this.#o, this.#repair, peer, partition, progress)
@@ -192,7 +192,7 @@ export class CatchUp {
     this.#pauses.succeeded(node);
     this.#pauses.succeeded(ofPeer(node, partition));
     if (await this.#adopting.begin(partition, fetched))
-      this.#o.world.log.info("catch-up.adopted", { partition, from: node, unsentLeaves: fetched.unsent.length });
+      this.#o.env.log.info("catch-up.adopted", { partition, from: node, unsentLeaves: fetched.unsent.length });
   }
 
   async #end({ partition, floors }: Wanted): Promise<void> {
@@ -207,7 +207,7 @@ export class CatchUp {
     if (!isPassing(error)) throw error;
     const isNew = this.#pauses.waiting(what)?.reason !== error.message;
     const { reason, sinceMs } = this.#pauses.failed(what, error.message);
-    this.#o.world.log[isNew ? "warn" : "debug"]("catch-up.waits", { for: what, reason, sinceMs });
+    this.#o.env.log[isNew ? "warn" : "debug"]("catch-up.waits", { for: what, reason, sinceMs });
   }
 
   /** Null if nothing is wanted. */
@@ -216,7 +216,7 @@ export class CatchUp {
     const { sinceMs, partitions, leavesCame, bytes } = this.#figures;
     const wanted = [...this.#wanted.values()];
     const leavesLeft = wanted.reduce((sum, { leavesDone }) => sum + this.#leaves - leavesDone, 0);
-    const tookMs = this.#o.world.clock.wallMs() - sinceMs;
+    const tookMs = this.#o.env.clock.wallMs() - sinceMs;
     return {
       partitions,
       partitionsLeft: wanted.length,

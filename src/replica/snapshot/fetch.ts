@@ -1,14 +1,14 @@
 import { addDigest, readSum, VersionVector, wantsCopy } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { concatBytes, EMPTY_BYTES, equalBytes } from "../../kernel/bytes.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes, EMPTY_BYTES, equalBytes } from "../../core/kernel/bytes.ts";
 import type { StagedLeaf } from "../../storage/store.ts";
-import type { WireRow } from "../exchange/bodies.ts";
-import { CopyReader } from "../exchange/copy-reader.ts";
-import type { BulkSource } from "../exchange/host.ts";
-import type { Repair, RepairOptions } from "../repair/repair.ts";
+import type { Repair, RepairOptions } from "../repair/merkle-repair.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import { SUM_BYTES, sumAt, UNKNOWN_SUM } from "./leaf-sums.ts";
+import type { BulkSource } from "../sync/host.ts";
+import type { WireRow } from "../sync/messages.ts";
+import { CopyReader } from "../sync/snapshot-reader.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import { SUM_BYTES, sumAt, UNKNOWN_SUM } from "./leaf-digests.ts";
 import { encodeRows } from "./staged-rows.ts";
 
 const ROWS_TIMEOUT_MS = 30_000;
@@ -137,7 +137,7 @@ export class Fetching {
       return { leaf, sum: readSum(sum, 0), body: encodeRows(rows) };
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
-      this.#o.world.log.error("copy.leaf-skipped", { partition, leaf, peer: this.#peer.node, reason: error.message });
+      this.#o.env.log.error("copy.leaf-skipped", { partition, leaf, peer: this.#peer.node, reason: error.message });
       return { leaf, sum: expected, body: EMPTY_BYTES };
     }
   }

@@ -1,9 +1,9 @@
 import { decodeEntry, type Layout, lastSeq, type Taken, type VersionVector } from "../../../crdt/index.ts";
-import type { ActorId } from "../../kernel/ids.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import { readReceipt, receiptBuckets } from "../requests/receipts.ts";
-import type { Pipeline } from "../writing/pipeline.ts";
+import { readReceipt, receiptBuckets } from "../idempotency/receipts.ts";
+import type { Pipeline } from "../write/pipeline.ts";
 
 const PAGE = { limit: 2_000, maxBytes: 2 ** 20 };
 const LOG_RECORDS = 2_000;
@@ -15,7 +15,7 @@ interface Options {
   readonly store: Pick<Store, "scanKeys" | "readLog">;
   readonly pipeline: Pick<Pipeline, "place" | "tail">;
   readonly layout: Layout;
-  readonly world: Pick<World, "clock">;
+  readonly env: Pick<Env, "clock">;
 }
 
 /** Knows in which leaves requests were taken that a peer doesn't know yet. The rows of such a leaf may be the same on both nodes,
@@ -32,7 +32,7 @@ export class TakenLeaves {
 
   /** What is known as of now. To be asked again right before a copy begins, which is quick then. */
   async refresh(): Promise<Known> {
-    const nowMs = this.#o.world.clock.monotonicMs();
+    const nowMs = this.#o.env.clock.monotonicMs();
     if (nowMs - this.#usedMs > KEPT_MS) this.#known = null;
     this.#usedMs = nowMs;
     this.#known ??= this.#read();

@@ -11,16 +11,16 @@ import {
   unsentRow,
   wantsCopy,
 } from "../../../crdt/index.ts";
-import { equalBytes } from "../../kernel/bytes.ts";
+import { equalBytes } from "../../core/kernel/bytes.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { WireRow } from "../exchange/bodies.ts";
-import type { Repair, RepairOptions, StoredState } from "../repair/repair.ts";
-import { resum } from "../repair/repair.ts";
-import { type GarbledRow, takeBeside } from "../repair/take-beside.ts";
-import { copyMark } from "../rows/copy-mark.ts";
+import { type GarbledRow, takeBeside } from "../repair/aux-row-sync.ts";
+import type { Repair, RepairOptions, StoredState } from "../repair/merkle-repair.ts";
+import { resum } from "../repair/merkle-repair.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { Removals } from "../writing/removals.ts";
-import type { Fetched } from "./fetching.ts";
+import { copyMark } from "../rows/snapshot-checkpoint.ts";
+import type { WireRow } from "../sync/messages.ts";
+import { Removals } from "../write/removals.ts";
+import type { Fetched } from "./fetch.ts";
 import { decodeRows } from "./staged-rows.ts";
 
 /** A leaf as the copy has it: its rows by id; "alike": as it is here; or "lost": what was staged is gone. */

@@ -1,12 +1,12 @@
 import { addDigest, decodeRow, leafOf, partitionOf, slotsOf, type VersionVector } from "../../../crdt/index.ts";
-import { present } from "../../kernel/assert.ts";
-import { equalBytes, toHex } from "../../kernel/bytes.ts";
+import { present } from "../../core/kernel/assert.ts";
+import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
 import { DamagedError, type Store, type StoreCopy, type StoredRow } from "../../storage/store.ts";
-import type { Repair, RepairOptions } from "../repair/repair.ts";
-import { isBeside } from "../rows/beside.ts";
+import type { Repair, RepairOptions } from "../repair/merkle-repair.ts";
+import { isBeside } from "../rows/aux-rows.ts";
+import { PartitionSums } from "../rows/merkle-digests.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { PartitionSums } from "../rows/sums.ts";
-import { Unavailable } from "../terms/unavailable.ts";
+import { Unavailable } from "../types/unavailable.ts";
 
 const MIB = 2 ** 20;
 /** The most bytes that one copy takes on this node's disk. A partition that is larger is copied alone. */

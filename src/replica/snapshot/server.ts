@@ -1,14 +1,14 @@
 import { slotsOf, VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { concatBytes, equalBytes } from "../../kernel/bytes.ts";
-import { MAX_FRAME_BYTES } from "../../peer/frames.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes, equalBytes } from "../../core/kernel/bytes.ts";
+import type { Timer } from "../../runtime/env/env.ts";
+import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
 import { DamagedError, type StoreCopy, type StoredRow } from "../../storage/store.ts";
-import type { Timer } from "../../world/world.ts";
-import type { CopiedRows, CopyOpen, CopyOpened, CopyRead } from "../exchange/bodies.ts";
-import type { Repair, RepairOptions } from "../repair/repair.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import { SUM_BYTES, sumAt } from "./leaf-sums.ts";
-import { TakenLeaves } from "./taken-leaves.ts";
+import type { Repair, RepairOptions } from "../repair/merkle-repair.ts";
+import type { CopiedRows, CopyOpen, CopyOpened, CopyRead } from "../sync/messages.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import { TakenLeaves } from "./idempotent-leaves.ts";
+import { SUM_BYTES, sumAt } from "./leaf-digests.ts";
 
 const MAX_COPIES = 4;
 const IDLE_MS = 60_000;
@@ -132,7 +132,7 @@ export class CopyServer {
   }
 
   #idleTimer(id: number): Timer {
-    return this.#o.world.timers.after(IDLE_MS, () => void this.close(id));
+    return this.#o.env.timers.after(IDLE_MS, () => void this.close(id));
   }
 
   async stop(): Promise<void> {

@@ -1,6 +1,6 @@
-import { assert } from "../../kernel/assert.ts";
-import { concatBytes, Reader, Writer } from "../../kernel/bytes.ts";
-import type { WireRow } from "../exchange/bodies.ts";
+import { assert } from "../../core/kernel/assert.ts";
+import { concatBytes, Reader, Writer } from "../../core/kernel/bytes.ts";
+import type { WireRow } from "../sync/messages.ts";
 
 /** A leaf's rows, in the form in which they wait to be adopted: the name and length of each row, then all bodies. */
 export function encodeRows(rows: readonly WireRow[]): Uint8Array {

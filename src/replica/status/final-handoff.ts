@@ -1,4 +1,4 @@
-import type { World } from "../../world/world.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Replica } from "../replica.ts";
 
 /** How long a node that is no longer a member waits until others have its last writes. */
@@ -6,14 +6,14 @@ const HAND_OVER_MS = 10_000;
 const POLL_MS = 100;
 
 /** Hands over what was being written when the node left, before the node stops. */
-export async function handOver(world: World, replica: Replica, why: string): Promise<string> {
-  world.log.warn("node.gone", { why });
+export async function handOver(env: Env, replica: Replica, why: string): Promise<string> {
+  env.log.warn("node.gone", { why });
   replica.owners.notServing ??= `${why}: use another node`;
-  const untilMs = world.clock.monotonicMs() + HAND_OVER_MS;
+  const untilMs = env.clock.monotonicMs() + HAND_OVER_MS;
   const comesTrue = async (isSo: () => boolean): Promise<boolean> => {
-    while (!isSo() && world.clock.monotonicMs() < untilMs)
+    while (!isSo() && env.clock.monotonicMs() < untilMs)
       await new Promise<void>((resolve) => {
-        world.timers.after(POLL_MS, resolve);
+        env.timers.after(POLL_MS, resolve);
       });
     return isSo();
   };
@@ -22,7 +22,7 @@ export async function handOver(world: World, replica: Replica, why: string): Pro
   const mark = replica.written();
   void replica.syncNow(); // the next round by itself may come too late to hear what others have
   if (!isWritten || !(await comesTrue(() => replica.isHandedOver(mark))))
-    world.log.error("node.not-handed-over", {
+    env.log.error("node.not-handed-over", {
       detail: "the data directory may have writes that no other node has: keep it",
     });
   return why;

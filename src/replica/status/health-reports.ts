@@ -1,13 +1,13 @@
-import { InputError } from "../../kernel/assert.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import { parseBody } from "../../peer/frames.ts";
-import { AnsweredError, LinkError } from "../../peer/link.ts";
-import type { Timer, World } from "../../world/world.ts";
-import { CHECK_CHARS, CHECKS_MAX, conditionBody } from "../exchange/bodies.ts";
-import type { OutgoingPeer } from "../exchange/outgoing.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { AnsweredError, LinkError } from "../../runtime/transport/link.ts";
 import type { Replica } from "../replica.ts";
-import type { Condition, Told } from "../terms/status.ts";
-import { LastHour } from "./last-hour.ts";
+import { CHECK_CHARS, CHECKS_MAX, conditionBody } from "../sync/messages.ts";
+import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { Condition, Told } from "../types/status.ts";
+import { LastHour } from "./load-history.ts";
 
 /** How many heartbeats lie between two reports. Longer: problems elsewhere show later; shorter: more small messages, as many as there
  *  are pairs of nodes. */
@@ -24,7 +24,7 @@ export const FRESH_PEERS_MAX = 8;
 /** What the nodes report to each other about themselves, so that each can say what is wrong on any. Reports are small, limited, and say
  *  how old they are. Each question holds a report of the node that asks, so one question serves both. */
 export class Conditions {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #replica: Replica;
   readonly #ownNow: () => Condition;
   readonly #told = new Map<string, Told>();
@@ -38,11 +38,11 @@ export class Conditions {
   #timer: Timer | null = null;
   #readyTimer: Timer | null = null;
 
-  constructor(world: World, replica: Replica, ownNow: () => Condition) {
-    this.#world = world;
+  constructor(env: Env, replica: Replica, ownNow: () => Condition) {
+    this.#env = env;
     this.#replica = replica;
     this.#ownNow = ownNow;
-    this.lastHour = new LastHour(world.clock);
+    this.lastHour = new LastHour(env.clock);
     replica.door.answerTo("condition", async (body, { node }) => {
       this.#keep(node, body);
       return this.#own();
@@ -57,7 +57,7 @@ export class Conditions {
 
   start(): void {
     const { door, readiness } = this.#replica;
-    this.#timer = this.#world.timers.after(TELL_EVERY * door.heartbeatMs, () => {
+    this.#timer = this.#env.timers.after(TELL_EVERY * door.heartbeatMs, () => {
       this.lastHour.note(this.#replica.node, this.#ownNow());
       for (const peer of readiness.peers()) if (peer.isUp) void this.#exchange(peer);
       this.start();
@@ -67,7 +67,7 @@ export class Conditions {
   /** Others may wait until this node is ready, so they hear of it at once. */
   tellWhenReady(): void {
     const { door, readiness } = this.#replica;
-    this.#readyTimer = this.#world.timers.after(door.heartbeatMs / 2, () => {
+    this.#readyTimer = this.#env.timers.after(door.heartbeatMs / 2, () => {
       if (!readiness.check().ready) this.tellWhenReady();
       else for (const peer of readiness.peers()) if (peer.isUp) void this.#exchange(peer);
     });
@@ -89,7 +89,7 @@ export class Conditions {
   }
 
   async #exchange(peer: OutgoingPeer): Promise<void> {
-    const { clock } = this.#world;
+    const { clock } = this.#env;
     if ((this.#deafUntilMs.get(peer.node) ?? 0) > clock.monotonicMs()) return;
     try {
       this.#keep(peer.node, await peer.ask("condition", this.#own(), TIMEOUT_MS));
@@ -104,7 +104,7 @@ export class Conditions {
     const { door, readiness, owners } = this.#replica;
     if (owners.others.length <= FRESH_PEERS_MAX) return this.#make();
     // Others decide by `ready` whether their copies are whole, so a change of it is told at once.
-    const [nowMs, isReady] = [this.#world.clock.monotonicMs(), readiness.check().ready];
+    const [nowMs, isReady] = [this.#env.clock.monotonicMs(), readiness.check().ready];
     if (!this.#made || nowMs >= this.#made.untilMs || this.#made.isReady !== isReady)
       this.#made = { condition: this.#make(), isReady, untilMs: nowMs + door.heartbeatMs };
     return this.#made.condition;
@@ -122,7 +122,7 @@ export class Conditions {
     this.onTold(node, condition);
     this.lastHour.note(node, condition);
     this.#told.delete(node);
-    this.#told.set(node, { ...condition, atMs: this.#world.clock.wallMs() });
+    this.#told.set(node, { ...condition, atMs: this.#env.clock.wallMs() });
     const [oldest] = this.#told.keys();
     if (oldest !== undefined && this.#told.size > NODES_MAX) this.#told.delete(oldest);
   }

@@ -1,5 +1,5 @@
-import type { Clock } from "../../world/world.ts";
-import type { Condition, HourView, Load, LoadFigure } from "../terms/status.ts";
+import type { Clock } from "../../runtime/env/env.ts";
+import type { Condition, HourView, Load, LoadFigure } from "../types/status.ts";
 
 const STEP_MS = 20_000;
 const STEPS = 180;

@@ -1,12 +1,12 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { EMPTY_BYTES, utf8 } from "../../kernel/bytes.ts";
-import { parseBody } from "../../peer/frames.ts";
-import { LinkError } from "../../peer/link.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import { readBody, readReply } from "../exchange/bodies.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { EMPTY_BYTES, utf8 } from "../../core/kernel/bytes.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
 import type { Replica } from "../replica.ts";
-import { ANSWER_BYTES_MAX, type ReadRequest } from "../terms/records.ts";
+import { readBody, readReply } from "../sync/messages.ts";
+import { ANSWER_BYTES_MAX, type ReadRequest } from "../types/records.ts";
 
 /** How long the asked node waits for what this node has and it lacks: pushes arrive in a moment. */
 const LEVEL_MS = 500;
@@ -15,10 +15,10 @@ const TIMEOUT_MS = 5_000;
 /** Sends reads that this node can't answer to a node that is ready. A read goes one hop, never two. */
 export class Forwarding {
   readonly #replica: Replica;
-  readonly #answerHere: (request: ReadRequest) => Promise<WholeAnswer>;
+  readonly #answerHere: (request: ReadRequest) => Promise<BufferedResponse>;
 
   /** @param answerHere answers a request as this node does for its own clients */
-  constructor(replica: Replica, answerHere: (request: ReadRequest) => Promise<WholeAnswer>) {
+  constructor(replica: Replica, answerHere: (request: ReadRequest) => Promise<BufferedResponse>) {
     this.#replica = replica;
     this.#answerHere = answerHere;
     replica.door.answerTo("read-http", (body) => this.#answer(body));
@@ -30,7 +30,7 @@ export class Forwarding {
   }
 
   /** Null if no node that can be reached is ready. */
-  async ask(request: ReadRequest): Promise<WholeAnswer | null> {
+  async ask(request: ReadRequest): Promise<BufferedResponse | null> {
     for (const peer of this.#replica.readiness.peers()) {
       if (!peer.isUp) continue;
       const vectors = this.#replica.written().map((vector) => vector.encode());
@@ -48,7 +48,7 @@ export class Forwarding {
   }
 
   /** Asks one node, or this one, about itself, also if it isn't ready. Rejects with LinkError if it can't be reached or can't answer. */
-  async askNode(node: string, request: ReadRequest, timeoutMs: number = TIMEOUT_MS): Promise<WholeAnswer> {
+  async askNode(node: string, request: ReadRequest, timeoutMs: number = TIMEOUT_MS): Promise<BufferedResponse> {
     if (node === this.#replica.node) return this.#answerHere(request);
     const peer = this.#replica.readiness.peers().find((one) => one.node === node);
     if (!peer?.isUp) throw new LinkError(`there is no link to ${node}`);

@@ -1,11 +1,11 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import { firstToAsk } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { ActorId, NodeId } from "../../kernel/ids.ts";
-import { parseBody } from "../../peer/frames.ts";
-import { type Link, LinkError } from "../../peer/link.ts";
-import { rangeReply } from "./bodies.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { type Link, LinkError } from "../../runtime/transport/link.ts";
 import type { PeerHost } from "./host.ts";
+import { rangeReply } from "./messages.ts";
 
 const REQUEST_TIMEOUT_MS = 15_000;
 
@@ -41,7 +41,7 @@ export class Pulling {
     } finally {
       const [first] = failures;
       if (first)
-        this.#host.world.log.warn("sync.pulls-failed", {
+        this.#host.env.log.warn("sync.pulls-failed", {
           peer: this.#peer,
           failed: failures.length,
           of: pulls.length,

@@ -1,7 +1,7 @@
-import { InputError } from "../../kernel/assert.ts";
-import { type Link, LinkError } from "../../peer/link.ts";
-import type { World } from "../../world/world.ts";
-import { Pauses, type Waiting } from "../terms/pauses.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { type Link, LinkError } from "../../runtime/transport/link.ts";
+import { Pauses, type Waiting } from "../types/backoff.ts";
 
 /** Longer: an interrupted transfer goes on later; shorter: a connection that carries nothing large is tried more often. */
 const PAUSE_MS = { firstMs: 200, maxMs: 10_000 };
@@ -11,7 +11,7 @@ const STEADY_MS = 10_000;
 /** The connection on which rows and copies come from a peer. It is opened when somebody first asks for it. If it breaks, it is opened
  *  again after a pause, which grows each time. */
 export class BulkLink {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #open: () => Promise<Link>;
   readonly #pauses: Pauses<"link">;
   #opening: Promise<Link> | null = null;
@@ -19,10 +19,10 @@ export class BulkLink {
   #openedMs = 0;
 
   /** @param open rejects with LinkError or InputError */
-  constructor(world: World, open: () => Promise<Link>) {
-    this.#world = world;
+  constructor(env: Env, open: () => Promise<Link>) {
+    this.#env = env;
     this.#open = open;
-    this.#pauses = new Pauses(world, PAUSE_MS);
+    this.#pauses = new Pauses(env, PAUSE_MS);
   }
 
   /** Null while no problem is known. */
@@ -44,7 +44,7 @@ export class BulkLink {
       if (this.#opening !== opening) link.close("it is not needed any more");
       if (link.isClosed) throw new LinkError("the connection for copies closed at once");
       this.#link = link;
-      this.#openedMs = this.#world.clock.monotonicMs();
+      this.#openedMs = this.#env.clock.monotonicMs();
       return link;
     });
     this.#opening = opening;
@@ -58,7 +58,7 @@ export class BulkLink {
   /** To be called when a link that `open` gave has closed. */
   onClose(closed: Link, reason: string): void {
     if (closed !== this.#link) return;
-    if (this.#world.clock.monotonicMs() - this.#openedMs >= STEADY_MS) this.#pauses.succeeded("link");
+    if (this.#env.clock.monotonicMs() - this.#openedMs >= STEADY_MS) this.#pauses.succeeded("link");
     this.#broke(reason);
   }
 

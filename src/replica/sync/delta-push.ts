@@ -1,16 +1,16 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import { nodeOfActor, parseActorId } from "../../kernel/ids.ts";
-import { parseBody } from "../../peer/frames.ts";
-import type { Link } from "../../peer/link.ts";
-import { AnsweredError, LinkError } from "../../peer/link.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import { nodeOfActor, parseActorId } from "../../core/kernel/ids.ts";
+import type { Timer } from "../../runtime/env/env.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import type { Link } from "../../runtime/transport/link.ts";
+import { AnsweredError, LinkError } from "../../runtime/transport/link.ts";
 import type { LogRecord } from "../../storage/store.ts";
-import type { Timer } from "../../world/world.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import { entriesReply } from "./bodies.ts";
+import { Unavailable } from "../types/unavailable.ts";
 import type { PeerHost } from "./host.ts";
-import type { Receiver } from "./other-regions.ts";
+import { entriesReply } from "./messages.ts";
+import type { Receiver } from "./wan-compression.ts";
 
 /** How many bytes may be sent and not yet answered. More: a long link stays full; less: a slow peer costs less memory here. */
 const WINDOW_BYTES = 4 * 2 ** 20;
@@ -170,11 +170,11 @@ export class Outbox {
 
   /** Is it too early for a frame that isn't full? Then this goes on when it is due. */
   #gathers(): boolean {
-    const { tail, world } = this.#host;
-    const leftMs = this.#frameDueMs - world.clock.monotonicMs();
+    const { tail, env } = this.#host;
+    const leftMs = this.#frameDueMs - env.clock.monotonicMs();
     if (leftMs <= 0 || tail.lastPos - this.#cursor >= FRAME_RECORDS) return false;
     if (this.#hurriedPos > this.#cursor && this.#inFlightFrames === 0) return false;
-    this.#gathering ??= world.timers.after(leftMs, () => {
+    this.#gathering ??= env.timers.after(leftMs, () => {
       this.#gathering = null;
       this.pump();
     });
@@ -195,7 +195,7 @@ export class Outbox {
   #send(link: Link, { records, bytes, body, traced }: Push): void {
     const generation = this.#generation;
     // What large records fill goes on at once: else they would pass at a frame each 10 ms.
-    if (bytes <= FRAME_BYTES) this.#frameDueMs = this.#host.world.clock.monotonicMs() + FRAME_EVERY_MS;
+    if (bytes <= FRAME_BYTES) this.#frameDueMs = this.#host.env.clock.monotonicMs() + FRAME_EVERY_MS;
     this.#inFlightBytes += bytes;
     this.#inFlightFrames += 1;
     link.request("entries", body, PUSH_TIMEOUT_MS).then(

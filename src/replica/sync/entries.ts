@@ -1,6 +1,6 @@
 import type { Entry } from "../../../crdt/index.ts";
 import { decodeEntry } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
 
 const MAX_BUCKET_LENGTH = 64;
 const MAX_KEY_LENGTH = 65_536;

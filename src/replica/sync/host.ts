@@ -1,16 +1,16 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import type { SyncHost } from "../../../gossip/antientropy/session.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import type { Hello } from "../../peer/frames.ts";
-import type { ClockExchange, Link } from "../../peer/link.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Address, Env } from "../../runtime/env/env.ts";
+import type { Hello } from "../../runtime/transport/frames.ts";
+import type { ClockExchange, Link } from "../../runtime/transport/link.ts";
 import type { LogRecord, Store } from "../../storage/store.ts";
-import type { Address, World } from "../../world/world.ts";
 import type { LogTail } from "../rows/log-tail.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { PeerSync } from "../terms/status.ts";
-import type { Traces } from "../terms/traces.ts";
-import type { Received } from "../writing/jobs.ts";
-import type { OtherRegions } from "./other-regions.ts";
+import type { PeerSync } from "../types/status.ts";
+import type { Traces } from "../types/traces.ts";
+import type { Received } from "../write/jobs.ts";
+import type { OtherRegions } from "./wan-compression.ts";
 
 /** A peer to fetch rows and copies from. */
 export interface BulkSource {
@@ -21,7 +21,7 @@ export interface BulkSource {
 
 /** What the links to peers need from the replica. */
 export interface PeerHost {
-  readonly world: World;
+  readonly env: Env;
   readonly node: NodeId;
   readonly store: Store;
   readonly tail: LogTail;

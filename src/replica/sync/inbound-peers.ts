@@ -1,10 +1,11 @@
 import type { SyncMessage } from "../../../gossip/antientropy/session.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { parseActorId } from "../../kernel/ids.ts";
-import type { PeerService } from "../../peer/door.ts";
-import { type Hello, parseBody } from "../../peer/frames.ts";
-import type { PeerHint } from "../terms/records.ts";
-import type { CopiedRows, CopyOpen, CopyOpened, CopyRead, RowsAsked, RowsTold } from "./bodies.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { parseActorId } from "../../core/kernel/ids.ts";
+import { type Hello, parseBody } from "../../runtime/transport/frames.ts";
+import type { PeerService } from "../../runtime/transport/listener.ts";
+import type { PeerHint } from "../types/records.ts";
+import type { PeerHost } from "./host.ts";
+import type { CopiedRows, CopyOpen, CopyOpened, CopyRead, RowsAsked, RowsTold } from "./messages.ts";
 import {
   copyCloseBody,
   copyOpenBody,
@@ -14,9 +15,8 @@ import {
   rangeBody,
   rowsBody,
   syncMessage,
-} from "./bodies.ts";
-import type { PeerHost } from "./host.ts";
-import type { Urgency } from "./region-gate.ts";
+} from "./messages.ts";
+import type { Urgency } from "./wan-throttle.ts";
 
 /** What a replica answers to peers, in addition to what `PeerHost` gives. */
 export interface Answers {

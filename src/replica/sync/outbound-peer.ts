@@ -1,23 +1,23 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import type { SyncEffect, SyncMessage } from "../../../gossip/antientropy/session.ts";
 import { SyncSession } from "../../../gossip/antientropy/session.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { NodeId, Region } from "../../kernel/ids.ts";
-import { dial } from "../../peer/dial.ts";
-import { FRAME, parseBody } from "../../peer/frames.ts";
-import { type ClockExchange, type Link, LinkError } from "../../peer/link.ts";
-import type { Address, Timer, World } from "../../world/world.ts";
-import { formatAddress } from "../../world/world.ts";
-import type { PeerHint } from "../terms/records.ts";
-import type { GrayReason, PeerSync } from "../terms/status.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import { syncMessage, vectorsReply } from "./bodies.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { NodeId, Region } from "../../core/kernel/ids.ts";
+import type { Address, Env, Timer } from "../../runtime/env/env.ts";
+import { formatAddress } from "../../runtime/env/env.ts";
+import { dial } from "../../runtime/transport/dial.ts";
+import { FRAME, parseBody } from "../../runtime/transport/frames.ts";
+import { type ClockExchange, type Link, LinkError } from "../../runtime/transport/link.ts";
+import type { PeerHint } from "../types/records.ts";
+import type { GrayReason, PeerSync } from "../types/status.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import { Pulling } from "./anti-entropy.ts";
 import { BulkLink } from "./bulk-link.ts";
+import { Outbox } from "./delta-push.ts";
 import type { BulkSource, PeerHost } from "./host.ts";
-import { Outbox } from "./outbox.ts";
-import { Pulling } from "./pulling.ts";
-import { Pulse } from "./pulse.ts";
-import { StandingOf } from "./standing.ts";
+import { syncMessage, vectorsReply } from "./messages.ts";
+import { Pulse } from "./phi-accrual.ts";
+import { StandingOf } from "./vector-probe.ts";
 
 const FIRST_RETRY_MS = 200;
 /** Longer: after a network cut has healed, the link is used later; shorter: a dead peer costs more connection attempts. */
@@ -35,7 +35,7 @@ export class OutgoingPeer implements BulkSource {
   readonly node: NodeId;
   readonly region: Region;
   readonly #host: PeerHost;
-  readonly #world: World;
+  readonly #env: Env;
   readonly outbox: Outbox;
   readonly pulling: Pulling;
   readonly standing: StandingOf;
@@ -65,15 +65,15 @@ export class OutgoingPeer implements BulkSource {
 
   constructor(host: PeerHost, node: NodeId, region: Region) {
     this.#host = host;
-    this.#world = host.world;
+    this.#env = host.env;
     this.node = node;
     this.region = region;
     this.outbox = new Outbox(host, this);
     this.pulling = new Pulling(host, node, () => this.#delta);
-    this.standing = new StandingOf(host.world, this);
+    this.standing = new StandingOf(host.env, this);
     this.#pulse = new Pulse(host.heartbeatMs);
-    this.#bulk = new BulkLink(host.world, () => this.#openBulk());
-    this.#sinceMs = host.world.clock.wallMs();
+    this.#bulk = new BulkLink(host.env, () => this.#openBulk());
+    this.#sinceMs = host.env.clock.wallMs();
   }
 
   start(): void {
@@ -122,7 +122,7 @@ export class OutgoingPeer implements BulkSource {
   /** Connects and says hello. Rejects with LinkError if nobody is there, and with InputError if either side refuses. */
   async #open(address: Address, traffic: "delta" | "bulk"): Promise<{ link: Link; vectors: VersionVector[] }> {
     const { link, welcome } = await dial({
-      world: this.#world,
+      env: this.#env,
       address,
       node: this.node,
       hello: this.#host.hello(traffic),
@@ -134,7 +134,7 @@ export class OutgoingPeer implements BulkSource {
           if (traffic === "delta") this.#beat(exchange);
         },
         onStall: (lateMs) => {
-          if (traffic === "delta") this.#pulse.slept(lateMs, this.#world.clock.monotonicMs());
+          if (traffic === "delta") this.#pulse.slept(lateMs, this.#env.clock.monotonicMs());
         },
         onClose: (reason, closed) => {
           this.#sentBytes += closed.sentBytes;
@@ -161,7 +161,7 @@ export class OutgoingPeer implements BulkSource {
     }
     this.#delta = link;
     this.#retryMs = FIRST_RETRY_MS;
-    this.#pulse.opened(this.#world.clock.monotonicMs());
+    this.#pulse.opened(this.#env.clock.monotonicMs());
     this.shownAtStart ??= vectors.map((vector) => vector.copy());
     // It may have less than it once had: while it was away, its disk was emptied or went back.
     this.#host.forgetAcknowledged(this.node);
@@ -169,7 +169,7 @@ export class OutgoingPeer implements BulkSource {
     // Who hears of it may ask what is lacking here.
     this.#setState("up");
     this.outbox.open(link, vectors);
-    this.#scheduleSync(this.#world.rng.below(1_000));
+    this.#scheduleSync(this.#env.rng.below(1_000));
   }
 
   #down(reason: string, state: "down" | "refused"): void {
@@ -180,9 +180,9 @@ export class OutgoingPeer implements BulkSource {
     if (this.#stopped) return;
     this.#setState(state, reason);
     this.#retryMs = state === "refused" ? REFUSED_RETRY_MS : Math.min(MAX_RETRY_MS, this.#retryMs * 1.6);
-    const jitterMs = this.#world.rng.below(Math.ceil(this.#retryMs / 2));
+    const jitterMs = this.#env.rng.below(Math.ceil(this.#retryMs / 2));
     this.#timer?.cancel();
-    this.#timer = this.#world.timers.after(this.#retryMs + jitterMs, () => {
+    this.#timer = this.#env.timers.after(this.#retryMs + jitterMs, () => {
       this.#timer = null;
       void this.#dial();
     });
@@ -190,8 +190,8 @@ export class OutgoingPeer implements BulkSource {
 
   #setState(state: PeerSync["link"], reason?: string): void {
     const changed = state !== this.#state || reason !== this.#reason;
-    if ((state === "up") !== (this.#state === "up")) this.#sinceMs = this.#world.clock.wallMs();
-    if (this.#state === "up" && state !== "up") this.brokeAtMs = this.#world.clock.monotonicMs();
+    if ((state === "up") !== (this.#state === "up")) this.#sinceMs = this.#env.clock.wallMs();
+    if (this.#state === "up" && state !== "up") this.brokeAtMs = this.#env.clock.monotonicMs();
     this.#state = state;
     this.#reason = reason;
     if (changed && state !== "connecting") this.#host.linkChanged(this.node, state, reason);
@@ -221,11 +221,11 @@ export class OutgoingPeer implements BulkSource {
 
   #scheduleSync(delayMs: number): void {
     this.#syncTimer?.cancel();
-    this.#syncTimer = this.#world.timers.after(delayMs, () => {
+    this.#syncTimer = this.#env.timers.after(delayMs, () => {
       const { syncIntervalMs } = this.#host;
       const next = (): void => {
         if (this.#delta && !this.#stopped)
-          this.#scheduleSync(syncIntervalMs + this.#world.rng.below(syncIntervalMs / 4 + 1));
+          this.#scheduleSync(syncIntervalMs + this.#env.rng.below(syncIntervalMs / 4 + 1));
       };
       void this.sync(false).then(next);
     });
@@ -237,7 +237,7 @@ export class OutgoingPeer implements BulkSource {
     while (this.#round) await this.#round;
     this.#round = this.#runRound(eager).catch((error: unknown) => {
       if (!(error instanceof LinkError || error instanceof InputError || error instanceof Unavailable)) throw error;
-      this.#world.log.warn("sync.round-ended", { peer: this.node, reason: error.message });
+      this.#env.log.warn("sync.round-ended", { peer: this.node, reason: error.message });
     });
     await this.#round;
     this.#round = null;
@@ -246,10 +246,10 @@ export class OutgoingPeer implements BulkSource {
   async #runRound(eager: boolean): Promise<void> {
     const link = this.#delta;
     if (!link) return;
-    const beganMs = this.#world.clock.monotonicMs();
+    const beganMs = this.#env.clock.monotonicMs();
     if (this.outbox.stalled) await this.#refreshOutbox(link);
     const session = new SyncSession(this.#host.syncHost());
-    const askedMs = this.#world.clock.monotonicMs();
+    const askedMs = this.#env.clock.monotonicMs();
     const snapshot = this.#host.partitions.map(({ state }) => state.vector.copy());
     const pulls: (() => Promise<void>)[] = [];
     this.pulling.behindEntries = 0;
@@ -293,7 +293,7 @@ export class OutgoingPeer implements BulkSource {
         return;
       case "done":
         this.#lastSync = {
-          atMs: this.#world.clock.wallMs(),
+          atMs: this.#env.clock.wallMs(),
           differences: effect.vectorDifferences,
           sumDifferences: effect.sumDifferences,
         };
@@ -315,7 +315,7 @@ export class OutgoingPeer implements BulkSource {
 
   /** Why other peers are asked before this one; empty while all is well. */
   grayReasons(): GrayReason[] {
-    return this.#pulse.grayReasons(this.#world.clock.monotonicMs(), this.#host.directLossOf(this.node));
+    return this.#pulse.grayReasons(this.#env.clock.monotonicMs(), this.#host.directLossOf(this.node));
   }
 
   get rttMs(): number | null {
@@ -324,7 +324,7 @@ export class OutgoingPeer implements BulkSource {
 
   /** When it answered last, and whether that is long ago. */
   heard(): Pick<PeerSync, "heardMs" | "isSilent"> {
-    const { clock } = this.#world;
+    const { clock } = this.#env;
     const silence = this.#pulse.silence(clock.monotonicMs());
     if (!silence) return { heardMs: null, isSilent: true };
     return { heardMs: clock.wallMs() - silence.ms, isSilent: this.#delta === null || silence.isLong };
@@ -349,7 +349,7 @@ export class OutgoingPeer implements BulkSource {
       sentBytes: this.#sentBytes + (this.#delta?.sentBytes ?? 0),
       receivedBytes: this.#receivedBytes + (this.#delta?.receivedBytes ?? 0),
       rttMs: this.rttMs,
-      phi: this.#pulse.phi(this.#world.clock.monotonicMs()),
+      phi: this.#pulse.phi(this.#env.clock.monotonicMs()),
       gray: this.grayReasons(),
       ...this.heard(),
     };

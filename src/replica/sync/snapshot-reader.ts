@@ -1,11 +1,11 @@
-import { InputError } from "../../kernel/assert.ts";
-import { concatBytes } from "../../kernel/bytes.ts";
-import { parseBody } from "../../peer/frames.ts";
-import type { Link } from "../../peer/link.ts";
-import type { Clock, World } from "../../world/world.ts";
-import type { CopiedRows, CopyOpen, CopyOpened, WireRow } from "./bodies.ts";
-import { copyOpenReply, copyReadReply } from "./bodies.ts";
-import type { CopySizes } from "./copy-sizes.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes } from "../../core/kernel/bytes.ts";
+import type { Clock, Env } from "../../runtime/env/env.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import type { Link } from "../../runtime/transport/link.ts";
+import type { CopiedRows, CopyOpen, CopyOpened, WireRow } from "./messages.ts";
+import { copyOpenReply, copyReadReply } from "./messages.ts";
+import type { CopySizes } from "./snapshot-sizes.ts";
 
 /** A peer first copies its rows to a file, which takes a while for a large partition. A peer that is gone closes its link much earlier. */
 const OPEN_TIMEOUT_MS = 10 * 60_000;
@@ -19,7 +19,7 @@ const MIN_BYTES = 2 ** 16;
 const MAX_ROW_BYTES = 2 ** 29;
 
 export interface ReadingOptions {
-  readonly world: Pick<World, "clock">;
+  readonly env: Pick<Env, "clock">;
   readonly sizes: Pick<CopySizes, "answerBytes">;
 }
 
@@ -31,9 +31,9 @@ export class CopyReader {
   readonly #opened: CopyOpened;
   #bytes: number;
 
-  private constructor(link: Link, { world, sizes }: ReadingOptions, opened: CopyOpened) {
+  private constructor(link: Link, { env, sizes }: ReadingOptions, opened: CopyOpened) {
     this.#link = link;
-    this.#clock = world.clock;
+    this.#clock = env.clock;
     this.#maxBytes = sizes.answerBytes;
     this.#bytes = Math.min(FIRST_BYTES, this.#maxBytes);
     this.#opened = opened;

@@ -1,7 +1,7 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import { parseBody } from "../../peer/frames.ts";
-import type { World } from "../../world/world.ts";
-import { syncMessage } from "./bodies.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { syncMessage } from "./messages.ts";
 
 /** How to ask the peer. */
 export interface Asking {
@@ -27,13 +27,13 @@ const TIMEOUT_MS = 5_000;
 
 /** Asks one peer what it has, with one question for all who ask at once. */
 export class StandingOf {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #peer: Asking;
   #next: Question | null = null;
   #inFlight = 0;
 
-  constructor(world: World, peer: Asking) {
-    this.#world = world;
+  constructor(env: Env, peer: Asking) {
+    this.#env = env;
     this.#peer = peer;
   }
 
@@ -51,7 +51,7 @@ export class StandingOf {
       send = () => void this.#send(partitions).then(done, failed);
     });
     this.#next = { partitions, answer, send };
-    this.#world.timers.soon(() => this.#pump());
+    this.#env.timers.soon(() => this.#pump());
     return this.#next;
   }
 

@@ -1,8 +1,8 @@
-import type { Config } from "../../config/types.ts";
-import { encodeBody } from "../../peer/frames.ts";
-import { packed, READS_PACKED, WORTH_BYTES } from "../../peer/packing.ts";
-import type { World } from "../../world/world.ts";
-import { RegionGate, type Urgency } from "./region-gate.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { packed, READS_PACKED, WORTH_BYTES } from "../../runtime/transport/compression.ts";
+import { encodeBody } from "../../runtime/transport/frames.ts";
+import { RegionGate, type Urgency } from "./wan-throttle.ts";
 
 /** Who gets a message, as the handshake says. */
 export interface Receiver {
@@ -13,14 +13,14 @@ export interface Receiver {
 /** Prepares what leaves for nodes of other regions, where bytes cost money and links are slow: it is compressed, and kept within
  *  `replication.region_bytes_per_second`. */
 export class OtherRegions {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #config: Pick<Config, "node" | "settings">;
   readonly #gate: RegionGate;
 
-  constructor(world: World, config: Pick<Config, "node" | "settings">) {
-    this.#world = world;
+  constructor(env: Env, config: Pick<Config, "node" | "settings">) {
+    this.#env = env;
     this.#config = config;
-    this.#gate = new RegionGate(world, () => this.#limit);
+    this.#gate = new RegionGate(env, () => this.#limit);
   }
 
   get #limit(): number | null {
@@ -39,7 +39,7 @@ export class OtherRegions {
 
   /** Resolves with the body to send, once it may leave. */
   async prepare(body: unknown, { features }: Receiver, urgency: Urgency): Promise<unknown> {
-    const ready = this.#packs(features) ? await packed(this.#world, body) : { body, bytes: encodeBody(body).length };
+    const ready = this.#packs(features) ? await packed(this.#env, body) : { body, bytes: encodeBody(body).length };
     if (this.#limit !== null) await this.#gate.pass(ready.bytes, urgency);
     return ready.body;
   }

@@ -1,4 +1,4 @@
-import type { Timer, World } from "../../world/world.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
 
 /** Pushes bring new writes, and leave before copies and other answers. */
 export type Urgency = "push" | "copy";
@@ -19,7 +19,7 @@ const SECOND_MS = 1_000;
 /** Keeps what this node sends to other regions within a limit of bytes a second: a token bucket that holds the bytes of one second. Each
  *  link has at most some frames under way, so few wait here. */
 export class RegionGate {
-  readonly #world: Pick<World, "clock" | "timers">;
+  readonly #env: Pick<Env, "clock" | "timers">;
   /** Bytes per second; null: no limit. A reload may change it. */
   readonly #limit: () => number | null;
   #waiting: Waiting[] = [];
@@ -28,22 +28,22 @@ export class RegionGate {
   #filledMs = 0;
   #timer: Timer | null = null;
 
-  constructor(world: Pick<World, "clock" | "timers">, limit: () => number | null) {
-    this.#world = world;
+  constructor(env: Pick<Env, "clock" | "timers">, limit: () => number | null) {
+    this.#env = env;
     this.#limit = limit;
   }
 
   /** Resolves when these bytes may leave. */
   pass(bytes: number, urgency: Urgency): Promise<void> {
     return new Promise((go) => {
-      this.#waiting.push({ urgency, bytes, sinceMs: this.#world.clock.monotonicMs(), go });
+      this.#waiting.push({ urgency, bytes, sinceMs: this.#env.clock.monotonicMs(), go });
       this.#run();
     });
   }
 
   #run(): void {
     const limit = this.#limit();
-    const nowMs = this.#world.clock.monotonicMs();
+    const nowMs = this.#env.clock.monotonicMs();
     if (limit === null) {
       this.#tokens = Number.POSITIVE_INFINITY;
       for (const { go } of this.#waiting.splice(0)) go();
@@ -60,7 +60,7 @@ export class RegionGate {
     if (this.#waiting.length === 0 || this.#timer) return;
     // At most a second, because the limit may have become higher meanwhile.
     const dueMs = Math.min(SECOND_MS, Math.ceil(((1 - this.#tokens) * SECOND_MS) / limit));
-    this.#timer = this.#world.timers.after(dueMs, () => {
+    this.#timer = this.#env.timers.after(dueMs, () => {
       this.#timer = null;
       this.#run();
     });

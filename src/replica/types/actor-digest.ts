@@ -1,5 +1,5 @@
 import type { Settled, VersionVector } from "../../../crdt/index.ts";
-import { type ActorId, nodeOfActor, startOfActor } from "../../kernel/ids.ts";
+import { type ActorId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
 
 /** A sum of what some runs of one node wrote, in all partitions. */
 export interface RunsSum {

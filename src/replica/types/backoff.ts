@@ -1,4 +1,4 @@
-import type { World } from "../../world/world.ts";
+import type { Env } from "../../runtime/env/env.ts";
 
 /** Why something waits, and since when (wall ms). */
 export interface Waiting {
@@ -14,17 +14,17 @@ interface Pause extends Waiting {
 
 /** Pauses between attempts at something that failed. Each further failure doubles the pause, up to `maxMs`. */
 export class Pauses<Key> {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #bounds: { readonly firstMs: number; readonly maxMs: number };
   readonly #pauses = new Map<Key, Pause>();
 
-  constructor(world: World, bounds: { readonly firstMs: number; readonly maxMs: number }) {
-    this.#world = world;
+  constructor(env: Env, bounds: { readonly firstMs: number; readonly maxMs: number }) {
+    this.#env = env;
     this.#bounds = bounds;
   }
 
   failed(key: Key, reason: string): Waiting {
-    const { clock, rng } = this.#world;
+    const { clock, rng } = this.#env;
     const before = this.#pauses.get(key);
     const lengthMs = Math.min(this.#bounds.maxMs, before ? 2 * before.lengthMs : this.#bounds.firstMs);
     const untilMs = clock.monotonicMs() + lengthMs + rng.below(Math.ceil(lengthMs / 4));
@@ -43,7 +43,7 @@ export class Pauses<Key> {
 
   /** How long to wait before the next attempt, in ms; 0 if it may begin now. */
   leftMs(key: Key): number {
-    return Math.max(0, (this.#pauses.get(key)?.untilMs ?? 0) - this.#world.clock.monotonicMs());
+    return Math.max(0, (this.#pauses.get(key)?.untilMs ?? 0) - this.#env.clock.monotonicMs());
   }
 
   /** Null if `key` is not known to fail. */

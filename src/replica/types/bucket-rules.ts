@@ -31,7 +31,7 @@ export class BucketRules {
   withQuota: ReadonlySet<string> = new Set();
   /** The longest history that a bucket here asks for; 0 if none does. */
   longestHistoryMs = 0;
-  /** Bytes in this replica (upkeep/bucket-bytes.ts). */
+  /** Bytes in this replica (replica/gc/bucket-bytes.ts). */
   readonly bytesHere: Map<string, number> = new Map();
   /** Bytes in the other shards of this replica's home, as their holders last told. */
   bytesElsewhere: (bucket: string) => number = () => 0;

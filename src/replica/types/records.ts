@@ -10,9 +10,9 @@ import type {
   Stamp,
   VersionVector,
 } from "../../../crdt/index.ts";
-import type { OfflineWrite } from "../../conflicts/dating.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import type { Span } from "../../kernel/span.ts";
+import type { OfflineWrite } from "../../core/conflicts/offline-timestamps.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Span } from "../../core/kernel/span.ts";
 import type { RowKey } from "../../storage/store.ts";
 
 export interface WriteRequest extends RowKey {
@@ -37,9 +37,9 @@ export interface WriteRequest extends RowKey {
   readonly mark?: RequestMark;
   /** The values depend on what this node has: another node that takes the same request may write different ones. */
   readonly hasOwnValues?: boolean;
-  /** Holds that end with this write (holds/hold.ts). */
+  /** Holds that end with this write (replica/escrow/hold.ts). */
   readonly endsHolds?: readonly Dot[];
-  /** True once the request has waited for parts of the record that this node lacks (writing/patient-writes.ts). */
+  /** True once the request has waited for parts of the record that this node lacks (replica/write/causal-wait.ts). */
   readonly hasWaited?: boolean;
   /** When the record ends: `ttlMs` after this write, or at `untilMs` (wall ms). Null: never. "kept": as before, though the values are
    *  written anew. Left out: an operation doesn't change the end of its record, and a new record gets the end that its bucket sets. */
@@ -153,7 +153,7 @@ export interface PeerHint extends RowKey {
 }
 
 /** Keeps small facts beside the data. `remember` resolves to false if there was no room. */
-export interface Notebook {
+export interface LocalState {
   /** The facts that were kept before this start. */
   readonly remembered: ReadonlyMap<string, string>;
   remember(name: string, value: string): Promise<boolean>;

@@ -1,12 +1,12 @@
 import { COPIES_LEVEL } from "../../../crdt/index.ts";
-import { assert } from "../../kernel/assert.ts";
-import type { NodeId, Region } from "../../kernel/ids.ts";
-import type { Address } from "../../world/world.ts";
+import { assert } from "../../core/kernel/assert.ts";
+import type { NodeId, Region } from "../../core/kernel/ids.ts";
+import type { Address } from "../../runtime/env/env.ts";
 import { AwaitedHomes } from "./awaited-homes.ts";
 import { AwaitedKeys } from "./awaited-keys.ts";
 import { BucketRules } from "./bucket-rules.ts";
-import { EndedRuns } from "./ended-runs.ts";
 import type { WriteRequest } from "./records.ts";
+import { EndedRuns } from "./retired-actors.ts";
 import { Unavailable } from "./unavailable.ts";
 
 export interface Owner {
@@ -21,7 +21,7 @@ export const OWNERS_MAX = 128;
 
 /** The nodes that own a replica's data; each owner holds all its partitions. Owners change while the node runs. Code that keeps something for each
  *  owner listens with `onChange`; all other code asks when it needs to know. */
-export class Owners {
+export class ReplicaSet {
   readonly self: NodeId;
   readonly #listeners = new Set<() => void>();
   #all: readonly Owner[] = [];

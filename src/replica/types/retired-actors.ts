@@ -1,7 +1,7 @@
 import { type Settled, VersionVector } from "../../../crdt/index.ts";
-import { type ActorId, nodeOfActor, startOfActor } from "../../kernel/ids.ts";
+import { type ActorId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
 import type { Commit } from "../../storage/store.ts";
-import { type RunsSum, sumOfRuns } from "./runs-sum.ts";
+import { type RunsSum, sumOfRuns } from "./actor-digest.ts";
 
 /** Runs of one node that began before `beforeMs`. They are over, and every owner has all their entries. */
 export interface RunsBefore {

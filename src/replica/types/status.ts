@@ -1,7 +1,7 @@
 import type { VersionVector } from "../../../crdt/index.ts";
-import type { Histogram } from "../../kernel/histogram.ts";
-import type { ActorId, NodeId, Region } from "../../kernel/ids.ts";
-import type { Waiting } from "./pauses.ts";
+import type { Histogram } from "../../core/kernel/histogram.ts";
+import type { ActorId, NodeId, Region } from "../../core/kernel/ids.ts";
+import type { Waiting } from "./backoff.ts";
 
 /** Why other peers are asked before this one. */
 export type GrayReason = "silent" | "slow" | "lossy";

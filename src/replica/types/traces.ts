@@ -1,6 +1,6 @@
 import { type Entry, lastSeq } from "../../../crdt/index.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
-import { failedWith, type Span, type Spans } from "../../kernel/span.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import { failedWith, type Span, type Spans } from "../../core/kernel/span.ts";
 import type { LogRecord } from "../../storage/store.ts";
 
 /** By the place in a frame of entries: the span that pushes the entry. */

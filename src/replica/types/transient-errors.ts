@@ -1,5 +1,5 @@
-import { InputError } from "../../kernel/assert.ts";
-import { LinkError } from "../../peer/link.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
 import { DamagedError, DiskFullError, StoreFailedError } from "../../storage/store.ts";
 import { Unavailable } from "./unavailable.ts";
 

@@ -1,5 +1,5 @@
 import type { VersionVector } from "../../../crdt/index.ts";
-import type { Timer, World } from "../../world/world.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
 import type { PartitionSeen } from "./records.ts";
 import { Unavailable } from "./unavailable.ts";
 
@@ -15,11 +15,11 @@ const MAX_WAITERS = 10_000;
 
 /** Requests that wait until a condition on some partitions holds. It is checked when one of these partitions has changed. */
 export class Waiters {
-  readonly #timers: World["timers"];
+  readonly #timers: Env["timers"];
   readonly #waiters = new Set<Waiter>();
   readonly #of = new Map<number, Set<Waiter>>();
 
-  constructor({ timers }: Pick<World, "timers">) {
+  constructor({ timers }: Pick<Env, "timers">) {
     this.#timers = timers;
   }
 
@@ -64,8 +64,8 @@ export class Waiting {
   readonly #vectorOf: (partition: number) => VersionVector;
   readonly #waiters: Waiters;
 
-  constructor(world: Pick<World, "timers">, vectorOf: (partition: number) => VersionVector) {
-    this.#waiters = new Waiters(world);
+  constructor(env: Pick<Env, "timers">, vectorOf: (partition: number) => VersionVector) {
+    this.#waiters = new Waiters(env);
     this.#vectorOf = vectorOf;
   }
 

@@ -1,8 +1,8 @@
-import type { NodeId, Region } from "../../kernel/ids.ts";
-import type { Amount, Level } from "../../kernel/levels.ts";
-import type { Owner } from "./owners.ts";
+import type { Amount, Level } from "../../core/kernel/consistency-levels.ts";
+import type { NodeId, Region } from "../../core/kernel/ids.ts";
+import type { Owner } from "./replica-set.ts";
 
-export { type Level, levelName, levelOf } from "../../kernel/levels.ts";
+export { type Level, levelName, levelOf } from "../../core/kernel/consistency-levels.ts";
 
 export interface Placed {
   readonly owners: readonly Pick<Owner, "id" | "region">[];

@@ -1,10 +1,10 @@
 import type { BackOp, Content, Op } from "../../../crdt/index.ts";
 import { BRINGS_VALUES, slotTypeOf, slotTypeOfOp } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { isMarkKey } from "../../kernel/mark-keys.ts";
-import { isHoldType } from "../holds/hold.ts";
-import type { BucketRule } from "../terms/bucket-rules.ts";
-import type { WriteRequest } from "../terms/records.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
+import { isHoldType } from "../escrow/hold.ts";
+import type { BucketRule } from "../types/bucket-rules.ts";
+import type { WriteRequest } from "../types/records.ts";
 
 /** Throws InputError if the bucket's settings forbid this write of this node. Entries of other nodes never come here (I3).
  *  @param usedBytes the bytes of the whole bucket, as far as this replica knows them */

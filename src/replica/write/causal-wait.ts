@@ -1,9 +1,9 @@
 import type { Dot } from "../../../crdt/index.ts";
 import { VersionVector } from "../../../crdt/index.ts";
-import type { PartitionSeen, WriteRequest } from "../terms/records.ts";
-import { RefusedItem } from "../terms/records.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import type { Waiting } from "../terms/waiting.ts";
+import type { PartitionSeen, WriteRequest } from "../types/records.ts";
+import { RefusedItem } from "../types/records.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import type { Waiting } from "../types/waiters.ts";
 import type { Accepted } from "./jobs.ts";
 
 /** How long a request waits for the parts of its record that this node lacks. Longer: fewer values stand side by side behind a network

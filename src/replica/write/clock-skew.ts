@@ -1,5 +1,5 @@
-import type { NodeId } from "../../kernel/ids.ts";
-import type { ClockExchange, Instant } from "../../peer/link.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { ClockExchange, Instant } from "../../runtime/transport/link.ts";
 
 export interface ClockSample {
   readonly peer: NodeId;

@@ -1,8 +1,8 @@
 import type { Cell, DotKey, Entry, Life, Row, Stamp } from "../../../crdt/index.ts";
 import { compareDots, decodeRow, dotKey, encodeRow, parseDotKey } from "../../../crdt/index.ts";
-import { type Conflict, conflictId, conflictsOf } from "../../conflicts/conflict.ts";
-import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../kernel/bytes.ts";
-import type { Sha256 } from "../../kernel/hashing.ts";
+import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
+import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { JournalRecord } from "../../storage/store.ts";
 
 /** What happened to a conflict, as the journal keeps it (docs/internals.md, Conflicts). JSON. */

@@ -1,11 +1,11 @@
 import type { Entry, Row } from "../../../crdt/index.ts";
 import { lifeOf, onceOf, valuesOf } from "../../../crdt/index.ts";
-import { staysCalm } from "../../conflicts/calm.ts";
-import { openingOf } from "../../conflicts/opening.ts";
-import type { Sha256 } from "../../kernel/hashing.ts";
-import { type NodeId, nodeOfActor } from "../../kernel/ids.ts";
+import { staysCalm } from "../../core/conflicts/conflict-free-cache.ts";
+import { openingOf } from "../../core/conflicts/index-entry.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
-import { type ConflictState, conflictState, journalRecord } from "./journal.ts";
+import { type ConflictState, conflictState, journalRecord } from "./conflict-journal.ts";
 
 /** What a transaction did to the conflict of one record. */
 export interface ConflictChange extends RowKey {

@@ -1,9 +1,9 @@
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
 import { DiskFullError } from "../../storage/store.ts";
-import { diskFull } from "../limits/disk-room.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import type { Batch } from "./batch.ts";
+import { diskFull } from "../limits/disk-space.ts";
+import { Unavailable } from "../types/unavailable.ts";
 import { type BatchJob, isFull, type Job, takeBatch } from "./jobs.ts";
+import type { Batch } from "./transaction.ts";
 
 /** What the loop calls for the jobs that it takes. */
 export interface JobWork {

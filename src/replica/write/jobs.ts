@@ -1,8 +1,8 @@
 import type { Digest, Entry, Row, VersionVector } from "../../../crdt/index.ts";
-import type { ActorId } from "../../kernel/ids.ts";
-import type { Receipt } from "../requests/receipts.ts";
-import type { Place } from "../rows/places.ts";
-import type { WriteRequest } from "../terms/records.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
+import type { Receipt } from "../idempotency/receipts.ts";
+import type { Place } from "../rows/row-ids.ts";
+import type { WriteRequest } from "../types/records.ts";
 
 /** The result of a write that was accepted. */
 export type Accepted = {

@@ -32,24 +32,24 @@ import {
   withoutCopies,
   withWaiting,
 } from "../../../crdt/index.ts";
-import type { Limits } from "../../config/types.ts";
-import { withDates } from "../../conflicts/dating.ts";
-import { withTraces, writerOf } from "../../conflicts/tracing.ts";
-import { InputError, InternalError } from "../../kernel/assert.ts";
-import type { ActorId } from "../../kernel/ids.ts";
-import { MAX_FRAME_BYTES } from "../../peer/frames.ts";
+import { withTraces, writerOf } from "../../core/conflicts/field-provenance.ts";
+import { withDates } from "../../core/conflicts/offline-timestamps.ts";
+import { InputError, InternalError } from "../../core/kernel/assert.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
+import type { Limits } from "../../runtime/config/types.ts";
+import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
 import type { LogRecord } from "../../storage/store.ts";
-import { mustLeaveHolds } from "../holds/hold.ts";
+import { mustLeaveHolds } from "../escrow/hold.ts";
+import { takingBack } from "../idempotency/compensation.ts";
+import { alikeOf, checkSame, type Doubled } from "../idempotency/deduplication.ts";
+import type { Receipt } from "../idempotency/receipts.ts";
 import { checkGrowth, checkRowSize } from "../limits/admission.ts";
-import type { Receipt } from "../requests/receipts.ts";
-import { alikeOf, checkSame, type Doubled } from "../requests/requests.ts";
-import { takingBack } from "../requests/taking-back.ts";
-import type { WriteRequest } from "../terms/records.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import type { Batch, WorkingRow } from "./batch.ts";
+import type { WriteRequest } from "../types/records.ts";
+import { Unavailable } from "../types/unavailable.ts";
 import { checkBucketRule } from "./bucket-rules.ts";
-import { writeCarried } from "./carried.ts";
-import { Lacking } from "./patient-writes.ts";
+import { Lacking } from "./causal-wait.ts";
+import { writeCarried } from "./migrated-values.ts";
+import type { Batch, WorkingRow } from "./transaction.ts";
 
 /** The largest entry: what a frame to a peer holds, minus room for the rest of the frame. */
 const MAX_ENTRY_BYTES = MAX_FRAME_BYTES - 2 ** 20;
@@ -285,7 +285,7 @@ function dotsOf(shown: Row, seen: Exclude<WriteRequest["seen"], "blind">): Dot[]
   return "dots" in seen ? [...seen.dots, ...covered] : covered;
 }
 
-/** The most bytes that the trace of a value's fields takes (conflicts/tracing.ts). */
+/** The most bytes that the trace of a value's fields takes (core/conflicts/field-provenance.ts). */
 const TRACE_BYTES = 49_152;
 
 const ORIGIN_BYTES = 80;

@@ -1,7 +1,7 @@
 import type { Entry, Hlc, Stamp } from "../../../crdt/index.ts";
-import type { ActorId } from "../../kernel/ids.ts";
-import type { CarriedWrite, WriteRequest } from "../terms/records.ts";
-import type { Batch, WorkingRow } from "./batch.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
+import type { CarriedWrite, WriteRequest } from "../types/records.ts";
+import type { Batch, WorkingRow } from "./transaction.ts";
 
 /** Writes values that come from another replica, or removes those that went there (carrying/). No limit of a record refuses them: they
  *  were accepted once. Returns the last entry; null if nothing changes. */

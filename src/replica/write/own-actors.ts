@@ -1,8 +1,8 @@
 import type { Dot, VersionVector } from "../../../crdt/index.ts";
-import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../kernel/ids.ts";
+import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
 import type { Commit } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { NOBODY, type Selling } from "../terms/sellers.ts";
+import { NOBODY, type Selling } from "../types/share-owners.ts";
 
 /** Another owner. `shownAtStart` is what it had when its link first came up in this run; null before that. */
 export interface Shower {

@@ -1,36 +1,36 @@
 import type { Entry, Hlc, Stamp, VersionVector } from "../../../crdt/index.ts";
 import { decodeRow, EMPTY_ROW, HLC_ZERO, leafOf, stateOfLeaf } from "../../../crdt/index.ts";
-import { present } from "../../kernel/assert.ts";
-import { Histogram } from "../../kernel/histogram.ts";
-import type { ActorId, NodeId } from "../../kernel/ids.ts";
+import { present } from "../../core/kernel/assert.ts";
+import { Histogram } from "../../core/kernel/histogram.ts";
+import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Commit, LogRecord, RowKey, Store, StoreState } from "../../storage/store.ts";
 import { commitOf, DiskFullError } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import { type DiskRoom, diskFull } from "../limits/disk-room.ts";
+import { type DiskRoom, diskFull } from "../limits/disk-space.ts";
 import { LogTail } from "../rows/log-tail.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { Place } from "../rows/places.ts";
-import { Places, rowId } from "../rows/places.ts";
-import type { Owners } from "../terms/owners.ts";
-import type { WriteRequest } from "../terms/records.ts";
-import { Traces } from "../terms/traces.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import type { BatchContext, Edit, WorkingRow } from "./batch.ts";
-import { Batch } from "./batch.ts";
-import { CommittedRows } from "./committed-rows.ts";
-import type { ConflictChange } from "./conflict-book.ts";
-import { JobLoop } from "./job-loop.ts";
+import type { Place } from "../rows/row-ids.ts";
+import { Places, rowId } from "../rows/row-ids.ts";
+import type { WriteRequest } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import { Traces } from "../types/traces.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import type { ConflictChange } from "./conflict-tracker.ts";
+import { JobLoop } from "./group-commit.ts";
 import type { Accepted, Received } from "./jobs.ts";
-import { OwnRuns } from "./own-runs.ts";
-import { Planner } from "./planning.ts";
+import { OwnRuns } from "./own-actors.ts";
+import { Planner } from "./planner.ts";
+import { CommittedRows } from "./row-cache.ts";
 import { RunActor } from "./run-actor.ts";
+import type { BatchContext, Edit, WorkingRow } from "./transaction.ts";
+import { Batch } from "./transaction.ts";
 
 export interface PipelineOptions extends BatchContext {
-  readonly owners: BatchContext["owners"] & Pick<Owners, "endedRuns" | "mustTakeEntries">;
+  readonly owners: BatchContext["owners"] & Pick<ReplicaSet, "endedRuns" | "mustTakeEntries">;
   readonly node: NodeId;
   readonly isReplaying?: boolean;
   readonly store: Store;
-  readonly world: World;
+  readonly env: Env;
   readonly saved: StoreState;
   readonly room: DiskRoom;
   /** Memory for the newest entries, until they are pushed. */
@@ -79,20 +79,20 @@ export class Pipeline {
   constructor(options: PipelineOptions) {
     this.#options = options;
     this.#places = new Places(options);
-    this.traces = options.world.spans ? new Traces(options.world.spans) : null;
+    this.traces = options.env.spans ? new Traces(options.env.spans) : null;
     this.rows = new CommittedRows(options.store, options.limits, (key) => this.place(key));
     this.tail = new LogTail(options.tailBytes, options.saved.lastPos);
     const { settings } = options.saved;
     this.runs = new OwnRuns(options.node, options.partitions, settings);
-    this.#actor = new RunActor(options.world, options.node, settings, (run) => this.runs.made(run));
+    this.#actor = new RunActor(options.env, options.node, settings, (run) => this.runs.made(run));
     this.#journalSeq = options.saved.lastJournalSeq;
     this.planner = new Planner(options, this);
     this.#loop = new JobLoop({
       begin: (under) => this.#begin(under),
       plan: (batch, jobs) => this.planner.plan(batch, jobs),
       commit: (batch) => this.commit(batch, this.#actor.toSave()),
-      soon: (call) => options.world.timers.soon(call),
-      nowMs: () => options.world.clock.monotonicMs(),
+      soon: (call) => options.env.timers.soon(call),
+      nowMs: () => options.env.clock.monotonicMs(),
       onFailure: (reason) => {
         this.rows.abandon();
         options.onFailure(reason);
@@ -215,7 +215,7 @@ export class Pipeline {
   /** An empty batch, on top of `under` whose commit is under way. */
   #begin(under: Batch | null): Batch {
     const { lastPos, hlc } = under ?? { lastPos: this.tail.lastPos, hlc: this.#hlc };
-    return new Batch(this.#options, this.#options.world.clock.wallMs(), { lastPos, hlc, under });
+    return new Batch(this.#options, this.#options.env.clock.wallMs(), { lastPos, hlc, under });
   }
 
   /** Reads rows into a batch: as the batch below left them, else from the cache, else from the store. A damaged row counts as empty, and
@@ -280,10 +280,10 @@ export class Pipeline {
   }
 
   async #store(commit: Commit): Promise<void> {
-    const { store, world } = this.#options;
-    const startedMs = world.clock.monotonicMs();
+    const { store, env } = this.#options;
+    const startedMs = env.clock.monotonicMs();
     await store.commit(commit);
-    this.commitSeconds.note((world.clock.monotonicMs() - startedMs) / 1_000);
+    this.commitSeconds.note((env.clock.monotonicMs() - startedMs) / 1_000);
   }
 
   /** Saves small facts for the next start. Returns false if there was no room. */

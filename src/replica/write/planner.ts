@@ -9,28 +9,28 @@ import {
   stateOfLeaf,
   tanglesIn,
 } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
-import { toHex } from "../../kernel/bytes.ts";
-import type { ActorId, NodeId } from "../../kernel/ids.ts";
-import { nodeOfActor } from "../../kernel/ids.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { toHex } from "../../core/kernel/bytes.ts";
+import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
+import { nodeOfActor } from "../../core/kernel/ids.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import type { Receipt } from "../requests/receipts.ts";
-import { keysOfCopies, keysOfRequest, oldBuckets, readReceipt, receiptBuckets } from "../requests/receipts.ts";
-import { joinReceipts, requestAt } from "../requests/requests.ts";
-import { RECEIPTS_MAX, settleTangles } from "../requests/tangles.ts";
-import { besidePrefix } from "../rows/beside.ts";
-import type { Place } from "../rows/places.ts";
-import { rowId } from "../rows/places.ts";
-import type { WriteRequest } from "../terms/records.ts";
-import { RefusedItem } from "../terms/records.ts";
-import type { Traces } from "../terms/traces.ts";
-import { Unavailable } from "../terms/unavailable.ts";
-import type { Batch, WorkingRow } from "./batch.ts";
+import { joinReceipts, requestAt } from "../idempotency/deduplication.ts";
+import { RECEIPTS_MAX, settleTangles } from "../idempotency/duplicate-cycles.ts";
+import type { Receipt } from "../idempotency/receipts.ts";
+import { keysOfCopies, keysOfRequest, oldBuckets, readReceipt, receiptBuckets } from "../idempotency/receipts.ts";
+import { besidePrefix } from "../rows/aux-rows.ts";
+import type { Place } from "../rows/row-ids.ts";
+import { rowId } from "../rows/row-ids.ts";
+import type { WriteRequest } from "../types/records.ts";
+import { RefusedItem } from "../types/records.ts";
+import type { Traces } from "../types/traces.ts";
+import { Unavailable } from "../types/unavailable.ts";
 import type { Accepted, BatchJob, Job, Received } from "./jobs.ts";
-import type { OwnRuns } from "./own-runs.ts";
-import { type Author, takeBack, together, write } from "./writing.ts";
+import { type Author, takeBack, together, write } from "./local-write.ts";
+import type { OwnRuns } from "./own-actors.ts";
+import type { Batch, WorkingRow } from "./transaction.ts";
 
 const TAKEN_BACK = { author: "starling", reason: "a repeated request counts once" };
 
@@ -47,7 +47,7 @@ export interface PlannerOptions {
   readonly node: NodeId;
   readonly isReplaying?: boolean;
   readonly store: Store;
-  readonly world: World;
+  readonly env: Env;
   readonly nextStamp: (last: Hlc) => Pick<Stamp, "hlc" | "suspect">;
 }
 

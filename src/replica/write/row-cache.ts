@@ -1,11 +1,11 @@
 import type { Row } from "../../../crdt/index.ts";
 import { decodeRow, EMPTY_ROW } from "../../../crdt/index.ts";
-import type { Limits } from "../../config/types.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import type { Limits } from "../../runtime/config/types.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
-import type { Place } from "../rows/places.ts";
-import { rowId } from "../rows/places.ts";
-import type { RowDigests, WorkingRow } from "./batch.ts";
+import type { Place } from "../rows/row-ids.ts";
+import { rowId } from "../rows/row-ids.ts";
+import type { RowDigests, WorkingRow } from "./transaction.ts";
 
 /** A commit with this many rows comes from an import or a catch-up, and few of its new rows are read soon. In the cache they would push
  *  out rows that are in use, and give the garbage collector more to do. */

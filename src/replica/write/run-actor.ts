@@ -1,13 +1,13 @@
-import type { ActorId, NodeId } from "../../kernel/ids.ts";
-import { makeActorId } from "../../kernel/ids.ts";
+import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
+import { makeActorId } from "../../core/kernel/ids.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Commit } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import { countsSince } from "./own-runs.ts";
+import { countsSince } from "./own-actors.ts";
 
 /** The actor of this run's dots. It is made at the first write of the run, and starts above every start that was saved
  *  (docs/internals.md, Actors, dots and vectors). */
 export class RunActor {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #node: NodeId;
   readonly #onMade: (actor: ActorId) => void;
   #start: number;
@@ -15,12 +15,12 @@ export class RunActor {
   #saved: ActorId | null = null;
 
   constructor(
-    world: World,
+    env: Env,
     node: NodeId,
     settings: ReadonlyMap<string, string>,
     onMade: (actor: ActorId) => void = () => {},
   ) {
-    this.#world = world;
+    this.#env = env;
     this.#node = node;
     this.#onMade = onMade;
     this.#start = Math.max(Number(settings.get("actorStart") ?? 0), countsSince(settings));
@@ -28,8 +28,8 @@ export class RunActor {
 
   get id(): ActorId {
     if (!this.#actor) {
-      this.#start = Math.max(this.#start + 1, this.#world.clock.wallMs());
-      this.#actor = makeActorId(this.#node, this.#start, this.#world.rng.u32());
+      this.#start = Math.max(this.#start + 1, this.#env.clock.wallMs());
+      this.#actor = makeActorId(this.#node, this.#start, this.#env.rng.u32());
       this.#onMade(this.#actor);
     }
     return this.#actor;

@@ -1,11 +1,11 @@
 import type { Hlc, Stamp } from "../../../crdt/index.ts";
 import { HLC_ZERO, tickHlc } from "../../../crdt/index.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import type { ClockExchange, Instant } from "../../peer/link.ts";
-import type { World } from "../../world/world.ts";
-import type { ClockStatus } from "../terms/status.ts";
-import type { ClockReading } from "./clock-watch.ts";
-import { ClockWatch, isOff, isSound, sampleOf, steppedMs } from "./clock-watch.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import type { ClockExchange, Instant } from "../../runtime/transport/link.ts";
+import type { ClockStatus } from "../types/status.ts";
+import type { ClockReading } from "./clock-skew.ts";
+import { ClockWatch, isOff, isSound, sampleOf, steppedMs } from "./clock-skew.ts";
 
 /** A warning ends after this time without suspicion, so that a clock at the edge doesn't fill the log. */
 const QUIET_MS = 10_000;
@@ -15,7 +15,7 @@ const BELIEVED_AFTER_MS = 3_600_000;
 
 /** Makes the stamps of this node's writes, and judges whether its clock can be trusted for them. */
 export class Stamping {
-  readonly #world: Pick<World, "clock" | "log">;
+  readonly #env: Pick<Env, "clock" | "log">;
   readonly #maxDriftMs: number;
   readonly #watch = new ClockWatch();
   #reading: ClockReading = { clocks: 1, bounds: null };
@@ -26,15 +26,15 @@ export class Stamping {
   #lastOffMs: number | null = null;
   #hasAgreed = false;
 
-  constructor(world: Pick<World, "clock" | "log">, maxDriftMs: number) {
-    this.#world = world;
+  constructor(env: Pick<Env, "clock" | "log">, maxDriftMs: number) {
+    this.#env = env;
     this.#maxDriftMs = maxDriftMs;
     this.#steady = this.#instant();
   }
 
   /** The stamp of a local write above `last`. */
   next(last: Hlc): Pick<Stamp, "hlc" | "suspect"> {
-    const wallMs = this.#world.clock.wallMs();
+    const wallMs = this.#env.clock.wallMs();
     // Once a ms and not once a write: an import stamps tens of thousands a second.
     if (wallMs !== this.#readAtWallMs) this.#read();
     const reading = this.#reading;
@@ -49,7 +49,7 @@ export class Stamping {
    *  between the earliest and the latest possible time. Counted from too early a time, a record's end would come while the record is
    *  still wanted. */
   nowMs(): number {
-    const wallMs = this.#world.clock.wallMs();
+    const wallMs = this.#env.clock.wallMs();
     if (wallMs !== this.#readAtWallMs) this.#read();
     const { bounds } = this.#reading;
     return bounds && this.#isOff() ? Math.round(wallMs - bounds.lowMs) : wallMs;
@@ -95,7 +95,7 @@ export class Stamping {
   }
 
   #instant(): Instant {
-    const { clock } = this.#world;
+    const { clock } = this.#env;
     return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() };
   }
 
@@ -115,7 +115,7 @@ export class Stamping {
     else if (since !== null && nowMs - since >= QUIET_MS) this.#lastOffMs = null;
     if ((since === null) === (this.#lastOffMs === null)) return;
     const { clocks, bounds } = this.#reading;
-    this.#world.log.warn(off ? "clock.suspect" : "clock.trusted-again", {
+    this.#env.log.warn(off ? "clock.suspect" : "clock.trusted-again", {
       ...(bounds && { offsetMs: Math.round((bounds.lowMs + bounds.highMs) / 2) }),
       clocks,
       maxDriftMs: this.#maxDriftMs,

@@ -19,21 +19,21 @@ import {
   rowInventory,
   stateOfLeaf,
 } from "../../../crdt/index.ts";
-import type { Limits } from "../../config/types.ts";
-import type { Policies } from "../../conflicts/policy.ts";
-import { present } from "../../kernel/assert.ts";
-import type { Sha256 } from "../../kernel/hashing.ts";
+import type { Policies } from "../../core/conflicts/policy.ts";
+import { present } from "../../core/kernel/assert.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import type { Limits } from "../../runtime/config/types.ts";
 import type { Commit, LogRecord, RowKey } from "../../storage/store.ts";
-import type { Lives } from "../ends/lives.ts";
-import type { Receipt } from "../requests/receipts.ts";
-import { noteTaken, Receipts, receiptOf } from "../requests/requests.ts";
+import type { Lives } from "../expiry/expiry-filter.ts";
+import { noteTaken, Receipts, receiptOf } from "../idempotency/deduplication.ts";
+import type { Receipt } from "../idempotency/receipts.ts";
 import { partRow } from "../rows/document-parts.ts";
 import { LargeRow } from "../rows/large-row.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { Place } from "../rows/places.ts";
-import type { Owners } from "../terms/owners.ts";
-import type { WriteRequest } from "../terms/records.ts";
-import { ConflictBook } from "./conflict-book.ts";
+import type { Place } from "../rows/row-ids.ts";
+import type { WriteRequest } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import { ConflictBook } from "./conflict-tracker.ts";
 
 /** What a row adds to the sums of its leaf. Both are the same object if the row has no stubs. */
 export interface RowDigests {
@@ -63,7 +63,7 @@ export interface BatchContext {
   readonly layout: Layout;
   readonly limits: Limits;
   readonly maxDriftMs: number;
-  readonly owners: Pick<Owners, "featureLevel" | "mayNoteCopies" | "regions" | "mustTake" | "rules">;
+  readonly owners: Pick<ReplicaSet, "featureLevel" | "mayNoteCopies" | "regions" | "mustTake" | "rules">;
   readonly lives: Lives;
   readonly policies: Pick<Policies, "of">;
 }

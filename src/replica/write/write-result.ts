@@ -1,8 +1,8 @@
 import type { Dot } from "../../../crdt/index.ts";
 import { lastSeq } from "../../../crdt/index.ts";
-import type { ActorId } from "../../kernel/ids.ts";
-import { type Lives, withEnd } from "../ends/lives.ts";
-import type { WriteResult } from "../terms/records.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
+import { type Lives, withEnd } from "../expiry/expiry-filter.ts";
+import type { WriteResult } from "../types/records.ts";
 import type { Accepted } from "./jobs.ts";
 
 /** Turns an accepted write into the result that its caller gets. */

@@ -1,5 +1,5 @@
-import { isLoopback, isWildcard } from "../../gossip/index.ts";
-import { formatAddress } from "../world/world.ts";
+import { isLoopback, isWildcard } from "../../../gossip/index.ts";
+import { formatAddress } from "../env/env.ts";
 import { badConfig } from "./resolve.ts";
 import type { SettingName, Values } from "./settings.ts";
 

@@ -1,6 +1,6 @@
-import { ipToBytes, isWildcard, PROFILES, type Profile, profileProblems } from "../../gossip/index.ts";
-import { isLoopbackHost } from "../kernel/host-port.ts";
-import { formatAddress } from "../world/world.ts";
+import { ipToBytes, isWildcard, PROFILES, type Profile, profileProblems } from "../../../gossip/index.ts";
+import { isLoopbackHost } from "../../core/kernel/host-port.ts";
+import { formatAddress } from "../env/env.ts";
 import { electionProblems } from "./election.ts";
 import { badConfig } from "./resolve.ts";
 import type { Values } from "./settings.ts";

@@ -1,5 +1,5 @@
-import { address, duration, integer, networks, oneOf } from "./kinds.ts";
 import { live, optional, setting } from "./setting.ts";
+import { address, duration, integer, networks, oneOf } from "./value-parsers.ts";
 
 const PRIVATE_NETWORKS = "127.0.0.0/8,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,::1";
 

@@ -1,4 +1,4 @@
-import { ipToBytes } from "../../gossip/index.ts";
+import { ipToBytes } from "../../../gossip/index.ts";
 
 /** An IP address, or all addresses that begin with the same bits. */
 export interface Network {

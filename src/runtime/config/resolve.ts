@@ -1,7 +1,7 @@
 import { parse as parseToml, TomlError } from "smol-toml";
-import { InputError } from "../kernel/assert.ts";
-import { settingsElsewhere, whatKeyIs } from "./names-in-use.ts";
-import { nearestName } from "./nearest.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { settingsElsewhere, whatKeyIs } from "./aliases-in-use.ts";
+import { nearestName } from "./did-you-mean.ts";
 import type { Setting } from "./setting.ts";
 import type { SettingName, Values } from "./settings.ts";
 import { environmentName, SETTING_NAMES, SETTINGS, shownValue } from "./settings.ts";
@@ -9,7 +9,7 @@ import { environmentName, SETTING_NAMES, SETTINGS, shownValue } from "./settings
 /** The sources of settings. Later ones win: the platform, the machine, variables as other systems have them, the data directory, the
  *  file, the environment, the flags. */
 export interface Sources {
-  /** Addresses that were found on this machine (own-address.ts). */
+  /** Addresses that were found on this machine (advertised-address.ts). */
   readonly machine?: ReadonlyMap<SettingName, string>;
   readonly kept?: ReadonlyMap<SettingName, string>;
   readonly file?: { readonly path: string; readonly text: string };

@@ -1,4 +1,4 @@
-import type { Kind } from "./kinds.ts";
+import type { Kind } from "./value-parsers.ts";
 
 /** One key of the configuration. `fallback` is written as a user would write it. It is null if the value is derived from others
  *  (`derived` says how). */
@@ -7,7 +7,7 @@ export interface Setting<T> {
   readonly fallback: string | null;
   readonly about: string;
   readonly derived?: string;
-  /** A running node takes over a new value (src/config/reload.ts). All other settings need a restart. */
+  /** A running node takes over a new value (src/runtime/config/reload.ts). All other settings need a restart. */
   readonly isLive?: true;
 }
 

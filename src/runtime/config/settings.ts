@@ -1,5 +1,6 @@
 import { GATEWAY_SETTINGS } from "./gateway-settings.ts";
-import type { Kind } from "./kinds.ts";
+import { live, optional, type Setting, setting } from "./setting.ts";
+import type { Kind } from "./value-parsers.ts";
 import {
   address,
   boolean,
@@ -24,8 +25,7 @@ import {
   text,
   token,
   webAddress,
-} from "./kinds.ts";
-import { live, optional, type Setting, setting } from "./setting.ts";
+} from "./value-parsers.ts";
 
 function ofProfile<T>(kind: Kind<T>, about: string): Setting<T | null> {
   return optional(kind, about, "gossip.profile");

@@ -1,4 +1,4 @@
-import { InputError } from "../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
 
 const MS_PER = new Map([
   ["ms", 1],

@@ -1,11 +1,11 @@
-import type { Address, World } from "./world.ts";
+import type { Address, Env } from "./env.ts";
 
-// What all parts of the World's contract tests share.
+// What all parts of the Env's contract tests share.
 
 /** Two worlds that can reach each other, and what else a test needs. */
-export interface WorldsUnderTest {
-  readonly left: World;
-  readonly right: World;
+export interface EnvsUnderTest {
+  readonly left: Env;
+  readonly right: Env;
   /** The host on which `right` listens. */
   readonly rightHost: string;
   /** An address where nobody ever answers. */
@@ -21,14 +21,14 @@ export interface WorldsUnderTest {
 /** States a claim. `after` takes functions that clean up when the test is over. */
 export type Claim = (
   what: string,
-  body: (worlds: WorldsUnderTest, after: (cleanup: () => unknown) => void) => Promise<void>,
+  body: (envs: EnvsUnderTest, after: (cleanup: () => unknown) => void) => Promise<void>,
 ) => void;
 
-export function wait(world: World, ms: number): Promise<void> {
-  return new Promise((resolve) => void world.timers.after(ms, resolve));
+export function wait(env: Env, ms: number): Promise<void> {
+  return new Promise((resolve) => void env.timers.after(ms, resolve));
 }
 
 /** Asks again and again, in the world's time, until the condition is true or the test's own time-out ends it. */
-export async function poll(world: World, isTrue: () => boolean): Promise<void> {
-  while (!isTrue()) await wait(world, 1);
+export async function poll(env: Env, isTrue: () => boolean): Promise<void> {
+  while (!isTrue()) await wait(env, 1);
 }

@@ -1,29 +1,29 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { founded } from "../consensus/core/core.ts";
-import { InputError } from "../kernel/assert.ts";
-import { concatBytes, toHex, utf8 } from "../kernel/bytes.ts";
-import { commitOf } from "../storage/store.ts";
-import { type Claim, poll, type WorldsUnderTest, wait } from "./world-claims.test-kit.ts";
-import { claimHttp, claimHttpClose, claimHttpEnds, LIMITS } from "./world-http.test-kit.ts";
-import { claimStreamEnds, claimStreams } from "./world-streams.test-kit.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes, toHex, utf8 } from "../../core/kernel/bytes.ts";
+import { founded } from "../../core/raft/core.ts";
+import { commitOf } from "../../storage/store.ts";
+import { type Claim, type EnvsUnderTest, poll, wait } from "./env-claims.test-kit.ts";
+import { claimHttp, claimHttpClose, claimHttpEnds, LIMITS } from "./env-http.test-kit.ts";
+import { claimStreamEnds, claimStreams } from "./env-streams.test-kit.ts";
 
-/** Tests what every World must do, whatever it is made of. */
-export function describeWorld(name: string, make: () => WorldsUnderTest): void {
+/** Tests what every Env must do, whatever it is made of. */
+export function describeEnv(name: string, make: () => EnvsUnderTest): void {
   describe(name, () => {
-    let worlds: WorldsUnderTest;
+    let envs: EnvsUnderTest;
     /** Undone after each test, so that nothing listens on. */
     let cleanups: (() => unknown)[];
     beforeEach(() => {
-      worlds = make();
+      envs = make();
       cleanups = [];
     });
     afterEach(() =>
-      worlds.run(async () => {
+      envs.run(async () => {
         for (const cleanup of cleanups.reverse()) await cleanup();
       }),
     );
     const claim: Claim = (what, body) =>
-      test(what, () => worlds.run(() => body(worlds, (cleanup) => cleanups.push(cleanup))));
+      test(what, () => envs.run(() => body(envs, (cleanup) => cleanups.push(cleanup))));
 
     claimTime(claim);
     claimStreams(claim);
@@ -94,7 +94,7 @@ function claimTime(claim: Claim): void {
   });
 
   claim("secrets have the length that was asked for, and none comes twice", async ({ left, right }) => {
-    const secrets = [left, left, right].map((world) => world.secretBytes(32));
+    const secrets = [left, left, right].map((env) => env.secretBytes(32));
     expect(secrets.map(({ length }) => length)).toEqual([32, 32, 32]);
     expect(new Set(secrets.map(toHex)).size).toBe(3);
     expect(left.secretBytes(8)).toHaveLength(8);

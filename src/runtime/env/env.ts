@@ -1,19 +1,19 @@
-import type { Aead } from "../kernel/aead.ts";
-import { InputError } from "../kernel/assert.ts";
-import type { Sha256 } from "../kernel/hashing.ts";
-import type { Histogram } from "../kernel/histogram.ts";
-import { splitHostPort } from "../kernel/host-port.ts";
-import type { Rng } from "../kernel/rng.ts";
-import type { Spans } from "../kernel/span.ts";
-import type { BlobStore } from "../storage/blobs/blob-store.ts";
-import type { RaftStore } from "../storage/raft-store.ts";
-import type { Store } from "../storage/store.ts";
-import type { Archives } from "./archives.ts";
+import type { Aead } from "../../core/kernel/aead.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import type { Histogram } from "../../core/kernel/histogram.ts";
+import { splitHostPort } from "../../core/kernel/host-port.ts";
+import type { Rng } from "../../core/kernel/rng.ts";
+import type { Spans } from "../../core/kernel/span.ts";
+import type { BlobStore } from "../../storage/blobs/blob-store.ts";
+import type { RaftStore } from "../../storage/raft-store.ts";
+import type { Store } from "../../storage/store.ts";
+import type { Archives } from "./backup-target.ts";
 import type { Cryptography } from "./cryptography.ts";
 
-/** Everything that a node gets from outside: time, randomness, network and disk. `node.ts` runs unchanged on the real World and on a
- *  simulated one. Any call that bypasses the World would make simulated runs unrepeatable. */
-export interface World {
+/** Everything that a node gets from outside: time, randomness, network and disk. `node/node.ts` runs unchanged on the real Env and on a
+ *  simulated one. Any call that bypasses the Env would make simulated runs unrepeatable. */
+export interface Env {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly rng: Rng;
@@ -24,7 +24,7 @@ export interface World {
   readonly cryptography: Cryptography;
   /** Random bytes that nobody can guess, for secrets. `rng` is not safe for those. */
   secretBytes(length: number): Uint8Array;
-  /** Absent in a World without backups. */
+  /** Absent in an Env without backups. */
   readonly archives?: Archives;
   /** Absent if no keys for buckets are configured. */
   readonly wrappingKeys?: WrappingKeys;
@@ -147,8 +147,8 @@ export interface Stream {
   whyNot?(node: string, isLate?: boolean): string | null;
 }
 
-/** What a stream is for. Between peers, both sides show certificates if the World has any. Gossip has keys of its own. Clients of
- *  Postgres ask for TLS in plain text first, and get in without TLS only if the World has no certificate. */
+/** What a stream is for. Between peers, both sides show certificates if the Env has any. Gossip has keys of its own. Clients of
+ *  Postgres ask for TLS in plain text first, and get in without TLS only if the Env has no certificate. */
 export type StreamUse = "gossip" | "peers" | "postgres";
 
 /** The paths of PEM files. */
@@ -216,7 +216,7 @@ export type HttpHandler = (
 ) => Response | Promise<Response>;
 
 /** A request that came in one piece, as plain data. */
-export interface WholeRequest {
+export interface BufferedRequest {
   readonly method: string;
   /** Path and query as they came, still percent-encoded. */
   readonly target: string;
@@ -229,7 +229,7 @@ export interface WholeRequest {
 export type HeaderView = Pick<Headers, "get" | "has">;
 
 /** An answer that is ready in one piece. */
-export interface WholeAnswer {
+export interface BufferedResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | Uint8Array | null;
@@ -237,7 +237,7 @@ export interface WholeAnswer {
 
 /** Answers requests as plain data, because a `Request`, a `Response` and their streams cost more than reading a record. Used where
  *  requests and answers are small and frequent. Returns null, having done nothing, for a request that only the HttpHandler answers. */
-export type WholeHandler = (request: WholeRequest, by?: Connection) => Promise<WholeAnswer> | null;
+export type BufferedHandler = (request: BufferedRequest, by?: Connection) => Promise<BufferedResponse> | null;
 
 /** A WebSocket that sends and receives whole messages. `open` sets the handlers once, before anything is delivered. */
 export interface MessageSocket {
@@ -251,9 +251,9 @@ export interface MessageSocket {
 
 /** Decides about a request to become a WebSocket. Returns the function that takes the socket, or the answer that refuses the request. */
 export type SocketHandler = (
-  request: WholeRequest,
+  request: BufferedRequest,
   by?: Connection,
-) => Promise<((socket: MessageSocket) => void) | WholeAnswer>;
+) => Promise<((socket: MessageSocket) => void) | BufferedResponse>;
 
 export interface Network {
   /** Rejects if the address can't be bound. */
@@ -267,7 +267,7 @@ export interface Network {
     local: Address,
     handler: HttpHandler,
     limits: HttpLimits,
-    whole?: WholeHandler,
+    whole?: BufferedHandler,
     sockets?: SocketHandler,
   ): Promise<Listener>;
   /** Returns all IPv4 and IPv6 addresses of a name. If there are none, rejects with an Error that says why. */

@@ -1,15 +1,15 @@
-import { InputError, InternalError } from "../kernel/assert.ts";
-import type { Rng } from "../kernel/rng.ts";
-import { ShapedStream, type Shaper } from "./shaped-stream.ts";
+import { InputError, InternalError } from "../../core/kernel/assert.ts";
+import type { Rng } from "../../core/kernel/rng.ts";
 import {
   type Address,
+  type Env,
   formatAddress,
   type Network,
   type Stream,
   type StreamUse,
   type Timers,
-  type World,
-} from "./world.ts";
+} from "./env.ts";
+import { ShapedStream, type Shaper } from "./shaped-stream.ts";
 
 /** Rules for what this node's network lets through. Pairs of regions have no direction. Only pairs with our own region matter here. */
 export interface NetworkRules {
@@ -43,9 +43,9 @@ const DELAY_MS_MAX = 60_000;
 /** Datagrams under way through a delay. Those above are lost, as in any full queue. */
 const DELAYED_DATAGRAMS_MAX = 10_000;
 
-/** Shapes the network of a node's World. @param self the node's region */
-export function shapeWorld(world: World, self: string, regionOf: ShapingParts["regionOf"]): ShapedNetwork {
-  return shapeNetwork(world.network, { self, timers: world.timers, rng: world.rng.fork(), regionOf });
+/** Shapes the network of a node's Env. @param self the node's region */
+export function shapeEnv(env: Env, self: string, regionOf: ShapingParts["regionOf"]): ShapedNetwork {
+  return shapeNetwork(env.network, { self, timers: env.timers, rng: env.rng.fork(), regionOf });
 }
 
 /** Makes a network that can be told to cut connections, delay data and lose datagrams. Dev mode uses it to show partitions on one

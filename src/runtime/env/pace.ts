@@ -1,4 +1,4 @@
-import type { World } from "./world.ts";
+import type { Env } from "./env.ts";
 
 /** What follows a job, such as the write to a socket, takes time that the clock doesn't see. So jobs are counted, too. */
 export const JOBS_PER_TURN = 64;
@@ -7,7 +7,7 @@ const TURN_MS = 8;
 /** Runs jobs in the order of their arrival, and only a few in each turn of the event loop, so that other clients are served between them.
  *  A job must not throw. One that is waiting already runs once. */
 export class Pace {
-  readonly #world: Pick<World, "clock" | "timers">;
+  readonly #env: Pick<Env, "clock" | "timers">;
   readonly #budget: number;
   readonly #waiting = new Set<() => void>();
   #spent = 0;
@@ -15,8 +15,8 @@ export class Pace {
   #isTurnAsked = false;
 
   /** @param budget what the jobs of one turn may cost. Each costs 1, and what it adds with `spend` */
-  constructor(world: Pick<World, "clock" | "timers">, budget: number = JOBS_PER_TURN) {
-    this.#world = world;
+  constructor(env: Pick<Env, "clock" | "timers">, budget: number = JOBS_PER_TURN) {
+    this.#env = env;
     this.#budget = budget;
   }
 
@@ -55,7 +55,7 @@ export class Pace {
   }
 
   #do(job: () => void): void {
-    const { clock } = this.#world;
+    const { clock } = this.#env;
     const startedMs = clock.monotonicMs();
     this.#spent += 1;
     job();
@@ -66,7 +66,7 @@ export class Pace {
   #askForTurn(): void {
     if (this.#isTurnAsked) return;
     this.#isTurnAsked = true;
-    this.#world.timers.soon(() => this.#turn());
+    this.#env.timers.soon(() => this.#turn());
   }
 
   #turn(): void {

@@ -1,5 +1,5 @@
-import { assert } from "../kernel/assert.ts";
-import type { Address, Stream, StreamHandlers, Timers } from "./world.ts";
+import { assert } from "../../core/kernel/assert.ts";
+import type { Address, Stream, StreamHandlers, Timers } from "./env.ts";
 
 /** What a shaped stream needs to know about the current rules. */
 export interface Shaper {

@@ -1,7 +1,7 @@
-import type { Timer, World } from "./world.ts";
+import type { Env, Timer } from "./env.ts";
 
 /** Resolves when the work is done, or after this time. */
-export async function within({ timers }: Pick<World, "timers">, ms: number, done: Promise<unknown>): Promise<void> {
+export async function within({ timers }: Pick<Env, "timers">, ms: number, done: Promise<unknown>): Promise<void> {
   let timer: Timer | undefined;
   const late = new Promise<void>((resolve) => {
     timer = timers.after(ms, resolve);

@@ -1,5 +1,5 @@
-import { LruMap } from "../kernel/bounded-map.ts";
-import type { Clock, Log } from "../world/world.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import type { Clock, Log } from "../env/env.ts";
 
 /** Events that repeat while a fault lasts, each with the fields that identify the fault. Other numbers don't make it a new fault:
  *  ports, delays and counts differ each time. */

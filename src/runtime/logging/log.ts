@@ -1,6 +1,6 @@
 import type { DestinationStream, Logger } from "pino";
 import { pino } from "pino";
-import type { Log } from "../world/world.ts";
+import type { Log } from "../env/env.ts";
 import { prettyLine } from "./log-line.ts";
 
 export interface LogOptions {

@@ -1,4 +1,4 @@
-import { InputError } from "../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
 
 /** The first that is set counts, as in OpenTelemetry's specification of exporters. */
 const VARIABLES = ["OTEL_EXPORTER_OTLP_TRACES_HEADERS", "OTEL_EXPORTER_OTLP_HEADERS"];

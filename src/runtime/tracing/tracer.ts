@@ -1,6 +1,6 @@
-import { utf8 } from "../kernel/bytes.ts";
-import type { Span, Spans } from "../kernel/span.ts";
-import type { Timer, World } from "../world/world.ts";
+import { utf8 } from "../../core/kernel/bytes.ts";
+import type { Span, Spans } from "../../core/kernel/span.ts";
+import type { Env, Timer } from "../env/env.ts";
 
 const CONTEXT = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/;
 const SAMPLED = 1;
@@ -19,7 +19,7 @@ const KIND = { internal: 1, server: 2 } as const;
 const STATUS_ERROR = 2;
 
 export interface TracerOptions {
-  readonly world: Pick<World, "clock" | "timers" | "rng">;
+  readonly env: Pick<Env, "clock" | "timers" | "rng">;
   /** What each span says of this node. */
   readonly resource: Attributes;
   /** The share of requests that are traced, of those about which nobody has decided. */
@@ -41,7 +41,7 @@ export class Tracer implements Spans {
 
   constructor(options: TracerOptions) {
     this.#o = options;
-    const { clock } = options.world;
+    const { clock } = options.env;
     this.#originMs = clock.wallMs() - clock.monotonicMs();
   }
 
@@ -67,12 +67,12 @@ export class Tracer implements Spans {
   }
 
   #isChosen(): boolean {
-    const { ratio, world } = this.#o;
-    return ratio > 0 && world.rng.u32() < ratio * 2 ** 32;
+    const { ratio, env } = this.#o;
+    return ratio > 0 && env.rng.u32() < ratio * 2 ** 32;
   }
 
   #id(words: number): string {
-    const { rng } = this.#o.world;
+    const { rng } = this.#o.env;
     return Array.from({ length: words }, () => rng.u32().toString(16).padStart(8, "0")).join("");
   }
 
@@ -91,7 +91,7 @@ export class Tracer implements Spans {
   }
 
   #nowMs(): number {
-    return this.#originMs + this.#o.world.clock.monotonicMs();
+    return this.#originMs + this.#o.env.clock.monotonicMs();
   }
 
   #add(span: object): void {
@@ -105,7 +105,7 @@ export class Tracer implements Spans {
   }
 
   #later(): void {
-    this.#timer ??= this.#o.world.timers.after(SEND_EVERY_MS, () => {
+    this.#timer ??= this.#o.env.timers.after(SEND_EVERY_MS, () => {
       this.#timer = null;
       void this.#send();
     });

@@ -1,5 +1,5 @@
-import { InputError } from "../kernel/assert.ts";
-import type { World } from "../world/world.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Env } from "../env/env.ts";
 import { decodeBody, encodeBody, MAX_FRAME_BYTES } from "./frames.ts";
 
 // A packed body is a compressed one. A node sends it only to nodes that announced in the handshake that they read it.
@@ -20,7 +20,7 @@ export function isPacked(body: unknown): body is Packed {
 
 /** The packed body, or the body itself if it wouldn't become shorter; and how many bytes will travel. */
 export async function packed(
-  { packing }: Pick<World, "packing">,
+  { packing }: Pick<Env, "packing">,
   body: unknown,
 ): Promise<{ readonly body: unknown; readonly bytes: number }> {
   const plain = encodeBody(body);
@@ -29,7 +29,7 @@ export async function packed(
 }
 
 /** The body as it was before it was packed. Rejects with InputError if it is damaged, or longer than a frame may be. */
-export async function unpacked({ packing }: Pick<World, "packing">, body: unknown): Promise<unknown> {
+export async function unpacked({ packing }: Pick<Env, "packing">, body: unknown): Promise<unknown> {
   if (!isPacked(body)) return body;
   if (!packing) throw new InputError("bad-frame", "this node reads no packed bodies, and has not said that it does");
   return decodeBody(await packing.unpack(body.packed, MAX_FRAME_BYTES));

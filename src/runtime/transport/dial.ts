@@ -1,12 +1,12 @@
-import { InputError } from "../kernel/assert.ts";
-import { type Address, formatAddress, type World } from "../world/world.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { type Address, type Env, formatAddress } from "../env/env.ts";
 import { encodeFrame, FRAME, type Hello, parseBody, refuseBody, type Welcome, welcomeBody } from "./frames.ts";
 import { Link, LinkError, type LinkHandlers } from "./link.ts";
 
 const DIAL_TIMEOUT_MS = 2_000;
 
 export interface DialOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly address: Address;
   /** The node that should answer at this address. */
   readonly node: string;
@@ -30,14 +30,14 @@ export class Refused extends InputError {
 
 /** Connects and says hello. Rejects with LinkError if nobody answers, and with InputError if either side refused. */
 export async function dial(options: DialOptions): Promise<{ readonly link: Link; readonly welcome: Welcome }> {
-  const { world, address, node, hello, heartbeatMs, handlers } = options;
-  const stream = await world.network.connect(address, DIAL_TIMEOUT_MS, "peers").catch((error: unknown) => {
+  const { env, address, node, hello, heartbeatMs, handlers } = options;
+  const stream = await env.network.connect(address, DIAL_TIMEOUT_MS, "peers").catch((error: unknown) => {
     throw new LinkError(`${formatAddress(address)}: ${error instanceof Error ? error.message : String(error)}`);
   });
   return new Promise((resolve, reject) => {
-    const timer = world.timers.after(DIAL_TIMEOUT_MS, () => link.close("no welcome in time"));
+    const timer = env.timers.after(DIAL_TIMEOUT_MS, () => link.close("no welcome in time"));
     const link: Link = new Link(
-      world,
+      env,
       stream,
       {
         ...handlers,

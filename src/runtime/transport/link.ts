@@ -1,6 +1,7 @@
-import { InputError } from "../kernel/assert.ts";
-import { concatBytes } from "../kernel/bytes.ts";
-import type { Stream, Timer, World } from "../world/world.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes } from "../../core/kernel/bytes.ts";
+import type { Env, Stream, Timer } from "../env/env.ts";
+import { isPacked, unpacked } from "./compression.ts";
 import type { Frame } from "./frames.ts";
 import {
   encodeFrame,
@@ -14,7 +15,6 @@ import {
   requestBody,
   responseBody,
 } from "./frames.ts";
-import { isPacked, unpacked } from "./packing.ts";
 
 /** This node's two clocks, read at the same moment. */
 export interface Instant {
@@ -76,7 +76,7 @@ export const MAX_UNREAD_BYTES: number = 4 * MAX_FRAME_BYTES;
 /** Sends frames over one stream: requests with answers in both directions, heartbeats, and one write for each turn of the event
  *  loop. */
 export class Link {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #stream: Stream;
   readonly #handlers: LinkHandlers;
   readonly #heartbeatMs: number;
@@ -100,13 +100,13 @@ export class Link {
   sentBytes = 0;
   receivedBytes = 0;
 
-  constructor(world: World, stream: Stream, handlers: LinkHandlers, heartbeatMs: number) {
-    this.#world = world;
+  constructor(env: Env, stream: Stream, handlers: LinkHandlers, heartbeatMs: number) {
+    this.#env = env;
     this.#heartbeatMs = heartbeatMs;
     this.#stream = stream;
     this.#handlers = handlers;
     this.#reader = new FrameReader(handlers.firstBytesMax);
-    this.#lastHeardMs = world.clock.monotonicMs();
+    this.#lastHeardMs = env.clock.monotonicMs();
     this.#heartbeat = this.#scheduleHeartbeat();
     stream.open({ onData: (bytes) => this.#onData(bytes), onClose: (reason) => this.#onClose(reason) });
   }
@@ -126,7 +126,7 @@ export class Link {
 
   #cork(frame: Uint8Array): void {
     this.#corked.push(frame);
-    if (this.#corked.length === 1) this.#world.timers.soon(() => this.flush());
+    if (this.#corked.length === 1) this.#env.timers.soon(() => this.flush());
   }
 
   /** Sends at once what is waiting. For callers that collect frames themselves and have somebody waiting. */
@@ -150,7 +150,7 @@ export class Link {
     if (isTooLarge(frame))
       return Promise.reject(new AnsweredError(`${op}: ${frame.length} bytes are more than a frame`));
     return new Promise((done, failed) => {
-      const timer = this.#world.timers.after(timeoutMs, () => {
+      const timer = this.#env.timers.after(timeoutMs, () => {
         this.#pending.delete(id);
         failed(new LinkError(`no answer to ${op} within ${timeoutMs} ms`));
       });
@@ -186,7 +186,7 @@ export class Link {
   }
 
   #onData(bytes: Uint8Array): void {
-    this.#lastHeardMs = this.#world.clock.monotonicMs();
+    this.#lastHeardMs = this.#env.clock.monotonicMs();
     this.receivedBytes += bytes.length;
     try {
       for (const frame of this.#reader.push(bytes)) {
@@ -209,7 +209,7 @@ export class Link {
     }
     switch (frame.type) {
       case FRAME.ping:
-        this.send(FRAME.pong, { wallMs: Math.floor(this.#world.clock.wallMs()) });
+        this.send(FRAME.pong, { wallMs: Math.floor(this.#env.clock.wallMs()) });
         return;
       case FRAME.pong:
         this.#onPong(frame.body);
@@ -256,7 +256,7 @@ export class Link {
   }
 
   #now(): Instant {
-    const { clock } = this.#world;
+    const { clock } = this.#env;
     return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() };
   }
 
@@ -276,7 +276,7 @@ export class Link {
       (error: unknown) => {
         this.#account(-frame.bytes);
         const reason = error instanceof Error ? error.message : String(error);
-        this.#world.log.warn("peer.request-refused", { op, reason });
+        this.#env.log.warn("peer.request-refused", { op, reason });
         this.send(FRAME.response, { id, error: reason.slice(0, 1_000), body: null });
       },
     );
@@ -285,7 +285,7 @@ export class Link {
   /** The unpacked body of a request, once all earlier ones are there: entries must keep their order. */
   #inTurn(body: unknown): Promise<unknown> {
     const before = this.#unpacking;
-    const whole = unpacked(this.#world, body).finally(() => before);
+    const whole = unpacked(this.#env, body).finally(() => before);
     const done = whole.then(
       () => {},
       () => {},
@@ -304,13 +304,13 @@ export class Link {
       this.#cork(frame);
       return;
     }
-    this.#world.log.error("peer.answer-too-large", { op, bytes: frame.length });
+    this.#env.log.error("peer.answer-too-large", { op, bytes: frame.length });
     this.send(FRAME.response, { id, error: `the answer has ${frame.length} bytes: more than a frame`, body: null });
   }
 
   #dropUnread(): void {
     const reason = "the peer asks, and doesn't read the answers";
-    this.#world.log.warn("peer.dropped", { reason, bytes: this.queuedBytes });
+    this.#env.log.warn("peer.dropped", { reason, bytes: this.queuedBytes });
     this.#corked = [];
     this.close(reason);
   }
@@ -329,7 +329,7 @@ export class Link {
     this.#pending.delete(id);
     pending.timer.cancel();
     if (error === undefined && isPacked(body))
-      unpacked(this.#world, body).then(pending.done, (reason: Error) =>
+      unpacked(this.#env, body).then(pending.done, (reason: Error) =>
         pending.failed(new AnsweredError(reason.message)),
       );
     else if (error === undefined) pending.done(body);
@@ -338,9 +338,9 @@ export class Link {
 
   #scheduleHeartbeat(): Timer {
     const everyMs = this.#heartbeatMs;
-    const dueMs = this.#world.clock.monotonicMs() + everyMs;
-    return this.#world.timers.after(everyMs, () => {
-      const nowMs = this.#world.clock.monotonicMs();
+    const dueMs = this.#env.clock.monotonicMs() + everyMs;
+    return this.#env.timers.after(everyMs, () => {
+      const nowMs = this.#env.clock.monotonicMs();
       const lateMs = nowMs - dueMs;
       // Whoever slept judges nobody: what the peer sent meanwhile is still to be read.
       if (lateMs > everyMs / 2) {

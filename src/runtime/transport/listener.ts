@@ -1,8 +1,8 @@
-import { assert, InputError, present } from "../kernel/assert.ts";
-import { equalBytes } from "../kernel/bytes.ts";
-import type { Stream, World } from "../world/world.ts";
+import { assert, InputError, present } from "../../core/kernel/assert.ts";
+import { equalBytes } from "../../core/kernel/bytes.ts";
+import type { Env, Stream } from "../env/env.ts";
 import { FRAME, type Frame, type Hello, helloBody, MAX_HELLO_BYTES, parseBody, type Traffic } from "./frames.ts";
-import { PROTOCOL, USUAL_LEAF_BITS } from "./hello.ts";
+import { PROTOCOL, USUAL_LEAF_BITS } from "./handshake.ts";
 import { Link, type LinkHandlers } from "./link.ts";
 
 /** Answers the links of one or more kinds of traffic. */
@@ -34,7 +34,7 @@ interface Caller {
 const OF_SHARDS: Partial<Record<Traffic, Traffic>> = { "shard-delta": "delta", "shard-bulk": "bulk" };
 
 export interface DoorOptions {
-  readonly world: World;
+  readonly env: Env;
   /** How this node introduces itself. */
   readonly mine: Omit<Hello, "traffic">;
   readonly heartbeatMs: number;
@@ -112,8 +112,8 @@ export class PeerDoor {
   }
 
   accept(stream: Stream): void {
-    const { world, heartbeatMs } = this.#o;
-    const timer = world.timers.after(FIRST_FRAME_MS, () => link.close("no hello in time"));
+    const { env, heartbeatMs } = this.#o;
+    const timer = env.timers.after(FIRST_FRAME_MS, () => link.close("no hello in time"));
     let caller: Caller | null = null;
     let user: LinkUser | undefined;
     const handlers: LinkHandlers = {
@@ -150,10 +150,10 @@ export class PeerDoor {
         this.#strangers.delete(link);
         if (caller) caller.door.#links.delete(link);
         user?.closed(reason);
-        world.log.debug("peer.link-closed", { reason });
+        env.log.debug("peer.link-closed", { reason });
       },
     };
-    const link: Link = new Link(world, stream, handlers, heartbeatMs);
+    const link: Link = new Link(env, stream, handlers, heartbeatMs);
     const [oldest] = this.#strangers;
     if (oldest && this.#strangers.size >= MAX_STRANGERS) oldest.close("too many links that say nothing");
     this.#strangers.add(link);
@@ -170,7 +170,7 @@ export class PeerDoor {
     for (const [link, hello] of [this, ...this.#shards.values()].flatMap((door) => [...door.#links])) {
       const reason = this.judge(hello);
       if (reason === null) continue;
-      this.#o.world.log.warn("peer.refused", { peer: hello.node, reason });
+      this.#o.env.log.warn("peer.refused", { peer: hello.node, reason });
       link.refuse(reason);
     }
   }
@@ -180,7 +180,7 @@ export class PeerDoor {
   }
 
   #onHello(link: Link, stream: Stream, frame: Frame): Caller | null {
-    const { mine, world, attribute } = this.#o;
+    const { mine, env, attribute } = this.#o;
     try {
       if (frame.type !== FRAME.hello) throw new InputError("bad-frame", "expected a hello");
       const said = parseBody(helloBody, frame.body);
@@ -200,7 +200,7 @@ export class PeerDoor {
       // Holders hear of a new shard one after the other, so this refusal is no fault.
       const isEarly = error.slug === NOT_OPEN;
       if (!isEarly) this.refused += 1;
-      world.log[isEarly ? "debug" : "warn"]("peer.refused", { from: stream.remote, reason: error.message });
+      env.log[isEarly ? "debug" : "warn"]("peer.refused", { from: stream.remote, reason: error.message });
       link.refuse(error.message, error.slug === STRANGER ? this.stateVersion() : undefined);
       return null;
     }

@@ -1,13 +1,13 @@
 import { z } from "zod";
-import type { Feed, VersionEvent } from "../control/feed.ts";
-import { InputError } from "../kernel/assert.ts";
-import { parseBody } from "../peer/frames.ts";
-import { LinkError } from "../peer/link.ts";
-import type { Condition, ConflictChange, ReplicaApi } from "../replication/api.ts";
-import type { Timer, World } from "../world/world.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Feed, VersionEvent } from "../../core/metadata/watch-feed.ts";
+import type { Condition, ConflictChange, ReplicaApi } from "../../replica/api.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
 import { type AuditEvent, type Head, timeText } from "./line.ts";
 import { type AuditLog, WITNESSED } from "./log.ts";
-import { Repeats } from "./refusals.ts";
+import { Repeats } from "./repeat-limiter.ts";
 import { LOST_END } from "./verify.ts";
 import { Witness } from "./witness.ts";
 
@@ -38,7 +38,7 @@ export interface Heard {
     readonly readiness: { peers(): readonly Asked[] };
   };
   readonly placement?: { readonly shards: { onConflict(listener: (change: ConflictChange) => void): () => void } };
-  readonly world: Pick<World, "timers" | "log">;
+  readonly env: Pick<Env, "timers" | "log">;
   /** Without files, each start begins a new log. */
   readonly extras: { readonly auditFiles?: unknown };
 }
@@ -51,8 +51,8 @@ interface Asked {
 /** Notes what every node writes down: all versions of the configuration, and the heads of the other nodes' logs. So the logs of
  *  other nodes reveal a log that has lost its end or was rewritten. Returns a function that ends this. */
 export function listen(log: AuditLog, heard: Heard): () => Promise<void> {
-  const { plane, conditions, replica, world, extras } = heard;
-  const settled = new Repeats((event) => log.note(event), world.timers);
+  const { plane, conditions, replica, env, extras } = heard;
+  const settled = new Repeats((event) => log.note(event), env.timers);
   const witness = new Witness();
   for (const { node, ...head } of log.witnessed) witness.hear(node, head);
   witness.takeNews(); // these are written down
@@ -72,14 +72,14 @@ export function listen(log: AuditLog, heard: Heard): () => Promise<void> {
     const peer = replica.readiness.peers().find(({ node }) => node === event.peer);
     if (!peer || compared.has(peer.node) || extras.auditFiles === undefined) return;
     compared.add(peer.node);
-    void compare(log, peer, world.log).then((isDone) => isDone || compared.delete(peer.node));
+    void compare(log, peer, env.log).then((isDone) => isDone || compared.delete(peer.node));
   });
   const endOfShards = heard.placement?.shards.onConflict((change) => noteSettled(settled, replica.node, change));
   const end = plane.onChange(() => noteVersions(log, plane.feed));
   noteVersions(log, plane.feed);
   let timer: Timer;
   const writeOften = (): void => {
-    timer = world.timers.after(WITNESS_MS, () => {
+    timer = env.timers.after(WITNESS_MS, () => {
       write();
       writeOften();
     });
@@ -97,7 +97,7 @@ export function listen(log: AuditLog, heard: Heard): () => Promise<void> {
 
 /** Finds lines that were removed from the end of the log while this node was off, by what the node had told the others. Returns
  *  false if the peer didn't answer. */
-async function compare(log: AuditLog, peer: Asked, diary: Pick<World["log"], "warn">): Promise<boolean> {
+async function compare(log: AuditLog, peer: Asked, diary: Pick<Env["log"], "warn">): Promise<boolean> {
   let heads: readonly Head[];
   try {
     ({ heads } = parseBody(headsBody, await peer.ask(HEADS, {}, TIMEOUT_MS)));

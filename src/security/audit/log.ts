@@ -1,7 +1,7 @@
-import { utf8 } from "../kernel/bytes.ts";
-import type { LineFiles, Timer, World } from "../world/world.ts";
+import { utf8 } from "../../core/kernel/bytes.ts";
+import type { Env, LineFiles, Timer } from "../../runtime/env/env.ts";
 import { type AuditEvent, type Head, NOTHING, readLine, timeText, writeLine } from "./line.ts";
-import { type Refusal, Repeats } from "./refusals.ts";
+import { type Refusal, Repeats } from "./repeat-limiter.ts";
 import { LOST_END, TURNED } from "./verify.ts";
 
 export interface AuditBounds {
@@ -35,14 +35,14 @@ export interface Witnessed extends Head {
   readonly node: string;
 }
 
-type AuditWorld = Pick<World, "clock" | "timers" | "sha256" | "log">;
+type AuditEnv = Pick<Env, "clock" | "timers" | "sha256" | "log">;
 
 /** Records who did what on this node. Each line contains the hash of the one before. Nothing waits for this log: if it can't be
  *  written, the node reports that and goes on. Otherwise, filling a disk would be enough to stop the database. */
 export class AuditLog {
   readonly #files: LineFiles;
   readonly #node: string;
-  readonly #world: AuditWorld;
+  readonly #env: AuditEnv;
   readonly #bounds: AuditBounds;
   readonly #refusals: Repeats;
   /** File names, each made of the number of the file's first line, the oldest first. */
@@ -73,10 +73,10 @@ export class AuditLog {
   static async open(
     files: LineFiles,
     node: string,
-    world: AuditWorld,
+    env: AuditEnv,
     bounds: Partial<AuditBounds> = {},
   ): Promise<AuditLog> {
-    const log = new AuditLog(files, node, world, { ...BOUNDS, ...bounds });
+    const log = new AuditLog(files, node, env, { ...BOUNDS, ...bounds });
     try {
       await log.#goOn();
     } catch (error) {
@@ -87,12 +87,12 @@ export class AuditLog {
   }
 
   /** For an empty folder. Use `open` if there may be files. */
-  constructor(files: LineFiles, node: string, world: AuditWorld, bounds: AuditBounds = BOUNDS) {
+  constructor(files: LineFiles, node: string, env: AuditEnv, bounds: AuditBounds = BOUNDS) {
     this.#files = files;
     this.#node = node;
-    this.#world = world;
+    this.#env = env;
     this.#bounds = bounds;
-    this.#refusals = new Repeats((event) => this.note(event), world.timers);
+    this.#refusals = new Repeats((event) => this.note(event), env.timers);
   }
 
   async #goOn(): Promise<void> {
@@ -109,7 +109,7 @@ export class AuditLog {
   }
 
   #learn(text: string): void {
-    const line = readLine(this.#world.sha256, text);
+    const line = readLine(this.#env.sha256, text);
     if (!line) return;
     this.#head = { line: line.line, hash: line.hash };
     if (line.what !== WITNESSED) this.#told = this.#head;
@@ -156,8 +156,8 @@ export class AuditLog {
   }
 
   #lineOf(event: AuditEvent): { readonly text: string; readonly head: Head } {
-    const at = timeText(this.#world.clock.wallMs());
-    return writeLine(this.#world.sha256, this.#head, { at, node: this.#node }, event);
+    const at = timeText(this.#env.clock.wallMs());
+    return writeLine(this.#env.sha256, this.#head, { at, node: this.#node }, event);
   }
 
   /** Begins a new file. The oldest file is deleted once the new one is written. */
@@ -180,7 +180,7 @@ export class AuditLog {
   }
 
   #writeSoon(): void {
-    if (!this.#writing) this.#gathering ??= this.#world.timers.after(GATHER_MS, () => this.#write());
+    if (!this.#writing) this.#gathering ??= this.#env.timers.after(GATHER_MS, () => this.#write());
   }
 
   #write(): void {
@@ -190,7 +190,7 @@ export class AuditLog {
     this.#writing = this.#writeAll().then(
       () => {
         this.#writing = null;
-        if (this.trouble !== null) this.#world.log.info("audit.written-again");
+        if (this.trouble !== null) this.#env.log.info("audit.written-again");
         this.trouble = null;
         if (this.#waiting.length > 0) this.#writeSoon();
       },
@@ -198,7 +198,7 @@ export class AuditLog {
         this.#writing = null;
         this.#failed(error);
         if (this.#isStopped) return; // what waits is lost
-        this.#retry = this.#world.timers.after(RETRY_MS, () => {
+        this.#retry = this.#env.timers.after(RETRY_MS, () => {
           this.#retry = null;
           this.#write();
         });
@@ -226,7 +226,7 @@ export class AuditLog {
 
   #failed(error: unknown): void {
     const why = error instanceof Error ? error.message : String(error);
-    if (this.trouble === null) this.#world.log.warn("audit.not-written", { reason: why });
+    if (this.trouble === null) this.#env.log.warn("audit.not-written", { reason: why });
     this.trouble = why;
   }
 

@@ -1,5 +1,5 @@
-import { concatBytes, fromUtf8 } from "../kernel/bytes.ts";
-import type { LineFiles } from "../world/world.ts";
+import { concatBytes, fromUtf8 } from "../../core/kernel/bytes.ts";
+import type { LineFiles } from "../../runtime/env/env.ts";
 
 /** Files in memory, for nodes without their own disk: simulated ones. */
 export class MemoryFiles implements LineFiles {

@@ -1,4 +1,4 @@
-import type { Timer, Timers } from "../world/world.ts";
+import type { Timer, Timers } from "../../runtime/env/env.ts";
 import type { AuditEvent } from "./line.ts";
 
 export interface Refusal {

@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { type Issuer, keysPlaceOf } from "../control/issuers.ts";
-import type { Jwk } from "../world/cryptography.ts";
-import type { Network } from "../world/world.ts";
+import { type Issuer, keysPlaceOf } from "../../core/metadata/issuers.ts";
+import type { Jwk } from "../../runtime/env/cryptography.ts";
+import type { Network } from "../../runtime/env/env.ts";
 
 /** For each of the two requests. Callers whose key is unknown wait for both. */
 const TIMEOUT_MS = 4_000;

@@ -1,8 +1,8 @@
-import type { Issuer } from "../control/issuers.ts";
-import type { PlaneApi } from "../plane/api.ts";
-import { type Notebook, Unavailable } from "../replication/api.ts";
-import type { Jwk } from "../world/cryptography.ts";
-import { IssuerKeys, sourceOf, type UsersWorld } from "./issuer-keys.ts";
+import type { PlaneApi } from "../../cluster/control-plane/api.ts";
+import type { Issuer } from "../../core/metadata/issuers.ts";
+import { type LocalState, Unavailable } from "../../replica/api.ts";
+import type { Jwk } from "../../runtime/env/cryptography.ts";
+import { IssuerKeys, sourceOf, type UsersEnv } from "./jwks.ts";
 import { FAULTS, issuerOf, type Jwt, type JwtClaims, JwtRefused, mustBeCurrent, readJwt } from "./jwt.ts";
 
 /** A JWT whose signature is right. */
@@ -20,19 +20,19 @@ export class Issuers {
   /** How the checks since the start have ended. */
   readonly checks = Object.fromEntries(OUTCOMES.map((outcome) => [outcome, 0])) as Record<Outcome, number>;
   readonly #plane: Pick<PlaneApi, "state" | "onChange">;
-  readonly #world: UsersWorld;
-  readonly #notebook: Notebook;
+  readonly #env: UsersEnv;
+  readonly #notebook: LocalState;
   readonly #keys = new Map<string, IssuerKeys>();
   readonly #unfollow: () => void;
   #followed: ReadonlyMap<string, Issuer> | undefined;
   #isStopped = false;
 
-  constructor(plane: Pick<PlaneApi, "state" | "onChange">, world: UsersWorld, notebook: Notebook) {
+  constructor(plane: Pick<PlaneApi, "state" | "onChange">, env: UsersEnv, notebook: LocalState) {
     this.#plane = plane;
-    this.#world = world;
+    this.#env = env;
     // An issuer that is removed and named again must not get back keys that it has withdrawn since this node's start.
     const remembered = new Map([...notebook.remembered].filter(([name]) => name.startsWith("issuer.")));
-    const remember: Notebook["remember"] = (name, value) => {
+    const remember: LocalState["remember"] = (name, value) => {
       remembered.set(name, value);
       return notebook.remember(name, value);
     };
@@ -71,7 +71,7 @@ export class Issuers {
     if (state === null)
       throw new Unavailable("catching-up", "this node hasn't heard yet who may ask it: try again, or another one");
     const issuer = issuerOf(claims, state.issuers);
-    mustBeCurrent(claims, issuer, this.#world.clock.wallMs());
+    mustBeCurrent(claims, issuer, this.#env.clock.wallMs());
     const known = this.keys.get(issuer.issuer);
     if (!known) throw new Unavailable("not-serving", "this node stops: ask another one");
     const key = await this.#signerAmong(known, token, header);
@@ -91,7 +91,7 @@ export class Issuers {
     for (const wait of [() => {}, () => known.running, () => known.refresh()]) {
       await wait();
       for (const key of known.keys.filter((one) => !tried.has(one) && (kid === undefined || one.kid === kid))) {
-        if (await this.#world.cryptography.verifyJws(token, key)) return key;
+        if (await this.#env.cryptography.verifyJws(token, key)) return key;
         tried.add(key);
       }
       if (kid !== undefined && tried.size > 0) throw new JwtRefused("signature", "the signature of this JWT is wrong");
@@ -110,6 +110,6 @@ export class Issuers {
       this.#keys.delete(name);
     }
     for (const [name, issuer] of issuers)
-      if (!this.#keys.has(name)) this.#keys.set(name, new IssuerKeys(issuer, this.#world, this.#notebook));
+      if (!this.#keys.has(name)) this.#keys.set(name, new IssuerKeys(issuer, this.#env, this.#notebook));
   }
 }

@@ -1,8 +1,8 @@
 import { z } from "zod";
-import type { Issuer } from "../control/issuers.ts";
-import type { Notebook } from "../replication/api.ts";
-import type { Cryptography, Jwk } from "../world/cryptography.ts";
-import type { Network, Timer, World } from "../world/world.ts";
+import type { Issuer } from "../../core/metadata/issuers.ts";
+import type { LocalState } from "../../replica/api.ts";
+import type { Cryptography, Jwk } from "../../runtime/env/cryptography.ts";
+import type { Env, Network, Timer } from "../../runtime/env/env.ts";
 import { fetchKeys, jsonIn, usableKeys } from "./discovery.ts";
 
 /** How often a node asks for the keys: tokens of a withdrawn key are accepted for this long. */
@@ -12,7 +12,7 @@ export const RETRY_MS = 30_000;
 /** The least time between two fetches, whatever keys the callers name. A caller with a new key may wait this long. */
 export const PAUSE_MS = 2_000;
 
-export interface UsersWorld extends Pick<World, "clock" | "timers" | "log"> {
+export interface UsersEnv extends Pick<Env, "clock" | "timers" | "log"> {
   readonly network: Pick<Network, "httpGet">;
   readonly cryptography: Pick<Cryptography, "verifyJws">;
 }
@@ -36,8 +36,8 @@ export class IssuerKeys {
   /** Resolves at the end of the fetch that runs; at once if none does. */
   running: Promise<void> = Promise.resolve();
   readonly #issuer: Issuer;
-  readonly #world: UsersWorld;
-  readonly #notebook: Notebook;
+  readonly #env: UsersEnv;
+  readonly #notebook: LocalState;
   readonly #ending = new AbortController();
   /** Callers that wait for the next fetch. A fetch that runs may have missed their key. */
   #waiting: (() => void)[] = [];
@@ -46,10 +46,10 @@ export class IssuerKeys {
   #endedMs = Number.NEGATIVE_INFINITY;
   #timer: Timer | null = null;
 
-  constructor(issuer: Issuer, world: UsersWorld, notebook: Notebook) {
+  constructor(issuer: Issuer, env: UsersEnv, notebook: LocalState) {
     this.source = sourceOf(issuer);
     this.#issuer = issuer;
-    this.#world = world;
+    this.#env = env;
     this.#notebook = notebook;
     const saved = savedSchema.safeParse(jsonIn(notebook.remembered.get(this.#name) ?? "")).data;
     if (saved?.from === this.source) {
@@ -65,7 +65,7 @@ export class IssuerKeys {
 
   /** Resolves once a fetch has ended that began after this call, or one has failed. All who wait share one fetch. */
   refresh(): Promise<void> {
-    const leftMs = Math.max(0, this.#endedMs + PAUSE_MS - this.#world.clock.monotonicMs());
+    const leftMs = Math.max(0, this.#endedMs + PAUSE_MS - this.#env.clock.monotonicMs());
     if (this.#ending.signal.aborted || (this.problem !== null && leftMs > 0)) return Promise.resolve();
     return new Promise((resolve) => {
       this.#waiting.push(resolve);
@@ -84,11 +84,11 @@ export class IssuerKeys {
 
   #fetchIn(delayMs: number): void {
     this.#timer?.cancel();
-    this.#timer = this.#world.timers.after(delayMs, () => void this.#fetch());
+    this.#timer = this.#env.timers.after(delayMs, () => void this.#fetch());
   }
 
   async #fetch(): Promise<void> {
-    const { network, clock } = this.#world;
+    const { network, clock } = this.#env;
     const served = this.#waiting.splice(0);
     this.#timer?.cancel();
     this.#isFetching = true;
@@ -107,7 +107,7 @@ export class IssuerKeys {
 
   #take(fetched: readonly Jwk[]): void {
     if (this.#ending.signal.aborted) return;
-    const { log, clock } = this.#world;
+    const { log, clock } = this.#env;
     const { issuer } = this.#issuer;
     const before = new Map(this.keys.map((key) => [JSON.stringify(key), key]));
     const keys = fetched.map((key) => before.get(JSON.stringify(key)) ?? key);
@@ -130,7 +130,7 @@ export class IssuerKeys {
 
   #fail(reason: string): void {
     if (this.#ending.signal.aborted) return;
-    if (this.problem === null) this.#world.log.warn("issuer.unreachable", { issuer: this.#issuer.issuer, reason });
+    if (this.problem === null) this.#env.log.warn("issuer.unreachable", { issuer: this.#issuer.issuer, reason });
     this.problem = reason;
   }
 }

@@ -1,8 +1,8 @@
 import { z } from "zod";
-import type { Issuer } from "../control/issuers.ts";
-import { InputError } from "../kernel/assert.ts";
-import { fromBase64Url, fromUtf8 } from "../kernel/bytes.ts";
-import { JWS_ALGORITHMS } from "../world/cryptography.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { fromBase64Url, fromUtf8 } from "../../core/kernel/bytes.ts";
+import type { Issuer } from "../../core/metadata/issuers.ts";
+import { JWS_ALGORITHMS } from "../../runtime/env/cryptography.ts";
 
 /** Larger tokens don't fit into the headers that most proxies pass on. */
 export const JWT_CHARS_MAX = 16_384;

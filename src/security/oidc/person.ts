@@ -1,7 +1,7 @@
-import type { Issuer } from "../control/issuers.ts";
-import { toBase64Url, utf8 } from "../kernel/bytes.ts";
-import { claimOf, elementsOf } from "../kernel/claims.ts";
-import type { Sha256 } from "../kernel/hashing.ts";
+import { toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { claimOf, elementsOf } from "../../core/kernel/jwt-claims.ts";
+import type { Issuer } from "../../core/metadata/issuers.ts";
 import type { JwtClaims } from "./jwt.ts";
 
 /** As long as a token's label, so that limits can name a person. */

@@ -25,9 +25,9 @@ import {
   UTCTime,
   Utf8String,
 } from "asn1js";
-import { ipToBytes } from "../../gossip/index.ts";
-import { InputError, InternalError } from "../kernel/assert.ts";
-import { utf8 } from "../kernel/bytes.ts";
+import { ipToBytes } from "../../../gossip/index.ts";
+import { InputError, InternalError } from "../../core/kernel/assert.ts";
+import { utf8 } from "../../core/kernel/bytes.ts";
 
 /** Lifetime of an authority. No node's certificate outlives it. */
 const LIFE_MS = 3_650 * 86_400_000;

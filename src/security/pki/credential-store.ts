@@ -1,12 +1,12 @@
-import type { GossipHost } from "../../gossip/drivers/gossip-host.ts";
-import type { Security } from "../control/schemas.ts";
-import { fromBase64, toBase64, toHex } from "../kernel/bytes.ts";
-import type { World } from "../world/world.ts";
-import type { Secrets } from "./asking.ts";
+import type { GossipHost } from "../../../gossip/drivers/gossip-host.ts";
+import { fromBase64, toBase64, toHex } from "../../core/kernel/bytes.ts";
+import type { Security } from "../../core/metadata/schemas.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { Authority, Subject } from "./authority.ts";
 import { certificatesIn, isFrom, keyOf, keyOfPrivate, lifetimeOf, pemOf, privateKeysIn } from "./certificates.ts";
-import type { Held } from "./duties.ts";
 import type { Kept, Keychain } from "./keychain.ts";
+import type { Held } from "./reconcile.ts";
+import type { Secrets } from "./rpc.ts";
 
 /** Most new keys that are remembered: other members use at most three, and pass on keys that they got. */
 const NEW_KEYS_MAX = 16;
@@ -20,7 +20,7 @@ const NOTHING: Kept = {
 };
 
 export interface HoldingsParts {
-  readonly world: Pick<World, "sha256" | "secretBytes" | "certificates">;
+  readonly env: Pick<Env, "sha256" | "secretBytes" | "certificates">;
   readonly keychain: Keychain;
   readonly gossip: () => Pick<GossipHost, "ownKeys" | "setOwnKeys"> | null;
 }
@@ -95,7 +95,7 @@ export class Holdings {
 
   /** @returns the hash of a new key that no other member has yet */
   makeGossipKey(): string {
-    const key = toBase64(this.#o.world.secretBytes(32));
+    const key = toBase64(this.#o.env.secretBytes(32));
     const hash = this.#hashOf(key);
     this.#rememberNew(hash, key);
     return hash;
@@ -150,11 +150,11 @@ export class Holdings {
     const next = { ...this.#kept, ...changed };
     this.#o.keychain.keep(next);
     this.#kept = next;
-    void this.#o.world.certificates?.look();
+    void this.#o.env.certificates?.look();
   }
 
   #hashOf(gossipKey: string): string {
-    return toHex(this.#o.world.sha256(fromBase64(gossipKey)));
+    return toHex(this.#o.env.sha256(fromBase64(gossipKey)));
   }
 }
 

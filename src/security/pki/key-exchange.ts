@@ -8,8 +8,8 @@ import {
   hkdfSync,
   type KeyObject,
 } from "node:crypto";
-import { InputError } from "../kernel/assert.ts";
-import { concatBytes } from "../kernel/bytes.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes } from "../../core/kernel/bytes.ts";
 
 /** Size of a public key on P-256 as DER. */
 const POINT_BYTES = 91;

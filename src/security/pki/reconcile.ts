@@ -1,4 +1,4 @@
-import type { MemberCertificate, Security } from "../control/schemas.ts";
+import type { MemberCertificate, Security } from "../../core/metadata/schemas.ts";
 import type { Lifetime } from "./certificates.ts";
 
 /** The certificates and keys that a node has, by the hashes that the cluster uses for them. */

@@ -1,20 +1,20 @@
-import type { GossipHost } from "../../gossip/drivers/gossip-host.ts";
-import { afterKeyrings, firstSecurity, type Keyrings } from "../control/rotation.ts";
-import type { AgreedSecurity, Security } from "../control/schemas.ts";
-import { sorted } from "../control/state.ts";
-import { InputError } from "../kernel/assert.ts";
-import { EMPTY_BYTES, fromBase64, toHex } from "../kernel/bytes.ts";
-import { Refused } from "../peer/dial.ts";
-import type { PeerDoor } from "../peer/door.ts";
-import { LinkError } from "../peer/link.ts";
-import { OutcomeUnknown, type PlaneApi, type Wish } from "../plane/api.ts";
-import { Waits } from "../plane/waits.ts";
-import { type Address, parseAddress, type Timer, type World } from "../world/world.ts";
-import { type Answer, type Ask, answerMembers, askMember, seal, unseal } from "./asking.ts";
+import type { GossipHost } from "../../../gossip/drivers/gossip-host.ts";
+import { OutcomeUnknown, type PlaneApi, type Wish } from "../../cluster/control-plane/api.ts";
+import { Waits } from "../../cluster/control-plane/wait-log.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { EMPTY_BYTES, fromBase64, toHex } from "../../core/kernel/bytes.ts";
+import { afterKeyrings, firstSecurity, type Keyrings } from "../../core/metadata/key-rotation.ts";
+import type { AgreedSecurity, Security } from "../../core/metadata/schemas.ts";
+import { sorted } from "../../core/metadata/state.ts";
+import { type Address, type Env, parseAddress, type Timer } from "../../runtime/env/env.ts";
+import { Refused } from "../../runtime/transport/dial.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
+import type { PeerDoor } from "../../runtime/transport/listener.ts";
 import { derOf, fingerprintOf, isFor, isFrom, keyOf, lifetimeOf, pemOf, publicKeyOf } from "./certificates.ts";
-import { type Duties, dutiesOf } from "./duties.ts";
-import { factsOf, Holdings, issueWith } from "./holdings.ts";
+import { factsOf, Holdings, issueWith } from "./credential-store.ts";
 import type { Keychain } from "./keychain.ts";
+import { type Duties, dutiesOf } from "./reconcile.ts";
+import { type Answer, type Ask, answerMembers, askMember, seal, unseal } from "./rpc.ts";
 
 const LOOK_MS = 1_000;
 /** Interval for asking a member that gossip doesn't reach: it may know what this node has missed. */
@@ -28,7 +28,7 @@ type Said =
   | Pick<Wish & { kind: "set-security" }, "kind" | "security">;
 
 export interface KeeperParts {
-  readonly world: World;
+  readonly env: Env;
   readonly door: PeerDoor;
   readonly plane: Pick<PlaneApi, "state" | "propose" | "status">;
   readonly keychain: Keychain;
@@ -71,14 +71,14 @@ export class SecurityKeeper {
   onLearnt: () => void = () => {};
 
   constructor(parts: KeeperParts) {
-    const { world, door, plane } = parts;
+    const { env, door, plane } = parts;
     this.#o = parts;
     this.#self = door.mine.node;
     this.#holdings = new Holdings(parts);
-    this.#waits = new Waits(world, "security.waiting");
+    this.#waits = new Waits(env, "security.waiting");
     const { certificate } = this.#holdings.kept;
     this.#isRenamed = certificate !== "" && !isFor(parts.hosts, certificate);
-    if (world.certificates) world.certificates.known = (node) => plane.state?.members.get(node)?.certificate;
+    if (env.certificates) env.certificates.known = (node) => plane.state?.members.get(node)?.certificate;
     door.stateVersion = () => plane.state?.version ?? 0;
     answerMembers(door, (ask, node) => this.#answer(ask, node));
   }
@@ -101,7 +101,7 @@ export class SecurityKeeper {
       if (!(error instanceof InputError || error instanceof LinkError || error instanceof OutcomeUnknown)) throw error;
       this.#waits.say(error.message);
     }
-    if (!this.#isStopped) this.#timer = this.#o.world.timers.after(LOOK_MS, () => void this.#run());
+    if (!this.#isStopped) this.#timer = this.#o.env.timers.after(LOOK_MS, () => void this.#run());
   }
 
   // ---- for the HTTP API
@@ -208,7 +208,7 @@ export class SecurityKeeper {
     this.#goOver(agreed);
     const duties = this.#follow(agreed);
     // Others count on what it shows: without TLS that is nothing yet. Without a leader, what is lacking may be why.
-    if (duties.register && this.#o.world.certificates && this.#o.plane.status().leader !== null)
+    if (duties.register && this.#o.env.certificates && this.#o.plane.status().leader !== null)
       await this.#propose({ kind: "certify", member: this.#self, certificate: duties.register });
     const isLacking = duties.certificate !== "good" || duties.lacks.gossipKey || duties.lacks.authorityKey;
     if (duties.certificate !== "good" && this.mayIssue) await this.#certifyItself(duties.certificate);
@@ -227,21 +227,21 @@ export class SecurityKeeper {
 
   /** Stops sending and accepting plain text, once all members have certificates. */
   #goOver({ plain }: AgreedSecurity): void {
-    const { world, gossip } = this.#o;
+    const { env, gossip } = this.#o;
     if (this.#holdings.kept.takesPlain !== plain) this.#holdings.setPlain(plain);
-    if (plain || !world.certificates?.takesPlain || this.#isGoingOver) return;
+    if (plain || !env.certificates?.takesPlain || this.#isGoingOver) return;
     this.#isGoingOver = true;
     gossip()?.insist("sending");
-    world.timers.after(GO_OVER_MS, () => {
+    env.timers.after(GO_OVER_MS, () => {
       if (this.#isStopped) return;
       gossip()?.insist("taking");
-      world.certificates?.refusePlain();
-      world.log.info("security.plain-refused");
+      env.certificates?.refusePlain();
+      env.log.info("security.plain-refused");
     });
   }
 
   #dutiesIn(agreed: AgreedSecurity): Duties {
-    const { plane, world, lifeMs } = this.#o;
+    const { plane, env, lifeMs } = this.#o;
     const me = plane.state?.members.get(this.#self);
     const [newest] = agreed.authorities;
     const held = this.#holdings.held(agreed);
@@ -249,11 +249,11 @@ export class SecurityKeeper {
     return dutiesOf(agreed, held, {
       registered: me?.certificate,
       isVoter: me?.role === "voter",
-      nowMs: world.clock.wallMs(),
+      nowMs: env.clock.wallMs(),
       lifeMs,
       authorityUntilMs: newest ? lifetimeOf(pemOf(newest.certificate)).untilMs : 0,
       isRenamed: this.#isRenamed,
-      isEarly: fromMs > world.clock.wallMs() && fromMs !== this.#earlyMs,
+      isEarly: fromMs > env.clock.wallMs() && fromMs !== this.#earlyMs,
     });
   }
 
@@ -265,7 +265,7 @@ export class SecurityKeeper {
     if (!state || state.featureLevel < 2 || !issuer || gossipKey === undefined) return;
     const { certificate } = issuer;
     const authority = { key: keyOf(certificate), certificate: derOf(certificate), bridge: null, trusted: true };
-    const hash = toHex(this.#o.world.sha256(fromBase64(gossipKey)));
+    const hash = toHex(this.#o.env.sha256(fromBase64(gossipKey)));
     await this.#propose({ kind: "set-security", security: firstSecurity(authority, hash, false) }, 0);
   }
 
@@ -289,9 +289,9 @@ export class SecurityKeeper {
     this.#nextKey = null;
     this.#isRenamed = false;
     const { fromMs, untilMs } = lifetimeOf(certificate);
-    this.#earlyMs = fromMs > this.#o.world.clock.wallMs() ? fromMs : null;
+    this.#earlyMs = fromMs > this.#o.env.clock.wallMs() ? fromMs : null;
     const expires = new Date(untilMs).toISOString();
-    this.#o.world.log.info("security.certified", { expires });
+    this.#o.env.log.info("security.certified", { expires });
     return true;
   }
 
@@ -308,7 +308,7 @@ export class SecurityKeeper {
 
   /** Called when no member had what is missing. It may be lost, so the members are asked again, but less often. */
   #beginAnew(): void {
-    const nowMs = this.#o.world.clock.monotonicMs();
+    const nowMs = this.#o.env.clock.monotonicMs();
     if (nowMs - this.#askedAwayMs < ASK_AWAY_MS) return;
     this.#askedAwayMs = nowMs;
     this.#asked.clear();
@@ -317,7 +317,7 @@ export class SecurityKeeper {
   /** Asks members that this node doesn't reach by gossip or links. After a pause or a network split it can't read the others'
    *  gossip if the gossip key has changed, and it has no links to them if they trust another authority. */
   async #askAway(): Promise<void> {
-    const nowMs = this.#o.world.clock.monotonicMs();
+    const nowMs = this.#o.env.clock.monotonicMs();
     if (nowMs - this.#askedAwayMs < ASK_AWAY_MS) return;
     const away = this.#others().filter(({ isNear }) => !isNear);
     if (away.length === 0) return;
@@ -329,7 +329,7 @@ export class SecurityKeeper {
     // Most are away because they are off.
     await this.#ask(next.id, "good").catch((error: unknown) => {
       if (!(error instanceof LinkError || error instanceof InputError)) throw error;
-      this.#o.world.log.debug("security.not-asked", { peer: next.id, reason: error.message });
+      this.#o.env.log.debug("security.not-asked", { peer: next.id, reason: error.message });
     });
   }
 
@@ -346,13 +346,13 @@ export class SecurityKeeper {
 
   /** @returns true if the member gave a certificate */
   async #ask(node: string, how: Duties["certificate"]): Promise<boolean> {
-    const { world, door, hosts, plane, gossipedAddress } = this.#o;
+    const { env, door, hosts, plane, gossipedAddress } = this.#o;
     const agreedAddress = plane.state?.members.get(node)?.addresses.peer;
     const address = gossipedAddress(node) ?? (agreedAddress ? parseAddress(agreedAddress) : null);
     if (!address) throw new LinkError(`the peer address of ${node} is not known`);
     const key = await this.#keyFor(how);
     const ask = { publicKey: publicKeyOf(key), hosts: [...hosts], certificate: how !== "good" };
-    const { security, certificate, sealed } = await askMember(world, door, { node, address }, ask).catch((error) => {
+    const { security, certificate, sealed } = await askMember(env, door, { node, address }, ask).catch((error) => {
       this.#mayBeGone(node, error);
       throw error;
     });
@@ -369,11 +369,11 @@ export class SecurityKeeper {
   /** Stops this node if a member says that it was removed. That counts only from a member that knows a newer state, and not while
    *  plain text is accepted, because then anybody could say so. */
   #mayBeGone(node: string, error: unknown): void {
-    const { plane, world, onGone } = this.#o;
+    const { plane, env, onGone } = this.#o;
     const { version = 0, cluster } = plane.state ?? {};
-    if (!(error instanceof Refused) || error.strangerAsOf <= version || world.certificates?.takesPlain) return;
+    if (!(error instanceof Refused) || error.strangerAsOf <= version || env.certificates?.takesPlain) return;
     this.stop();
-    world.log.warn("security.refused", { peer: node, reason: error.message });
+    env.log.warn("security.refused", { peer: node, reason: error.message });
     onGone(`${this.#self} is no member of ${cluster?.name} any more: it was removed, or replaced, while it was off`);
   }
 
@@ -386,7 +386,7 @@ export class SecurityKeeper {
     const answers = [...(report?.answers.values() ?? [])];
     const keyrings: Keyrings = {
       isComplete: answers.length > 0 && answers.length >= (report?.members ?? 0) && answers.every(({ ok }) => ok),
-      keys: answers.map(({ keys }) => keys.map((key) => toHex(this.#o.world.sha256(fromBase64(key))))),
+      keys: answers.map(({ keys }) => keys.map((key) => toHex(this.#o.env.sha256(fromBase64(key))))),
     };
     const security = afterKeyrings(agreed, keyrings);
     if (security) await this.#propose({ kind: "set-security", security }, agreed.version);

@@ -1,11 +1,11 @@
 import { z } from "zod";
-import { agreedSecuritySchema } from "../control/schemas.ts";
-import { fromUtf8, utf8 } from "../kernel/bytes.ts";
-import { dial } from "../peer/dial.ts";
-import type { PeerDoor } from "../peer/door.ts";
-import { bytes, parseBody } from "../peer/frames.ts";
-import type { Address, World } from "../world/world.ts";
-import { openSealed, sealFor } from "./secrets.ts";
+import { fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
+import { agreedSecuritySchema } from "../../core/metadata/schemas.ts";
+import type { Address, Env } from "../../runtime/env/env.ts";
+import { dial } from "../../runtime/transport/dial.ts";
+import { bytes, parseBody } from "../../runtime/transport/frames.ts";
+import type { PeerDoor } from "../../runtime/transport/listener.ts";
+import { openSealed, sealFor } from "./key-exchange.ts";
 
 // What members ask each other about certificates and keys. They use separate links, which even a member may open that missed
 // changes while it was off.
@@ -41,14 +41,14 @@ const TIMEOUT_MS = 5_000;
 
 /** Rejects with LinkError if the member doesn't answer, and with InputError if it refuses. */
 export async function askMember(
-  world: World,
+  env: Env,
   door: PeerDoor,
   to: { node: string; address: Address },
   ask: Ask,
 ): Promise<Answer> {
   const { link } = await dial({
     ...to,
-    world,
+    env,
     hello: { ...door.mine, traffic: "security" },
     heartbeatMs: door.heartbeatMs,
     handlers: { onClose() {} },

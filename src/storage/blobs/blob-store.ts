@@ -1,4 +1,4 @@
-/** Files that are named by the SHA-256 of their bytes, in hex. The store doesn't check names against bytes: src/chunks does. Methods
+/** Files that are named by the SHA-256 of their bytes, in hex. The store doesn't check names against bytes: src/replica/chunks does. Methods
  *  reject with a BlobError if the disk doesn't do what it is asked. */
 export interface BlobStore {
   /** Writes a blob whole or not at all, also over one of that name. Resolves when the blob will outlive a crash. */

@@ -1,6 +1,6 @@
 import { nameOfKey } from "../check-commit.ts";
 import type { JournalRecord, LogRecord, StoredRow, StoreState, VectorEntry } from "../store.ts";
-import type { MemoryOpening } from "./openings.ts";
+import type { MemoryOpening } from "./conflict-index.ts";
 import type { StagedImage } from "./staging.ts";
 
 /** What a memory store has made durable, as an immutable value. A store that is opened from it and written to leaves it unchanged. */

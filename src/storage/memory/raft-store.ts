@@ -1,6 +1,6 @@
-import type { Saved } from "../../consensus/core/core.ts";
-import type { Snapshot } from "../../consensus/core/log.ts";
-import { present } from "../../kernel/assert.ts";
+import { present } from "../../core/kernel/assert.ts";
+import type { Saved } from "../../core/raft/core.ts";
+import type { Snapshot } from "../../core/raft/log.ts";
 import {
   afterCompact,
   afterGivingUp,

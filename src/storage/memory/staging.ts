@@ -1,4 +1,4 @@
-import { copyBytes } from "../../kernel/bytes.ts";
+import { copyBytes } from "../../core/kernel/bytes.ts";
 import type { StagedLeaf, Staging } from "../store.ts";
 
 /** Staged leaves by partition, then by leaf. */

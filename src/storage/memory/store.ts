@@ -1,9 +1,10 @@
-import { assert, type InternalError } from "../../kernel/assert.ts";
-import { copyBytes } from "../../kernel/bytes.ts";
-import type { ActorId } from "../../kernel/ids.ts";
-import { isMarkKey } from "../../kernel/mark-keys.ts";
+import { assert, type InternalError } from "../../core/kernel/assert.ts";
+import { copyBytes } from "../../core/kernel/bytes.ts";
+import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
 import { checkCommit, type HighWater, nameOfKey } from "../check-commit.ts";
 import { compareRowKeys, compareSlots, compareUtf8 } from "../key-order.ts";
+import { Turns } from "../mutex.ts";
 import type {
   Commit,
   ConflictRange,
@@ -25,12 +26,11 @@ import type {
 } from "../store.ts";
 import { DiskFullError } from "../store.ts";
 import { damagedCopy, storeClosed, unknownState } from "../store-errors.ts";
-import { Turns } from "../turns.ts";
+import { MemoryOpenings } from "./conflict-index.ts";
 import { EMPTY_IMAGE, type MemoryRow, type StoreImage } from "./image.ts";
 import { LazySorted } from "./lazy-sorted.ts";
 import { MemoryLog } from "./log.ts";
-import { MemoryOpenings } from "./openings.ts";
-import { type Place, readFrom, readOf, sizeOf } from "./places.ts";
+import { type Place, readFrom, readOf, sizeOf } from "./row-scan.ts";
 import { MemoryStaging } from "./staging.ts";
 
 export { damageLog, damageRow, damageSums, type StoreImage } from "./image.ts";

@@ -1,8 +1,8 @@
-import { assert } from "../../kernel/assert.ts";
-import { EMPTY_BYTES } from "../../kernel/bytes.ts";
-import { LAST_CHARACTER } from "../../kernel/last-character.ts";
+import { assert } from "../../core/kernel/assert.ts";
+import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import { LAST_CHARACTER } from "../../core/kernel/max-character.ts";
 import { lastOfEach, nameOfKey } from "../check-commit.ts";
-import { SEAL_BYTES } from "../seal.ts";
+import { SEAL_BYTES } from "../checksum.ts";
 import { type Commit, OPENING_TAGS_MAX, type OpenedRead, type OpeningCount, type OpeningRange } from "../store.ts";
 import { Batch } from "./batch.ts";
 import type { Connection } from "./connection.ts";

@@ -1,8 +1,8 @@
 import { rm } from "node:fs/promises";
-import { SEAL_BYTES } from "../seal.ts";
+import { SEAL_BYTES } from "../checksum.ts";
+import { Turns } from "../mutex.ts";
 import type { SlotRange, StoreCopy, StoredRow } from "../store.ts";
 import { damagedCopy } from "../store-errors.ts";
-import { Turns } from "../turns.ts";
 import { Connection } from "./connection.ts";
 import { decodeRow, type RowColumns } from "./row-codec.ts";
 

@@ -1,4 +1,4 @@
-import { InternalError } from "../../kernel/assert.ts";
+import { InternalError } from "../../core/kernel/assert.ts";
 
 /** Values that a statement may get. Not bigint: node-sqlite3 binds a bigint as NULL without an error. */
 export type SqlValue = string | number | Uint8Array | null;

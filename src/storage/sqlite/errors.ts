@@ -1,5 +1,5 @@
 import { dirname } from "node:path";
-import { hasRoomFor, isNoRoom, TRIED_BYTES } from "./room.ts";
+import { hasRoomFor, isNoRoom, TRIED_BYTES } from "./disk-space.ts";
 
 /** By SQLite's result codes (sqlite.org/rescode.html). */
 const NAMES: Readonly<Record<number, string>> = {

@@ -2,7 +2,7 @@ import type { LogSpan, LogSurvey } from "../store.ts";
 import type { Connection } from "./connection.ts";
 import { COLUMNS, type RunColumns, soundBodyOf } from "./log.ts";
 import { nameOf, placeName } from "./log-codec.ts";
-import type { Counters, WriterState } from "./state.ts";
+import type { Counters, WriterState } from "./writer-state.ts";
 
 // Damage may lie in any column of a run, and in the indexes of the log. So runs are found by their ids alone here.
 

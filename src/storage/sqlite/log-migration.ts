@@ -1,6 +1,6 @@
-import type { ActorId } from "../../kernel/ids.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
 import { DELTA_BYTES } from "../check-commit.ts";
-import { checksum, SEAL_BYTES } from "../seal.ts";
+import { checksum, SEAL_BYTES } from "../checksum.ts";
 import type { LogRecord } from "../store.ts";
 import { damagedLog } from "../store-errors.ts";
 import type { Connection } from "./connection.ts";

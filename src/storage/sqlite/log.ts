@@ -1,12 +1,12 @@
-import { assert } from "../../kernel/assert.ts";
-import { checksum, SEAL_BYTES, unseal } from "../seal.ts";
+import { assert } from "../../core/kernel/assert.ts";
+import { checksum, SEAL_BYTES, unseal } from "../checksum.ts";
 import type { LogRecord, VectorEntry } from "../store.ts";
 import { damagedLog } from "../store-errors.ts";
 import { Batch } from "./batch.ts";
 import type { Connection } from "./connection.ts";
 import { type ActorNames, decodeRecords, nameOf, placeName, type RecordSpan, recordIn, spansOf } from "./log-codec.ts";
-import type { RecentPart } from "./recent.ts";
-import type { WriterState } from "./state.ts";
+import type { RecentPart } from "./memtable.ts";
+import type { WriterState } from "./writer-state.ts";
 
 // The settled log: runs of one actor's records in one partition, one row each. Records that were settled together form
 // blocks of consecutive positions, so that a reader by position needs one block at a time.

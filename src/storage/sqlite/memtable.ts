@@ -1,5 +1,5 @@
 import { lastOfEach, nameOfKey } from "../check-commit.ts";
-import { checksum, SEAL_BYTES, unseal, unsealOrThrow } from "../seal.ts";
+import { checksum, SEAL_BYTES, unseal, unsealOrThrow } from "../checksum.ts";
 import type { Commit, RowKey, StoredRow, VectorEntry } from "../store.ts";
 import type { Connection } from "./connection.ts";
 import {

@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import type { Closer } from "../closing.ts";
+import type { Closer } from "../close-all.ts";
 import type { StoreCopy } from "../store.ts";
 
 /** The copies of a store that are being made or read, each in a file of its own. */

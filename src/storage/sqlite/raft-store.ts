@@ -1,9 +1,9 @@
 import { rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import type { Saved } from "../../consensus/core/core.ts";
-import type { Snapshot } from "../../consensus/core/log.ts";
-import { assert, InputError, present } from "../../kernel/assert.ts";
-import { closeAll } from "../closing.ts";
+import { assert, InputError, present } from "../../core/kernel/assert.ts";
+import type { Saved } from "../../core/raft/core.ts";
+import type { Snapshot } from "../../core/raft/log.ts";
+import { closeAll } from "../close-all.ts";
 import {
   afterCompact,
   afterGivingUp,
@@ -20,8 +20,8 @@ import { type StoreFailedError, unknownState, unreadable } from "../store-errors
 import { checkpoint, PAGE_BYTES } from "./checkpoints.ts";
 import { Connection, isFull, sqliteCode } from "./connection.ts";
 import { prepareDataDir, sizeOf, syncDirectory } from "./files.ts";
-import { Mark } from "./raft-mark.ts";
 import { PREPARE_SAVES, saveAtOnce } from "./raft-save.ts";
+import { Mark } from "./raft-write-counter.ts";
 
 const SCHEMA = `
   CREATE TABLE state (id INTEGER PRIMARY KEY, sealed BLOB NOT NULL) STRICT;

@@ -1,8 +1,8 @@
 import { writeSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
-import { checksum } from "../seal.ts";
+import { checksum } from "../checksum.ts";
+import { isNoRoom } from "./disk-space.ts";
 import { sizeOf } from "./files.ts";
-import { isNoRoom } from "./room.ts";
 
 const MARK_BYTES = 12;
 

@@ -1,5 +1,5 @@
-import { InputError } from "../../kernel/assert.ts";
-import { closeAll } from "../closing.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { closeAll } from "../close-all.ts";
 import type { RowRead, SoughtKey } from "../store.ts";
 import { storeClosed } from "../store-errors.ts";
 import type { Connection } from "./connection.ts";

@@ -1,5 +1,5 @@
-import { Reader, Writer } from "../../kernel/bytes.ts";
-import { unseal } from "../seal.ts";
+import { Reader, Writer } from "../../core/kernel/bytes.ts";
+import { unseal } from "../checksum.ts";
 import type { RowRead, StoredRow } from "../store.ts";
 
 export interface RowColumns {
@@ -24,7 +24,7 @@ export function decodeRow(columns: RowColumns): RowRead {
   };
 }
 
-/** Encodes rows that wait in the log for their place (recent.ts). */
+/** Encodes rows that wait in the log for their place (memtable.ts). */
 export function encodeRows(rows: readonly StoredRow[]): Uint8Array {
   const out = new Writer();
   for (const { bucket, key, slot, conflict, body } of rows)

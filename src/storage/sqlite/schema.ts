@@ -1,6 +1,6 @@
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
 import { type Connection, sqliteCode } from "./connection.ts";
-import { moveOldLog } from "./old-log.ts";
+import { moveOldLog } from "./log-migration.ts";
 
 /** "Star" in ASCII: tells our files from other SQLite databases. */
 const APPLICATION_ID = 0x53746172;
@@ -44,7 +44,7 @@ const MIGRATIONS: readonly string[] = [
   CREATE TABLE settings (name BLOB PRIMARY KEY, sealed BLOB NOT NULL) STRICT, WITHOUT ROWID;
   CREATE TABLE counters (name TEXT PRIMARY KEY, value INTEGER NOT NULL, sealed BLOB NOT NULL) STRICT, WITHOUT ROWID;
   `,
-  // The log in runs instead of record by record, and before it what is recent (recent.ts, log.ts).
+  // The log in runs instead of record by record, and before it what is recent (memtable.ts, log.ts).
   `
   ALTER TABLE log RENAME TO old_log;
   DROP INDEX log_by_actor;

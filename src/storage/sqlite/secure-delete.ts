@@ -1,8 +1,8 @@
 import { type FileHandle, open } from "node:fs/promises";
+import { Pauses } from "./background-sleep.ts";
 import { type Connection, isFull, sqliteCode } from "./connection.ts";
 import { sizeOf } from "./files.ts";
 import { PageFile } from "./page-file.ts";
-import { Pauses } from "./pauses.ts";
 
 /** The pause between two rounds (docs/security.md, When data leaves the disk). */
 export const ERASE_EVERY_MS = 60_000;

@@ -1,9 +1,9 @@
 import { mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { checksum } from "../seal.ts";
+import { checksum } from "../checksum.ts";
+import { Turns } from "../mutex.ts";
 import { DiskFullError, type StagedLeaf, type Staging } from "../store.ts";
 import { DamagedError, storeClosed } from "../store-errors.ts";
-import { Turns } from "../turns.ts";
 import { Connection, sqliteCode } from "./connection.ts";
 
 const SQL = {

@@ -1,7 +1,7 @@
 import type { FileHandle } from "node:fs/promises";
 import type { Connection } from "./connection.ts";
-import type { DiskSpace } from "./room.ts";
-import type { WriterState } from "./state.ts";
+import type { DiskSpace } from "./disk-space.ts";
+import type { WriterState } from "./writer-state.ts";
 
 // What `openSqliteStore` hands to the store.
 

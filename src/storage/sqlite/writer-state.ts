@@ -1,6 +1,6 @@
-import type { ActorId } from "../../kernel/ids.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
 import type { HighWater } from "../check-commit.ts";
-import type { Recent } from "./recent.ts";
+import type { Recent } from "./memtable.ts";
 
 /** What the writer knows besides the content of the tables. */
 export interface WriterState {

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { applied } from "../../../src/client/offline/apply.ts";
 import type { Op } from "../../../src/client/recorder.ts";
-import { plain, type Typed } from "../../../src/client/typed.ts";
+import { plain, type Typed } from "../../../src/client/typed-values.ts";
 import { served } from "../served.ts";
 
 const small = fc.integer({ min: 0, max: 3 });

@@ -9,7 +9,7 @@ import {
 } from "../../../src/client/index.ts";
 import { openOn } from "../../../src/client/offline/offline.ts";
 import type { Offline, OfflineOptions } from "../../../src/client/offline/types.ts";
-import { makeTestWorld } from "../../http/test-world.ts";
+import { makeTestEnv } from "../../http/test-world.ts";
 import { served } from "../served.ts";
 import { MemoryDevice, type MemoryTab } from "./memory-device.ts";
 
@@ -37,13 +37,13 @@ export type Copy = Offline<Shop> & { readonly tab: MemoryTab };
 
 export async function deviceKit(options: Partial<Options> = {}) {
   const { node, starling } = await served();
-  const time = makeTestWorld(7);
+  const time = makeTestEnv(7);
   time.nowMs = node.around.nowMs;
   const newDevice = (): MemoryDevice =>
     new MemoryDevice({
       nowMs: () => time.nowMs,
-      after: (ms, call) => time.world.timers.after(ms, call).cancel,
-      random: () => time.world.rng.unit(),
+      after: (ms, call) => time.env.timers.after(ms, call).cancel,
+      random: () => time.env.rng.unit(),
     });
   const streams = new Set<() => void>();
   const send: NonNullable<Options["fetch"]> = async (url, init = {}) => {

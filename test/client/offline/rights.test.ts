@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
+import type { Grant } from "../../../src/api/http/request/principal.ts";
 import { connect, type Options } from "../../../src/client/index.ts";
-import type { Grant } from "../../../src/http/call/principal.ts";
 import { CUSTOMER, withPersons } from "../../users/persons.ts";
 import { deviceKit } from "./kit.ts";
 

@@ -1,5 +1,5 @@
 import { expect } from "vitest";
-import type { ControlState } from "../../../src/control/state.ts";
+import type { ControlState } from "../../../src/core/metadata/state.ts";
 import { FIELDS } from "../../kinds-and-events/fields.ts";
 import { EXPIRING, type Kind, PLAIN } from "./kind.ts";
 import { ENCRYPTED_BUCKET, type Site } from "./site.ts";

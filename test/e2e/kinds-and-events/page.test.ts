@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { groupBy } from "../../../src/kernel/group-by.ts";
+import { groupBy } from "../../../src/core/kernel/group-by.ts";
 import { type Cell, type Cells, EVENT_NAMES, EVENTS } from "../../kinds-and-events/cells.ts";
 import { FIELDS } from "../../kinds-and-events/fields.ts";
 import { DATA } from "./kinds.ts";

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { LAN } from "../../../gossip/swim/profile.ts";
-import type { Config } from "../../../src/config/types.ts";
-import { encodeState } from "../../../src/control/codec.ts";
+import { encodeState } from "../../../src/core/metadata/codec.ts";
+import type { Config } from "../../../src/runtime/config/types.ts";
 import { inCluster } from "../../plane/clusters.ts";
 import type { LogLine, SimCluster } from "../../sim/cluster.ts";
 import { newestState, nodesIn, sendJson } from "../../sim/homes.ts";

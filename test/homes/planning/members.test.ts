@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { rebalance } from "../../../src/http/placement/rebalance-described.ts";
-import { present } from "../../../src/kernel/assert.ts";
-import type { World } from "../../../src/world/world.ts";
+import { rebalance } from "../../../src/api/http/placement/rebalance-schemas.ts";
+import { present } from "../../../src/core/kernel/assert.ts";
+import type { Env } from "../../../src/runtime/env/env.ts";
 import { inCluster, startOne } from "../../plane/clusters.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { foldersAt, newestState, nodesIn, setHome, settled } from "../../sim/homes.ts";
@@ -35,8 +35,8 @@ const isGone = (c: SimCluster, node: string) => (): boolean => !newestState(c).m
 
 it("a fifth node receives at most 1.2 times its share, no request fails, and no write is lost", () => {
   let [received, isFifth] = [0, false];
-  const extras = (world: World) => {
-    if (isFifth) countReceived(world, (bytes) => (received += bytes));
+  const extras = (env: Env) => {
+    if (isFifth) countReceived(env, (bytes) => (received += bytes));
     return {};
   };
   const run = async (c: SimCluster): Promise<void> => {

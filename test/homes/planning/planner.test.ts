@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
-import { encodeState } from "../../../src/control/codec.ts";
-import { SHARDS_OF_NODE_MAX } from "../../../src/control/homes.ts";
-import { present } from "../../../src/kernel/assert.ts";
-import type { Shard } from "../../../src/placement/map.ts";
-import { adviceFor } from "../../../src/placement/planning/advice.ts";
-import { plan } from "../../../src/placement/planning/planner.ts";
-import { progressOf } from "../../../src/placement/planning/progress.ts";
-import { fairShares } from "../../../src/placement/planning/shares.ts";
+import { adviceFor } from "../../../src/cluster/placement/balancer/capacity-advice.ts";
+import { fairShares } from "../../../src/cluster/placement/balancer/fair-shares.ts";
+import { plan } from "../../../src/cluster/placement/balancer/planner.ts";
+import { progressOf } from "../../../src/cluster/placement/balancer/progress.ts";
+import type { Shard } from "../../../src/cluster/placement/shard-map.ts";
+import { present } from "../../../src/core/kernel/assert.ts";
+import { encodeState } from "../../../src/core/metadata/codec.ts";
+import { SHARDS_OF_NODE_MAX } from "../../../src/core/metadata/homes.ts";
 import { hashOfText } from "../../control/cluster.ts";
 import { GIB, MINUTE_MS, type Spec, specs, Table } from "./table.ts";
 

@@ -1,10 +1,10 @@
 import { expect } from "vitest";
 import { LAN } from "../../../gossip/swim/profile.ts";
-import type { Config } from "../../../src/config/types.ts";
-import { sorted } from "../../../src/control/state.ts";
-import { present } from "../../../src/kernel/assert.ts";
-import { type Plan, plan } from "../../../src/placement/planning/planner.ts";
-import type { Stream, World } from "../../../src/world/world.ts";
+import { type Plan, plan } from "../../../src/cluster/placement/balancer/planner.ts";
+import { present } from "../../../src/core/kernel/assert.ts";
+import { sorted } from "../../../src/core/metadata/state.ts";
+import type { Config } from "../../../src/runtime/config/types.ts";
+import type { Env, Stream } from "../../../src/runtime/env/env.ts";
 import { agreed, startOne } from "../../plane/clusters.ts";
 import { joinWish, tokenWish } from "../../plane/joining.ts";
 import type { SimCluster, SimClusterOptions } from "../../sim/cluster.ts";
@@ -47,7 +47,7 @@ export function leaderOf(c: SimCluster): string | undefined {
 
 export async function join(c: SimCluster, name: string): Promise<void> {
   const leader = present(leaderOf(c), "the cluster has a leader");
-  const wallMs = Math.floor(present(c.member(leader).node, "it runs").world.clock.wallMs());
+  const wallMs = Math.floor(present(c.member(leader).node, "it runs").env.clock.wallMs());
   await agreed(c, leader, tokenWish(c, 1, wallMs));
   await agreed(c, leader, joinWish(c, { name, region: c.member(name).spec.region, replace: null }));
   await startOne(c, name);
@@ -168,8 +168,8 @@ export class Writers {
   }
 }
 
-/** Tells `count` of all bytes that arrive on the streams of this World's node, whichever side opened them. */
-export function countReceived({ network }: World, count: (bytes: number) => void): void {
+/** Tells `count` of all bytes that arrive on the streams of this Env's node, whichever side opened them. */
+export function countReceived({ network }: Env, count: (bytes: number) => void): void {
   const counted = (stream: Stream): Stream => {
     const open = stream.open.bind(stream);
     stream.open = (handlers) =>

@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
-import type { Kind } from "../../../src/control/commands.ts";
-import { parseNodeId, parseRegion } from "../../../src/kernel/ids.ts";
-import type { NodeReport } from "../../../src/placement/load/reports.ts";
-import { REST_MS, ShardSteward } from "../../../src/placement/planning/steward.ts";
-import type { RaftStatus } from "../../../src/plane/api.ts";
+import type { RaftStatus } from "../../../src/cluster/control-plane/api.ts";
+import { REST_MS, ShardSteward } from "../../../src/cluster/placement/balancer/balancer.ts";
+import type { NodeReport } from "../../../src/cluster/placement/load/reports.ts";
+import { parseNodeId, parseRegion } from "../../../src/core/kernel/ids.ts";
+import type { Kind } from "../../../src/core/metadata/commands.ts";
 import { settingsOf } from "../../config/settings-of.ts";
 import { SimKernel, type SimNode } from "../../sim/world.ts";
 import { MINUTE_MS, specs, Table } from "./table.ts";
@@ -12,7 +12,7 @@ import { MINUTE_MS, specs, Table } from "./table.ts";
 
 class Bench {
   readonly kernel = new SimKernel({ seed: 1 });
-  readonly node: SimNode = this.kernel.makeWorld({ name: "eu4", region: "eu" });
+  readonly node: SimNode = this.kernel.makeEnv({ name: "eu4", region: "eu" });
   readonly t = new Table(specs("eu", 4));
   /** When each silent node was heard last (monotonic ms). */
   readonly silent = new Map<string, number>();
@@ -22,14 +22,14 @@ class Bench {
 
   constructor() {
     const { t, silent } = this;
-    const { clock, timers } = this.node.world;
+    const { clock, timers } = this.node.env;
     const after: typeof timers.after = (ms, call) => {
       this.timers++;
       return timers.after(ms, call);
     };
     const of = (node: string) => ({ ...t.facts.reports.of(node), atMs: silent.get(node) ?? 0 }) as NodeReport;
     new ShardSteward({
-      world: { ...this.node.world, timers: { ...timers, after } },
+      env: { ...this.node.env, timers: { ...timers, after } },
       config: {
         node: { id: parseNodeId("eu4"), region: parseRegion("eu"), zone: "", dataDir: "" },
         settings: settingsOf(),
@@ -64,7 +64,7 @@ class Bench {
   }
 
   silence(node: string): void {
-    this.silent.set(node, this.node.world.clock.monotonicMs());
+    this.silent.set(node, this.node.env.clock.monotonicMs());
   }
 
   minutes(count: number): Promise<void> {

@@ -1,15 +1,15 @@
-import { apply } from "../../../src/control/apply.ts";
-import { decodeCommand, decodeState, encodeCommand, encodeState } from "../../../src/control/codec.ts";
-import type { Command, Kind } from "../../../src/control/commands.ts";
-import { type Holders, type HomeSettings, nodesOf, shardsByNode } from "../../../src/control/homes.ts";
-import type { NewMember } from "../../../src/control/schemas.ts";
-import { type ControlState, LEVEL_KNOWN } from "../../../src/control/state.ts";
-import { present } from "../../../src/kernel/assert.ts";
-import { allShards, holdersOf, type Shard } from "../../../src/placement/map.ts";
-import { type Facts, PRESENT, type Told, type ToldShard } from "../../../src/placement/planning/facts.ts";
-import { firstHolders } from "../../../src/placement/planning/first-holders.ts";
-import { askedIn, type Plan, plan } from "../../../src/placement/planning/planner.ts";
-import { schedule, stepsOf } from "../../../src/placement/planning/schedule.ts";
+import { firstHolders } from "../../../src/cluster/placement/balancer/initial-placement.ts";
+import { type Facts, PRESENT, type Told, type ToldShard } from "../../../src/cluster/placement/balancer/inputs.ts";
+import { askedIn, type Plan, plan } from "../../../src/cluster/placement/balancer/planner.ts";
+import { schedule, stepsOf } from "../../../src/cluster/placement/balancer/schedule.ts";
+import { allShards, holdersOf, type Shard } from "../../../src/cluster/placement/shard-map.ts";
+import { present } from "../../../src/core/kernel/assert.ts";
+import { apply } from "../../../src/core/metadata/apply.ts";
+import { decodeCommand, decodeState, encodeCommand, encodeState } from "../../../src/core/metadata/codec.ts";
+import type { Command, Kind } from "../../../src/core/metadata/commands.ts";
+import { type Holders, type HomeSettings, nodesOf, shardsByNode } from "../../../src/core/metadata/homes.ts";
+import type { NewMember } from "../../../src/core/metadata/schemas.ts";
+import { type ControlState, LEVEL_KNOWN } from "../../../src/core/metadata/state.ts";
 import { type Fields, FOUNDING, foundersOf, hashOfText } from "../../control/cluster.ts";
 
 export const GIB = 2 ** 30;

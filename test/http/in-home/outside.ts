@@ -1,20 +1,20 @@
-import type { Home } from "../../../src/control/homes.ts";
-import type { ControlState } from "../../../src/control/state.ts";
-import { Documents } from "../../../src/documents/documents.ts";
-import { Hub } from "../../../src/gateways/editors/hub.ts";
-import { type App, makeApp } from "../../../src/http/app.ts";
-import type { HttpDeps } from "../../../src/http/deps.ts";
-import { InputError, present } from "../../../src/kernel/assert.ts";
-import { type Channel, Channels, type Message } from "../../../src/peer/channels.ts";
-import { decodeBody, encodeBody } from "../../../src/peer/frames.ts";
-import { type Link, LinkError } from "../../../src/peer/link.ts";
-import type { HeldShard } from "../../../src/placement/holding/held-shard.ts";
-import { ShardLoad } from "../../../src/placement/holding/shard-load.ts";
-import { shardAt, shardOfKey } from "../../../src/placement/map.ts";
-import type { Placement } from "../../../src/placement/placement.ts";
-import type { ChannelHandler } from "../../../src/placement/sending/client-links.ts";
-import { SendingOn, type SendingOptions } from "../../../src/placement/sending/sending-on.ts";
-import type { ReplicaApi } from "../../../src/replication/api.ts";
+import { type App, makeApp } from "../../../src/api/http/app.ts";
+import type { HttpDeps } from "../../../src/api/http/deps.ts";
+import type { Placement } from "../../../src/cluster/placement/placement.ts";
+import type { ChannelHandler } from "../../../src/cluster/placement/rpc/client-links.ts";
+import { SendingOn, type SendingOptions } from "../../../src/cluster/placement/rpc/shard-rpc.ts";
+import { shardAt, shardOfKey } from "../../../src/cluster/placement/shard-map.ts";
+import type { HeldShard } from "../../../src/cluster/placement/shards/held-shard.ts";
+import { ShardLoad } from "../../../src/cluster/placement/shards/shard-load.ts";
+import { InputError, present } from "../../../src/core/kernel/assert.ts";
+import type { Home } from "../../../src/core/metadata/homes.ts";
+import type { ControlState } from "../../../src/core/metadata/state.ts";
+import type { ReplicaApi } from "../../../src/replica/api.ts";
+import { Documents } from "../../../src/replica/documents/documents.ts";
+import { Hub } from "../../../src/replica/documents/hub.ts";
+import { type Channel, Channels, type Message } from "../../../src/runtime/transport/channels.ts";
+import { decodeBody, encodeBody } from "../../../src/runtime/transport/frames.ts";
+import { type Link, LinkError } from "../../../src/runtime/transport/link.ts";
 import type { RowKey } from "../../../src/storage/store.ts";
 import type { MemoryPlane } from "../memory-plane.ts";
 
@@ -65,11 +65,11 @@ function withHome({ config }: HttpDeps, shards: number): (state: ControlState) =
   };
 }
 
-function heldShard({ config, world, bucketKeys }: HttpDeps, replica: ReplicaApi, index: number): HeldShard {
-  const documents = new Documents({ replica, timers: world.timers, limits: config.limits, mayEdit: () => {} });
+function heldShard({ config, env, bucketKeys }: HttpDeps, replica: ReplicaApi, index: number): HeldShard {
+  const documents = new Documents({ replica, timers: env.timers, limits: config.limits, mayEdit: () => {} });
   const held = {
     ...{ shard: shardAt(HOME, index), replica, documents, bucketKeys, load: new ShardLoad(), busy: 0 },
-    ...{ hub: new Hub({ documents, replica, clock: world.clock }), role: "holds", isServing: true },
+    ...{ hub: new Hub({ documents, replica, clock: env.clock }), role: "holds", isServing: true },
     get isReady() {
       return replica.readiness.check().ready;
     },
@@ -79,7 +79,7 @@ function heldShard({ config, world, bucketKeys }: HttpDeps, replica: ReplicaApi,
 }
 
 /** As much of a placement as calls about data use. */
-function placementOf({ config, world, plane }: HttpDeps, all: readonly HeldShard[], links: object): Placement {
+function placementOf({ config, env, plane }: HttpDeps, all: readonly HeldShard[], links: object): Placement {
   const find = (number: number): HeldShard | undefined => all[number - HOME.first];
   const shards = { all, find, writes: 0, waits: new Map(), notReady: () => [], onConflict: () => () => {} };
   const order = { of: () => [config.node.id], failed: () => {}, answered: () => {} };
@@ -88,8 +88,8 @@ function placementOf({ config, world, plane }: HttpDeps, all: readonly HeldShard
   const reports = { of: () => report, freshOf: () => report, everyMs: 5_000 };
   const buckets = { quotas: { bytesOf: async () => new Map() } };
   const self = all.length > 0 ? config.node.id : "outside";
-  const sending = new SendingOn({ world, self, plane, shards, links, order } as unknown as SendingOptions);
-  const hashing = { sha256: world.sha256, salt: config.cluster.salt };
+  const sending = new SendingOn({ env, self, plane, shards, links, order } as unknown as SendingOptions);
+  const hashing = { sha256: env.sha256, salt: config.cluster.salt };
   const shardOf = (key: RowKey) => shardOfKey(present(plane.state, "it was founded"), hashing, key);
   return { shards, order, reports, buckets, links, sending, shardOf } as unknown as Placement;
 }

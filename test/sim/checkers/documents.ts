@@ -1,7 +1,7 @@
 import * as Y from "yjs";
 import type { DotKey } from "../../../crdt/index.ts";
 import { dotKey, editsDocument } from "../../../crdt/index.ts";
-import { KEEPER } from "../../../src/documents/edits.ts";
+import { KEEPER } from "../../../src/replica/documents/edits.ts";
 import type { Written } from "./disk-state.ts";
 import type { FinalNode } from "./final.ts";
 import type { History, KeyId, Violations, WriteAttempt } from "./history.ts";

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { encodeElement, VersionVector } from "../../../crdt/index.ts";
-import { Histogram } from "../../../src/kernel/histogram.ts";
-import { makeActorId, parseNodeId } from "../../../src/kernel/ids.ts";
-import type { ReplicaStatus } from "../../../src/replication/api.ts";
+import { Histogram } from "../../../src/core/kernel/histogram.ts";
+import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
+import type { ReplicaStatus } from "../../../src/replica/api.ts";
 import { assign, FakeNode, KEY, removeAll, Scene } from "./fake-node.ts";
 import type { Explained, FinalNode } from "./final.ts";
 import { checkFinal } from "./final.ts";

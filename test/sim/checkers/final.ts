@@ -1,6 +1,6 @@
 import type { DotKey } from "../../../crdt/index.ts";
 import { dotKey, lastSeq, VersionVector } from "../../../crdt/index.ts";
-import type { ActorId } from "../../../src/kernel/ids.ts";
+import type { ActorId } from "../../../src/core/kernel/ids.ts";
 import { PROMISED } from "../customer.ts";
 import type { Written } from "./disk-state.ts";
 import type { KeyId, Violations } from "./history.ts";

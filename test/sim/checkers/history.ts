@@ -1,6 +1,6 @@
 import type { DotKey, Op } from "../../../crdt/index.ts";
-import type { PartitionSeen } from "../../../src/replication/api.ts";
-import { isBeside, recordBeside } from "../../../src/replication/rows/beside.ts";
+import type { PartitionSeen } from "../../../src/replica/api.ts";
+import { isBeside, recordBeside } from "../../../src/replica/rows/aux-rows.ts";
 import type { RowKey } from "../../../src/storage/store.ts";
 
 /** A promise that was not kept. */

@@ -1,5 +1,5 @@
-import { WHOLE_NOTE } from "../../../src/placement/holding/folders.ts";
-import type { HeldShard } from "../../../src/placement/holding/held-shard.ts";
+import { WHOLE_NOTE } from "../../../src/cluster/placement/shards/folders.ts";
+import type { HeldShard } from "../../../src/cluster/placement/shards/held-shard.ts";
 import type { StoreImage } from "../../../src/storage/memory/store.ts";
 import type { Commit } from "../../../src/storage/store.ts";
 import type { DiskObserver } from "../observed.ts";

@@ -1,6 +1,6 @@
 import type { Cell, CopiedValue, Copies, DotKey, Row } from "../../../crdt/index.ts";
 import { dotKey, EMPTY_ROW, withoutCopies } from "../../../crdt/index.ts";
-import { readJournalRecord } from "../../../src/replication/writing/journal.ts";
+import { readJournalRecord } from "../../../src/replica/write/conflict-journal.ts";
 import type { JournalRecord } from "../../../src/storage/store.ts";
 import type { DiskState, Written } from "./disk-state.ts";
 import type { KeyId } from "./history.ts";

@@ -1,10 +1,10 @@
 import type { Cell, DotKey, Entry, Layout, VersionVector } from "../../../crdt/index.ts";
 import { addedCells, decodeEntry, dotKey, EMPTY_ROW, lastSeq, leafOf } from "../../../crdt/index.ts";
-import { equalBytes } from "../../../src/kernel/bytes.ts";
-import { nodeOfActor } from "../../../src/kernel/ids.ts";
-import { LAYOUT } from "../../../src/replication/replica.ts";
-import { isBeside } from "../../../src/replication/rows/beside.ts";
-import { readCopyMark } from "../../../src/replication/rows/copy-mark.ts";
+import { equalBytes } from "../../../src/core/kernel/bytes.ts";
+import { nodeOfActor } from "../../../src/core/kernel/ids.ts";
+import { LAYOUT } from "../../../src/replica/replica.ts";
+import { isBeside } from "../../../src/replica/rows/aux-rows.ts";
+import { readCopyMark } from "../../../src/replica/rows/snapshot-checkpoint.ts";
 import { EMPTY_IMAGE } from "../../../src/storage/memory/image.ts";
 import type { StoreImage } from "../../../src/storage/memory/store.ts";
 import type { Commit, LogRecord, VectorEntry } from "../../../src/storage/store.ts";

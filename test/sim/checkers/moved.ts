@@ -1,6 +1,6 @@
 import { dotKey } from "../../../crdt/index.ts";
-import { SHARD_PARTITIONS } from "../../../src/http/call/seen-bytes.ts";
-import type { ActorId } from "../../../src/kernel/ids.ts";
+import { SHARD_PARTITIONS } from "../../../src/api/http/request/seen-bytes.ts";
+import type { ActorId } from "../../../src/core/kernel/ids.ts";
 import type { RowKey } from "../../../src/storage/store.ts";
 import { NaiveTwin } from "../../property/twin.ts";
 import type { Replicas, SimReplica } from "../replicas.ts";

@@ -1,4 +1,4 @@
-import type { ReplicaStatus } from "../../../src/replication/api.ts";
+import type { ReplicaStatus } from "../../../src/replica/api.ts";
 import type { Violations } from "./history.ts";
 import type { Ledger } from "./ledger.ts";
 

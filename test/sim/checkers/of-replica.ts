@@ -1,6 +1,6 @@
-import { renumbered, SHARD_PARTITIONS } from "../../../src/http/call/seen-bytes.ts";
-import type { Shard } from "../../../src/placement/map.ts";
-import type { PartitionSeen } from "../../../src/replication/api.ts";
+import { renumbered, SHARD_PARTITIONS } from "../../../src/api/http/request/seen-bytes.ts";
+import type { Shard } from "../../../src/cluster/placement/shard-map.ts";
+import type { PartitionSeen } from "../../../src/replica/api.ts";
 import type { RowKey } from "../../../src/storage/store.ts";
 import type { History, Seen } from "./history.ts";
 import type { Ledger } from "./ledger.ts";

@@ -1,7 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
 import { valuesOf } from "../../../crdt/index.ts";
-import { project } from "../../../src/conflicts/projection.ts";
-import { toHex } from "../../../src/kernel/bytes.ts";
+import { project } from "../../../src/core/conflicts/projection.ts";
+import { toHex } from "../../../src/core/kernel/bytes.ts";
 import { EVERY } from "../../conflicts/rows.ts";
 import type { KeyId, Violations } from "./history.ts";
 

@@ -1,6 +1,6 @@
 import type { DotKey } from "../../../crdt/index.ts";
 import { lastSeq, VersionVector } from "../../../crdt/index.ts";
-import type { PartitionSeen } from "../../../src/replication/api.ts";
+import type { PartitionSeen } from "../../../src/replica/api.ts";
 import type { Written } from "./disk-state.ts";
 import type { History, KeyId, Violations } from "./history.ts";
 import { keyId } from "./history.ts";

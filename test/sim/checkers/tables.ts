@@ -1,6 +1,6 @@
-import type { Policy } from "../../../src/conflicts/policy.ts";
-import type { Declaration } from "../../../src/control/tables.ts";
-import { type Found, type TableRow, tableRow } from "../../../src/queries/rows.ts";
+import type { Policy } from "../../../src/core/conflicts/policy.ts";
+import type { Declaration } from "../../../src/core/metadata/tables.ts";
+import { type Found, type TableRow, tableRow } from "../../../src/db/sql/rows.ts";
 import type { FinalNode } from "./final.ts";
 import { type KeyId, keyId, type Violations } from "./history.ts";
 

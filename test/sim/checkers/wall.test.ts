@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { utf8 } from "../../../src/kernel/bytes.ts";
-import { EVERYWHERE, shardAt } from "../../../src/placement/map.ts";
-import { besidePrefix } from "../../../src/replication/rows/beside.ts";
+import { EVERYWHERE, shardAt } from "../../../src/cluster/placement/shard-map.ts";
+import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { besidePrefix } from "../../../src/replica/rows/aux-rows.ts";
 import type { Commit } from "../../../src/storage/store.ts";
 import { Violations } from "./history.ts";
 import { Wall } from "./wall.ts";

@@ -1,7 +1,7 @@
-import { fromUtf8 } from "../../../src/kernel/bytes.ts";
-import type { Message } from "../../../src/peer/channels.ts";
-import type { Shard } from "../../../src/placement/map.ts";
-import { isBeside, recordBeside } from "../../../src/replication/rows/beside.ts";
+import type { Shard } from "../../../src/cluster/placement/shard-map.ts";
+import { fromUtf8 } from "../../../src/core/kernel/bytes.ts";
+import { isBeside, recordBeside } from "../../../src/replica/rows/aux-rows.ts";
+import type { Message } from "../../../src/runtime/transport/channels.ts";
 import type { Commit, RowKey } from "../../../src/storage/store.ts";
 import type { LogLine } from "../observed.ts";
 import type { Violations } from "./history.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import type { Config } from "../../../src/config/types.ts";
-import { present } from "../../../src/kernel/assert.ts";
+import { present } from "../../../src/core/kernel/assert.ts";
+import type { Config } from "../../../src/runtime/config/types.ts";
 import { type LogLine, SimCluster } from "../cluster.ts";
 
 const KEYS = 60;

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import type { Archive } from "../../../src/backup/archive/archive.ts";
-import { chainFor } from "../../../src/backup/archive/chain.ts";
-import type { StoredManifest } from "../../../src/backup/archive/manifest.ts";
+import type { Archive } from "../../../src/cluster/backup/archive/archive.ts";
+import { chainFor } from "../../../src/cluster/backup/archive/chain.ts";
+import type { StoredManifest } from "../../../src/cluster/backup/archive/manifest.ts";
 import { archiveOf, BACKUPS } from "../backups.ts";
 import { SimCluster, type SimClusterOptions } from "../cluster.ts";
 import { allReady, json, ops, put } from "./kit.ts";

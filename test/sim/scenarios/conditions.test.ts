@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import * as Y from "yjs";
-import type { Config } from "../../../src/config/types.ts";
-import { COUNTER_CELLS_MAX } from "../../../src/http/call/revision.ts";
-import { present } from "../../../src/kernel/assert.ts";
+import { COUNTER_CELLS_MAX } from "../../../src/api/http/request/revision.ts";
+import { present } from "../../../src/core/kernel/assert.ts";
+import type { Config } from "../../../src/runtime/config/types.ts";
 import { damageRow } from "../../../src/storage/memory/store.ts";
 import { inCluster, startOne } from "../../plane/clusters.ts";
 import type { LogLine, SimCluster, SimClusterOptions } from "../cluster.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import type { Config } from "../../../src/config/types.ts";
-import { isConflict } from "../../../src/conflicts/conflict.ts";
-import { present } from "../../../src/kernel/assert.ts";
+import { isConflict } from "../../../src/core/conflicts/conflict.ts";
+import { present } from "../../../src/core/kernel/assert.ts";
+import type { Config } from "../../../src/runtime/config/types.ts";
 import { damageRow } from "../../../src/storage/memory/store.ts";
 import { valuesOf } from "../../replication/cluster.ts";
 import { type LogLine, SimCluster } from "../cluster.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import type { Config } from "../../../src/config/types.ts";
-import { present } from "../../../src/kernel/assert.ts";
+import { present } from "../../../src/core/kernel/assert.ts";
+import type { Config } from "../../../src/runtime/config/types.ts";
 import { agreed, elected, inCluster, planes } from "../../plane/clusters.ts";
 import { joinWish, tokenWish } from "../../plane/joining.ts";
 import type { SimCluster } from "../cluster.ts";
@@ -44,7 +44,7 @@ it.each([1, 2, 3])("a node joins while others write, and reads what all owners h
       const writing = writers.map((writer, i) => write(cluster, writer, i % 2 === 0 ? "eu" : "us", () => isOver));
       await cluster.kernel.sleep(2_000);
 
-      const wallMs = Math.floor(present(cluster.member("eu").node, "it runs").world.clock.wallMs());
+      const wallMs = Math.floor(present(cluster.member("eu").node, "it runs").env.clock.wallMs());
       await agreed(cluster, "eu", tokenWish(cluster, 1, wallMs));
       await agreed(cluster, "eu", joinWish(cluster, { name: "ap", region: "ap", replace: null }));
       cluster.start("ap");

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import type { CatchUpStatus } from "../../../src/replication/api.ts";
+import type { CatchUpStatus } from "../../../src/replica/api.ts";
 import { put, ReplicaCluster } from "../../replication/cluster.ts";
 import { Taps } from "../../replication/taps.ts";
 
@@ -15,7 +15,7 @@ const TITLE = "a node joins a large cluster, goes on after a reset connection an
 it(TITLE, { timeout: 300_000 }, async () => {
   const cluster = new ReplicaCluster(11, ["eu", "us", "ap"], { historyMs: 2_000 });
   const taps = new Taps();
-  cluster.worldOf = taps.worldOf;
+  cluster.envOf = taps.envOf;
   cluster.tuning = { layout: LAYOUT, copySizes: SIZES };
   const received = (): number =>
     taps.all.filter(({ traffic }) => traffic === "bulk").reduce((sum, { receivedBytes }) => sum + receivedBytes, 0);

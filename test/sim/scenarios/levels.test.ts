@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { parseNodeId, parseRegion } from "../../../src/kernel/ids.ts";
-import { seededRng } from "../../../src/kernel/rng.ts";
-import { isMet, levelName, levelOf } from "../../../src/replication/terms/levels.ts";
+import { parseNodeId, parseRegion } from "../../../src/core/kernel/ids.ts";
+import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { isMet, levelName, levelOf } from "../../../src/replica/types/write-levels.ts";
 import { type DiskObserver, SimCluster } from "../cluster.ts";
 import type { ClientResponse } from "../http.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { PROFILES, type ProfileName } from "../../../gossip/index.ts";
-import type { Config } from "../../../src/config/types.ts";
+import type { Config } from "../../../src/runtime/config/types.ts";
 import { SimCluster } from "../cluster.ts";
 
 const NAMES = ["local", "lan", "geo"] as const;

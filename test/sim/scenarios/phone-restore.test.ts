@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { seededRng } from "../../../src/kernel/rng.ts";
+import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { backUpNow, withBackups } from "../../homes/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { Phone } from "../phone.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import type { Config } from "../../../src/config/types.ts";
-import { utf8 } from "../../../src/kernel/bytes.ts";
-import type { Tuning } from "../../../src/replication/parts.ts";
+import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import type { Tuning } from "../../../src/replica/wiring.ts";
+import type { Config } from "../../../src/runtime/config/types.ts";
 import { type LogLine, SimCluster } from "../cluster.ts";
 
 interface Stranger {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import * as Y from "yjs";
 // Loaded before virtual time begins: nodes load it when they first need it.
-import "../../../src/documents/yjs.ts";
+import "../../../src/replica/documents/yjs.ts";
 import { SimCluster } from "../cluster.ts";
 import type { ClientResponse, PlainRequest } from "../http.ts";
 

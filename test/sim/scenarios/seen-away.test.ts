@@ -1,6 +1,6 @@
 import { constants, gunzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
-import { packing } from "../../../src/world/real/packing.ts";
+import { packing } from "../../../src/runtime/env/real/compression.ts";
 import { clientAt, numbered, puts } from "../../homes/records-kit.ts";
 import { inCluster } from "../../plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";

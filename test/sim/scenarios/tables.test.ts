@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { seededRng } from "../../../src/kernel/rng.ts";
+import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { openMemoryStore } from "../../../src/storage/memory/store.ts";
 import { SimCluster, type SimClusterOptions, THREE_REGIONS } from "../cluster.ts";
 import { SimTables } from "../tables.ts";

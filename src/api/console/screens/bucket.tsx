@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import { BUCKET_TYPES } from "../../../crdt/type-names.ts";
+import { BUCKET_TYPES } from "../../../../crdt/type-names.ts";
 import { Refusal, useAction } from "../action.tsx";
 import { send, useAsked } from "../node.ts";
 import { Choice, Field, grouped, Terminal, Waiting } from "../parts.tsx";

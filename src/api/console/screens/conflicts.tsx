@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { TYPE_NAMES } from "../../../crdt/type-names.ts";
+import { TYPE_NAMES } from "../../../../crdt/type-names.ts";
 import type { ConflictView, Summary } from "../answers.ts";
 import { useAsked } from "../node.ts";
 import { Ago, Choice, Field, grouped, Pager, Table, Terminal, Value, Waiting } from "../parts.tsx";

@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import { lastingLines } from "../../client/lasting.ts";
+import { lastingLines } from "../../../client/reconnect.ts";
 import { type Json, parseJson } from "../json.ts";
 import { ask, Problem, useAsked } from "../node.ts";
 import { grouped, Table, Terminal, Value, Waiting } from "../parts.tsx";

@@ -1,24 +1,24 @@
-import type { Config } from "../../config/types.ts";
-import type { ApiToken } from "../../control/schemas.ts";
-import type { ControlState } from "../../control/state.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
-import { fromHex, ownText, toHex, utf8 } from "../../kernel/bytes.ts";
-import { isLoopbackHost } from "../../kernel/host-port.ts";
-import { equalMacs } from "../../kernel/mac.ts";
-import { Unavailable } from "../../replication/api.ts";
-import { isJwt, JwtRefused } from "../../users/jwt.ts";
-import { JOBS_PER_TURN, Pace } from "../../world/pace.ts";
-import type { ClientCertificate, Timer } from "../../world/world.ts";
-import type { Call } from "../call/call.ts";
-import { letGo } from "../call/meter.ts";
-import { ANONYMOUS, EVERYBODY, Principal } from "../call/principal.ts";
-import { ProblemError } from "../call/problem.ts";
-import { fillIn } from "../call/rules.ts";
+import { fromHex, ownText, toHex, utf8 } from "../../../core/kernel/bytes.ts";
+import { isLoopbackHost } from "../../../core/kernel/host-port.ts";
+import { LruMap } from "../../../core/kernel/lru-map.ts";
+import { equalMacs } from "../../../core/kernel/mac.ts";
+import type { ApiToken } from "../../../core/metadata/schemas.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { ClientCertificate, Timer } from "../../../runtime/env/env.ts";
+import { JOBS_PER_TURN, Pace } from "../../../runtime/env/pace.ts";
+import { isJwt, JwtRefused } from "../../../security/oidc/jwt.ts";
 import type { HttpDeps } from "../deps.ts";
-import { isOwnPage } from "./guard.ts";
-import { Meters } from "./meters.ts";
+import { letGo } from "../request/meter.ts";
+import { ANONYMOUS, EVERYBODY, Principal } from "../request/principal.ts";
+import { ProblemError } from "../request/problem.ts";
+import type { HttpRequest } from "../request/request.ts";
+import { fillIn } from "../request/rules.ts";
+import { isOwnPage } from "./host-guard.ts";
 import { Persons } from "./persons.ts";
-import { StreamRoom } from "./stream-room.ts";
+import { Meters } from "./rate-limiters.ts";
+import { StreamRoom } from "./stream-budget.ts";
 
 /** Tokens whose holders are cached, so that the agreed state needn't be searched; the least used are forgotten. */
 const KNOWN_MAX = 4_096;
@@ -46,9 +46,9 @@ const TOKEN = /^[\w-]{4,32}\.[\w-]{16,128}$/;
 const DISK_ID = "disk";
 
 /** The parts of a call that a login needs. Clients of other protocols have no HTTP connection. */
-type Caller = Pick<Call, "from" | "id"> & Partial<Pick<Call, "connection">>;
+type Caller = Pick<HttpRequest, "from" | "id"> & Partial<Pick<HttpRequest, "connection">>;
 
-type Deps = Pick<HttpDeps, "plane" | "world" | "diskTokenHash" | "issuers">;
+type Deps = Pick<HttpDeps, "plane" | "env" | "diskTokenHash" | "issuers">;
 
 /** What a lasting call has done to check its rights. */
 export interface Looked {
@@ -105,9 +105,9 @@ export class Access {
     this.#deps = deps;
     this.#meters = new Meters(this.asks && !isLoopbackHost(config.client.bind.host));
     this.#persons = new Persons(deps, this.#meters);
-    this.#pace = new Pace(deps.world, LOOKS_BUDGET);
-    this.#sending = new Pace(deps.world);
-    this.room = new StreamRoom(deps.world.heapBytes);
+    this.#pace = new Pace(deps.env, LOOKS_BUDGET);
+    this.#sending = new Pace(deps.env);
+    this.room = new StreamRoom(deps.env.heapBytes);
   }
 
   /** Checks a JWT that this node doesn't know yet, as `admit`, `login` and `holderOf` can't wait for that. Returns null if there is nothing
@@ -128,7 +128,7 @@ export class Access {
 
   /** Finds the caller and counts the request. Throws 401 if clients must show a token, and 429 over a limit. If they needn't, a
    *  token of the cluster only says who the author of a write is; a person has the rights of the person's roles all the same. */
-  admit(call: Call, shown: Credential | null = this.shownBy(call)): Principal {
+  admit(call: HttpRequest, shown: Credential | null = this.shownBy(call)): Principal {
     const principal =
       this.asks || this.#isOfPerson(shown)
         ? this.login(call, shown)
@@ -137,14 +137,14 @@ export class Access {
   }
 
   /** Counts the request of a caller that has proved who it is. Throws 429 over a limit. */
-  admitAs(call: Call, principal: Principal): Principal {
+  admitAs(call: HttpRequest, principal: Principal): Principal {
     call.caller = principal; // if the request is refused now, the log can say whose it was
-    if (principal.meter) principal.meter.admit(call, this.#deps.world.clock.monotonicMs());
+    if (principal.meter) principal.meter.admit(call, this.#deps.env.clock.monotonicMs());
     else if (call.connection) letGo(call.connection);
     return principal;
   }
 
-  #anybody({ from }: Call): Principal {
+  #anybody({ from }: HttpRequest): Principal {
     const { state } = this.#deps.plane;
     if (state === this.#unlimited) return EVERYBODY;
     const meter = this.#meters.ofStranger(state, from);
@@ -166,7 +166,7 @@ export class Access {
     if (this.#deps.plane.state === null)
       throw new Unavailable("catching-up", "this node hasn't heard yet who may ask it: try again, or another one");
     if (!isToken) throw this.#refusal(call, whyNobody(shown));
-    if (this.#noteFailure(from, shown)) this.#deps.world.log.info("http.unknown-token", { request: id, from });
+    if (this.#noteFailure(from, shown)) this.#deps.env.log.info("http.unknown-token", { request: id, from });
     throw unauthorized("this token is unknown here, expired or revoked: ask an administrator for another", true);
   }
 
@@ -178,16 +178,16 @@ export class Access {
 
   /** The refusal of a caller who has no valid token. Throws 429 if this address asks too often. */
   #refusal({ from, connection = null }: Caller, why: string, isWrong = false): ProblemError {
-    const { plane, world } = this.#deps;
+    const { plane, env } = this.#deps;
     const asked = { method: "GET", body: undefined, connection };
-    this.#meters.ofStranger(plane.state, from)?.admit(asked, world.clock.monotonicMs());
+    this.#meters.ofStranger(plane.state, from)?.admit(asked, env.clock.monotonicMs());
     return unauthorized(why, isWrong);
   }
 
   /** The holder of a token or certificate. Null if this cluster doesn't know it, or no longer does.
    *  @param before what a lasting call got for it the last time */
   holderOf(shown: Credential, before?: Principal): Principal | null {
-    const { plane, world } = this.#deps;
+    const { plane, env } = this.#deps;
     if (typeof shown === "string" && isJwt(shown)) return this.#persons.holderOf(shown, before);
     const { state } = plane;
     if (state !== this.#followed) this.#changes += 1;
@@ -200,21 +200,21 @@ export class Access {
       else this.#known.delete(shown);
       holder = next ?? undefined;
     }
-    return holder && holder.expiresAtMs > world.clock.wallMs() ? holder.principal : null;
+    return holder && holder.expiresAtMs > env.clock.wallMs() ? holder.principal : null;
   }
 
   /** The valid token with this id, for a protocol whose clients sign their requests. The caller checks the signature. */
   signerOf(id: string): { readonly token: ApiToken; readonly principal: Principal } | null {
     const { state } = this.#deps.plane;
     const token = state?.apiTokens.get(id);
-    if (!state || !token || token.expiresAtMs <= this.#deps.world.clock.wallMs()) return null;
+    if (!state || !token || token.expiresAtMs <= this.#deps.env.clock.wallMs()) return null;
     return { token, principal: this.#holder(token, state).principal };
   }
 
   #look(token: string, state: ControlState | null): Holder | null {
     if (!TOKEN.test(token)) return null;
-    const { world, diskTokenHash } = this.#deps;
-    const hash = world.sha256(utf8(token));
+    const { env, diskTokenHash } = this.#deps;
+    const hash = env.sha256(utf8(token));
     const id = token.slice(0, token.indexOf("."));
     if (id === DISK_ID && diskTokenHash && equalMacs(hash, diskTokenHash()))
       return { expiresAtMs: Number.POSITIVE_INFINITY, principal: new Principal("disk", null) };
@@ -224,7 +224,7 @@ export class Access {
 
   #lookFor({ name, untilMs, wrong }: ClientCertificate, state: ControlState | null): Holder | null {
     if (!state || wrong !== null) return null;
-    const hash = toHex(this.#deps.world.sha256(utf8(textOfCertificate(name))));
+    const hash = toHex(this.#deps.env.sha256(utf8(textOfCertificate(name))));
     // One certificate may have several entries: the older ones are revoked only after the newest was made.
     const [known] = [...state.apiTokens.values()]
       .filter((token) => token.hash === hash)
@@ -243,7 +243,7 @@ export class Access {
   }
 
   /** Updates the rights of a call that lasts. False if its caller is no longer admitted. */
-  renew(call: Call): boolean {
+  renew(call: HttpRequest): boolean {
     const shown = this.shownBy(call);
     const principal = shown === null ? null : this.holderOf(shown, call.caller);
     if (principal) call.caller = principal;
@@ -276,14 +276,14 @@ export class Access {
   }
 
   #lookAgain(): Timer {
-    return this.#deps.world.timers.after(LOOK_EVERY_MS, () => {
+    return this.#deps.env.timers.after(LOOK_EVERY_MS, () => {
       this.#timer = this.#lookAgain();
       for (const task of [...this.#looks]) this.#pace.addOrRun(task);
     });
   }
 
   /** The request's token, else its connection's certificate; null if it has neither. */
-  shownBy(call: Call): Credential | null {
+  shownBy(call: HttpRequest): Credential | null {
     const { headers, method, connection } = call;
     const certificate = connection?.certificate ?? null;
     const header = headers.get("authorization");
@@ -300,7 +300,7 @@ export class Access {
 
   /** Browsers add cookies and certificates by themselves, also for pages from other ports. So both count only for this node's own
    *  pages, and for clients that are no browser. */
-  #isOwnPage({ headers, authority }: Call): boolean {
+  #isOwnPage({ headers, authority }: HttpRequest): boolean {
     const origin = headers.get("origin");
     const site = headers.get("sec-fetch-site");
     if (site !== null && site !== "same-origin" && site !== "none") return false;
@@ -309,7 +309,7 @@ export class Access {
 
   #mayTry(from: string): void {
     const failures = this.#failures.get(from);
-    const leftMs = (failures?.untilMs ?? 0) - this.#deps.world.clock.monotonicMs();
+    const leftMs = (failures?.untilMs ?? 0) - this.#deps.env.clock.monotonicMs();
     if (!failures || failures.count < FAILURES_MAX || leftMs <= 0) return;
     throw new ProblemError("too-many-logins", "too many wrong tokens came from this address: try again later", {
       headers: { "retry-after": String(Math.ceil(leftMs / 1_000)) },
@@ -318,7 +318,7 @@ export class Access {
 
   /** Counts a wrong token. False if it had been counted already. */
   #noteFailure(from: string, token: string): boolean {
-    const nowMs = this.#deps.world.clock.monotonicMs();
+    const nowMs = this.#deps.env.clock.monotonicMs();
     const failures = this.#failures.get(from);
     const last = TOKEN.test(token) ? ownText(token) : "";
     if (!failures || failures.untilMs <= nowMs)

@@ -1,6 +1,6 @@
-import type { Config } from "../../config/types.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import type { Call } from "../call/call.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import type { HttpRequest } from "../request/request.ts";
 
 /** Developers serve pages from many different ports. */
 const THIS_MACHINE = /^http:\/\/(?:localhost|127\.0\.0\.1)(?::\d{1,5})?$/;
@@ -41,7 +41,7 @@ export class Origins {
 
   /** The answer to a browser's preflight request; null for every other request. `answer` or `response` adds the remaining
    *  headers. */
-  preflight({ method, headers }: Call): WholeAnswer | null {
+  preflight({ method, headers }: HttpRequest): BufferedResponse | null {
     const origin = headers.get("origin");
     if (method !== "OPTIONS" || !headers.has("access-control-request-method") || origin === null) return null;
     if (!this.allow(origin)) return null;
@@ -55,14 +55,14 @@ export class Origins {
   }
 
   /** Adds the headers that let the asking page read the answer. Most requests come from no page, or from one of this node's own. */
-  answer({ headers }: Call, answer: WholeAnswer): WholeAnswer {
+  answer({ headers }: HttpRequest, answer: BufferedResponse): BufferedResponse {
     const origin = headers.get("origin");
     if (origin === null || !this.allow(origin)) return answer;
     const names = Object.keys(answer.headers).filter((name) => this.#exposed.test(name));
     return { ...answer, headers: { ...answer.headers, ...readable(origin, names, answer.headers.vary) } };
   }
 
-  response({ headers }: Call, response: Response): Response {
+  response({ headers }: HttpRequest, response: Response): Response {
     const origin = headers.get("origin");
     if (origin === null || !this.allow(origin)) return response;
     const all = response.headers;

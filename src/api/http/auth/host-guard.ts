@@ -1,10 +1,10 @@
-import type { Config } from "../../config/types.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { isLoopbackHost } from "../../kernel/host-port.ts";
-import { mediaType } from "../call/body.ts";
-import type { Call } from "../call/call.ts";
-import { ProblemError } from "../call/problem.ts";
-import type { Origins } from "./origins.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { isLoopbackHost } from "../../../core/kernel/host-port.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import { mediaType } from "../request/body.ts";
+import { ProblemError } from "../request/problem.ts";
+import type { HttpRequest } from "../request/request.ts";
+import type { Origins } from "./cors.ts";
 
 /** Content types that a browser sends without a preflight request: those of forms. */
 const FORM_TYPES = new Set(["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"]);
@@ -14,7 +14,7 @@ const READS = new Set(["GET", "HEAD", "OPTIONS"]);
 
 /** Checks where a request comes from.
  *  @param changes whether the call may change something, if its method doesn't say so */
-export type Guard = (call: Call, changes?: boolean) => void;
+export type Guard = (call: HttpRequest, changes?: boolean) => void;
 
 /** Keeps foreign web pages away from this node. On a loopback listener every request must name this machine in `Host`; otherwise
  *  a page may have pointed its own name to 127.0.0.1 (DNS rebinding). On loopback, and wherever origins are listed, a page may
@@ -57,7 +57,7 @@ export function makeGuard(config: Pick<Config, "client">, origins: Origins, { ta
 
 /** True if a browser may have sent the request for a page that this node doesn't know. Browsers send a POST without a body
  *  without asking this node. For an `Authorization` header they ask first, so a page that sends one has permission. */
-function isFromElsewhere({ headers }: Call, isForeign: boolean): boolean {
+function isFromElsewhere({ headers }: HttpRequest, isForeign: boolean): boolean {
   if (headers.has("authorization")) return false;
   const site = headers.get("sec-fetch-site");
   // A proxy may use another name than the page's; the browser knows that both are the same.

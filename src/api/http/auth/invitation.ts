@@ -1,10 +1,10 @@
-import type { Invitations } from "../../joining/invitations.ts";
-import { QUESTION_BYTES_MAX } from "../../joining/secret.ts";
-import type { Answer, Question } from "../../joining/words.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { readBody } from "../call/body.ts";
-import type { Call } from "../call/call.ts";
-import { ProblemError } from "../call/problem.ts";
+import type { Invitations } from "../../../cluster/bootstrap/invitations.ts";
+import type { Answer, Question } from "../../../cluster/bootstrap/messages.ts";
+import { QUESTION_BYTES_MAX } from "../../../cluster/bootstrap/shared-secret.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { readBody } from "../request/body.ts";
+import { ProblemError } from "../request/problem.ts";
+import type { HttpRequest } from "../request/request.ts";
 
 const SMALL = { bytes: QUESTION_BYTES_MAX, slug: "body-too-large", setting: "of this call" } as const;
 
@@ -12,7 +12,7 @@ const SMALL = { bytes: QUESTION_BYTES_MAX, slug: "body-too-large", setting: "of 
  *  cluster's secret, the connection is closed without an answer. */
 export async function answerInvited(
   invitations: Invitations | undefined,
-  call: Call,
+  call: HttpRequest,
   node: string,
   tell: (question: Question) => Answer | Promise<Answer>,
 ): Promise<Uint8Array<ArrayBuffer>> {
@@ -24,7 +24,7 @@ export async function answerInvited(
   throw new ProblemError("not-found", "there is no such call: see /openapi.json");
 }
 
-async function questionIn(call: Call): Promise<Uint8Array | null> {
+async function questionIn(call: HttpRequest): Promise<Uint8Array | null> {
   try {
     return await readBody(call, SMALL);
   } catch (error) {

@@ -1,13 +1,13 @@
-import type { Config } from "../../config/types.ts";
-import type { OpenQuestion } from "../../joining/wait.ts";
-import { Unavailable } from "../../replication/api.ts";
-import type { HttpHandler } from "../../world/world.ts";
-import { type Call, openCall } from "../call/call.ts";
-import { INTERNAL, PROBLEM_TYPE, problemOf } from "../call/problem.ts";
-import { wayOf } from "../call/proxies.ts";
-import { makeGuard } from "./guard.ts";
-import { answerInvited } from "./invited.ts";
-import { Origins } from "./origins.ts";
+import type { OpenQuestion } from "../../../cluster/bootstrap/wait.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { HttpHandler } from "../../../runtime/env/env.ts";
+import { INTERNAL, PROBLEM_TYPE, problemOf } from "../request/problem.ts";
+import { wayOf } from "../request/proxies.ts";
+import { type HttpRequest, openCall } from "../request/request.ts";
+import { Origins } from "./cors.ts";
+import { makeGuard } from "./host-guard.ts";
+import { answerInvited } from "./invitation.ts";
 
 /** The HTTP API of a node that belongs to no cluster yet: it says that it is alive, and what it waits for.
  *  @param open absent if the node has no secret that it shares with others */
@@ -52,7 +52,7 @@ interface Answer {
 }
 
 /** Paths that load balancers, alarms and `starling cluster health` read are answered in their usual form; all others are refused. */
-function answerTo({ path, search }: Call, why: string): Answer {
+function answerTo({ path, search }: HttpRequest, why: string): Answer {
   switch (path) {
     case "/health/live":
     case "/livez":

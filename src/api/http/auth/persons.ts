@@ -1,15 +1,15 @@
-import type { ControlState } from "../../control/state.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
-import { ownText } from "../../kernel/bytes.ts";
-import type { IssuerKeys } from "../../users/issuer-keys.ts";
-import type { Verified } from "../../users/issuers.ts";
-import { endOf, issuerOf, JwtRefused, readJwt } from "../../users/jwt.ts";
-import { nameOf, rolesOf, whyNoRole } from "../../users/person.ts";
-import { Pace } from "../../world/pace.ts";
-import { Principal } from "../call/principal.ts";
-import { fillIn } from "../call/rules.ts";
+import { ownText } from "../../../core/kernel/bytes.ts";
+import { LruMap } from "../../../core/kernel/lru-map.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { Pace } from "../../../runtime/env/pace.ts";
+import type { Verified } from "../../../security/oidc/issuers.ts";
+import type { IssuerKeys } from "../../../security/oidc/jwks.ts";
+import { endOf, issuerOf, JwtRefused, readJwt } from "../../../security/oidc/jwt.ts";
+import { nameOf, rolesOf, whyNoRole } from "../../../security/oidc/person.ts";
 import type { HttpDeps } from "../deps.ts";
-import type { Meters } from "./meters.ts";
+import { Principal } from "../request/principal.ts";
+import { fillIn } from "../request/rules.ts";
+import type { Meters } from "./rate-limiters.ts";
 
 /** The JWTs whose signatures needn't be checked again: some 20,000 usual tokens. The least used are forgotten. */
 const SIGNED_BYTES_MAX = 16 * 2 ** 20;
@@ -50,7 +50,7 @@ interface Person extends Signed {
 export class Persons {
   /** The rules made since the start. */
   rulesMade = 0;
-  readonly #deps: Pick<HttpDeps, "plane" | "world" | "issuers">;
+  readonly #deps: Pick<HttpDeps, "plane" | "env" | "issuers">;
   readonly #meters: Meters;
   readonly #signed = new LruMap<string, Signed>(SIGNED_BYTES_MAX);
   readonly #known = new LruMap<string, Person>(KNOWN_BYTES_MAX);
@@ -63,10 +63,10 @@ export class Persons {
   /** Counts the states whose issuers, roles or limits may differ from those before. */
   #changes = 0;
 
-  constructor(deps: Pick<HttpDeps, "plane" | "world" | "issuers">, meters: Meters) {
+  constructor(deps: Pick<HttpDeps, "plane" | "env" | "issuers">, meters: Meters) {
     this.#deps = deps;
     this.#meters = meters;
-    this.#pace = new Pace(deps.world, RULES_IN_TURN);
+    this.#pace = new Pace(deps.env, RULES_IN_TURN);
   }
 
   /** True if `holderOf` finds the holder without work. */
@@ -139,7 +139,7 @@ export class Persons {
   }
 
   #isValid({ expiresAtMs, keys, key }: Person): boolean {
-    return expiresAtMs > this.#deps.world.clock.wallMs() && keys.keys.includes(key);
+    return expiresAtMs > this.#deps.env.clock.wallMs() && keys.keys.includes(key);
   }
 
   #isUpToDate(person: Person): boolean {
@@ -165,7 +165,7 @@ export class Persons {
 
   /** Gives a person the rights of the present configuration. Null if that doesn't admit the token. */
   #make({ token, key }: Signed): Person | null {
-    const { world, issuers } = this.#deps;
+    const { env, issuers } = this.#deps;
     const state = this.#follow();
     // Claims take several times the memory of their token, so they are read again.
     const { claims } = readJwt(token);
@@ -173,7 +173,7 @@ export class Persons {
     const keys = trust && issuers.keys.get(trust.issuer);
     if (!state || !trust || !keys) return null;
     const { issuer } = trust;
-    const name = nameOf(trust, claims.sub, world.sha256);
+    const name = nameOf(trust, claims.sub, env.sha256);
     const roles = rolesOf(trust, claims);
     const patterns = roles.flatMap((role) => state.roles.get(role)?.grants ?? []);
     const { grants, shortfalls } = fillIn(patterns, { ...claims, iss: issuer });

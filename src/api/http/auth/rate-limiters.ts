@@ -1,8 +1,8 @@
-import type { ApiToken, Limits } from "../../control/schemas.ts";
-import type { ControlState } from "../../control/state.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
-import { Meter } from "../call/meter.ts";
-import { ANONYMOUS } from "../call/principal.ts";
+import { LruMap } from "../../../core/kernel/lru-map.ts";
+import type { ApiToken, Limits } from "../../../core/metadata/schemas.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { Meter } from "../request/meter.ts";
+import { ANONYMOUS } from "../request/principal.ts";
 
 /** Callers whose last second is remembered; the least used are forgotten. */
 const METERS_MAX = 4_096;

@@ -1,10 +1,10 @@
-import type { RuleRange } from "../../kernel/key-ranges.ts";
-import type { Principal } from "../call/principal.ts";
-import { ProblemError } from "../call/problem.ts";
+import type { RuleRange } from "../../../core/kernel/key-ranges.ts";
+import type { Principal } from "../request/principal.ts";
+import { ProblemError } from "../request/problem.ts";
 
 /** The part of the heap that lasting calls may take. */
 const SHARE_OF_HEAP = 2 / 3;
-/** The heap of a World that doesn't tell. */
+/** The heap of an Env that doesn't tell. */
 const HEAP_BYTES = 2 ** 32;
 /** Measured: what a stream and its connection take besides token and rules. */
 const STREAM_BYTES = 32_000;

@@ -1,17 +1,17 @@
-import { type Drop, dropOf, type EndedDrop } from "../../control/drops.ts";
-import { bucketName } from "../../control/schemas.ts";
-import { type ControlState, needsLevel, sorted } from "../../control/state.ts";
-import type { Survey } from "../../placement/buckets/drops.ts";
-import { type Api, jsonResponse, rfc3339 } from "../api/api.ts";
-import { agree, checkWrite, elsewhere, stateOf, timeoutOf, wishOf } from "../api/control.ts";
-import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import type { Survey } from "../../../cluster/placement/buckets/drops.ts";
+import { type Drop, dropOf, type EndedDrop } from "../../../core/metadata/drops.ts";
+import { bucketName } from "../../../core/metadata/schemas.ts";
+import { type ControlState, needsLevel, sorted } from "../../../core/metadata/state.ts";
+import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
+import { agree, checkWrite, elsewhere, stateOf, timeoutOf, wishOf } from "../handler/control.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { RULES_LEVEL } from "./settings.ts";
 
 /** `POST /v1/buckets/{bucket}/drop`. A repeated request answers with the drop that runs. */
-export async function startDrop(api: Api, call: Call, name: string): Promise<Response> {
+export async function startDrop(api: Api, call: HttpRequest, name: string): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, ["timeoutMs", "dryRun"]);
   const isDryRun = flagOf(query, "dryRun");
@@ -42,13 +42,13 @@ export async function startDrop(api: Api, call: Call, name: string): Promise<Res
   return jsonResponse(api, call, await viewOf(api, bucket), { status: 202, headers });
 }
 
-export async function getDrop(api: Api, call: Call, name: string): Promise<Response> {
+export async function getDrop(api: Api, call: HttpRequest, name: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   return jsonResponse(api, call, await viewOf(api, check(bucketName, name, "bad-bucket")));
 }
 
 /** `DELETE /v1/buckets/{bucket}/drop`: the bucket takes writes again, and keeps its settings and the records that are left. */
-export async function cancelDrop(api: Api, call: Call, name: string): Promise<Response> {
+export async function cancelDrop(api: Api, call: HttpRequest, name: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;

@@ -1,14 +1,14 @@
-import { dropOf } from "../../control/drops.ts";
-import { EVERYWHERE_NAME, homeOf } from "../../control/homes.ts";
-import { bucketName } from "../../control/schemas.ts";
-import { compareText } from "../../kernel/bytes.ts";
-import { shardsOfBucket } from "../../placement/map.ts";
-import { type Api, jsonResponse } from "../api/api.ts";
-import { stateOf } from "../api/control.ts";
-import { mustBeReadable } from "../api/readable.ts";
-import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
+import { shardsOfBucket } from "../../../cluster/placement/shard-map.ts";
+import { compareText } from "../../../core/kernel/bytes.ts";
+import { dropOf } from "../../../core/metadata/drops.ts";
+import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
+import { bucketName } from "../../../core/metadata/schemas.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
+import { stateOf } from "../handler/control.ts";
+import { mustBeReadable } from "../handler/read-forwarding.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { settingsView } from "./settings.ts";
 
 /** The records of each bucket that the caller may read. */
@@ -24,7 +24,7 @@ export interface Counted {
  *  @param count by default, counts the data that every node holds */
 export async function listBuckets(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   count: () => Promise<Counted> = () => countHere(api),
 ): Promise<Response> {
   const query = parseQuery(call.search);

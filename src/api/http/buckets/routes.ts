@@ -1,8 +1,8 @@
-import type { Api } from "../api/api.ts";
-import { change, get, REFUSED, type Route } from "../api/route.ts";
-import { settingsRequest } from "./described.ts";
+import type { Api } from "../handler/api.ts";
+import { change, get, REFUSED, type Route } from "../handler/route.ts";
 import { cancelDrop, getDrop, startDrop } from "./drop.ts";
 import { listBuckets } from "./list.ts";
+import { settingsRequest } from "./schemas.ts";
 import { deleteBucketSettings, getBucketSettings, putBucketSettings } from "./settings.ts";
 
 const PATH = "/v1/buckets/{bucket}";

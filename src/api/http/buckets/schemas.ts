@@ -1,5 +1,5 @@
 import { z } from "@hono/zod-openapi";
-import { BUCKET_TYPES } from "../../../crdt/index.ts";
+import { BUCKET_TYPES } from "../../../../crdt/index.ts";
 
 const count = z.int().min(0);
 const names = z.array(z.string());

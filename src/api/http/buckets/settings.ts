@@ -1,9 +1,9 @@
 import type { z } from "@hono/zod-openapi";
-import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "../../config/units.ts";
-import { type Bucket, bucketName } from "../../control/schemas.ts";
-import { type ControlState, needsLevel } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { type Api, baseHeaders, jsonResponse } from "../api/api.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { type Bucket, bucketName } from "../../../core/metadata/schemas.ts";
+import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "../../../runtime/config/units.ts";
+import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import {
   agree,
   checkWrite,
@@ -14,13 +14,13 @@ import {
   stateOf,
   timeoutOf,
   versionTag,
-} from "../api/control.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+} from "../handler/control.ts";
 import { mayEnd, parseTtlMs, TTL_MS_MAX } from "../records/ttl.ts";
-import { settingsRequest } from "./described.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { settingsRequest } from "./schemas.ts";
 
 /** Nodes of earlier levels can read these settings, but would not keep to them. */
 export const RULES_LEVEL = 3;
@@ -43,7 +43,7 @@ export function settingsView(bucket: string, version: number, settings: Settings
 }
 
 /** `GET /v1/buckets/{bucket}`: the version is 0 if the bucket was not created by agreement. */
-export function getBucketSettings(api: Api, call: Call, name: string): Response {
+export function getBucketSettings(api: Api, call: HttpRequest, name: string): Response {
   checkParameters(parseQuery(call.search), []);
   const bucket = check(bucketName, name, "bad-bucket");
   const agreed = stateOf(api).buckets.get(bucket);
@@ -53,7 +53,7 @@ export function getBucketSettings(api: Api, call: Call, name: string): Response 
 }
 
 /** Creates a bucket, or changes the settings that the body names. Records that exist stay as they are. */
-export async function putBucketSettings(api: Api, call: Call, name: string): Promise<Response> {
+export async function putBucketSettings(api: Api, call: HttpRequest, name: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -63,7 +63,7 @@ export async function putBucketSettings(api: Api, call: Call, name: string): Pro
   return jsonResponse(api, call, settingsView(bucket, version, settings), { headers: { etag: versionTag(version) } });
 }
 
-export async function deleteBucketSettings(api: Api, call: Call, name: string): Promise<Response> {
+export async function deleteBucketSettings(api: Api, call: HttpRequest, name: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -101,7 +101,7 @@ function parseHistoryMs(text: string): number {
  *  would undo a change that it has not heard of. */
 async function agreeOn<Next extends Settings | null>(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   bucket: string,
   change: (old: Settings) => Next,
 ): Promise<[version: number, settings: Next]> {

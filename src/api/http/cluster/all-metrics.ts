@@ -1,8 +1,8 @@
-import { mergedText } from "../../observability/merged-text.ts";
-import { type Api, baseHeaders } from "../api/api.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { ProblemError } from "../call/problem.ts";
-import { askNode, memberIds, type NodeAnswer } from "./every-node.ts";
+import { mergedText } from "../../metrics/merge-expositions.ts";
+import { type Api, baseHeaders } from "../handler/api.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { askNode, memberIds, type NodeAnswer } from "./fan-out.ts";
 
 /** Metrics that a part of `/cluster/metrics` shows, by their names. */
 const PARTS = {
@@ -12,7 +12,7 @@ const PARTS = {
 
 /** Makes the handlers of `GET /cluster/metrics`, which has the metrics of all members, and of its parts. Callers that ask at the same time
  *  share one round of questions, so that many of them cost the other nodes no more than one. */
-export function makeAllMetrics(api: Api): (call: Call, part?: keyof typeof PARTS) => Promise<Response> {
+export function makeAllMetrics(api: Api): (call: HttpRequest, part?: keyof typeof PARTS) => Promise<Response> {
   let round: Promise<ReadonlyMap<string, NodeAnswer>> | null = null;
   return async (call, part) => {
     checkParameters(parseQuery(call.search), []);
@@ -26,7 +26,7 @@ export function makeAllMetrics(api: Api): (call: Call, part?: keyof typeof PARTS
   };
 }
 
-async function askAll(api: Api, call: Call): Promise<ReadonlyMap<string, NodeAnswer>> {
+async function askAll(api: Api, call: HttpRequest): Promise<ReadonlyMap<string, NodeAnswer>> {
   const ask = async (node: string): Promise<[string, NodeAnswer]> => [node, await askNode(api, call, node, "/metrics")];
   return new Map(await Promise.all(memberIds(api).map(ask)));
 }
@@ -42,13 +42,13 @@ function answeredText(answers: ReadonlyMap<string, NodeAnswer>): string {
 }
 
 /** `GET /cluster/metrics/nodes/{id}`: the metrics of one member, as its own `/metrics` has them. */
-export async function nodeMetrics(api: Api, call: Call, id: string): Promise<Response> {
+export async function nodeMetrics(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   return textResponse(api, call, await pageOf(api, call, id, "/metrics"));
 }
 
 /** A page of one member. Throws 404 if there is no such member, and 503 if it doesn't answer. */
-export async function pageOf(api: Api, call: Call, id: string, target: string): Promise<string> {
+export async function pageOf(api: Api, call: HttpRequest, id: string, target: string): Promise<string> {
   if (!memberIds(api).includes(id))
     throw new ProblemError("not-found", `no node ${JSON.stringify(id.slice(0, 80))} here: see GET /cluster/nodes`);
   const answer = await askNode(api, call, id, target);
@@ -57,7 +57,7 @@ export async function pageOf(api: Api, call: Call, id: string, target: string): 
   throw new ProblemError("node-silent", message, { status: 503 });
 }
 
-function textResponse(api: Api, call: Call, text: string): Response {
+function textResponse(api: Api, call: HttpRequest, text: string): Response {
   const type = "text/plain; version=0.0.4; charset=utf-8";
   return new Response(text, { headers: { ...baseHeaders(api, call), "content-type": type } });
 }

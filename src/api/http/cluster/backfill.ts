@@ -1,17 +1,17 @@
-import { decodeLog } from "../../backup/archive/contents.ts";
-import { toBase64 } from "../../kernel/bytes.ts";
-import { type Api, jsonResponse, noteAct } from "../api/api.ts";
-import { stateOf } from "../api/control.ts";
-import { checkType, readBody } from "../call/body.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { ProblemError } from "../call/problem.ts";
+import { decodeLog } from "../../../cluster/backup/archive/contents.ts";
+import { toBase64 } from "../../../core/kernel/bytes.ts";
+import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
+import { stateOf } from "../handler/control.ts";
+import { checkType, readBody } from "../request/body.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 export const OFFER_TYPE = "application/octet-stream";
 
 /** `POST /cluster/offer`: takes log entries from a backup of this cluster in the same way as those of other nodes. So what was deleted or
  *  changed since then stays so. With `shard`, the entries are for the shard with that number, and the answer has its vectors. With
  *  `chunk` or `wantedAfter`, the call is about the chunks of objects instead. */
-export async function takeOffer(api: Api, call: Call): Promise<Response> {
+export async function takeOffer(api: Api, call: HttpRequest): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, ["proof", "shard", "chunk", "wantedAfter"]);
   checkType(call, [OFFER_TYPE]);

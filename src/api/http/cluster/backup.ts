@@ -1,17 +1,17 @@
-import type { OwnerThen } from "../../backup/archive/manifest.ts";
-import type { BackupRun, ShardsRun } from "../../backup/making/runs.ts";
-import { formatDuration } from "../../config/units.ts";
-import { type Api, jsonResponse, noteAct, rfc3339 } from "../api/api.ts";
-import { readSmallJsonIfAny } from "../api/control.ts";
-import { backupSchema } from "../api/schemas.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import type { OwnerThen } from "../../../cluster/backup/archive/manifest.ts";
+import type { BackupRun, ShardsRun } from "../../../cluster/backup/create/runner.ts";
+import { formatDuration } from "../../../runtime/config/units.ts";
 import type { HttpDeps } from "../deps.ts";
+import { type Api, jsonResponse, noteAct, rfc3339 } from "../handler/api.ts";
+import { readSmallJsonIfAny } from "../handler/control.ts";
+import { backupSchema } from "../handler/schemas.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `POST /v1/backup`: begins a backup of this node's data and of all shards, or joins the one that runs. `GET /v1/backup` shows its progress. */
-export async function startBackup(api: Api, call: Call): Promise<Response> {
+export async function startBackup(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const { to } = check(backupSchema, await readSmallJsonIfAny(call), "bad-backup");
   const run = backupsOf(api).begin(to ?? null);
@@ -20,7 +20,7 @@ export async function startBackup(api: Api, call: Call): Promise<Response> {
 }
 
 /** `GET /v1/backup`: the cluster's newest backup, and the newest one that this node makes or made. */
-export function getBackup(api: Api, call: Call): Response {
+export function getBackup(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { to, everyMs, newest, isLate, run, trouble, failures, shards } = backupsOf(api).view();
   return jsonResponse(api, call, {

@@ -1,5 +1,5 @@
-import type { OwnCertificates } from "../../world/world.ts";
-import { rfc3339 } from "../api/api.ts";
+import type { OwnCertificates } from "../../../runtime/env/env.ts";
+import { rfc3339 } from "../handler/api.ts";
 
 const DAY_MS = 86_400_000;
 /** Enough time to get a new certificate where people must do that. */

@@ -1,14 +1,14 @@
-import type { Member } from "../../control/schemas.ts";
-import { type RaftStatus, seatIn } from "../../plane/api.ts";
-import type { CatchUpStatus, PeerSync, ReplicaStatus, Told, Waiting } from "../../replication/api.ts";
-import { type Api, jsonResponse, rfc3339 } from "../api/api.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import { type RaftStatus, seatIn } from "../../../cluster/control-plane/api.ts";
+import type { Member } from "../../../core/metadata/schemas.ts";
+import type { CatchUpStatus, PeerSync, ReplicaStatus, Told, Waiting } from "../../../replica/api.ts";
 import type { MemberView } from "../deps.ts";
-import { agreementOf, agreementView } from "./agreement.ts";
+import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { agreementOf, agreementView } from "./convergence.ts";
+import { departureOf } from "./decommission.ts";
 import { checksOf, stateOf } from "./health.ts";
-import { departureOf } from "./leaving.ts";
 import { ownShardsView, replicasOf, shardsSummary } from "./shards.ts";
 
 /** The Raft voters, and whether they have a quorum. */
@@ -18,7 +18,7 @@ function quorumView({ voters, leader }: RaftStatus): View {
 }
 
 /** `GET /cluster/status`: the cluster as this node sees it, with the node's own log indexes. */
-export async function clusterStatus(api: Api, call: Call): Promise<Response> {
+export async function clusterStatus(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const status = api.replica.status();
   const checks = await checksOf(api, status, call);
@@ -125,13 +125,13 @@ function lagView(peer: PeerSync | undefined): View {
 }
 
 /** `GET /cluster/nodes`, and `/cluster/peers`, which leaves out this node. */
-export function listNodes(api: Api, call: Call, who: "all" | "others"): Response {
+export function listNodes(api: Api, call: HttpRequest, who: "all" | "others"): Response {
   checkParameters(parseQuery(call.search), []);
   const nodes = nodeViews(api, api.replica.status());
   return jsonResponse(api, call, { nodes: nodes.filter(({ id }) => who === "all" || id !== api.replica.node) });
 }
 
-export function getNode(api: Api, call: Call, id: string): Response {
+export function getNode(api: Api, call: HttpRequest, id: string): Response {
   checkParameters(parseQuery(call.search), []);
   const node = nodeViews(api, api.replica.status()).find((view) => view.id === id);
   if (!node)
@@ -140,7 +140,7 @@ export function getNode(api: Api, call: Call, id: string): Response {
 }
 
 /** `GET /cluster/rtt?to=&from=`: the round trip between two members. `from` is this node by default. */
-export function roundTrip(api: Api, call: Call): Response {
+export function roundTrip(api: Api, call: HttpRequest): Response {
   const query = parseQuery(call.search);
   checkParameters(query, ["from", "to"]);
   const [from, to] = [query.get("from") ?? api.replica.node, query.get("to") ?? ""];
@@ -158,14 +158,14 @@ export function roundTrip(api: Api, call: Call): Response {
 // ---- anti-entropy
 
 /** `POST /cluster/sync`: runs a round of anti-entropy with every reachable peer, and answers when it is done. */
-export async function runSync(api: Api, call: Call): Promise<Response> {
+export async function runSync(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   await Promise.all(replicasOf(api).map((replica) => replica.syncNow()));
   return jsonResponse(api, call, syncView(api, api.replica.status()));
 }
 
 /** `GET /cluster/sync/status`: if all owners have equal digests, they have converged. */
-export function syncStatus(api: Api, call: Call): Response {
+export function syncStatus(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   return jsonResponse(api, call, syncView(api, api.replica.status()));
 }

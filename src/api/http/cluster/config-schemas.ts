@@ -7,7 +7,7 @@ import {
   joinTokenSchema,
   limitsOfSchema,
   policySchema,
-} from "../../control/schemas.ts";
+} from "../../../core/metadata/schemas.ts";
 
 const count = z.int().min(0);
 const time = z.string().openapi({ format: "date-time" });

@@ -1,7 +1,7 @@
-import { utf8 } from "../../kernel/bytes.ts";
-import type { Timer } from "../../world/world.ts";
-import type { Api } from "../api/api.ts";
-import { HEARTBEAT_MS } from "../api/sse.ts";
+import { utf8 } from "../../../core/kernel/bytes.ts";
+import type { Timer } from "../../../runtime/env/env.ts";
+import type { Api } from "../handler/api.ts";
+import { HEARTBEAT_MS } from "../handler/sse.ts";
 
 /** A stream of events about what is agreed, for one reader. It queues nothing for a slow reader: when the reader has room again, `news`
  *  gives the events since the last call. */
@@ -20,7 +20,7 @@ export class AgreedStream {
     this.#api = api;
     this.#news = news;
     this.#count = count;
-    // Nothing is subscribed until somebody reads, as in event-queue.ts.
+    // Nothing is subscribed until somebody reads, as in api/http/handler/event-queue.ts.
     this.body = new ReadableStream<Uint8Array>(
       { pull: (controller) => this.#pull(controller), cancel: () => this.#close() },
       { highWaterMark: 0 },
@@ -57,7 +57,7 @@ export class AgreedStream {
   }
 
   #beat(): void {
-    this.#heartbeat = this.#api.world.timers.after(HEARTBEAT_MS, () => {
+    this.#heartbeat = this.#api.env.timers.after(HEARTBEAT_MS, () => {
       this.#isBeatDue = true;
       this.#rouse();
       this.#beat();

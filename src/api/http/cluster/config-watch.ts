@@ -1,15 +1,15 @@
-import type { VersionEvent } from "../../control/feed.ts";
-import { type Api, rfc3339 } from "../api/api.ts";
-import { eventStream, eventText, MAX_STREAMS } from "../api/sse.ts";
-import { type Call, checkParameters, flagOf, integerOf, parseQuery } from "../call/call.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
-import { AgreedStream, withId } from "./agreed-stream.ts";
+import type { VersionEvent } from "../../../core/metadata/watch-feed.ts";
+import { type Api, rfc3339 } from "../handler/api.ts";
+import { eventStream, eventText, MAX_STREAMS } from "../handler/sse.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
 import { getConfig } from "./config.ts";
+import { AgreedStream, withId } from "./config-stream.ts";
 
 /** `GET /v1/config`. With `?watch&since=V` it sends every version after V, each once and in order (SSE). `Last-Event-ID` takes
  *  precedence over `since`. Without either the stream begins with `reset`, which has the whole configuration. */
-export function makeConfigReader(api: Api): (call: Call) => Response | Promise<Response> {
+export function makeConfigReader(api: Api): (call: HttpRequest) => Response | Promise<Response> {
   let streams = 0;
   return (call) => {
     const query = parseQuery(call.search);
@@ -29,7 +29,7 @@ export function makeConfigReader(api: Api): (call: Call) => Response | Promise<R
 }
 
 /** Null means: from the beginning. */
-export function sinceOf({ headers, search }: Call): number | null {
+export function sinceOf({ headers, search }: HttpRequest): number | null {
   const last = headers.get("last-event-id");
   const query = last === null ? parseQuery(search) : new Map([["Last-Event-ID", last]]);
   const name = last === null ? "since" : "Last-Event-ID";

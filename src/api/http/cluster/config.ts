@@ -1,6 +1,6 @@
-import { autopilotSchema } from "../../control/schemas.ts";
-import { viewOf } from "../../control/view.ts";
-import { type Api, jsonResponse } from "../api/api.ts";
+import { autopilotSchema } from "../../../core/metadata/schemas.ts";
+import { viewOf } from "../../../core/metadata/view.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
 import {
   agree,
   checkWrite,
@@ -12,13 +12,13 @@ import {
   stateOf,
   timeoutOf,
   versionTag,
-} from "../api/control.ts";
-import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
+} from "../handler/control.ts";
+import { check } from "../request/check.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `GET /v1/config`: the agreed configuration as this node knows it. With `?consistent` it includes everything that any node had
  *  acknowledged before the request; without a quorum that is a 503. */
-export async function getConfig(api: Api, call: Call): Promise<Response> {
+export async function getConfig(api: Api, call: HttpRequest): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, ["consistent", "timeoutMs", "watch"]);
   const isConsistent = flagOf(query, "consistent");
@@ -34,7 +34,7 @@ export async function getConfig(api: Api, call: Call): Promise<Response> {
 }
 
 /** `PUT /v1/config/autopilot`: replaces all of its settings. */
-export async function putAutopilot(api: Api, call: Call): Promise<Response> {
+export async function putAutopilot(api: Api, call: HttpRequest): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;

@@ -1,14 +1,14 @@
-import { name as nodeName } from "../../control/schemas.ts";
-import { formatAddress } from "../../world/world.ts";
-import { type Api, jsonResponse } from "../api/api.ts";
-import { agree, checkWrite, clientAddressOf, elsewhere } from "../api/control.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import { name as nodeName } from "../../../core/metadata/schemas.ts";
+import { formatAddress } from "../../../runtime/env/env.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
+import { agree, checkWrite, clientAddressOf, elsewhere } from "../handler/control.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `GET /cluster/leader`: the leader that this node knows. */
-export function getLeader(api: Api, call: Call): Response {
+export function getLeader(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { leader, term, node } = api.plane.status();
   if (leader === null)
@@ -23,7 +23,7 @@ export function getLeader(api: Api, call: Call): Response {
 }
 
 /** `GET /cluster/consensus`: the state of Raft as this node sees it. */
-export function getConsensus(api: Api, call: Call): Response {
+export function getConsensus(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { plane } = api;
   const status = plane.status();
@@ -50,14 +50,14 @@ export function getConsensus(api: Api, call: Call): Response {
 }
 
 /** `POST /cluster/snapshot`: takes a snapshot of this node's own Raft log. */
-export async function takeSnapshot(api: Api, call: Call): Promise<Response> {
+export async function takeSnapshot(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const { index, bytes, isNew } = await api.plane.snapshot();
   return jsonResponse(api, call, { node: api.replica.node, index, bytes, isNew });
 }
 
 /** `PUT` and `DELETE /cluster/nodes/{id}/maintenance`: a node in maintenance keeps the data it owns, but should get no requests. */
-export async function setMaintenance(api: Api, call: Call, id: string, on: boolean): Promise<Response> {
+export async function setMaintenance(api: Api, call: HttpRequest, id: string, on: boolean): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;

@@ -1,6 +1,6 @@
-import type { PeerSync, ReplicaStatus } from "../../replication/api.ts";
-import { type Api, rfc3339 } from "../api/api.ts";
-import type { View } from "../call/json.ts";
+import type { PeerSync, ReplicaStatus } from "../../../replica/api.ts";
+import { type Api, rfc3339 } from "../handler/api.ts";
+import type { View } from "../request/json.ts";
 
 /** Whether all owners have the same data, as far as this node has heard. */
 export interface Agreement {
@@ -44,7 +44,7 @@ function isSame(peer: PeerSync): boolean | null {
 /** If `answer` is null, `since` says from when on it has been unknown. */
 export function agreementView(api: Api, { same, asOfMs, peers }: Agreement): View {
   const at = asOfMs === null ? null : rfc3339(asOfMs);
-  const now = rfc3339(api.world.clock.wallMs());
+  const now = rfc3339(api.env.clock.wallMs());
   return {
     answer: same,
     ...(same === null ? { since: at } : { asOf: peers.length === 0 ? now : at }),

@@ -1,9 +1,9 @@
-import { SETTING_NAMES, toldValue } from "../../config/settings.ts";
-import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../api/api.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import type { View } from "../call/json.ts";
+import { SETTING_NAMES, toldValue } from "../../../runtime/config/settings.ts";
+import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
+import type { View } from "../request/json.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { pageOf } from "./all-metrics.ts";
-import { askNode } from "./every-node.ts";
+import { askNode } from "./fan-out.ts";
 
 /** What a node shows about itself elsewhere, too. */
 const PAGES = [
@@ -18,7 +18,7 @@ const PAGES = [
 const PATH = "/cluster/debug";
 
 /** `GET /cluster/debug`: all that somebody needs who looks for a fault of this node, without secrets and without records. */
-export async function debugPage(api: Api, call: Call): Promise<Response> {
+export async function debugPage(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const { node } = api.replica;
   const pages = await Promise.all(
@@ -26,11 +26,11 @@ export async function debugPage(api: Api, call: Call): Promise<Response> {
   );
   return jsonResponse(api, call, {
     node,
-    at: rfc3339(api.world.clock.wallMs()),
+    at: rfc3339(api.env.clock.wallMs()),
     version: api.version,
     settings: new Map(SETTING_NAMES.map((name) => [name, toldValue(name, api.config.settings[name])])),
     pages: new Map(pages),
-    log: [...(api.world.recentLog?.() ?? [])],
+    log: [...(api.env.recentLog?.() ?? [])],
   });
 }
 
@@ -39,7 +39,7 @@ function textOf(answer: Awaited<ReturnType<typeof askNode>>): string {
 }
 
 /** `GET /cluster/debug/{id}`: the same of another member. */
-export async function debugPageOf(api: Api, call: Call, id: string): Promise<Response> {
+export async function debugPageOf(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const text = await pageOf(api, call, id, PATH);
   return new Response(text, { headers: { ...baseHeaders(api, call), "content-type": "application/json" } });

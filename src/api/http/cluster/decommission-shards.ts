@@ -1,10 +1,10 @@
-import { nodesOf } from "../../control/homes.ts";
-import { mayLoseQuorumWrites } from "../../control/quorum-overlap.ts";
-import type { ControlState } from "../../control/state.ts";
-import { allShards, holdersOf } from "../../placement/map.ts";
-import { listed } from "../../placement/planning/notes.ts";
-import type { Api } from "../api/api.ts";
-import type { View } from "../call/json.ts";
+import { listed } from "../../../cluster/placement/balancer/plan-warnings.ts";
+import { allShards, holdersOf } from "../../../cluster/placement/shard-map.ts";
+import { nodesOf } from "../../../core/metadata/homes.ts";
+import { mayLoseQuorumWrites } from "../../../core/metadata/quorum-overlap.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { Api } from "../handler/api.ts";
+import type { View } from "../request/json.ts";
 import { reportsAt } from "./shards.ts";
 import { outlook, transferView } from "./transfers.ts";
 

@@ -1,6 +1,6 @@
-import type { Going, Obstacle } from "../../control/checks.ts";
-import { name as nodeName } from "../../control/schemas.ts";
-import { type Api, jsonResponse, rfc3339 } from "../api/api.ts";
+import type { Going, Obstacle } from "../../../core/metadata/removal-checks.ts";
+import { name as nodeName } from "../../../core/metadata/schemas.ts";
+import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   type Ask,
   agree,
@@ -11,14 +11,14 @@ import {
   readSmallJsonIfAny,
   stateOf,
   wishOf,
-} from "../api/control.ts";
-import { leaveSchema, ofClusterSchema, removeSchema } from "../api/schemas.ts";
-import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+} from "../handler/control.ts";
+import { leaveSchema, ofClusterSchema, removeSchema } from "../handler/schemas.ts";
 import { deletionView } from "../records/deleting.ts";
-import { lastCopiesAt, quorumLossAt, shardsOfDrain } from "./leaving-shards.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
+import { lastCopiesAt, quorumLossAt, shardsOfDrain } from "./decommission-shards.ts";
 
 // Ways for members to leave the cluster: after handing over their data (drain, decommission, leave), or by force (remove).
 
@@ -29,7 +29,7 @@ type Tree = { readonly [name: string]: View | undefined };
 /** `POST /cluster/nodes/{id}/drain` and `…/decommission`: answers 202 with the place where progress is shown. */
 export async function startLeaving(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   going: "drain" | "decommission",
   id: string,
 ): Promise<Response> {
@@ -45,7 +45,7 @@ export async function startLeaving(
 
 async function beginLeaving(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   going: "drain" | "decommission",
   member: string,
   dryRun: boolean,
@@ -65,7 +65,7 @@ async function beginLeaving(
 const LAST_STEP = { drain: "leave the cluster then", decommission: "be removed then" } as const;
 
 /** `DELETE /cluster/nodes/{id}/drain`: cancels a drain or a decommission. */
-export async function cancelDrain(api: Api, call: Call, id: string): Promise<Response> {
+export async function cancelDrain(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -76,7 +76,7 @@ export async function cancelDrain(api: Api, call: Call, id: string): Promise<Res
 
 /** `POST /cluster/leave`: a member that owns nothing yet leaves at once; any other hands over its data first. The body names the
  *  node and the cluster, because a request that comes through a load balancer must not remove whichever node it reaches. */
-export async function leaveCluster(api: Api, call: Call): Promise<Response> {
+export async function leaveCluster(api: Api, call: HttpRequest): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -93,19 +93,19 @@ export async function leaveCluster(api: Api, call: Call): Promise<Response> {
 // ---- removing by force
 
 /** `POST /cluster/nodes/{id}/remove`: removes a member, and says which data may be lost with it. */
-export async function removeNode(api: Api, call: Call, id: string): Promise<Response> {
+export async function removeNode(api: Api, call: HttpRequest, id: string): Promise<Response> {
   return remove(api, call, id, async () => check(removeSchema, await readSmallJson(call), "bad-removal").cluster);
 }
 
 /** `DELETE /cluster/leave/{id}?cluster=`: does the same under another path. */
-export async function removeByName(api: Api, call: Call, id: string): Promise<Response> {
+export async function removeByName(api: Api, call: HttpRequest, id: string): Promise<Response> {
   const cluster = parseQuery(call.search).get("cluster");
   return remove(api, call, id, async () => check(removeSchema, { cluster }, "bad-removal").cluster, ["cluster"]);
 }
 
 async function remove(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   id: string,
   clusterOf: () => Promise<string>,
   more: readonly string[] = [],
@@ -168,7 +168,7 @@ function dryView(node: string, obstacles: readonly Obstacle[], more: Tree): Tree
 
 /** All obstacles to a change, including the reason for which the command itself would be refused. Throws a ProblemError if the
  *  request is wrong in itself: an unknown node, or another version. */
-function obstaclesNow(api: Api, call: Call, ask: Ask, going: Going): readonly Obstacle[] {
+function obstaclesNow(api: Api, call: HttpRequest, ask: Ask, going: Going): readonly Obstacle[] {
   const { member } = ask as { readonly member: string };
   const result = api.plane.preview(wishOf(api, call, ask));
   if (!result.ok && result.status !== 409)
@@ -180,7 +180,7 @@ function obstaclesNow(api: Api, call: Call, ask: Ask, going: Going): readonly Ob
 
 /** Like `agree`, but a refusal names every obstacle, not only the first. The leader also checks beforehand what only the leader
  *  knows. */
-async function agreeToGo(api: Api, call: Call, ask: Ask, going: Going, ifVersion?: number): Promise<number> {
+async function agreeToGo(api: Api, call: HttpRequest, ask: Ask, going: Going, ifVersion?: number): Promise<number> {
   const { member } = ask as { readonly member: string };
   const leads = api.plane.status().role === "leader" && stateOf(api).members.has(member) && !isUnderWay(api, member);
   const found = leads ? api.plane.obstacles(going, member) : [];
@@ -254,7 +254,7 @@ export function operationOf(api: Api, id: string): Tree | null {
 }
 
 /** `DELETE /v1/operations/{id}`: cancels a drain or a deletion. */
-export async function cancelOperation(api: Api, call: Call, id: string): Promise<Response> {
+export async function cancelOperation(api: Api, call: HttpRequest, id: string): Promise<Response> {
   const { knowsCluster } = call.caller;
   const operation = knowsCluster ? operationOf(api, id) : null;
   if (operation) call.caller.must("operate", "");

@@ -1,16 +1,16 @@
-import type { ConflictChange, ReplicaEvent } from "../../replication/api.ts";
-import { type Api, rfc3339 } from "../api/api.ts";
-import { EventQueue, type Push } from "../api/event-queue.ts";
-import { eventStream, MAX_STREAMS } from "../api/sse.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import type { ConflictChange, ReplicaEvent } from "../../../replica/api.ts";
 import type { MemberChange, MemberView } from "../deps.ts";
+import { type Api, rfc3339 } from "../handler/api.ts";
+import { EventQueue, type Push } from "../handler/event-queue.ts";
+import { eventStream, MAX_STREAMS } from "../handler/sse.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { nodeViews } from "./cluster.ts";
 
 /** `GET /cluster/events`: changes of members, links, conflicts, damage, leaders and the configuration, as they happen at this
  *  node (SSE). */
-export function makeEventStreams(api: Api): (call: Call) => Response {
+export function makeEventStreams(api: Api): (call: HttpRequest) => Response {
   let streams = 0;
   return (call) => {
     checkParameters(parseQuery(call.search), []);
@@ -19,7 +19,7 @@ export function makeEventStreams(api: Api): (call: Call) => Response {
         "too-many-streams",
         `this node serves at most ${MAX_STREAMS} event streams: close one, or ask another node`,
       );
-    const stream = new EventQueue(api.world.timers, (push) => {
+    const stream = new EventQueue(api.env.timers, (push) => {
       streams += 1;
       const stops = subscribe(api, call, push);
       const end = (): void => {
@@ -31,7 +31,7 @@ export function makeEventStreams(api: Api): (call: Call) => Response {
   };
 }
 
-function subscribe(api: Api, call: Call, push: Push): (() => void)[] {
+function subscribe(api: Api, call: HttpRequest, push: Push): (() => void)[] {
   const { replica, events, plane } = api;
   const news = new PlaneNews(plane, push);
   const tellConflict = (change: ConflictChange): void => {

@@ -1,6 +1,6 @@
-import type { Api } from "../api/api.ts";
-import type { Call } from "../call/call.ts";
-import { GRANTS_HEADER, grantsText } from "../call/principal.ts";
+import type { Api } from "../handler/api.ts";
+import { GRANTS_HEADER, grantsText } from "../request/principal.ts";
+import type { HttpRequest } from "../request/request.ts";
 
 /** What a node says about itself, or why it doesn't. */
 export type NodeAnswer = { readonly text: string } | { readonly why: string };
@@ -9,7 +9,7 @@ export type NodeAnswer = { readonly text: string } | { readonly why: string };
  *  @param evenIfWrong whether an answer that isn't 200 counts, too: a node that isn't well says so */
 export async function askNode(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   node: string,
   target: string,
   evenIfWrong = false,

@@ -1,9 +1,9 @@
-import { type Api, jsonResponse } from "../api/api.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `GET /cluster/gossip/seeds`: the sources that must be asked for seeds. Seeds that are configured as plain addresses are not
  *  listed. */
-export function listSeedSources(api: Api, call: Call): Response {
+export function listSeedSources(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const items = api.seedSources().map((one) => ({ ...one, addresses: [...one.addresses] }));
   return jsonResponse(api, call, { node: api.replica.node, items });

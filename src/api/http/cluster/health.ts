@@ -1,11 +1,11 @@
-import { differingVoters } from "../../config/election.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { Condition, Load, ReplicaStatus } from "../../replication/api.ts";
-import type { Owner } from "../../replication/terms/owners.ts";
-import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../api/api.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import type { View } from "../call/json.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { Condition, Load, ReplicaStatus } from "../../../replica/api.ts";
+import type { Owner } from "../../../replica/types/replica-set.ts";
+import { differingVoters } from "../../../runtime/config/election.ts";
 import type { HttpDeps, MemberView } from "../deps.ts";
+import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
+import type { View } from "../request/json.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { backupFinding } from "./backup.ts";
 import { certificateFinding } from "./certificate.ts";
 import { type Finding, found, type MayRead } from "./finding.ts";
@@ -44,7 +44,7 @@ const CHECKS: { readonly [name: string]: HealthCheck } = {
   },
   sqlite: {
     isOwn: true,
-    look: ({ world: { sqlite } }) => (sqlite ? found(sqlite.fault === null, sqlite.fault ?? sqlite.version) : null),
+    look: ({ env: { sqlite } }) => (sqlite ? found(sqlite.fault === null, sqlite.fault ?? sqlite.version) : null),
   },
   backup: { isOwn: false, look: backupFinding },
   maintenance: { isOwn: false, look: maintenanceFinding },
@@ -58,7 +58,7 @@ export const CHECK_NAMES: readonly string[] = Object.keys(CHECKS);
 type Check = Finding & { readonly name: string };
 
 /** @param call the request of whoever reads the details; without it, they name no key */
-export async function checksOf(api: HttpDeps, status: ReplicaStatus, call?: Call): Promise<Check[]> {
+export async function checksOf(api: HttpDeps, status: ReplicaStatus, call?: HttpRequest): Promise<Check[]> {
   const mayRead = (bucket: string): boolean => call?.caller.may("read", bucket) ?? false;
   const checks: Check[] = [];
   for (const [name, { look }] of Object.entries(CHECKS)) {
@@ -164,9 +164,9 @@ function rows(_: HttpDeps, { partitions }: ReplicaStatus): Finding {
   );
 }
 
-function certificate({ world, security, config }: HttpDeps): Finding | null {
+function certificate({ env, security, config }: HttpDeps): Finding | null {
   const lifeMs = security?.fingerprint ? config.settings["security.certificate_life"] : undefined;
-  return world.certificates ? certificateFinding(world.certificates, world.clock.wallMs(), lifeMs) : null;
+  return env.certificates ? certificateFinding(env.certificates, env.clock.wallMs(), lifeMs) : null;
 }
 
 /** The faults that other owners reported about themselves. Owners that can't be reached are named by `members` and `links`. */
@@ -194,7 +194,7 @@ function withProgress(why: string | undefined, { progress }: ReplicaStatus): str
 // ---- routes
 
 /** `GET /cluster/health`: for people and alerts. Load balancers must not use it, because it can fail at every node at once. */
-export async function clusterHealth(api: Api, call: Call): Promise<Response> {
+export async function clusterHealth(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const checks = await checksOf(api, api.replica.status(), call);
   const state = stateOf(checks);
@@ -203,7 +203,7 @@ export async function clusterHealth(api: Api, call: Call): Promise<Response> {
 }
 
 /** Answers as long as the event loop runs; it checks nothing else. */
-export function live(api: Api, call: Call): Response {
+export function live(api: Api, call: HttpRequest): Response {
   return new Response("ok\n", { headers: { ...baseHeaders(api, call), "content-type": "text/plain" } });
 }
 
@@ -224,7 +224,7 @@ function asideFor({ plane, replica }: HttpDeps): string | undefined {
 }
 
 /** Answers 503 until this node may be sent reads, or writes (`?for=`). */
-export function ready(api: Api, call: Call): Response {
+export function ready(api: Api, call: HttpRequest): Response {
   const query = parseQuery(call.search);
   checkParameters(query, ["for"]);
   const purpose = query.get("for") ?? "write";

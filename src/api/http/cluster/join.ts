@@ -1,9 +1,9 @@
-import { addressesSchema, type NewMember } from "../../control/schemas.ts";
-import { type ControlState, LEVEL_KNOWN } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { toHex, utf8 } from "../../kernel/bytes.ts";
-import { OutcomeUnknown } from "../../plane/api.ts";
-import { type Api, baseHeaders, jsonResponse } from "../api/api.ts";
+import { OutcomeUnknown } from "../../../cluster/control-plane/api.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
+import { addressesSchema, type NewMember } from "../../../core/metadata/schemas.ts";
+import { type ControlState, LEVEL_KNOWN } from "../../../core/metadata/state.ts";
+import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import {
   agree,
   checkWrite,
@@ -13,18 +13,18 @@ import {
   readSmallJson,
   stateOf,
   urlOf,
-} from "../api/control.ts";
-import { joinRequestSchema } from "../api/schemas.ts";
-import type { Call } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import { ProblemError } from "../call/problem.ts";
-import { lastCopiesAt } from "./leaving-shards.ts";
+} from "../handler/control.ts";
+import { joinRequestSchema } from "../handler/schemas.ts";
+import { check } from "../request/check.ts";
+import { ProblemError } from "../request/problem.ts";
+import type { HttpRequest } from "../request/request.ts";
+import { lastCopiesAt } from "./decommission-shards.ts";
 
 /** The most seeds that a new node gets. More are of no use, because gossip tells it about the others. */
 const SEEDS_MAX = 16;
 
 /** `POST /cluster/join`: admits a node that has a join token. The node stores the answer, including the salt, with its data. */
-export async function joinCluster(api: Api, call: Call): Promise<Response> {
+export async function joinCluster(api: Api, call: HttpRequest): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -34,7 +34,7 @@ export async function joinCluster(api: Api, call: Call): Promise<Response> {
   const member = memberOf(asked.node);
   mustBeCluster(api, asked.cluster);
   const [token = "", secret] = asked.token.split("."); // the rest names an authority
-  const tokenHash = toHex(api.world.sha256(utf8(`${token}.${secret}`)));
+  const tokenHash = toHex(api.env.sha256(utf8(`${token}.${secret}`)));
   const replace = asked.replace === undefined ? null : { id: asked.replace, heardAtMs: heardAtMs(api, asked.replace) };
   const cluster = stateOf(api).cluster.name;
   // This comes before anything is agreed, so that an invalid key changes nothing.
@@ -46,7 +46,7 @@ export async function joinCluster(api: Api, call: Call): Promise<Response> {
   } catch (error) {
     const { version } = stateOf(api);
     if (!(error instanceof ProblemError && isRepeated(api, { slug: error.slug, token, member }))) throw error;
-    api.world.log.info("join.answered-again", { member: member.id });
+    api.env.log.info("join.answered-again", { member: member.id });
     return welcome(api, call, { id: member.id, version, security }, 200);
   }
 }
@@ -91,7 +91,7 @@ function isRepeated(api: Api, { slug, token: id, member }: Attempt): boolean {
   const token = joinTokens.get(id);
   const known = members.get(member.id);
   if (!token || known?.state !== "joining" || known.instance !== null || token.usesLeft === token.uses) return false;
-  if (token.expiresAtMs <= api.world.clock.wallMs() || (token.region ?? member.region) !== member.region) return false;
+  if (token.expiresAtMs <= api.env.clock.wallMs() || (token.region ?? member.region) !== member.region) return false;
   return saidOf(known) === saidOf(member);
 }
 
@@ -103,7 +103,7 @@ function saidOf({ id, region, zone, weight, addresses }: NewMember): string {
 
 /** A redirect to a node that has the authority's key, if this node lacks it. Null means: handle the call here. Throws 503
  *  `no-authority`. */
-export function issuerFor(api: Api, call: Call): Response | null {
+export function issuerFor(api: Api, call: HttpRequest): Response | null {
   if (!api.security?.fingerprint || api.security.mayIssue) return null;
   const issuer = api.members().find(({ state, meta }) => state === "alive" && meta.get("issues") === "yes");
   const address = issuer && clientAddressOf(api, issuer.id);
@@ -137,18 +137,18 @@ interface Admitted {
   readonly lostShards?: readonly string[];
 }
 
-async function introduce({ security, world }: Api, id: string, certificate: string): Promise<void> {
+async function introduce({ security, env }: Api, id: string, certificate: string): Promise<void> {
   try {
     await security?.introduce(id, certificate);
   } catch (error) {
     if (!(error instanceof InputError || error instanceof OutcomeUnknown)) throw error;
     // The node is a member already, and introduces itself once it runs.
-    world.log.info("join.not-introduced", { member: id, reason: error.message });
+    env.log.info("join.not-introduced", { member: id, reason: error.message });
   }
 }
 
 /** The answer for an admitted node. It is sent only after the token was checked, because whoever has the salt can get in. */
-async function welcome(api: Api, call: Call, admitted: Admitted, status: number): Promise<Response> {
+async function welcome(api: Api, call: HttpRequest, admitted: Admitted, status: number): Promise<Response> {
   const { id, version, security, lostShards } = admitted;
   if (security) await introduce(api, id, security.certificate);
   const { cluster, partitionBits }: ControlState = stateOf(api);

@@ -1,8 +1,8 @@
-import { type Api, jsonResponse, rfc3339 } from "../api/api.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
+import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `GET /cluster/last-hour`: the load of each node over the last hour, as the nodes reported it to this one. */
-export function lastHour(api: Api, call: Call): Response {
+export function lastHour(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { untilMs, stepMs, nodes } = api.others.lastHour.view();
   return jsonResponse(api, call, {

@@ -1,4 +1,4 @@
-import type { RowKey } from "../../storage/store.ts";
+import type { RowKey } from "../../../storage/store.ts";
 import type { HttpDeps } from "../deps.ts";
 import { type Finding, found, type MayRead } from "./finding.ts";
 

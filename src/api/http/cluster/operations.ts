@@ -1,18 +1,18 @@
-import { InputError, present } from "../../kernel/assert.ts";
-import type { PartitionStatus, RepairProgress, ReplicaStatus } from "../../replication/api.ts";
-import { type Api, jsonResponse, rfc3339, vectorView } from "../api/api.ts";
-import { networkSchema } from "../api/schemas.ts";
-import { checkType, readJson } from "../call/body.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import { InputError, present } from "../../../core/kernel/assert.ts";
+import type { PartitionStatus, RepairProgress, ReplicaStatus } from "../../../replica/api.ts";
+import { type Api, jsonResponse, rfc3339, vectorView } from "../handler/api.ts";
+import { networkSchema } from "../handler/schemas.ts";
 import { deletionView } from "../records/deleting.ts";
-import { operationOf } from "./leaving.ts";
+import { checkType, readJson } from "../request/body.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { operationOf } from "./decommission.ts";
 import { replicasOf } from "./shards.ts";
 
 /** `POST /cluster/repair`: answers 202 with the place where progress is shown. */
-export function startRepair(api: Api, call: Call): Response {
+export function startRepair(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   for (const replica of replicasOf(api)) replica.repair();
   const progress = present(progressOf(api), "a repair has just begun");
@@ -21,7 +21,7 @@ export function startRepair(api: Api, call: Call): Response {
 }
 
 /** `GET /cluster/repair`: the progress of the last repair. */
-export function repairStatus(api: Api, call: Call): Response {
+export function repairStatus(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const progress = progressOf(api);
   if (!progress)
@@ -30,7 +30,7 @@ export function repairStatus(api: Api, call: Call): Response {
 }
 
 /** `GET /v1/operations/{id}`: a repair or a deletion at this node, or the drain of any member. */
-export function getOperation(api: Api, call: Call, id: string): Response {
+export function getOperation(api: Api, call: HttpRequest, id: string): Response {
   checkParameters(parseQuery(call.search), []);
   const { knowsCluster } = call.caller;
   const drain = knowsCluster && operationOf(api, id);
@@ -89,13 +89,13 @@ function repairView(api: Api, progress: RepairProgress): View {
 // ---- partitions
 
 /** `GET /v1/partitions`. */
-export function listPartitions(api: Api, call: Call): Response {
+export function listPartitions(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const status = api.replica.status();
   return jsonResponse(api, call, { partitions: status.partitions.map((partition) => partitionView(api, partition)) });
 }
 
-export function getPartition(api: Api, call: Call, id: string): Response {
+export function getPartition(api: Api, call: HttpRequest, id: string): Response {
   checkParameters(parseQuery(call.search), []);
   const status: ReplicaStatus = api.replica.status();
   const partition = status.partitions.find((one) => String(one.partition) === id);
@@ -124,14 +124,14 @@ function devNetwork(api: Api): NonNullable<Api["network"]> {
 }
 
 /** `GET /v1/dev/network`: the simulated faults of this node's network. */
-export function getNetwork(api: Api, call: Call): Response {
+export function getNetwork(api: Api, call: HttpRequest): Response {
   const network = devNetwork(api);
   checkParameters(parseQuery(call.search), []);
   return networkResponse(api, call, network);
 }
 
 /** `PUT /v1/dev/network`: replaces all rules at once; {} removes all faults. */
-export async function putNetwork(api: Api, call: Call): Promise<Response> {
+export async function putNetwork(api: Api, call: HttpRequest): Promise<Response> {
   const network = devNetwork(api);
   checkParameters(parseQuery(call.search), []);
   checkType(call, ["application/json"]);
@@ -155,7 +155,7 @@ export async function putNetwork(api: Api, call: Call): Promise<Response> {
 
 const MAX_RULES_BYTES = 65_536;
 
-function networkResponse(api: Api, call: Call, network: NonNullable<Api["network"]>): Response {
+function networkResponse(api: Api, call: HttpRequest, network: NonNullable<Api["network"]>): Response {
   const { cut, delayMs, lossPercent } = network.rules();
   const loss: View = typeof lossPercent === "number" ? lossPercent : new Map(Object.entries(lossPercent));
   return jsonResponse(api, call, { cut, delayMs: new Map(Object.entries(delayMs)), lossPercent: loss });

@@ -1,8 +1,8 @@
-import type { Load } from "../../replication/api.ts";
-import { type Api, jsonResponse, rfc3339 } from "../api/api.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import type { View } from "../call/json.ts";
-import { memberIds } from "./every-node.ts";
+import type { Load } from "../../../replica/api.ts";
+import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
+import type { View } from "../request/json.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { memberIds } from "./fan-out.ts";
 
 interface Report extends Partial<Load> {
   readonly id: string;
@@ -23,7 +23,7 @@ function reportsOf(api: Api): Report[] {
     if (id === api.replica.node) {
       const status = api.replica.status();
       const { ready, disk, behindEntries } = status;
-      const asOf = rfc3339(api.world.clock.wallMs());
+      const asOf = rfc3339(api.env.clock.wallMs());
       return { id, region, asOf, ready, disk: disk.level, behindEntries, rttMs: null, ...api.load.now(status) };
     }
     const told = api.others.told.get(id);
@@ -42,7 +42,7 @@ function joined(values: readonly (number | null | undefined)[], join: (...known:
 const sum = (...values: number[]): number => values.reduce((total, value) => total + value, 0);
 
 /** `GET /cluster/performance`: how fast each node answers, and how much it does. */
-export function performance(api: Api, call: Call): Response {
+export function performance(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const reports = reportsOf(api);
   return jsonResponse(api, call, {
@@ -73,11 +73,11 @@ export function performance(api: Api, call: Call): Response {
 }
 
 /** `GET /cluster/load`: how the requests are spread over the nodes, and how much room each has. */
-export function load(api: Api, call: Call): Response {
+export function load(api: Api, call: HttpRequest): Response {
   return jsonResponse(api, call, loadView(api, call));
 }
 
-export function loadView(api: Api, call: Call): { readonly [name: string]: View } {
+export function loadView(api: Api, call: HttpRequest): { readonly [name: string]: View } {
   checkParameters(parseQuery(call.search), []);
   const reports = reportsOf(api);
   const all = joined(

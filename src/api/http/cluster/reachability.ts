@@ -1,6 +1,6 @@
-import { type Api, jsonResponse } from "../api/api.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
 import type { MemberView } from "../deps.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** The most regions that are shown by name; all others count together as "other". Region names come from gossip, so there may be
  *  any number, and the answer grows with their square. */
@@ -21,7 +21,7 @@ interface Reach {
 
 /** `GET /cluster/reach`: which regions can reach which others. This follows from who suspects whom, as far as gossip told this
  *  node. If a member crashed, its own region suspects it too. If only other regions suspect a member, it is cut off from them. */
-export function reach(api: Api, call: Call): Response {
+export function reach(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const reaches = reachOf(api.members());
   const unknown = reaches.filter(({ state }) => state === "unknown").map(({ from, to }) => `${from} to ${to}`);

@@ -1,8 +1,8 @@
-import { type Api, jsonResponse } from "../api/api.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `POST /v1/reload`: this node reads its settings again. */
-export function reloadSettings(api: Api, call: Call): Response {
+export function reloadSettings(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { changed, waiting } = api.reload({ by: call.caller.name, from: call.from, request: call.id });
   return jsonResponse(api, call, {

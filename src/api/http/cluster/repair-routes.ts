@@ -1,8 +1,8 @@
 import { z } from "@hono/zod-openapi";
-import { type Loss, totalLoss } from "../../replication/api.ts";
-import { type Api, jsonResponse, noteAct } from "../api/api.ts";
-import { get, type Route } from "../api/route.ts";
-import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts";
+import { type Loss, totalLoss } from "../../../replica/api.ts";
+import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
+import { get, type Route } from "../handler/route.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { repairStatus, startRepair } from "./operations.ts";
 import { replicasOf } from "./shards.ts";
 
@@ -44,7 +44,7 @@ export function repairRoutes(api: Api): Route[] {
   ];
 }
 
-async function acceptLoss(api: Api, call: Call): Promise<Response> {
+async function acceptLoss(api: Api, call: HttpRequest): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, ["dryRun"]);
   const dryRun = flagOf(query, "dryRun");

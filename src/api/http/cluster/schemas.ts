@@ -1,7 +1,7 @@
 import { z } from "@hono/zod-openapi";
-import { vectorOfPartition } from "../records/described.ts";
-import { homesSummary, load, ownShard } from "./described-load.ts";
-import { transfer } from "./described-transfer.ts";
+import { vectorOfPartition } from "../records/schemas.ts";
+import { homesSummary, load, ownShard } from "./load-schemas.ts";
+import { transfer } from "./transfer-schemas.ts";
 
 const count = z.int().min(0);
 const known = count.nullable().openapi({ description: "Null if this isn't known." });

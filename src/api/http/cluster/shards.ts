@@ -1,8 +1,8 @@
-import type { HomeFigures } from "../../observability/seen.ts";
-import { allStandings, type ReportOf, type Standing } from "../../placement/load/standing.ts";
-import { type Advice, adviceFor } from "../../placement/planning/advice.ts";
-import type { View } from "../call/json.ts";
+import { type Advice, adviceFor } from "../../../cluster/placement/balancer/capacity-advice.ts";
+import { allStandings, type ReportOf, type Standing } from "../../../cluster/placement/load/shard-health.ts";
+import type { HomeFigures } from "../../metrics/sources.ts";
 import type { HttpDeps } from "../deps.ts";
+import type { View } from "../request/json.ts";
 import { type Finding, named } from "./finding.ts";
 import { repairAdvice } from "./repair-advice.ts";
 import { isRebalancingPaused, REBALANCING_PAUSED } from "./warnings.ts";

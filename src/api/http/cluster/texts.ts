@@ -1,4 +1,5 @@
-import { sorted } from "../../control/state.ts";
+import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
+import { sorted } from "../../../core/metadata/state.ts";
 import {
   type AgreedContent,
   presentText,
@@ -6,9 +7,8 @@ import {
   type TextVersion,
   textName,
   textSchema,
-} from "../../control/texts.ts";
-import { fromUtf8, utf8 } from "../../kernel/bytes.ts";
-import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../api/api.ts";
+} from "../../../core/metadata/texts.ts";
+import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   agree,
   checkWrite,
@@ -19,14 +19,14 @@ import {
   stateOf,
   timeoutOf,
   versionTag,
-} from "../api/control.ts";
-import { eventStream, eventText } from "../api/sse.ts";
-import { checkType, readBody } from "../call/body.ts";
-import { type Call, checkParameters, flagOf, integerOf, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
-import { AgreedStream, withId } from "./agreed-stream.ts";
+} from "../handler/control.ts";
+import { eventStream, eventText } from "../handler/sse.ts";
+import { checkType, readBody } from "../request/body.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
+import { AgreedStream, withId } from "./config-stream.ts";
 import { sinceOf } from "./config-watch.ts";
 import { checkSyntax } from "./text-syntax.ts";
 
@@ -44,7 +44,7 @@ const LIMIT = { bytes: TEXT_BYTES_MAX, slug: "body-too-large", setting: "of a te
 const WATCHERS_MAX = 1_000;
 
 /** `GET /v1/config/texts` */
-export function listTexts(api: Api, call: Call): Response {
+export function listTexts(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const state = stateOf(api);
   const texts = sorted(state.texts).flatMap(({ name }): View[] => {
@@ -55,7 +55,7 @@ export function listTexts(api: Api, call: Call): Response {
 }
 
 /** `GET /v1/config/texts/{name}`: the text itself. With `?version` one of the last versions, with `?watch` each new one as an event. */
-export function makeTextReader(api: Api): (call: Call, id: string) => Response | Promise<Response> {
+export function makeTextReader(api: Api): (call: HttpRequest, id: string) => Response | Promise<Response> {
   let watchers = 0;
   return (call, id) => {
     const name = check(textName, id, "bad-text-name");
@@ -72,7 +72,7 @@ export function makeTextReader(api: Api): (call: Call, id: string) => Response |
   };
 }
 
-async function getText(api: Api, call: Call, name: string): Promise<Response> {
+async function getText(api: Api, call: HttpRequest, name: string): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, ["version", "consistent", "timeoutMs"]);
   const [timeoutMs] = [timeoutOf(call), mayForward(call)];
@@ -95,7 +95,7 @@ function missing(name: string, version: number): ProblemError {
 }
 
 /** `GET /v1/config/texts/{name}/history`: its last versions, the newest first. */
-export function textHistory(api: Api, call: Call, id: string): Response {
+export function textHistory(api: Api, call: HttpRequest, id: string): Response {
   checkParameters(parseQuery(call.search), []);
   const name = check(textName, id, "bad-text-name");
   const text = stateOf(api).texts.get(name);
@@ -104,7 +104,7 @@ export function textHistory(api: Api, call: Call, id: string): Response {
 }
 
 /** `PUT /v1/config/texts/{name}` */
-export async function putText(api: Api, call: Call, id: string): Promise<Response> {
+export async function putText(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkWrite(call);
   const name = check(textName, id, "bad-text-name");
   const type = checkType(call, [...TEXT_TYPES.yaml, ...TEXT_TYPES.json]);
@@ -126,7 +126,7 @@ function textOf(body: Uint8Array): string {
 }
 
 /** `DELETE /v1/config/texts/{name}`: its history stays. */
-export async function deleteText(api: Api, call: Call, id: string): Promise<Response> {
+export async function deleteText(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkWrite(call);
   const name = check(textName, id, "bad-text-name");
   const other = elsewhere(api, call);

@@ -1,5 +1,5 @@
 import { z } from "@hono/zod-openapi";
-import { CAUSES } from "../../control/rebalancing.ts";
+import { CAUSES } from "../../../core/metadata/rebalancing.ts";
 
 const count = z.int().min(0);
 

@@ -1,8 +1,8 @@
-import { type Plan, plan } from "../../placement/planning/planner.ts";
-import { type Moving, type Progress, progressOf } from "../../placement/planning/progress.ts";
-import type { Api } from "../api/api.ts";
-import { stateOf } from "../api/control.ts";
-import type { View } from "../call/json.ts";
+import { type Plan, plan } from "../../../cluster/placement/balancer/planner.ts";
+import { type Moving, type Progress, progressOf } from "../../../cluster/placement/balancer/progress.ts";
+import type { Api } from "../handler/api.ts";
+import { stateOf } from "../handler/control.ts";
+import type { View } from "../request/json.ts";
 
 // The shards that move between nodes, as rebalances and drains show them.
 
@@ -18,7 +18,7 @@ export function outlook(api: Api, isAsked: boolean): Outlook {
   if (state.homes.size === 0 || !api.placement) return { plan: NO_PLAN, moving: [], bytesLeft: 0, leftMs: 0 };
   const facts = api.placement.steward.facts(state);
   const planned = plan(facts, isAsked);
-  return { plan: planned, ...progressOf(facts, planned, api.world.clock.wallMs()) };
+  return { plan: planned, ...progressOf(facts, planned, api.env.clock.wallMs()) };
 }
 
 export function transferView({ shard, from, to, state, cause, why, waits, bytes, bytesLeft }: Moving): View {

@@ -1,14 +1,14 @@
-import { behind, type ControlState, levelsOf, sorted } from "../../control/state.ts";
-import { type Api, jsonResponse } from "../api/api.ts";
-import { type Ask, agree, elsewhere, mustBeCluster, readSmallJsonIfAny, stateOf, wishOf } from "../api/control.ts";
-import { finalizeSchema } from "../api/schemas.ts";
-import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import { ProblemError } from "../call/problem.ts";
+import { behind, type ControlState, levelsOf, sorted } from "../../../core/metadata/state.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
+import { type Ask, agree, elsewhere, mustBeCluster, readSmallJsonIfAny, stateOf, wishOf } from "../handler/control.ts";
+import { finalizeSchema } from "../handler/schemas.ts";
+import { check } from "../request/check.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { nodeViews } from "./cluster.ts";
 
 /** `GET /cluster/upgrade`: the progress of an upgrade. Members with an older version keep the feature level down. */
-export function getUpgrade(api: Api, call: Call): Response {
+export function getUpgrade(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const state = stateOf(api);
   const { all, some } = levelsOf(state);
@@ -36,7 +36,7 @@ export function getUpgrade(api: Api, call: Call): Response {
 }
 
 /** `POST /cluster/upgrade/finalize`: raises the feature level. After that, nodes of the version before can't take part any more. */
-export async function finalizeUpgrade(api: Api, call: Call): Promise<Response> {
+export async function finalizeUpgrade(api: Api, call: HttpRequest): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, ["timeoutMs", "dryRun"]);
   const other = elsewhere(api, call);

@@ -1,6 +1,6 @@
-import type { Move } from "../../control/moves.ts";
-import { sorted } from "../../control/state.ts";
-import { within } from "../../world/within.ts";
+import type { Move } from "../../../core/metadata/moves.ts";
+import { sorted } from "../../../core/metadata/state.ts";
+import { within } from "../../../runtime/env/timeout.ts";
 import type { HttpDeps } from "../deps.ts";
 import { type Finding, found, named, warning } from "./finding.ts";
 
@@ -53,12 +53,12 @@ async function whyHalted(deps: HttpDeps, move: Move): Promise<string | null> {
   return `${subject} waits (${waitsFor}): remove the cause${otherwise}`;
 }
 
-async function waitOf({ placement, world }: HttpDeps, move: Move): Promise<string | null> {
+async function waitOf({ placement, env }: HttpDeps, move: Move): Promise<string | null> {
   if (!placement) return null;
   let waitsFor: string | null = `its coordinator ${move.coordinator} doesn't answer`;
   const asked = placement.moves.progressOf(move).then((progress) => {
     waitsFor = progress.waitsFor;
   });
-  await within(world, COORDINATOR_MS, asked);
+  await within(env, COORDINATOR_MS, asked);
   return waitsFor;
 }

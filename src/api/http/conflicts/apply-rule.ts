@@ -1,13 +1,13 @@
-import { dotKey } from "../../../crdt/index.ts";
-import type { Choice, Conflict } from "../../conflicts/conflict.ts";
-import { latest } from "../../conflicts/preference.ts";
-import { showRegister } from "../../conflicts/rules.ts";
-import { nodeOfActor } from "../../kernel/ids.ts";
-import type { Api } from "../api/api.ts";
-import type { ResolveBody } from "../api/schemas.ts";
-import type { Facts } from "../call/facts.ts";
-import { ProblemError } from "../call/problem.ts";
+import { dotKey } from "../../../../crdt/index.ts";
+import type { Choice, Conflict } from "../../../core/conflicts/conflict.ts";
+import { latest } from "../../../core/conflicts/orderings.ts";
+import { showRegister } from "../../../core/conflicts/resolution-rules.ts";
+import { nodeOfActor } from "../../../core/kernel/ids.ts";
+import type { Api } from "../handler/api.ts";
+import type { ResolveBody } from "../handler/schemas.ts";
 import { lineageOf } from "../records/lineage.ts";
+import type { RecordView } from "../request/facts.ts";
+import { ProblemError } from "../request/problem.ts";
 import type { OpenConflict } from "./open-conflict.ts";
 
 export type Take = NonNullable<ResolveBody["take"]>;
@@ -42,7 +42,7 @@ function namesOf(paths: readonly (readonly string[])[]): string {
   return `${names.join(", ")}${paths.length > NAMED_MAX ? ` and ${paths.length - NAMED_MAX} more` : ""}`;
 }
 
-function choiceShown({ conflicts, policy, needsPerson }: Facts): Choice {
+function choiceShown({ conflicts, policy, needsPerson }: RecordView): Choice {
   if (needsPerson)
     throw new ProblemError("needs-person", "by this bucket's policy all of these values show: choose yourself");
   const single = conflicts.flatMap(({ shown }) => (shown ? [dotKey(shown.dot)] : []));

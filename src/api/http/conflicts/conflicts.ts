@@ -1,25 +1,25 @@
-import { TYPE_NAMES } from "../../../crdt/index.ts";
-import { tagOf } from "../../conflicts/opening.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { ConflictChange, ReadResult } from "../../replication/api.ts";
-import type { OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../../storage/store.ts";
-import { type Api, jsonResponse, livesHere, rfc3339 } from "../api/api.ts";
-import { EventQueue } from "../api/event-queue.ts";
-import { eventStream, MAX_STREAMS } from "../api/sse.ts";
-import { type Call, checkParameters, integerOf, parseQuery, type Query } from "../call/call.ts";
-import { idIn } from "../call/conflict-ids.ts";
-import type { Facts } from "../call/facts.ts";
-import type { View } from "../call/json.ts";
-import type { Principal } from "../call/principal.ts";
-import { ProblemError } from "../call/problem.ts";
-import { checkBucket } from "../call/target.ts";
-import { shownView } from "../call/values.ts";
+import { TYPE_NAMES } from "../../../../crdt/index.ts";
+import { tagOf } from "../../../core/conflicts/index-entry.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { ConflictChange, ReadResult } from "../../../replica/api.ts";
+import type { OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../../../storage/store.ts";
+import { type Api, jsonResponse, livesHere, rfc3339 } from "../handler/api.ts";
+import { EventQueue } from "../handler/event-queue.ts";
+import { eventStream, MAX_STREAMS } from "../handler/sse.ts";
 import { lineageOf, lineageView } from "../records/lineage.ts";
 import { PAGE_BYTES } from "../records/listing.ts";
 import { conflictView, policyView } from "../records/views.ts";
 import { wholePage } from "../records/whole-page.ts";
+import { idIn } from "../request/conflict-ids.ts";
+import type { RecordView } from "../request/facts.ts";
+import type { View } from "../request/json.ts";
+import type { Principal } from "../request/principal.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, integerOf, parseQuery, type Query } from "../request/request.ts";
+import { checkBucket } from "../request/target.ts";
+import { shownView } from "../request/values.ts";
 import { findConflict } from "./open-conflict.ts";
-import { conflictsWithin, countsWithin, hasConflictWithin } from "./own-conflicts.ts";
+import { conflictsWithin, countsWithin, hasConflictWithin } from "./visible-conflicts.ts";
 
 /** The parameters that filter a list of conflicts, or choose the conflicts to settle together. */
 export const CONFLICT_FILTERS = ["bucket", "prefix", "region", "author", "type", "olderThanMs"];
@@ -27,7 +27,11 @@ export const PAGE: readonly string[] = ["order", "cursor", "limit"];
 const AGE_MS_MAX = 1e14;
 
 export interface ConflictsPage {
-  readonly rows: readonly { readonly row: RowKey & ReadResult; readonly facts: Facts; readonly openedMs: number }[];
+  readonly rows: readonly {
+    readonly row: RowKey & ReadResult;
+    readonly facts: RecordView;
+    readonly openedMs: number;
+  }[];
   /** The place after which the next page begins; null if there is none. */
   readonly next: OpeningPlace | null;
   /** The cursor of the next page; undefined if there is none. */
@@ -61,7 +65,7 @@ export function pagingOf({ tokens }: Api, query: Query): Paging {
 }
 
 /** One page of the conflicts that a request's parameters select. */
-export async function conflictsPage(api: Api, { caller }: Call, query: Query): Promise<ConflictsPage> {
+export async function conflictsPage(api: Api, { caller }: HttpRequest, query: Query): Promise<ConflictsPage> {
   const filter = filterOf(api, query);
   const { order, limit, after, cursorAt } = pagingOf(api, query);
   const walk = await walkOf(api, caller, filter.bucket, after);
@@ -128,12 +132,12 @@ export function filterOf(api: Api, query: Query): Pick<OpeningRange, "bucket" | 
     tags,
     ...(bucket !== undefined && { bucket }),
     ...(prefix !== undefined && { prefix }),
-    ...(olderThanMs > 0 && { openedBeforeMs: api.world.clock.wallMs() - olderThanMs }),
+    ...(olderThanMs > 0 && { openedBeforeMs: api.env.clock.wallMs() - olderThanMs }),
   };
 }
 
 /** `GET /v1/conflicts`: the conflicts that this node sees, by bucket and key or the oldest first. */
-export async function listConflicts(api: Api, call: Call): Promise<Response> {
+export async function listConflicts(api: Api, call: HttpRequest): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, [...CONFLICT_FILTERS, ...PAGE]);
   const { rows, cursor } = await conflictsPage(api, call, query);
@@ -144,7 +148,7 @@ export async function listConflicts(api: Api, call: Call): Promise<Response> {
 export function summaryView(
   api: Api,
   key: RowKey,
-  facts: Facts,
+  facts: RecordView,
   openedMs: number,
   places: readonly View[] = facts.conflicts.map((conflict) => conflictView(api, conflict, facts)),
 ): { readonly [name: string]: View } {
@@ -178,7 +182,7 @@ export async function countOf(api: Api, caller: Principal): Promise<number> {
 const GROUPS_MAX = 1_000;
 
 /** `GET /v1/conflicts/summary`. */
-export async function summarizeConflicts(api: Api, call: Call): Promise<Response> {
+export async function summarizeConflicts(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const { caller } = call;
   return jsonResponse(api, call, summaryOf(await groupsOf(api, caller), await countOf(api, caller)));
@@ -205,7 +209,7 @@ export function summaryOf(
 
 /** `GET /v1/conflicts/{id}`: the conflict, with the value before it and the proposal that follows from that. If the id is
  *  outdated, the answer shows the present conflict with its present id. */
-export async function getConflict(api: Api, call: Call, id: string): Promise<Response> {
+export async function getConflict(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const { row, facts } = await findConflict(api, call, id);
   const places: View[] = [];
@@ -224,11 +228,11 @@ export async function getConflict(api: Api, call: Call, id: string): Promise<Res
 async function openedMsOf(api: Api, { bucket, key }: RowKey): Promise<number> {
   const range = { order: "key", bucket, prefix: key, tags: [], limit: 1, maxBytes: 1 } as const;
   const [first] = (await api.replica.conflicts(range)).rows;
-  return first?.key === key ? first.openedMs : api.world.clock.wallMs();
+  return first?.key === key ? first.openedMs : api.env.clock.wallMs();
 }
 
 /** `GET /v1/conflicts/events`: the number of conflicts, then each one that opens, changes or is settled at this node (SSE). */
-export function makeConflictEvents(api: Api): (call: Call) => Response {
+export function makeConflictEvents(api: Api): (call: HttpRequest) => Response {
   let streams = 0;
   return (call) => {
     const query = parseQuery(call.search);
@@ -238,7 +242,7 @@ export function makeConflictEvents(api: Api): (call: Call) => Response {
     const isWanted = (key: RowKey): boolean =>
       (bucket === undefined || (key.bucket === bucket && key.key.startsWith(prefix))) &&
       call.caller.mayRecord("read", key.bucket, key.key);
-    const queue = new EventQueue(api.world.timers, (push) => {
+    const queue = new EventQueue(api.env.timers, (push) => {
       streams += 1;
       const stop = api.replica.subscribe((event) => {
         if (event.kind !== "conflict" || !isWanted(event.change) || !livesHere(api, event.change.bucket)) return;

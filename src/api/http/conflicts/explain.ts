@@ -1,17 +1,17 @@
-import type { Cell, Row } from "../../../crdt/index.ts";
-import { boundedIn, dotKey, typesAt } from "../../../crdt/index.ts";
-import { explainRow } from "../../conflicts/explain.ts";
-import { toHex } from "../../kernel/bytes.ts";
-import { readJournalRecord } from "../../replication/api.ts";
-import type { JournalRecord, RowKey } from "../../storage/store.ts";
-import { type Api, jsonResponse, rfc3339, vectorView } from "../api/api.ts";
-import { type Call, checkParameters } from "../call/call.ts";
-import { idIn } from "../call/conflict-ids.ts";
-import type { View } from "../call/json.ts";
-import { keyOf } from "../call/target.ts";
-import { shownView } from "../call/values.ts";
+import type { Cell, Row } from "../../../../crdt/index.ts";
+import { boundedIn, dotKey, typesAt } from "../../../../crdt/index.ts";
+import { explainRow } from "../../../core/conflicts/explain.ts";
+import { toHex } from "../../../core/kernel/bytes.ts";
+import { readJournalRecord } from "../../../replica/api.ts";
+import type { JournalRecord, RowKey } from "../../../storage/store.ts";
+import { type Api, jsonResponse, rfc3339, vectorView } from "../handler/api.ts";
 import { cellView } from "../records/typed-values.ts";
 import { dotView, policyView } from "../records/views.ts";
+import { idIn } from "../request/conflict-ids.ts";
+import type { View } from "../request/json.ts";
+import { checkParameters, type HttpRequest } from "../request/request.ts";
+import { keyOf } from "../request/target.ts";
+import { shownView } from "../request/values.ts";
 
 export const EXPLAIN = "/v1/explain";
 const JOURNAL_RECORDS = 20;
@@ -21,7 +21,7 @@ const WRITES_LOOKED_UP = 64;
 const LOST_SHOWN = 64;
 
 /** `GET /v1/explain/{bucket}/{key}`: why a key shows what it shows at this node. */
-export async function explainKey(api: Api, call: Call): Promise<Response> {
+export async function explainKey(api: Api, call: HttpRequest): Promise<Response> {
   const { key, query } = keyOf(call, EXPLAIN, api.config.limits.keyBytes);
   checkParameters(query, ["key64"]);
   let read = await api.replica.read(key);

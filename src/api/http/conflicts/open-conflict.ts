@@ -1,23 +1,23 @@
-import type { Row } from "../../../crdt/index.ts";
-import { conflictId, conflictsOf, keyHashOfConflict, type Settling } from "../../conflicts/conflict.ts";
-import type { ReadResult, WriteRequest } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { type Api, livesHere } from "../api/api.ts";
-import type { Call } from "../call/call.ts";
-import { bareId, idIn } from "../call/conflict-ids.ts";
-import type { Facts } from "../call/facts.ts";
-import { ProblemError } from "../call/problem.ts";
+import type { Row } from "../../../../crdt/index.ts";
+import { conflictId, conflictsOf, keyHashOfConflict, type Settling } from "../../../core/conflicts/conflict.ts";
+import type { ReadResult, WriteRequest } from "../../../replica/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, livesHere } from "../handler/api.ts";
+import { bareId, idIn } from "../request/conflict-ids.ts";
+import type { RecordView } from "../request/facts.ts";
+import { ProblemError } from "../request/problem.ts";
+import type { HttpRequest } from "../request/request.ts";
 
 export interface OpenConflict {
   readonly row: RowKey & ReadResult;
-  readonly facts: Facts;
+  readonly facts: RecordView;
   /** The conflict's present id. */
   readonly id: string;
 }
 
 /** Finds the conflict that an id names, or the present conflict of the same key. Throws `unknown` (also if the caller may not see
  *  the record) and `settled`. */
-export async function findConflict(api: Api, { caller }: Call, id: string): Promise<OpenConflict> {
+export async function findConflict(api: Api, { caller }: HttpRequest, id: string): Promise<OpenConflict> {
   const found = await api.replica.findByHash(keyHashOfConflict(bareId(id)));
   const row = found && caller.mayRecord("read", found.bucket, found.key) ? found : undefined;
   let facts = row ? api.factsOf(row, row) : null;
@@ -40,7 +40,7 @@ export function changed(current: string): ProblemError {
 /** The write that settles exactly the values that the operator looked at. */
 export function settlingRequest(
   api: Api,
-  { caller, id: requestId }: Call,
+  { caller, id: requestId }: HttpRequest,
   { row, id }: Pick<OpenConflict, "row" | "id">,
   { ops, dots }: Settling,
   reason: string | undefined,
@@ -63,6 +63,6 @@ export function settlingRequest(
 function mustStillBe(api: Api, id: string, keyHash: Uint8Array, row: Row): void {
   const conflicts = conflictsOf(row);
   if (conflicts.length === 0) throw new ProblemError("settled", "the conflict was settled meanwhile");
-  const current = idIn(api.shard, conflictId(api.world.sha256, keyHash, conflicts));
+  const current = idIn(api.shard, conflictId(api.env.sha256, keyHash, conflicts));
   if (current !== id) throw changed(current);
 }

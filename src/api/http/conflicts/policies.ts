@@ -1,20 +1,26 @@
-import { type Policy, type PolicyPlace, placeSchema, policySchema, type SetPolicy } from "../../control/schemas.ts";
-import { type ControlState, placeOfPolicy, sorted } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../api/api.ts";
-import { agree, elsewhere, isUnchanged, notModified, readSmallJson, stateOf, versionTag } from "../api/control.ts";
-import { setPolicySchema } from "../api/schemas.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import {
+  type Policy,
+  type PolicyPlace,
+  placeSchema,
+  policySchema,
+  type SetPolicy,
+} from "../../../core/metadata/schemas.ts";
+import { type ControlState, placeOfPolicy, sorted } from "../../../core/metadata/state.ts";
+import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
+import { agree, elsewhere, isUnchanged, notModified, readSmallJson, stateOf, versionTag } from "../handler/control.ts";
+import { setPolicySchema } from "../handler/schemas.ts";
 import { levelToKeep } from "../records/levels.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** The policy of a bucket that has none of its own. */
 const DEFAULT: Policy = { show: "lww" };
 
 /** The keys that a call is about: all of a bucket, or those that begin with `?prefix`. */
-export function placeOf(call: Call, bucket: string, others: readonly string[] = []): PolicyPlace {
+export function placeOf(call: HttpRequest, bucket: string, others: readonly string[] = []): PolicyPlace {
   const query = parseQuery(call.search);
   checkParameters(query, ["prefix", ...others]);
   const prefix = query.get("prefix");
@@ -22,7 +28,7 @@ export function placeOf(call: Call, bucket: string, others: readonly string[] = 
 }
 
 /** `GET /v1/policies`: the policies of buckets and prefixes, as this node knows them. */
-export function listPolicies(api: Api, call: Call): Response {
+export function listPolicies(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { version, policies } = stateOf(api);
   const own = sorted(policies).filter(({ bucket, policy }) => policy !== null && call.caller.may("read", bucket));
@@ -31,7 +37,7 @@ export function listPolicies(api: Api, call: Call): Response {
 }
 
 /** `GET /v1/policies/{bucket}`: the policy that applies. If none was ever set here, the version is 0. */
-export function getPolicy(api: Api, call: Call, name: string): Response {
+export function getPolicy(api: Api, call: HttpRequest, name: string): Response {
   const place = placeOf(call, name);
   const state = stateOf(api);
   const found = state.policies.get(placeOfPolicy(place));
@@ -53,14 +59,14 @@ function around({ policies }: ControlState, { bucket, prefix }: PolicyPlace): Po
 }
 
 /** `GET /v1/policies/{bucket}/history`: all policies, the newest first, with the present one. */
-export function policyHistory(api: Api, call: Call, name: string): Response {
+export function policyHistory(api: Api, call: HttpRequest, name: string): Response {
   const place = placeOf(call, name);
   const found = stateOf(api).policies.get(placeOfPolicy(place));
   if (!found) throw new ProblemError("no-such-bucket", `bucket ${placeOfPolicy(place)} never had a policy of its own`);
   return jsonResponse(api, call, { ...place, history: [found, ...found.history].map(setView) });
 }
 
-export async function putPolicy(api: Api, call: Call, name: string): Promise<Response> {
+export async function putPolicy(api: Api, call: HttpRequest, name: string): Promise<Response> {
   const place = placeOf(call, name, ["timeoutMs"]);
   return set(api, call, async () => ({
     ...place,
@@ -69,14 +75,14 @@ export async function putPolicy(api: Api, call: Call, name: string): Promise<Res
 }
 
 /** `PUT /cluster/conflicts/policies`: sets a policy too, but the body also names the bucket. */
-export async function putPolicyOfCluster(api: Api, call: Call): Promise<Response> {
+export async function putPolicyOfCluster(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), ["timeoutMs"]);
   return set(api, call, async () => check(setPolicySchema, await readSmallJson(call), "bad-policy"));
 }
 
 async function set(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   read: () => Promise<PolicyPlace & { readonly policy: Policy }>,
 ): Promise<Response> {
   const other = elsewhere(api, call);
@@ -97,7 +103,7 @@ async function set(
 }
 
 /** Removes a policy, so that the next more general one applies. The history stays. */
-export async function deletePolicy(api: Api, call: Call, name: string): Promise<Response> {
+export async function deletePolicy(api: Api, call: HttpRequest, name: string): Promise<Response> {
   const place = placeOf(call, name, ["timeoutMs"]);
   const other = elsewhere(api, call);
   if (other) return other;

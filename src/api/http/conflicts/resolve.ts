@@ -1,23 +1,23 @@
-import { type Choice, conflictsOf, type Settling, settle } from "../../conflicts/conflict.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { type Api, jsonResponse, noteAct } from "../api/api.ts";
-import { mustBeReadable } from "../api/readable.ts";
-import { type ResolveBody, resolveAllSchema, resolveSchema } from "../api/schemas.ts";
-import { checkType, readJson } from "../call/body.ts";
-import { type Call, checkParameters, flagOf, parseQuery, type Query } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { problemOf } from "../call/problem.ts";
-import { checkReason, reasonOf } from "../call/reason.ts";
-import { contentFrom, shownView } from "../call/values.ts";
+import { type Choice, conflictsOf, type Settling, settle } from "../../../core/conflicts/conflict.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
+import { mustBeReadable } from "../handler/read-forwarding.ts";
+import { type ResolveBody, resolveAllSchema, resolveSchema } from "../handler/schemas.ts";
 import { shownIn, tryWrites } from "../records/trial.ts";
 import { refuseIdempotencyKey, writeHeaders } from "../records/writes.ts";
+import { checkType, readJson } from "../request/body.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { problemOf } from "../request/problem.ts";
+import { checkReason, reasonOf } from "../request/reason.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery, type Query } from "../request/request.ts";
+import { contentFrom, shownView } from "../request/values.ts";
+import { choiceTaken, type Take } from "./apply-rule.ts";
 import { CONFLICT_FILTERS, conflictsPage } from "./conflicts.ts";
 import { changed, findConflict, type OpenConflict, settlingRequest } from "./open-conflict.ts";
-import { choiceTaken, type Take } from "./taking.ts";
 
 /** `POST /v1/conflicts/{id}/resolve`: settles exactly the siblings that the id names. */
-export async function resolveConflict(api: Api, call: Call, id: string): Promise<Response> {
+export async function resolveConflict(api: Api, call: HttpRequest, id: string): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, ["dryRun"]);
   const isDryRun = flagOf(query, "dryRun");
@@ -45,13 +45,13 @@ export async function resolveConflict(api: Api, call: Call, id: string): Promise
   return jsonResponse(api, call, view, { headers: writeHeaders(api, call, found.row, { result, facts }, []) });
 }
 
-export async function jsonBody(api: Api, call: Call): Promise<unknown> {
+export async function jsonBody(api: Api, call: HttpRequest): Promise<unknown> {
   refuseIdempotencyKey(call);
   checkType(call, ["application/json"]);
   return readJson(call, api.config.limits.bodyBytes);
 }
 
-export function whyOf(call: Call, reason: string | undefined): string | undefined {
+export function whyOf(call: HttpRequest, reason: string | undefined): string | undefined {
   return reason === undefined ? reasonOf(call.headers.get("starling-reason")) : checkReason(reason);
 }
 
@@ -92,7 +92,7 @@ interface Planned {
 
 /** `POST /v1/conflicts/resolve`: settles the conflicts that the parameters select by one rule, a page at a time. The answer names
  *  those that a person must decide, and those that changed meanwhile. */
-export async function resolveConflicts(api: Api, call: Call): Promise<Response> {
+export async function resolveConflicts(api: Api, call: HttpRequest): Promise<Response> {
   const query = parseQuery(call.search);
   const rule = await ruleOf(api, call, query);
   await mustBeReadable(api);
@@ -109,7 +109,7 @@ export interface Rule {
   readonly isDryRun: boolean;
 }
 
-export async function ruleOf(api: Api, call: Call, query: Query): Promise<Rule> {
+export async function ruleOf(api: Api, call: HttpRequest, query: Query): Promise<Rule> {
   checkParameters(query, [...CONFLICT_FILTERS, "order", "cursor", "limit", "dryRun"]);
   const isDryRun = flagOf(query, "dryRun");
   const { take, reason } = check(resolveAllSchema, await jsonBody(api, call), "bad-resolve");
@@ -118,7 +118,7 @@ export async function ruleOf(api: Api, call: Call, query: Query): Promise<Rule> 
 
 export async function settleByRule(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   open: readonly OpenConflict[],
   { take, reason, isDryRun }: Rule,
 ): Promise<{ readonly settled: readonly View[]; readonly left: readonly View[] }> {

@@ -1,9 +1,9 @@
-import type { Api } from "../api/api.ts";
-import { read } from "../api/readable.ts";
-import type { Route } from "../api/route.ts";
-import { bringBackSchema, resolveAllSchema, resolveSchema } from "../api/schemas.ts";
+import type { Api } from "../handler/api.ts";
+import { read } from "../handler/read-forwarding.ts";
+import type { Route } from "../handler/route.ts";
+import { bringBackSchema, resolveAllSchema, resolveSchema } from "../handler/schemas.ts";
 import { CONFLICT_FILTERS, getConflict, listConflicts, makeConflictEvents, summarizeConflicts } from "./conflicts.ts";
-import { resolveConflict, resolveConflicts } from "./settling.ts";
+import { resolveConflict, resolveConflicts } from "./resolve.ts";
 import { getSettled, undoSettling } from "./undo.ts";
 
 const JSON_BODY = "application/json";

@@ -1,16 +1,5 @@
 import { z } from "@hono/zod-openapi";
-import {
-  conflictIdOrNull,
-  context,
-  count,
-  dot,
-  path,
-  policy,
-  sibling,
-  time,
-  type,
-  value,
-} from "../records/described.ts";
+import { conflictIdOrNull, context, count, dot, path, policy, sibling, time, type, value } from "../records/schemas.ts";
 
 // Schemas of the answers about conflicts, and about earlier values.
 

@@ -1,11 +1,11 @@
-import { policySchema } from "../../control/schemas.ts";
-import { utf8 } from "../../kernel/bytes.ts";
-import { type Api, baseHeaders, jsonResponse } from "../api/api.ts";
-import { readSmallJson, stateOf } from "../api/control.ts";
-import { mustBeReadable } from "../api/readable.ts";
-import { type Call, integerOf, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import { toJson, type View } from "../call/json.ts";
+import { utf8 } from "../../../core/kernel/bytes.ts";
+import { policySchema } from "../../../core/metadata/schemas.ts";
+import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
+import { readSmallJson, stateOf } from "../handler/control.ts";
+import { mustBeReadable } from "../handler/read-forwarding.ts";
+import { check } from "../request/check.ts";
+import { toJson, type View } from "../request/json.ts";
+import { type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
 import { placeOf } from "./policies.ts";
 import { type Difference, Simulation } from "./simulation.ts";
 
@@ -13,7 +13,7 @@ const NDJSON = "application/x-ndjson";
 
 /** `POST /v1/policies/{bucket}/simulate`: shows what a policy would change, without setting it. The answer has the first
  *  differences and the totals. As NDJSON it has all differences, and the totals in the last line. */
-export async function simulatePolicy(api: Api, call: Call, name: string): Promise<Response> {
+export async function simulatePolicy(api: Api, call: HttpRequest, name: string): Promise<Response> {
   const place = placeOf(call, name, ["limit"]);
   const limit = integerOf(parseQuery(call.search), "limit", { min: 0, max: 1_000, otherwise: 20 });
   const policy = check(policySchema, await readSmallJson(call), "bad-policy");

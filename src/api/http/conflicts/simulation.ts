@@ -1,17 +1,17 @@
-import type { Row } from "../../../crdt/index.ts";
-import { dotKey } from "../../../crdt/index.ts";
-import { conflictId, conflictsOf } from "../../conflicts/conflict.ts";
-import { type AgreedPolicy, Policies, type Policy } from "../../conflicts/policy.ts";
-import { project } from "../../conflicts/projection.ts";
-import type { PolicyPlace, Policy as Terms } from "../../control/schemas.ts";
-import { type ControlState, placeOfPolicy } from "../../control/state.ts";
-import { readJournalRecord } from "../../replication/api.ts";
-import type { JournalRecord, OpeningPlace, RowKey } from "../../storage/store.ts";
-import { type Api, hashOf, rfc3339 } from "../api/api.ts";
-import { toJson, type View } from "../call/json.ts";
-import { shownView } from "../call/values.ts";
+import type { Row } from "../../../../crdt/index.ts";
+import { dotKey } from "../../../../crdt/index.ts";
+import { conflictId, conflictsOf } from "../../../core/conflicts/conflict.ts";
+import { type AgreedPolicy, Policies, type Policy } from "../../../core/conflicts/policy.ts";
+import { project } from "../../../core/conflicts/projection.ts";
+import type { PolicyPlace, Policy as Terms } from "../../../core/metadata/schemas.ts";
+import { type ControlState, placeOfPolicy } from "../../../core/metadata/state.ts";
+import { readJournalRecord } from "../../../replica/api.ts";
+import type { JournalRecord, OpeningPlace, RowKey } from "../../../storage/store.ts";
+import { type Api, hashOf, rfc3339 } from "../handler/api.ts";
 import { PAGE_BYTES } from "../records/listing.ts";
 import { besideShown } from "../records/records.ts";
+import { toJson, type View } from "../request/json.ts";
+import { shownView } from "../request/values.ts";
 
 // Tries a policy before it is set: finds what open conflicts would show, and what earlier ones would have shown.
 
@@ -109,7 +109,7 @@ export class Simulation {
     if (before === null) return null;
     const row: Row = { cells: new Map(lost.map((cell) => [dotKey(cell.dot), cell])), stubs: new Map() };
     // The conflict's id names all of its values. If one is missing here, nothing is guessed.
-    const id = conflictId(this.#api.world.sha256, hashOf(this.#api, record), conflictsOf(row));
+    const id = conflictId(this.#api.env.sha256, hashOf(this.#api, record), conflictsOf(row));
     if (dropped === 0 && id === before) return this.#compare(this.past, { bucket, key }, row);
     this.past.conflicts += 1;
     this.past.unknown += 1;

@@ -1,26 +1,26 @@
-import type { Cell, Content, Dot } from "../../../crdt/index.ts";
-import { documentValue, dotKey, ENGINES, parseDotKey } from "../../../crdt/index.ts";
-import { keyHashOfConflict } from "../../conflicts/conflict.ts";
-import { bringBack } from "../../conflicts/undo.ts";
-import { lookAt } from "../../documents/look.ts";
-import { fromBase64Url, fromUtf8, toBase64Url } from "../../kernel/bytes.ts";
-import type { JournalEntry, ReadResult, WriteRequest } from "../../replication/api.ts";
-import { readJournalRecord } from "../../replication/api.ts";
-import type { JournalRecord, RowKey } from "../../storage/store.ts";
-import { type Api, jsonResponse, noteAct, rfc3339 } from "../api/api.ts";
-import { mustBeReadable } from "../api/readable.ts";
-import { bringBackSchema } from "../api/schemas.ts";
-import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import { bareId } from "../call/conflict-ids.ts";
-import { isObject, member, parseJson } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
-import { checkReason } from "../call/reason.ts";
+import type { Cell, Content, Dot } from "../../../../crdt/index.ts";
+import { documentValue, dotKey, ENGINES, parseDotKey } from "../../../../crdt/index.ts";
+import { keyHashOfConflict } from "../../../core/conflicts/conflict.ts";
+import { bringBack } from "../../../core/conflicts/undo.ts";
+import { fromBase64Url, fromUtf8, toBase64Url } from "../../../core/kernel/bytes.ts";
+import type { JournalEntry, ReadResult, WriteRequest } from "../../../replica/api.ts";
+import { readJournalRecord } from "../../../replica/api.ts";
+import { lookAt } from "../../../replica/documents/inspect.ts";
+import type { JournalRecord, RowKey } from "../../../storage/store.ts";
+import { type Api, jsonResponse, noteAct, rfc3339 } from "../handler/api.ts";
+import { mustBeReadable } from "../handler/read-forwarding.ts";
+import { bringBackSchema } from "../handler/schemas.ts";
 import { shownIn, tryWrites } from "../records/trial.ts";
 import { cellView } from "../records/typed-values.ts";
 import { dotView } from "../records/views.ts";
 import { writeHeaders } from "../records/writes.ts";
-import { jsonBody, whyOf } from "./settling.ts";
+import { check } from "../request/check.ts";
+import { bareId } from "../request/conflict-ids.ts";
+import { isObject, member, parseJson } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkReason } from "../request/reason.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
+import { jsonBody, whyOf } from "./resolve.ts";
 
 /** How many of a key's journal records are searched for a settling, from the newest one back. */
 const RECORDS_OF_KEY = 500;
@@ -66,7 +66,7 @@ function nothingKnown(): ProblemError {
 }
 
 /** `GET /v1/conflicts/{id}/settled`: the write that settled a conflict, and the values that it removed. */
-export async function getSettled(api: Api, call: Call, id: string): Promise<Response> {
+export async function getSettled(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const found = await findSettled(api, id);
   if (!found || !call.caller.mayRecord("read", found.key.bucket, found.key.key)) throw nothingKnown();
@@ -103,7 +103,7 @@ async function askOthers(api: Api, id: string): Promise<Settled | null> {
 
 /** `POST /v1/conflicts/{id}/undo`: brings back the values that were removed when a conflict was settled, with an ordinary write.
  *  They replace the settling's own value if it still stands there, and become concurrent with anything written since. */
-export async function undoSettling(api: Api, call: Call, id: string): Promise<Response> {
+export async function undoSettling(api: Api, call: HttpRequest, id: string): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, ["dryRun"]);
   const isDryRun = flagOf(query, "dryRun");

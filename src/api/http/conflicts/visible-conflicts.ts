@@ -1,10 +1,10 @@
-import { conflictsOf } from "../../conflicts/conflict.ts";
-import { openingOf } from "../../conflicts/opening.ts";
-import type { Page } from "../../replication/api.ts";
-import { compareRowKeys } from "../../storage/key-order.ts";
-import type { OpeningCount, OpeningPlace, OpeningRange } from "../../storage/store.ts";
-import type { Api } from "../api/api.ts";
-import { type RuleRange, type RuleRanges, sizeOfRead, under } from "../call/covered-keys.ts";
+import { conflictsOf } from "../../../core/conflicts/conflict.ts";
+import { openingOf } from "../../../core/conflicts/index-entry.ts";
+import type { Page } from "../../../replica/api.ts";
+import { compareRowKeys } from "../../../storage/key-order.ts";
+import type { OpeningCount, OpeningPlace, OpeningRange } from "../../../storage/store.ts";
+import type { Api } from "../handler/api.ts";
+import { type RuleRange, type RuleRanges, sizeOfRead, under } from "../request/covered-keys.ts";
 
 // The conflicts among the keys that a caller's rules cover. No page, place or count depends on another key.
 

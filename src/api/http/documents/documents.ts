@@ -1,24 +1,17 @@
-import type { Row } from "../../../crdt/index.ts";
-import { dotKey, ENGINES, isDocument, rowDigest } from "../../../crdt/index.ts";
-import { partsSeen, putText } from "../../documents/changes.ts";
-import type { Editor } from "../../documents/edits.ts";
-import type { EngineName } from "../../documents/engine.ts";
-import { asOf } from "../../documents/history.ts";
-import { lookAt } from "../../documents/look.ts";
-import type { Room } from "../../documents/room.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { fromUtf8, toBase64Url } from "../../kernel/bytes.ts";
-import type { PartitionSeen, ReadResult, WriteResult } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import { type Api, baseHeaders, type HeaderMap } from "../api/api.ts";
-import { type BodyLimit, checkType, readBody } from "../call/body.ts";
-import { type Call, checkParameters, type Query } from "../call/call.ts";
-import { etag, matchesView, parseTags } from "../call/etag.ts";
-import type { Facts } from "../call/facts.ts";
-import { ProblemError } from "../call/problem.ts";
-import { lookNow } from "../call/whole.ts";
-import { wroteOf } from "../call/wrote.ts";
+import type { Row } from "../../../../crdt/index.ts";
+import { dotKey, ENGINES, isDocument, rowDigest } from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { fromUtf8, toBase64Url } from "../../../core/kernel/bytes.ts";
+import type { PartitionSeen, ReadResult, WriteResult } from "../../../replica/api.ts";
+import type { Editor } from "../../../replica/documents/edits.ts";
+import type { EngineName } from "../../../replica/documents/engine.ts";
+import { asOf } from "../../../replica/documents/history.ts";
+import { lookAt } from "../../../replica/documents/inspect.ts";
+import type { Room } from "../../../replica/documents/room.ts";
+import { partsSeen, putText } from "../../../replica/documents/server-edits.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, baseHeaders, type HeaderMap } from "../handler/api.ts";
 import { whenDurable } from "../records/durable.ts";
 import { absent, addFacts, addSeen, placeOf } from "../records/kv-read.ts";
 import { writeMadeHere } from "../records/named.ts";
@@ -31,6 +24,13 @@ import {
   writeHeaders,
   writeTerms,
 } from "../records/writes.ts";
+import { type BodyLimit, checkType, readBody } from "../request/body.ts";
+import { etag, matchesView, parseTags } from "../request/etag.ts";
+import type { RecordView } from "../request/facts.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, type Query } from "../request/request.ts";
+import { lookNow } from "../request/whole.ts";
+import { wroteOf } from "../request/wrote.ts";
 import {
   bodyOf,
   engineOfType,
@@ -40,7 +40,7 @@ import {
   formOptions,
   TEXT_TYPE,
   UPDATE_TYPES,
-} from "./forms.ts";
+} from "./formats.ts";
 import { engineAt, momentOf, storedDocument } from "./stored-document.ts";
 
 export const DOCUMENT_PARAMETERS = ["field", "since", "at", "key64", "r", "timeoutMs"];
@@ -48,7 +48,7 @@ export const DOCUMENT_PARAMETERS = ["field", "since", "at", "key64", "r", "timeo
 // ---- reading
 
 /** `GET /v1/documents/{bucket}/{key}`: the document as JSON, as the text of a field, or in its library's format. */
-export async function getDocument(api: Api, call: Call, key: RowKey, query: Query): Promise<WholeAnswer> {
+export async function getDocument(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
   checkParameters(query, DOCUMENT_PARAMETERS);
   const atMs = momentOf(query, "at");
   const before = await meetSession(api, call, query, placeOf(api, key));
@@ -84,13 +84,13 @@ export async function getDocument(api: Api, call: Call, key: RowKey, query: Quer
 
 /** The engine to answer with. If two regions began the document with different libraries, it is the one whose format the client
  *  accepts, else the latest. */
-function engineFor({ headers }: Call, read: ReadResult): EngineName | null {
+function engineFor({ headers }: HttpRequest, read: ReadResult): EngineName | null {
   const accept = headers.get("accept") ?? "";
   const asked = ENGINES.find((name) => accept.includes(UPDATE_TYPES[name]) && isDocument(read.row, name));
   return asked ?? engineAt(read);
 }
 
-function documentHeaders(api: Api, call: Call, engine: EngineName): HeaderMap {
+function documentHeaders(api: Api, call: HttpRequest, engine: EngineName): HeaderMap {
   return {
     ...baseHeaders(api, call),
     vary: "accept",
@@ -103,9 +103,9 @@ function send(
   api: Api,
   headers: HeaderMap,
   { type, body }: FormBody,
-  { read, facts }: { readonly read: ReadResult; readonly facts: Facts | null },
+  { read, facts }: { readonly read: ReadResult; readonly facts: RecordView | null },
   before: readonly PartitionSeen[],
-): WholeAnswer {
+): BufferedResponse {
   if (facts) addFacts(headers, facts);
   headers["starling-type"] = "document";
   addSeen(api, headers, before, read);
@@ -124,10 +124,10 @@ interface PastRead {
 /** The document as it was at an earlier time, even if it was deleted since. */
 async function getPast(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   { key, atMs, query }: PastRead,
   before: readonly PartitionSeen[],
-): Promise<WholeAnswer> {
+): Promise<BufferedResponse> {
   const stored = await storedDocument(api, key);
   const parts = !stored || (stored.deletion && stored.deletion.atMs <= atMs) ? [] : asOf(stored.parts, atMs);
   if (!stored || parts.length === 0)
@@ -142,7 +142,7 @@ async function getPast(
 // ---- writing
 
 /** `POST /v1/documents/{bucket}/{key}`: applies an update in the library's format. */
-export async function postUpdate(api: Api, call: Call, key: RowKey, query: Query): Promise<WholeAnswer> {
+export async function postUpdate(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
   checkParameters(query, WRITE_PARAMETERS);
   const engine = engineOfType(checkType(call, Object.values(UPDATE_TYPES)));
   const update = await readBody(call, limitOf(api));
@@ -166,7 +166,7 @@ export async function postUpdate(api: Api, call: Call, key: RowKey, query: Query
 
 /** `PUT /v1/documents/{bucket}/{key}`: sets a text by changing only the parts that differ. With `Starling-Context` it compares
  *  with the text that the client had read. */
-export async function putDocument(api: Api, call: Call, key: RowKey, query: Query): Promise<WholeAnswer> {
+export async function putDocument(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
   checkParameters(query, [...WRITE_PARAMETERS, "field"]);
   checkType(call, [TEXT_TYPE]);
   const text = fromUtf8(await readBody(call, limitOf(api)));
@@ -177,7 +177,7 @@ export async function putDocument(api: Api, call: Call, key: RowKey, query: Quer
     asked: [text, field ?? null],
     write: async (named) => {
       const seen = terms.seen === "blind" ? undefined : partsSeen(read.parts, terms.seen);
-      const change = { text, seen, field, sha256: api.world.sha256 };
+      const change = { text, seen, field, sha256: api.env.sha256 };
       const result = await putText(api.documents, key, engineAt(read) ?? "yjs", change, {
         ...editorOf(terms),
         ...named,
@@ -208,7 +208,7 @@ function limitOf({ config }: Api): BodyLimit {
   return { bytes: config.limits.documentBytes, slug: "document-too-large", setting: "limits.document_bytes" };
 }
 
-export async function termsOf(api: Api, call: Call, key: RowKey, query: Query): Promise<WriteTerms> {
+export async function termsOf(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<WriteTerms> {
   refuseClaim(call);
   const terms = await writeTerms(api, call, key, query);
   if (terms.guard)
@@ -226,17 +226,17 @@ export function editorOf({ author, requestId, reason }: Pick<WriteTerms, "author
 /** @param result null if the edit changed nothing */
 export async function written(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   key: RowKey,
   result: WriteResult | null,
   terms: WriteTerms,
-): Promise<WholeAnswer> {
+): Promise<BufferedResponse> {
   const known = result ?? (await asWritten(api, key));
   const answer = answerTo(api, call, key, known, terms);
   return (await whenDurable(api, call, terms.awaited, wroteOf(known), answer)) ?? answer;
 }
 
-function answerTo(api: Api, call: Call, key: RowKey, result: WriteResult, terms: WriteTerms): WholeAnswer {
+function answerTo(api: Api, call: HttpRequest, key: RowKey, result: WriteResult, terms: WriteTerms): BufferedResponse {
   const facts = api.writtenFactsOf(key, result);
   return { status: 204, headers: writeHeaders(api, call, key, { result, facts }, terms.before), body: null };
 }
@@ -244,6 +244,6 @@ function answerTo(api: Api, call: Call, key: RowKey, result: WriteResult, terms:
 /** Describes the present document as if it had been written just now. */
 async function asWritten(api: Api, key: RowKey): Promise<WriteResult> {
   const { row, keyHash, partition, sessionVector: vector } = await api.replica.read(key);
-  const digest = rowDigest(api.world.sha256, api.config.cluster.salt, keyHash, row);
+  const digest = rowDigest(api.env.sha256, api.config.cluster.salt, keyHash, row);
   return { row, keyHash, digest, partition, dots: [], isRepeated: false, stamp: null, vector };
 }

@@ -1,15 +1,15 @@
-import type { Config } from "../../config/types.ts";
-import { type AutomergeRepoOptions, serveAutomergeRepo } from "../../gateways/editors/automerge-repo.ts";
-import { type HocuspocusOptions, serveHocuspocus } from "../../gateways/editors/hocuspocus.ts";
-import type { Caller } from "../../gateways/editors/hub.ts";
-import { CLOSE } from "../../gateways/editors/queue.ts";
-import { serveYWebsocket } from "../../gateways/editors/y-websocket.ts";
-import { EVERYWHERE, type Shard } from "../../placement/map.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { MessageSocket } from "../../world/world.ts";
-import type { Api } from "../api/api.ts";
-import { onLeaving } from "../api/bucket-home.ts";
-import { checkKey } from "../call/target.ts";
+import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
+import type { Caller } from "../../../replica/documents/hub.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { MessageSocket } from "../../../runtime/env/env.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type AutomergeRepoOptions, serveAutomergeRepo } from "../../editors/automerge-repo.ts";
+import { type HocuspocusOptions, serveHocuspocus } from "../../editors/hocuspocus.ts";
+import { CLOSE } from "../../editors/queue.ts";
+import { serveYWebsocket } from "../../editors/y-websocket.ts";
+import type { Api } from "../handler/api.ts";
+import { onLeaving } from "../handler/bucket-home.ts";
+import { checkKey } from "../request/target.ts";
 
 /** Serves the sockets of one bucket's editors, once they are admitted. */
 export interface Editors {

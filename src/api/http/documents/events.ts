@@ -1,15 +1,15 @@
-import { nodeOfActor } from "../../kernel/ids.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { type Api, baseHeaders, rfc3339 } from "../api/api.ts";
-import { onLeaving } from "../api/bucket-home.ts";
-import { EventQueue, type Push } from "../api/event-queue.ts";
-import { MAX_STREAMS } from "../api/sse.ts";
-import { type Call, checkParameters, type Query } from "../call/call.ts";
-import { ProblemError } from "../call/problem.ts";
+import { nodeOfActor } from "../../../core/kernel/ids.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, baseHeaders, rfc3339 } from "../handler/api.ts";
+import { onLeaving } from "../handler/bucket-home.ts";
+import { EventQueue, type Push } from "../handler/event-queue.ts";
+import { MAX_STREAMS } from "../handler/sse.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, type Query } from "../request/request.ts";
 
 /** `GET …/events`: a document's edits, as soon as they are on this node's disk (SSE). The stream ends when the bucket gets
  *  another home. */
-export function makeDocumentEvents(api: Api): (call: Call, key: RowKey, query: Query) => Response {
+export function makeDocumentEvents(api: Api): (call: HttpRequest, key: RowKey, query: Query) => Response {
   let streams = 0;
   return (call, key, query) => {
     checkParameters(query, ["key64"]);
@@ -18,7 +18,7 @@ export function makeDocumentEvents(api: Api): (call: Call, key: RowKey, query: Q
         "too-many-streams",
         `this node serves at most ${MAX_STREAMS} streams of documents' edits: close one, or ask another node`,
       );
-    const stream: EventQueue = new EventQueue(api.world.timers, (push) => {
+    const stream: EventQueue = new EventQueue(api.env.timers, (push) => {
       streams += 1;
       const stop = subscribe(api, key, push);
       const end = (): void => {

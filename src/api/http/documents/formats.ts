@@ -1,11 +1,11 @@
-import { ENGINES } from "../../../crdt/index.ts";
-import type { EngineName, OpenDocument } from "../../documents/engine.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { Call, Query } from "../call/call.ts";
-import type { ViewName } from "../call/etag.ts";
-import { ProblemError } from "../call/problem.ts";
-import { fromBase64, JSON_TYPE } from "../call/values.ts";
-import { documentJson } from "../call/whole.ts";
+import { ENGINES } from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { EngineName, OpenDocument } from "../../../replica/documents/engine.ts";
+import type { ViewName } from "../request/etag.ts";
+import { ProblemError } from "../request/problem.ts";
+import type { HttpRequest, Query } from "../request/request.ts";
+import { fromBase64, JSON_TYPE } from "../request/values.ts";
+import { documentJson } from "../request/whole.ts";
 
 /** The content type of each library's updates. */
 export const UPDATE_TYPES: Readonly<Record<EngineName, string>> = {
@@ -26,7 +26,7 @@ export function engineOfType(type: string): EngineName {
 
 /** The form that `Accept` prefers (RFC 9110, 12.5.1); JSON without that header. Throws 406, and 409 `wrong-engine` if the client
  *  accepts only updates of another library. */
-export function formOf({ headers }: Call, engine: EngineName): Form {
+export function formOf({ headers }: HttpRequest, engine: EngineName): Form {
   const accept = headers.get("accept");
   if (accept === null || accept.trim() === "") return "json";
   const ranges = accept.split(",").map(rangeOf);

@@ -1,24 +1,31 @@
-import type { Part } from "../../../crdt/index.ts";
-import { compareDots, compareHlc, dotKey, parseDotKey } from "../../../crdt/index.ts";
-import { findUndo } from "../../documents/changes.ts";
-import { isMixed, newestFirst, type Session, sessionsOf, undoneIn, undoReason } from "../../documents/history.ts";
-import { lookAt } from "../../documents/look.ts";
-import { InputError, present } from "../../kernel/assert.ts";
-import { nodeOfActor } from "../../kernel/ids.ts";
-import { parseMomentMs } from "../../kernel/moment.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import { type Api, baseHeaders, rfc3339 } from "../api/api.ts";
-import { undoSchema } from "../api/schemas.ts";
-import { checkType, readJson } from "../call/body.ts";
-import { type Call, checkParameters, flagOf, integerOf, type Query } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import { RawJson, toJson, type View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
-import { checkReason } from "../call/reason.ts";
-import { JSON_TYPE } from "../call/values.ts";
-import { documentJson } from "../call/whole.ts";
+import type { Part } from "../../../../crdt/index.ts";
+import { compareDots, compareHlc, dotKey, parseDotKey } from "../../../../crdt/index.ts";
+import { InputError, present } from "../../../core/kernel/assert.ts";
+import { nodeOfActor } from "../../../core/kernel/ids.ts";
+import { parseMomentMs } from "../../../core/kernel/parse-time.ts";
+import {
+  isMixed,
+  newestFirst,
+  type Session,
+  sessionsOf,
+  undoneIn,
+  undoReason,
+} from "../../../replica/documents/history.ts";
+import { lookAt } from "../../../replica/documents/inspect.ts";
+import { findUndo } from "../../../replica/documents/server-edits.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, baseHeaders, rfc3339 } from "../handler/api.ts";
+import { undoSchema } from "../handler/schemas.ts";
 import { WRITE_PARAMETERS } from "../records/writes.ts";
+import { checkType, readJson } from "../request/body.ts";
+import { check } from "../request/check.ts";
+import { RawJson, toJson, type View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkReason } from "../request/reason.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../request/request.ts";
+import { JSON_TYPE } from "../request/values.ts";
+import { documentJson } from "../request/whole.ts";
 import { editorOf, termsOf, written } from "./documents.ts";
 import { momentOf, type StoredDocument, storedDocument } from "./stored-document.ts";
 
@@ -30,8 +37,8 @@ async function storedOrThrow(api: Api, key: RowKey): Promise<StoredDocument> {
   throw new ProblemError("unknown", `there is no document ${key.bucket}/${key.key} at this node`);
 }
 
-function historyFromMs({ world, config, replica }: Api, { bucket }: RowKey): number {
-  return world.clock.wallMs() - replica.owners.rules.historyMsOf(bucket, config.replication.historyMs);
+function historyFromMs({ env, config, replica }: Api, { bucket }: RowKey): number {
+  return env.clock.wallMs() - replica.owners.rules.historyMsOf(bucket, config.replication.historyMs);
 }
 
 function regionOf(api: Api, { dot }: Part): string | null {
@@ -40,7 +47,7 @@ function regionOf(api: Api, { dot }: Part): string | null {
 
 /** `GET …/history`: who edited the document and when, the newest edit first. Edits by one author at one node form one item until
  *  a pause; `?each` lists them one by one. */
-export async function getHistory(api: Api, call: Call, key: RowKey, query: Query): Promise<WholeAnswer> {
+export async function getHistory(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
   checkParameters(query, HISTORY_PARAMETERS);
   const limit = integerOf(query, "limit", { min: 1, max: 1_000, otherwise: 100 });
   const isEach = flagOf(query, "each");
@@ -109,14 +116,14 @@ function sessionView(api: Api, key: RowKey, { parts, isUndone }: Session): View 
 }
 
 /** `POST …/undo`: takes back the edits of one author in a span of time. */
-export async function postUndo(api: Api, call: Call, key: RowKey, query: Query): Promise<WholeAnswer> {
+export async function postUndo(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
   checkParameters(query, [...WRITE_PARAMETERS, "dryRun"]);
   const isDryRun = flagOf(query, "dryRun");
   checkType(call, [JSON_TYPE]);
   const body = check(undoSchema, await readJson(call, api.config.limits.bodyBytes), "bad-undo");
   const terms = await termsOf(api, call, key, query);
   const fromMs = Math.max(parseMomentMs(body.from, "zone", "from", "bad-undo"), historyFromMs(api, key));
-  const toMs = body.to === undefined ? api.world.clock.wallMs() : parseMomentMs(body.to, "zone", "to", "bad-undo");
+  const toMs = body.to === undefined ? api.env.clock.wallMs() : parseMomentMs(body.to, "zone", "to", "bad-undo");
   if (toMs < historyFromMs(api, key))
     throw new InputError(
       "too-long-ago",
@@ -127,7 +134,7 @@ export async function postUndo(api: Api, call: Call, key: RowKey, query: Query):
   const { engine, parts, deletion } = await storedOrThrow(api, key);
   if (deletion)
     throw new ProblemError("deleted", `${key.bucket}/${key.key} was deleted: there is nothing to undo in it`);
-  const undo = await findUndo(api.documents, engine, parts, { author: body.author, fromMs, toMs }, api.world.sha256);
+  const undo = await findUndo(api.documents, engine, parts, { author: body.author, fromMs, toMs }, api.env.sha256);
   const shown = await lookAt(api.documents, engine, parts, async (doc) => {
     if (undo.update) await doc.apply(undo.update);
     return documentJson(doc);

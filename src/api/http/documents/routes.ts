@@ -1,22 +1,22 @@
 import { z } from "@hono/zod-openapi";
-import type { RowKey } from "../../storage/store.ts";
-import { type Api, toResponse } from "../api/api.ts";
-import { mustBeReadable, readOr } from "../api/readable.ts";
-import type { Method, Route } from "../api/route.ts";
-import { undoSchema } from "../api/schemas.ts";
-import type { Call, Query } from "../call/call.ts";
-import { ProblemError } from "../call/problem.ts";
-import { cutDocumentPath, DOCUMENT_PARTS, DOCUMENTS, type DocumentPart, keyOf } from "../call/target.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, toResponse } from "../handler/api.ts";
+import { mustBeReadable, readOr } from "../handler/read-forwarding.ts";
+import type { Method, Route } from "../handler/route.ts";
+import { undoSchema } from "../handler/schemas.ts";
 import { deleteKey } from "../records/kv-write.ts";
 import { WRITE_PARAMETERS } from "../records/writes.ts";
+import { ProblemError } from "../request/problem.ts";
+import type { HttpRequest, Query } from "../request/request.ts";
+import { cutDocumentPath, DOCUMENT_PARTS, DOCUMENTS, type DocumentPart, keyOf } from "../request/target.ts";
 import { DOCUMENT_PARAMETERS, getDocument, postUpdate, putDocument } from "./documents.ts";
 import { makeDocumentEvents } from "./events.ts";
-import { TEXT_TYPE, UPDATE_TYPES } from "./forms.ts";
-import { getHistory, HISTORY_PARAMETERS, postUndo } from "./past.ts";
+import { TEXT_TYPE, UPDATE_TYPES } from "./formats.ts";
+import { getHistory, HISTORY_PARAMETERS, postUndo } from "./history.ts";
 
 const PATH = `${DOCUMENTS}/{bucket}/{key}`;
 
-type Handler = (call: Call, key: RowKey, query: Query) => Response | Promise<Response>;
+type Handler = (call: HttpRequest, key: RowKey, query: Query) => Response | Promise<Response>;
 
 export function documentRoutes(api: Api): Route[] {
   const answer =
@@ -45,7 +45,7 @@ export function documentRoutes(api: Api): Route[] {
     undo: { POST: current(answer(postUndo)) },
     events: { GET: makeDocumentEvents(api) },
   };
-  const handle = (call: Call): Response | Promise<Response> => {
+  const handle = (call: HttpRequest): Response | Promise<Response> => {
     const { part, path } = cutDocumentPath(call);
     const { key, query } = keyOf({ ...call, path }, DOCUMENTS, api.config.limits.keyBytes);
     const method = call.method === "HEAD" ? "GET" : call.method;
@@ -60,7 +60,7 @@ export function documentRoutes(api: Api): Route[] {
 }
 
 /** The key of the document that a call is about. */
-export function documentKeyOf(api: Api, call: Call): RowKey {
+export function documentKeyOf(api: Api, call: HttpRequest): RowKey {
   return keyOf({ ...call, path: cutDocumentPath(call).path }, DOCUMENTS, api.config.limits.keyBytes).key;
 }
 

@@ -1,13 +1,13 @@
-import type { Part } from "../../../crdt/index.ts";
-import { documentValue } from "../../../crdt/index.ts";
-import { documentIn } from "../../conflicts/projection.ts";
-import type { EngineName } from "../../documents/engine.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { parseMomentMs, withPlusSign } from "../../kernel/moment.ts";
-import type { Deletion, ReadResult } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { Api } from "../api/api.ts";
-import type { Query } from "../call/call.ts";
+import type { Part } from "../../../../crdt/index.ts";
+import { documentValue } from "../../../../crdt/index.ts";
+import { documentIn } from "../../../core/conflicts/projection.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { parseMomentMs, withPlusSign } from "../../../core/kernel/parse-time.ts";
+import type { Deletion, ReadResult } from "../../../replica/api.ts";
+import type { EngineName } from "../../../replica/documents/engine.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import type { Api } from "../handler/api.ts";
+import type { Query } from "../request/request.ts";
 
 /** A document with its edits. It may have been deleted, if its edits are still stored. */
 export interface StoredDocument {

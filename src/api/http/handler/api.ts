@@ -1,30 +1,30 @@
-import { hashKey, partitionOf, slotOf, type VersionVector } from "../../../crdt/index.ts";
-import type { AuditEvent } from "../../audit/line.ts";
-import { Policies } from "../../conflicts/policy.ts";
-import { homeOf, isInside } from "../../control/homes.ts";
-import { needsLevel } from "../../control/state.ts";
-import { LoadWatch } from "../../observability/load-watch.ts";
-import { RequestFigures } from "../../observability/request-figures.ts";
-import type { HeldShard } from "../../placement/holding/held-shard.ts";
-import { EVERYWHERE, type Shard } from "../../placement/map.ts";
-import type { PartitionSeen } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import type { Call } from "../call/call.ts";
-import { type Facts, type FactsOf, makeFacts } from "../call/facts.ts";
-import { Idempotency } from "../call/idempotency.ts";
-import { toJson, type View } from "../call/json.ts";
-import { STRANGER } from "../call/principal.ts";
-import { INTERNAL, PROBLEM_TYPE, type Problem, problemOf } from "../call/problem.ts";
-import { sessionList } from "../call/session-list.ts";
-import { joinSeen, Tokens } from "../call/tokens.ts";
-import { boundsText } from "../call/values.ts";
-import { makeWhole, type WholeOf } from "../call/whole.ts";
+import { hashKey, partitionOf, slotOf, type VersionVector } from "../../../../crdt/index.ts";
+import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
+import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
+import { Policies } from "../../../core/conflicts/policy.ts";
+import { homeOf, isInside } from "../../../core/metadata/homes.ts";
+import { needsLevel } from "../../../core/metadata/state.ts";
+import type { PartitionSeen } from "../../../replica/api.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import type { AuditEvent } from "../../../security/audit/line.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { LoadWatch } from "../../metrics/load-sampler.ts";
+import { RequestFigures } from "../../metrics/request-stats.ts";
+import { Access } from "../auth/access.ts";
 import type { HttpDeps } from "../deps.ts";
-import { Access } from "../door/access.ts";
+import { makeRecordViews, type RecordView, type ViewOf } from "../request/facts.ts";
+import { Idempotency } from "../request/idempotency.ts";
+import { toJson, type View } from "../request/json.ts";
+import { STRANGER } from "../request/principal.ts";
+import { INTERNAL, PROBLEM_TYPE, type Problem, problemOf } from "../request/problem.ts";
+import type { HttpRequest } from "../request/request.ts";
+import { sessionList } from "../request/session-list.ts";
+import { joinSeen, Tokens } from "../request/tokens.ts";
+import { boundsText } from "../request/values.ts";
+import { type LoadDocuments, makeDocumentLoader } from "../request/whole.ts";
 import { Deletions } from "./deletions.ts";
 
-export { rfc3339 } from "../call/time.ts";
+export { rfc3339 } from "../request/time.ts";
 
 export type HeaderMap = Record<string, string>;
 
@@ -42,27 +42,25 @@ export interface Api extends HttpDeps {
   readonly startedMs: number;
   readonly policies: Policies;
   /** The facts of a row that was read. */
-  readonly factsOf: FactsOf;
+  readonly factsOf: ViewOf;
   /** The facts of a row that was just written. */
-  readonly writtenFactsOf: FactsOf;
-  readonly wholeOf: WholeOf;
+  readonly writtenFactsOf: ViewOf;
+  readonly wholeOf: LoadDocuments;
   /** The value of the `Starling-Staleness` header. */
   staleness(): string;
 }
 
 export function makeApi(deps: HttpDeps): Api {
-  const { config, world } = deps;
+  const { config, env } = deps;
   const policies = new Policies(() => deps.plane.state);
   const requests = new RequestFigures();
   return {
     ...deps,
     access: new Access(config, deps),
-    idempotency: new Idempotency(world.sha256, () =>
-      needsLevel(deps.plane.state, 2, "requests with an Idempotency-Key"),
-    ),
+    idempotency: new Idempotency(env.sha256, () => needsLevel(deps.plane.state, 2, "requests with an Idempotency-Key")),
     requests,
-    load: new LoadWatch(requests, deps.replica, world.clock, deps.placement?.shards),
-    startedMs: world.clock.wallMs(),
+    load: new LoadWatch(requests, deps.replica, env.clock, deps.placement?.shards),
+    startedMs: env.clock.wallMs(),
     policies,
     ...ofReplica(deps, policies, EVERYWHERE),
   };
@@ -78,17 +76,17 @@ export function apiOfShard(api: Api, { shard, replica, documents, hub, bucketKey
 type OfReplica = "shard" | "tokens" | "deletions" | "factsOf" | "writtenFactsOf" | "wholeOf" | "staleness";
 
 function ofReplica(deps: HttpDeps, policies: Policies, shard: Shard): Pick<Api, OfReplica> {
-  const { sha256 } = deps.world;
+  const { sha256 } = deps.env;
   const { salt, id: clusterId } = deps.config.cluster;
   const tokens = new Tokens({ sha256, salt, clusterId, endedRuns: deps.replica.owners.endedRuns, shard });
-  const facts = makeFacts({ sha256, salt, tokens, shard }, policies);
+  const facts = makeRecordViews({ sha256, salt, tokens, shard }, policies);
   return {
     shard,
     tokens,
     deletions: new Deletions(deps),
     factsOf: facts.read,
     writtenFactsOf: facts.written,
-    wholeOf: makeWhole(deps),
+    wholeOf: makeDocumentLoader(deps),
     staleness: makeStaleness(deps),
   };
 }
@@ -98,19 +96,19 @@ const STALENESS_KEPT_MS = 100;
 
 /** Returns how old this node's view of any key can be: the time since it last had all changes of the other owner that it is
  *  furthest behind. */
-function makeStaleness({ replica, world }: HttpDeps): () => string {
+function makeStaleness({ replica, env }: HttpDeps): () => string {
   const levelledMs = new Map<string, number>();
   let text = "unknown";
   let askedMs = Number.NEGATIVE_INFINITY;
   return () => {
-    const nowMs = world.clock.monotonicMs();
+    const nowMs = env.clock.monotonicMs();
     if (nowMs - askedMs < STALENESS_KEPT_MS) return text;
     askedMs = nowMs;
     // A comparison of vectors alone doesn't mean that this node has caught up: after a long partition many changes are still to
     // come.
     for (const { node, lastSyncMs, behindEntries } of replica.status().peers)
       if (lastSyncMs !== null && behindEntries === 0) levelledMs.set(node, lastSyncMs);
-    const wallMs = world.clock.wallMs();
+    const wallMs = env.clock.wallMs();
     const { others } = replica.owners;
     const oldestMs = Math.min(wallMs, ...others.map(({ id }) => levelledMs.get(id) ?? Number.NEGATIVE_INFINITY));
     text = oldestMs === Number.NEGATIVE_INFINITY ? "unknown" : `${Math.round(wallMs - oldestMs)}ms`;
@@ -118,7 +116,7 @@ function makeStaleness({ replica, world }: HttpDeps): () => string {
   };
 }
 
-export function baseHeaders(api: Api, call: Call): HeaderMap {
+export function baseHeaders(api: Api, call: HttpRequest): HeaderMap {
   return {
     // Without this header caches choose by themselves how long to keep a 200 or a 404, but the next write can make any answer
     // old.
@@ -132,7 +130,7 @@ export function baseHeaders(api: Api, call: Call): HeaderMap {
 
 export function jsonResponse(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   view: View,
   more: { status?: number; headers?: HeaderMap } = {},
 ): Response {
@@ -140,12 +138,12 @@ export function jsonResponse(
   return new Response(toJson(view), { status: more.status ?? 200, headers });
 }
 
-export function problemAnswer(api: Api, call: Call, error: unknown, more: HeaderMap = {}): WholeAnswer {
+export function problemAnswer(api: Api, call: HttpRequest, error: unknown, more: HeaderMap = {}): BufferedResponse {
   const known = problemOf(error);
   if (known && REFUSED.has(known.problem.status)) noteRefusal(api, call, known.problem.type);
   if (known) return sendProblem(api, call, known.problem, { ...known.headers, ...more });
   const failure = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  api.world.log.error("http.failed", { request: call.id, method: call.method, path: pathToKeep(api, call), failure });
+  api.env.log.error("http.failed", { request: call.id, method: call.method, path: pathToKeep(api, call), failure });
   return sendProblem(api, call, INTERNAL, more);
 }
 
@@ -155,7 +153,7 @@ const REFUSED: ReadonlySet<number> = new Set([401, 403, 429]);
 const WITH_KEY = /^(\/v1\/\w+\/([^/]+))\//;
 
 /** A call's path as logs may have it. Outside a home's regions no file has a key of that home. */
-function pathToKeep({ plane, replica }: Api, { path }: Call): string {
+function pathToKeep({ plane, replica }: Api, { path }: HttpRequest): string {
   const [, upToBucket, bucket = ""] = WITH_KEY.exec(path) ?? [];
   if (upToBucket === undefined || !plane.state || plane.state.homes.size === 0) return path;
   const home = homeOf(plane.state, bucket);
@@ -163,30 +161,30 @@ function pathToKeep({ plane, replica }: Api, { path }: Call): string {
   return bucket.includes("%") || (home && !isInside(home, replica.region)) ? upToBucket : path;
 }
 
-function noteRefusal(api: Api, call: Call, why: string): void {
-  const { world, audit } = api;
+function noteRefusal(api: Api, call: HttpRequest, why: string): void {
+  const { env, audit } = api;
   const { id, caller, from, method } = call;
   const said = { request: id, by: caller.name, from, method, path: pathToKeep(api, call) };
-  if (why === "forbidden") world.log.info("http.forbidden", said);
+  if (why === "forbidden") env.log.info("http.forbidden", said);
   audit.refused({ ...said, why, by: caller === STRANGER ? null : caller.name });
 }
 
 /** Writes an administrative act to the audit log. */
 export function noteAct(
   { audit }: Api,
-  { id, caller, from }: Call,
+  { id, caller, from }: HttpRequest,
   what: string,
   details: Omit<AuditEvent, "what" | "by"> = {},
 ): void {
   audit.note({ what, by: caller.name, from, request: id, ...details });
 }
 
-function sendProblem(api: Api, call: Call, problem: Problem, more: HeaderMap): WholeAnswer {
+function sendProblem(api: Api, call: HttpRequest, problem: Problem, more: HeaderMap): BufferedResponse {
   const headers = { ...baseHeaders(api, call), "content-type": PROBLEM_TYPE, ...more };
   return { status: problem.status, headers, body: JSON.stringify({ ...problem, instance: call.id }) };
 }
 
-export function toResponse({ status, headers, body }: WholeAnswer): Response {
+export function toResponse({ status, headers, body }: BufferedResponse): Response {
   return new Response(body, { status, headers });
 }
 
@@ -198,7 +196,7 @@ export function livesHere({ plane, shard }: Pick<Api, "plane" | "shard">, bucket
 // ---- sessions
 
 export function hashOf(api: Api, { bucket, key }: RowKey): Uint8Array {
-  return hashKey(api.world.sha256, api.config.cluster.salt, bucket, key);
+  return hashKey(api.env.sha256, api.config.cluster.salt, bucket, key);
 }
 
 export function partitionOfKey(api: Api, key: RowKey): number {
@@ -237,7 +235,7 @@ export function addContext(headers: HeaderMap, context: string | null): void {
   else headers["starling-context"] = context;
 }
 
-export function addShown(headers: HeaderMap, facts: Facts): void {
+export function addShown(headers: HeaderMap, facts: RecordView): void {
   const { type, expires, conflict } = facts;
   headers["starling-type"] = type;
   const bounds = type === "counter" ? boundsText(facts.shown) : null;

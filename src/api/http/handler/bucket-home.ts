@@ -1,5 +1,5 @@
-import { homeOf, isInside } from "../../control/homes.ts";
-import { EVERYWHERE, type Shard } from "../../placement/map.ts";
+import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
+import { homeOf, isInside } from "../../../core/metadata/homes.ts";
 import type { Api } from "./api.ts";
 
 // What a lasting stream must know of its bucket's home: the bucket may move while the stream goes on. The old home deletes its copy only

@@ -1,20 +1,20 @@
-import type { ControlState } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { Wish } from "../../plane/api.ts";
-import { type Address, formatAddress, parseAddress } from "../../world/world.ts";
-import { checkType, mediaType, readBody } from "../call/body.ts";
-import { type Call, checkParameters, integerOf, parseQuery } from "../call/call.ts";
-import { parseTags, whyTooWeak } from "../call/etag.ts";
-import { parseJson } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
-import { reasonOf } from "../call/reason.ts";
+import type { Wish } from "../../../cluster/control-plane/api.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { type Address, formatAddress, parseAddress } from "../../../runtime/env/env.ts";
+import { checkType, mediaType, readBody } from "../request/body.ts";
+import { parseTags, whyTooWeak } from "../request/etag.ts";
+import { parseJson } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { reasonOf } from "../request/reason.ts";
+import { checkParameters, type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
 import { type Api, baseHeaders } from "./api.ts";
 
 // Helpers that the calls about the cluster's configuration share.
 
 /** Longer than two elections at the usual settings. */
 const TIMEOUT_MS = 5_000;
-/** The same as for data (levels.ts). */
+/** The same as for data (api/http/records/levels.ts). */
 const TIMEOUT_MS_MAX = 30_000;
 /** Every body of these calls is small. */
 const SMALL = { bytes: 4_096, slug: "body-too-large", setting: "of this call" } as const;
@@ -34,7 +34,7 @@ export function stateOf(api: Api): ControlState {
 
 /** Completes a proposal with who asks, why, and on what condition.
  *  @param ifVersion the condition if the call names none */
-export function wishOf(api: Api, call: Call, ask: Ask, ifVersion: number | null = null): Wish {
+export function wishOf(api: Api, call: HttpRequest, ask: Ask, ifVersion: number | null = null): Wish {
   const reason = reasonOf(call.headers.get("starling-reason")) ?? null;
   const request = (api.plane.state?.featureLevel ?? 1) >= 2 ? { request: call.id } : {};
   return { ...ask, ...request, by: call.caller.name, reason, ifVersion: ifVersionOf(call) ?? ifVersion } as Wish;
@@ -50,28 +50,28 @@ export function mustBeCluster(api: Api, name: string | undefined): void {
 
 /** Proposes a change to the leader, wherever it is, and returns the version that the change made. Throws a ProblemError if the
  *  change was refused. */
-export async function agree(api: Api, call: Call, ask: Ask, ifVersion: number | null = null): Promise<number> {
+export async function agree(api: Api, call: HttpRequest, ask: Ask, ifVersion: number | null = null): Promise<number> {
   const result = await api.plane.propose(wishOf(api, call, ask, ifVersion), timeoutOf(call));
   if (!result.ok) throw new ProblemError(result.slug, result.message, { status: result.status });
   return result.version;
 }
 
-export function timeoutOf(call: Call): number {
+export function timeoutOf(call: HttpRequest): number {
   return integerOf(parseQuery(call.search), "timeoutMs", { min: 1, max: TIMEOUT_MS_MAX, otherwise: TIMEOUT_MS });
 }
 
 /** Checks the parameters of a write: it takes only `timeoutMs`. */
-export function checkWrite(call: Call): void {
+export function checkWrite(call: HttpRequest): void {
   checkParameters(parseQuery(call.search), ["timeoutMs"]);
 }
 
-export async function readSmallJson(call: Call, bytes: number = SMALL.bytes): Promise<unknown> {
+export async function readSmallJson(call: HttpRequest, bytes: number = SMALL.bytes): Promise<unknown> {
   checkType(call, ["application/json"]);
   return parseJson(await readBody(call, { ...SMALL, bytes }));
 }
 
 /** Returns {} if the body is empty. */
-export async function readSmallJsonIfAny(call: Call): Promise<unknown> {
+export async function readSmallJsonIfAny(call: HttpRequest): Promise<unknown> {
   if (mediaType(call) === "" && (await readBody(call, SMALL)).length === 0) return {};
   return readSmallJson(call);
 }
@@ -81,7 +81,7 @@ export function versionTag(version: number): string {
 }
 
 /** The one version that `If-Match` names; null if the header is missing. Throws InputError `bad-etag`. */
-function ifVersionOf({ headers }: Call): number | null {
+function ifVersionOf({ headers }: HttpRequest): number | null {
   const header = headers.get("if-match");
   const hint = 'If-Match takes the one ETag that a read gave, such as "42"; "0" stands for what was never set';
   if (headers.has("if-none-match")) throw new InputError("bad-etag", `If-None-Match is for reads here: ${hint}`);
@@ -95,19 +95,19 @@ function ifVersionOf({ headers }: Call): number | null {
 }
 
 /** True if `If-None-Match` says that the client has this version already. */
-export function isUnchanged({ headers }: Call, version: number): boolean {
+export function isUnchanged({ headers }: HttpRequest, version: number): boolean {
   const header = headers.get("if-none-match");
   if (header === null) return false;
   const tags = parseTags(header);
   return tags === "*" || tags.some(({ opaque }) => opaque === String(version));
 }
 
-export function notModified(api: Api, call: Call, version: number): Response {
+export function notModified(api: Api, call: HttpRequest, version: number): Response {
   return new Response(null, { status: 304, headers: { ...baseHeaders(api, call), etag: versionTag(version) } });
 }
 
 /** Reads `Starling-Forward`. Throws InputError `bad-forward`. */
-export function mayForward({ headers }: Call): boolean {
+export function mayForward({ headers }: HttpRequest): boolean {
   const forward = headers.get("starling-forward") ?? "yes";
   if (forward !== "yes" && forward !== "no") throw new InputError("bad-forward", "Starling-Forward is yes or no");
   return forward === "yes";
@@ -115,7 +115,7 @@ export function mayForward({ headers }: Call): boolean {
 
 /** Returns a redirect to the leader if the client sent `Starling-Forward: no` to a node that doesn't lead. Null means: handle the
  *  call here. Throws 503 `no-leader`. */
-export function elsewhere(api: Api, call: Call): Response | null {
+export function elsewhere(api: Api, call: HttpRequest): Response | null {
   if (mayForward(call)) return null;
   const { leader, role } = api.plane.status();
   if (role === "leader") return null;
@@ -132,13 +132,13 @@ export function elsewhere(api: Api, call: Call): Response | null {
 }
 
 /** True if all nodes speak TLS. While a cluster changes over to certificates, plain HTTP is all that every node understands. */
-export function isSecure({ config, world }: Api): boolean {
-  return config.tls !== undefined && !world.certificates?.takesPlain;
+export function isSecure({ config, env }: Api): boolean {
+  return config.tls !== undefined && !env.certificates?.takesPlain;
 }
 
 /** The URL of a node's client port.
  *  @param call the call whose client gets the URL: a client that reached a proxy by HTTPS keeps using HTTPS */
-export function urlOf(api: Api, address: Address, call?: Pick<Call, "isSecure">): string {
+export function urlOf(api: Api, address: Address, call?: Pick<HttpRequest, "isSecure">): string {
   return `${call?.isSecure || isSecure(api) ? "https" : "http"}://${formatAddress(address)}`;
 }
 

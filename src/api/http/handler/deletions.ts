@@ -1,11 +1,11 @@
-import type { VersionVector } from "../../../crdt/index.ts";
-import { toHex } from "../../kernel/bytes.ts";
-import type { ReplicaApi, WriteRequest } from "../../replication/api.ts";
-import { StoreFailedError, Unavailable } from "../../replication/api.ts";
-import { HoldsPlaces } from "../../replication/holds/hold.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { ProblemError } from "../call/problem.ts";
+import type { VersionVector } from "../../../../crdt/index.ts";
+import { toHex } from "../../../core/kernel/bytes.ts";
+import type { ReplicaApi, WriteRequest } from "../../../replica/api.ts";
+import { StoreFailedError, Unavailable } from "../../../replica/api.ts";
+import { HoldsPlaces } from "../../../replica/escrow/hold.ts";
+import type { RowKey } from "../../../storage/store.ts";
 import type { HttpDeps } from "../deps.ts";
+import { ProblemError } from "../request/problem.ts";
 
 /** The records to delete: all keys of a bucket that begin with the prefix. */
 export interface DeletionScope {
@@ -36,12 +36,12 @@ const RETRY_MS = 100;
  *  when the deletion began: whatever is written meanwhile, here or elsewhere, stays. */
 export class Deletions {
   readonly #replica: ReplicaApi;
-  readonly #world: HttpDeps["world"];
+  readonly #env: HttpDeps["env"];
   readonly #known = new Map<string, Deletion>();
 
-  constructor({ replica, world }: Pick<HttpDeps, "replica" | "world">) {
+  constructor({ replica, env }: Pick<HttpDeps, "replica" | "env">) {
     this.#replica = replica;
-    this.#world = world;
+    this.#env = env;
   }
 
   find(id: string): Deletion | undefined {
@@ -65,9 +65,9 @@ export class Deletions {
   /** Throws ProblemError `too-many-operations`. */
   start(scope: DeletionScope, by: Pick<WriteRequest, "author" | "reason" | "requestId">): Deletion {
     this.mustHaveRoom();
-    const id = `delete-${toHex(this.#world.secretBytes(8))}`;
+    const id = `delete-${toHex(this.#env.secretBytes(8))}`;
     const { bucket, prefix } = scope;
-    const startedMs = this.#world.clock.wallMs();
+    const startedMs = this.#env.clock.wallMs();
     this.#note({ id, bucket, prefix, state: "running", startedMs, finishedMs: null, deleted: 0, problems: [] });
     void this.#run(id, scope, by).then(
       () => this.#end(id, "done"),
@@ -75,7 +75,7 @@ export class Deletions {
         this.#end(id, "failed", error instanceof Error ? error.message : String(error));
         // After these errors the node stops by itself. Any other error is unexpected: the log gets the details.
         const isKnown = error instanceof Unavailable || error instanceof StoreFailedError;
-        if (!isKnown) this.#world.log.error("http.deletion-failed", { id, failure: String(error) });
+        if (!isKnown) this.#env.log.error("http.deletion-failed", { id, failure: String(error) });
       },
     );
     return this.#known.get(id) as Deletion;
@@ -95,7 +95,7 @@ export class Deletions {
   #end(id: string, state: Deletion["state"], problem?: string): void {
     const deletion = this.#known.get(id);
     if (deletion?.state !== "running") return;
-    const finishedMs = this.#world.clock.wallMs();
+    const finishedMs = this.#env.clock.wallMs();
     this.#note({ ...deletion, state, finishedMs, problems: problem === undefined ? [] : [problem] });
   }
 
@@ -105,7 +105,7 @@ export class Deletions {
     by: Pick<WriteRequest, "author" | "reason" | "requestId">,
   ): Promise<void> {
     const began = new Map(this.#replica.status().partitions.map((one) => [one.partition, one.vector.copy()]));
-    const { clock } = this.#world;
+    const { clock } = this.#env;
     for await (const rows of this.#pages(scope)) {
       if (this.find(id)?.state !== "running") return;
       const startedMs = clock.monotonicMs();
@@ -155,7 +155,7 @@ export class Deletions {
 
   #pause(ms: number): Promise<void> {
     return new Promise((resolve) => {
-      this.#world.timers.after(Math.max(1, Math.ceil(ms)), resolve);
+      this.#env.timers.after(Math.max(1, Math.ceil(ms)), resolve);
     });
   }
 }

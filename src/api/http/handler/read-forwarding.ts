@@ -1,7 +1,7 @@
-import type { WholeAnswer } from "../../world/world.ts";
-import type { Call } from "../call/call.ts";
-import { GRANTS_HEADER, grantsText } from "../call/principal.ts";
-import { ProblemError } from "../call/problem.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { GRANTS_HEADER, grantsText } from "../request/principal.ts";
+import { ProblemError } from "../request/problem.ts";
+import type { HttpRequest } from "../request/request.ts";
 import { type Api, toResponse } from "./api.ts";
 import { clientAddressOf, urlOf } from "./control.ts";
 import type { Route } from "./route.ts";
@@ -26,7 +26,7 @@ export function isReadable({ replica }: Api, together = false): boolean {
 }
 
 /** Returns the answer of a node that is ready, or null as soon as this node may answer by itself. Throws 503 `catching-up`. */
-export function answerElsewhere(api: Api, call: Call): Promise<WholeAnswer | null> {
+export function answerElsewhere(api: Api, call: HttpRequest): Promise<BufferedResponse | null> {
   const grants = grantsText(call.caller);
   const headers: Record<string, string> = { [FORWARD]: "no", ...(grants !== null && { [GRANTS_HEADER]: grants }) };
   for (const name of HEADERS) {
@@ -47,10 +47,10 @@ export async function mustBeReadable(api: Api, together = false): Promise<void> 
 /** Calls `ask` until it has an answer, or this node may answer by itself. Throws 503 `catching-up`. */
 export async function untilReadable(
   api: Api,
-  ask: () => Promise<WholeAnswer | null>,
+  ask: () => Promise<BufferedResponse | null>,
   together = false,
-): Promise<WholeAnswer | null> {
-  const { clock, timers } = api.world;
+): Promise<BufferedResponse | null> {
+  const { clock, timers } = api.env;
   const untilMs = clock.monotonicMs() + WAIT_MS;
   while (!isReadable(api, together)) {
     const answer = await ask();
@@ -79,7 +79,11 @@ export function read(api: Api, handle: Route["handle"]): Route["handle"] {
 }
 
 /** Returns the answer of a ready node if this node is still catching up, else what `readHere` returns. */
-export async function readOr(api: Api, call: Call, readHere: () => Response | Promise<Response>): Promise<Response> {
+export async function readOr(
+  api: Api,
+  call: HttpRequest,
+  readHere: () => Response | Promise<Response>,
+): Promise<Response> {
   const answer = isReadable(api) ? null : await answerElsewhere(api, call);
   return answer ? toResponse(answer) : readHere();
 }

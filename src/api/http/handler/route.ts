@@ -1,5 +1,5 @@
 import type { z } from "@hono/zod-openapi";
-import type { Call } from "../call/call.ts";
+import type { HttpRequest } from "../request/request.ts";
 
 export type Method = "get" | "put" | "post" | "patch" | "delete";
 
@@ -19,7 +19,7 @@ export interface Route {
   /** The route serves a file for browsers that is the same for everybody. */
   readonly isPage?: true;
   /** @param id the value of the path's `{id}` or `{bucket}` */
-  readonly handle: (call: Call, id: string) => Response | Promise<Response>;
+  readonly handle: (call: HttpRequest, id: string) => Response | Promise<Response>;
 }
 
 /** What a change of the configuration may be answered with. */

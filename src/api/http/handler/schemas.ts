@@ -1,5 +1,5 @@
 import { z } from "@hono/zod-openapi";
-import { MAX_DEPTH } from "../../../crdt/index.ts";
+import { MAX_DEPTH } from "../../../../crdt/index.ts";
 import {
   apiTokenSchema,
   clusterSchema,
@@ -10,7 +10,7 @@ import {
   placeSchema,
   policySchema,
   TOKEN_LIFE_MS_MAX,
-} from "../../control/schemas.ts";
+} from "../../../core/metadata/schemas.ts";
 import { OPS_MAX, opSchema, valueSchema } from "./ops.ts";
 
 // The schemas of request bodies. Requests are checked against them, and /openapi.json publishes them.

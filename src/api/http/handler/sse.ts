@@ -1,5 +1,5 @@
-import type { Call } from "../call/call.ts";
-import { toJson, type View } from "../call/json.ts";
+import { toJson, type View } from "../request/json.ts";
+import type { HttpRequest } from "../request/request.ts";
 import { type Api, baseHeaders } from "./api.ts";
 
 /** Streams of each kind that a node serves at once. A higher limit would allow more consoles; each stream costs a connection. */
@@ -8,7 +8,7 @@ export const MAX_STREAMS = 64;
 export const HEARTBEAT_MS = 15_000;
 
 /** @param body the events, as they happen */
-export function eventStream(api: Api, call: Call, body: ReadableStream<Uint8Array>): Response {
+export function eventStream(api: Api, call: HttpRequest, body: ReadableStream<Uint8Array>): Response {
   const headers = {
     ...baseHeaders(api, call),
     "content-type": "text/event-stream",

@@ -1,16 +1,16 @@
 import { z } from "@hono/zod-openapi";
-import { EMPTY_BYTES, utf8 } from "../../kernel/bytes.ts";
-import type { Channel, Message } from "../../peer/channels.ts";
-import { parseBody } from "../../peer/frames.ts";
-import { LinkError } from "../../peer/link.ts";
-import type { HeaderView, WholeAnswer } from "../../world/world.ts";
-import type { Call } from "../call/call.ts";
-import { callerFrom, grantsText } from "../call/principal.ts";
+import { EMPTY_BYTES, utf8 } from "../../../core/kernel/bytes.ts";
+import type { BufferedResponse, HeaderView } from "../../../runtime/env/env.ts";
+import type { Channel, Message } from "../../../runtime/transport/channels.ts";
+import { parseBody } from "../../../runtime/transport/frames.ts";
+import { LinkError } from "../../../runtime/transport/link.ts";
+import { callerFrom, grantsText } from "../request/principal.ts";
+import type { HttpRequest } from "../request/request.ts";
 
 // How a call and its answer travel on a channel between two nodes.
 
 /** A whole answer, or one whose body is a stream. */
-export type Answer = WholeAnswer | Response;
+export type Answer = BufferedResponse | Response;
 
 /** The request headers on which an answer about data depends. Tokens and cookies stay at the node that admitted the client. */
 export const CARRIED_HEADERS: readonly string[] = [
@@ -40,7 +40,7 @@ const WITHOUT_BODY: ReadonlySet<number> = new Set([204, 205, 304]);
 
 /** A call and the handler that is to answer it. */
 export interface Addressed {
-  readonly call: Call;
+  readonly call: HttpRequest;
   readonly route: string;
   /** The value of the path's `{id}` or `{bucket}`. */
   readonly named: string;
@@ -61,7 +61,7 @@ export function callOn(channel: Channel, first: Message): Addressed {
   const { route, named, headers, caller, grants, ...rest } = parseBody(callHead, first.head);
   // A handler that gives up a body still answers, and that answer ends the channel.
   const stream = { method: "POST", body: first.isLast ? null : streamOf(channel, () => {}), duplex: "half" } as const;
-  const call: Call = {
+  const call: HttpRequest = {
     ...rest,
     headers: viewOf(headers),
     // A copy: the value stays in memory with its row, and the rest of the frame must not stay with it.
@@ -79,12 +79,12 @@ function viewOf(headers: Readonly<Record<string, string>>): HeaderView {
 }
 
 /** What a call for one shard has instead of the client's call. A header that is null is left out. */
-export interface CallChanges extends Partial<Pick<Call, "method" | "path" | "search">> {
+export interface CallChanges extends Partial<Pick<HttpRequest, "method" | "path" | "search">> {
   readonly headers?: Readonly<Record<string, string | null>>;
   readonly body?: Uint8Array | string;
 }
 
-export function callWith(call: Call, { headers = {}, body, ...rest }: CallChanges): Call {
+export function callWith(call: HttpRequest, { headers = {}, body, ...rest }: CallChanges): HttpRequest {
   const own = body === undefined ? headers : { "content-length": null, ...headers };
   const get = (name: string): string | null =>
     Object.hasOwn(own, name) ? ((own as typeof headers)[name] ?? null) : call.headers.get(name);
@@ -99,8 +99,8 @@ export function isStream(answer: Answer): answer is Response & { readonly body: 
   return !isWhole(answer) && answer.body !== null && STREAMS.test(answer.headers.get("content-type") ?? "");
 }
 
-/** By shape, because the real World has a `Response` of its own. */
-function isWhole(answer: Answer): answer is WholeAnswer {
+/** By shape, because the real Env has a `Response` of its own. */
+function isWhole(answer: Answer): answer is BufferedResponse {
   return !("arrayBuffer" in answer);
 }
 
@@ -109,7 +109,7 @@ export function responseOf(answer: Answer): Response {
 }
 
 /** Reads the answer to its end. */
-export async function wholeOf(answer: Answer): Promise<WholeAnswer> {
+export async function bufferResponse(answer: Answer): Promise<BufferedResponse> {
   if (isWhole(answer)) return answer;
   const body = answer.body === null ? null : new Uint8Array(await answer.arrayBuffer());
   return { status: answer.status, headers: Object.fromEntries(answer.headers), body };
@@ -120,7 +120,7 @@ export async function sendAnswer(channel: Channel, answer: Answer): Promise<void
     channel.send({ head: { status: answer.status, headers: Object.fromEntries(answer.headers) } });
     return sendStream(channel, answer.body);
   }
-  const { status, headers, body } = await wholeOf(answer);
+  const { status, headers, body } = await bufferResponse(answer);
   channel.send({
     head: { status, headers },
     bytes: typeof body === "string" ? utf8(body) : (body ?? undefined),

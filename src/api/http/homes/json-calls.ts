@@ -1,11 +1,11 @@
-import { fromUtf8 } from "../../kernel/bytes.ts";
-import type { Shard } from "../../placement/map.ts";
-import { type Api, baseHeaders } from "../api/api.ts";
-import type { Call } from "../call/call.ts";
-import { toJson, type View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
-import { JSON_TYPE } from "../call/values.ts";
-import { type Addressed, type Answer, wholeOf } from "./carried.ts";
+import type { Shard } from "../../../cluster/placement/shard-map.ts";
+import { fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { type Api, baseHeaders } from "../handler/api.ts";
+import { toJson, type View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import type { HttpRequest } from "../request/request.ts";
+import { JSON_TYPE } from "../request/values.ts";
+import { type Addressed, type Answer, bufferResponse } from "./carried.ts";
 import type { Asking, ShardCalls } from "./shard-calls.ts";
 
 // Calls whose answer is made from the JSON answers of shards.
@@ -24,11 +24,11 @@ export async function mustBeAnswered(answer: Answer): Promise<void> {
 }
 
 async function textOf(answer: Answer): Promise<string> {
-  const { body } = await wholeOf(answer);
+  const { body } = await bufferResponse(answer);
   return typeof body === "string" ? body : fromUtf8(body ?? new Uint8Array(0));
 }
 
-export function jsonAnswer(api: Api, call: Call, view: View): Answer {
+export function jsonAnswer(api: Api, call: HttpRequest, view: View): Answer {
   return { status: 200, headers: { ...baseHeaders(api, call), "content-type": JSON_TYPE }, body: toJson(view) };
 }
 

@@ -1,8 +1,8 @@
-import { EVERYWHERE, type Shard } from "../../placement/map.ts";
-import { Moved } from "../../placement/sending/sending-on.ts";
-import { onLeaving } from "../api/bucket-home.ts";
-import { keyOf } from "../call/target.ts";
+import { Moved } from "../../../cluster/placement/rpc/shard-rpc.ts";
+import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
 import { documentKeyOf } from "../documents/routes.ts";
+import { onLeaving } from "../handler/bucket-home.ts";
+import { keyOf } from "../request/target.ts";
 import { type Addressed, type Answer, isStream, untilEnd } from "./carried.ts";
 import { type ShardCalls, withBody } from "./shard-calls.ts";
 import type { Subject, Way } from "./way.ts";

@@ -1,17 +1,17 @@
-import { VersionVector } from "../../../crdt/index.ts";
-import { InputError, present } from "../../kernel/assert.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
-import { EMPTY_BYTES, Reader, Writer } from "../../kernel/bytes.ts";
-import { LinkError } from "../../peer/link.ts";
-import type { HeldShard } from "../../placement/holding/held-shard.ts";
-import { EVERYWHERE, type Shard, shardNumbered } from "../../placement/map.ts";
-import type { Placement } from "../../placement/placement.ts";
-import { levelOf, type PartitionSeen, Unavailable } from "../../replication/api.ts";
-import { within } from "../../world/within.ts";
-import { type Api, addSession, type HeaderMap, sessionText, setSession } from "../api/api.ts";
-import type { Call } from "../call/call.ts";
-import { byShardNumber, readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../call/seen-bytes.ts";
-import { joinSeen } from "../call/tokens.ts";
+import { VersionVector } from "../../../../crdt/index.ts";
+import type { Placement } from "../../../cluster/placement/placement.ts";
+import { EVERYWHERE, type Shard, shardNumbered } from "../../../cluster/placement/shard-map.ts";
+import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
+import { InputError, present } from "../../../core/kernel/assert.ts";
+import { EMPTY_BYTES, Reader, Writer } from "../../../core/kernel/bytes.ts";
+import { LruMap } from "../../../core/kernel/lru-map.ts";
+import { levelOf, type PartitionSeen, Unavailable } from "../../../replica/api.ts";
+import { within } from "../../../runtime/env/timeout.ts";
+import { LinkError } from "../../../runtime/transport/link.ts";
+import { type Api, addSession, type HeaderMap, sessionText, setSession } from "../handler/api.ts";
+import type { HttpRequest } from "../request/request.ts";
+import { byShardNumber, readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../request/seen-bytes.ts";
+import { joinSeen } from "../request/tokens.ts";
 import { callWith } from "./carried.ts";
 
 // A session need not name writes that are *settled*: every holder of their shard has them. Only a holder knows which these are, and a
@@ -59,7 +59,7 @@ export class LongSessions {
   }
 
   /** The same call without the settled part of its session. Null if the session is short, or is none. */
-  shortened(call: Call): Promise<Call> | null {
+  shortened(call: HttpRequest): Promise<HttpRequest> | null {
     const header = call.headers.get(HEADER);
     if (header === null || header.length <= SHORT_CHARS) return null;
     try {
@@ -108,16 +108,16 @@ export class LongSessions {
 
   /** Resolves when the holders have answered, or after WAIT_MS. Later answers still count for later requests. Never rejects. */
   async #ask(seen: readonly PartitionSeen[], waits: boolean): Promise<void> {
-    const { world, plane } = this.#api;
+    const { env, plane } = this.#api;
     const open = new Set<number>();
     const asking = [...byShardNumber(seen)].map(async ([number, own]) => {
       const shard = plane.state && shardNumbered(plane.state, number);
-      if (!shard || shard === EVERYWHERE || (this.#pausedUntilMs.get(number) ?? 0) > world.clock.monotonicMs()) return;
+      if (!shard || shard === EVERYWHERE || (this.#pausedUntilMs.get(number) ?? 0) > env.clock.monotonicMs()) return;
       this.#pausedUntilMs.delete(number);
       open.add(number);
       const { left, isStuck } = await this.#askHolder(shard, own, waits).catch((error: unknown) => {
         const isKnown = error instanceof Unavailable || error instanceof LinkError || error instanceof InputError;
-        if (!isKnown) world.log.error("http.failed", { shard: shard.name, failure: String(error) });
+        if (!isKnown) env.log.error("http.failed", { shard: shard.name, failure: String(error) });
         return { left: own, isStuck: true };
       });
       open.delete(number);
@@ -125,12 +125,12 @@ export class LongSessions {
       if (isStuck) this.#pause(number);
     });
     const answered = Promise.all(asking).then(() => {});
-    await within(world, WAIT_MS, answered);
+    await within(env, WAIT_MS, answered);
     for (const number of open) this.#pause(number);
   }
 
   #pause(number: number): void {
-    this.#pausedUntilMs.set(number, this.#api.world.clock.monotonicMs() + PAUSE_MS);
+    this.#pausedUntilMs.set(number, this.#api.env.clock.monotonicMs() + PAUSE_MS);
   }
 
   async #askHolder(shard: Shard, seen: readonly PartitionSeen[], waits: boolean): Promise<Unsettled> {

@@ -1,11 +1,11 @@
-import { allShards, type Shard } from "../../placement/map.ts";
-import { Unavailable } from "../../replication/api.ts";
-import type { Api } from "../api/api.ts";
-import { type Call, parseQuery } from "../call/call.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import { allShards, type Shard } from "../../../cluster/placement/shard-map.ts";
+import { Unavailable } from "../../../replica/api.ts";
 import { loadView } from "../cluster/performance.ts";
 import { reportsAt, standingsAt } from "../cluster/shards.ts";
+import type { Api } from "../handler/api.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { type HttpRequest, parseQuery } from "../request/request.ts";
 import { type Answer, callWith } from "./carried.ts";
 import { jsonAnswer, jsonFrom, searchWith } from "./json-calls.ts";
 import type { ShardCalls } from "./shard-calls.ts";
@@ -59,7 +59,7 @@ const load: Way = async (calls, { call }) => {
 
 async function hotKeys(
   calls: ShardCalls,
-  call: Call,
+  call: HttpRequest,
   holders: readonly { shard: Shard; node: string }[],
 ): Promise<View> {
   const seconds = calls.placement.reports.everyMs / 1_000;
@@ -80,7 +80,7 @@ async function hotKeys(
   return hottest.map(({ target, shard, requests }) => ({ path: target, shard, requestsPerSecond: requests / seconds }));
 }
 
-function hotKeysOfShard(api: Api, call: Call): Answer {
+function hotKeysOfShard(api: Api, call: HttpRequest): Answer {
   const hottest = api.placement?.shards.find(api.shard.number)?.load.hottest ?? [];
   const keys = hottest.filter(({ target }) => call.caller.may("read", target.slice(0, target.indexOf("/"))));
   return jsonAnswer(api, call, { keys: keys.map((key) => ({ ...key })) });

@@ -1,8 +1,8 @@
-import { LivesElsewhere } from "../../queries/api.ts";
-import { postQuery } from "../queries/query.ts";
+import { LivesElsewhere } from "../../../db/sql/api.ts";
+import { postQuery } from "../sql/query.ts";
 import type { Subject, Way } from "./way.ts";
 
-/** Statements find their keepers below the HTTP API (src/queries/homes). This way adds the addresses of the nodes inside to a 421. */
+/** Statements find their keepers below the HTTP API (src/db/sql/homes). This way adds the addresses of the nodes inside to a 421. */
 const query: Way = (calls, { call }) =>
   postQuery(calls.api, call).catch((error: unknown) => {
     if (error instanceof LivesElsewhere) calls.mustBeAllowed(error, call);

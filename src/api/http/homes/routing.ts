@@ -1,13 +1,13 @@
-import { homeOf } from "../../control/homes.ts";
-import type { ControlState } from "../../control/state.ts";
-import type { Placement } from "../../placement/placement.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import type { Api } from "../api/api.ts";
-import type { Route } from "../api/route.ts";
-import type { Call } from "../call/call.ts";
-import { checkKey, targetOf } from "../call/target.ts";
+import type { Placement } from "../../../cluster/placement/placement.ts";
+import { homeOf } from "../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import type { Api } from "../handler/api.ts";
+import type { Route } from "../handler/route.ts";
 import { KV, kv, mustReach, OPS, ops } from "../records/kv.ts";
-import { type Addressed, responseOf, wholeOf } from "./carried.ts";
+import type { HttpRequest } from "../request/request.ts";
+import { checkKey, targetOf } from "../request/target.ts";
+import { type Addressed, bufferResponse, responseOf } from "./carried.ts";
 import { sendWhole } from "./keys.ts";
 import { type Handler, ShardCalls } from "./shard-calls.ts";
 import { SUBJECTS } from "./subjects.ts";
@@ -58,14 +58,14 @@ export class Routing {
   }
 
   /** The answer to a call under `/v1/kv` or `/v1/ops`; null if only the data that every node holds is asked for. */
-  onKeys(call: Call, isOps: boolean): Promise<WholeAnswer> | null {
+  onKeys(call: HttpRequest, isOps: boolean): Promise<BufferedResponse> | null {
     if (!this.#state) return null;
     const shortened = this.calls.sessions.shortened(call);
     if (!shortened) return this.#onKeys(call, isOps);
     return shortened.then((short) => this.#onKeys(short, isOps) ?? (isOps ? ops : kv)(this.#api, short));
   }
 
-  #onKeys(call: Call, isOps: boolean): Promise<WholeAnswer> | null {
+  #onKeys(call: HttpRequest, isOps: boolean): Promise<BufferedResponse> | null {
     const state = this.#state;
     if (!state) return null;
     const { bucket, key } = targetOf(call, isOps ? OPS : KV);
@@ -77,11 +77,11 @@ export class Routing {
       return isOps ? null : this.#onMany({ call, route: `${method} ${KV}/{bucket}`, named: bucket }, state);
     const target = { bucket, key: checkKey(key, this.#api.config.limits.keyBytes) };
     const asked = { call, route: isOps ? "ops" : "kv", named: "" };
-    return sendWhole(this.calls, asked, () => this.calls.placement.shardOf(target)).then(wholeOf);
+    return sendWhole(this.calls, asked, () => this.calls.placement.shardOf(target)).then(bufferResponse);
   }
 
-  #onMany(asked: Addressed, state: ControlState): Promise<WholeAnswer> | null {
-    return this.#ways.get(asked.route)?.(this.calls, asked, state)?.then(wholeOf) ?? null;
+  #onMany(asked: Addressed, state: ControlState): Promise<BufferedResponse> | null {
+    return this.#ways.get(asked.route)?.(this.calls, asked, state)?.then(bufferResponse) ?? null;
   }
 }
 

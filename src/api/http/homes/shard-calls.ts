@@ -1,17 +1,17 @@
-import { isInside } from "../../control/homes.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { EMPTY_BYTES } from "../../kernel/bytes.ts";
-import type { Channel, Message } from "../../peer/channels.ts";
-import { LinkError } from "../../peer/link.ts";
-import type { HeldShard } from "../../placement/holding/held-shard.ts";
-import { EVERYWHERE, type Shard } from "../../placement/map.ts";
-import type { Placement } from "../../placement/placement.ts";
-import { NoAnswer } from "../../placement/sending/sending-on.ts";
-import { type Api, apiOfShard, problemAnswer } from "../api/api.ts";
-import { clientAddressOf, urlOf } from "../api/control.ts";
-import { bodyIncomplete, readBody } from "../call/body.ts";
-import type { Call } from "../call/call.ts";
-import { ProblemError } from "../call/problem.ts";
+import type { Placement } from "../../../cluster/placement/placement.ts";
+import { NoAnswer } from "../../../cluster/placement/rpc/shard-rpc.ts";
+import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
+import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
+import { isInside } from "../../../core/metadata/homes.ts";
+import type { Channel, Message } from "../../../runtime/transport/channels.ts";
+import { LinkError } from "../../../runtime/transport/link.ts";
+import { type Api, apiOfShard, problemAnswer } from "../handler/api.ts";
+import { clientAddressOf, urlOf } from "../handler/control.ts";
+import { bodyIncomplete, readBody } from "../request/body.ts";
+import { ProblemError } from "../request/problem.ts";
+import type { HttpRequest } from "../request/request.ts";
 import {
   type Addressed,
   type Answer,
@@ -31,7 +31,7 @@ const KEPT_BODY = { bytes: 2 ** 20, slug: "body-too-large", setting: "of a reque
 /** Tells the asking node that this holder takes the call, and waits for its body. */
 const SEND_BODY = "send-body";
 
-export type Handler = (call: Call, named: string) => Answer | Promise<Answer>;
+export type Handler = (call: HttpRequest, named: string) => Answer | Promise<Answer>;
 /** The handlers of one replica, by route. */
 export type HandlersOf = (api: Api) => ReadonlyMap<string, Handler>;
 
@@ -93,7 +93,7 @@ export class ShardCalls {
   }
 
   /** Throws 421 `lives-elsewhere` if no value of the shard's home may pass through this node. */
-  mustBeAllowed(shard: Pick<Shard, "home">, call: Pick<Call, "isSecure">): void {
+  mustBeAllowed(shard: Pick<Shard, "home">, call: Pick<HttpRequest, "isSecure">): void {
     const { api } = this;
     const { homes, members } = api.plane.state ?? {};
     const home = homes?.get(shard.home);
@@ -178,7 +178,7 @@ async function answerAt({ api, handlers }: Site, { call, route, named }: Address
 }
 
 /** The same call with its body at hand, unless the body is large or its length is unknown. */
-export async function withBody(call: Call): Promise<Call> {
+export async function withBody(call: HttpRequest): Promise<HttpRequest> {
   if (call.body !== undefined) return call;
   if (isRead(call.method) || !call.source?.body) return { ...call, body: EMPTY_BYTES };
   const length = Number(call.headers.get("content-length") ?? Number.NaN);

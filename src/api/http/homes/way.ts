@@ -1,5 +1,5 @@
-import type { ControlState } from "../../control/state.ts";
-import type { Api } from "../api/api.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { Api } from "../handler/api.ts";
 import type { Addressed, Answer } from "./carried.ts";
 import type { Handler, ShardCalls } from "./shard-calls.ts";
 

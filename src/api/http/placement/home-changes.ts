@@ -1,7 +1,11 @@
 import { z } from "@hono/zod-openapi";
-import type { Result } from "../../control/apply.ts";
-import { gatewayBucketsTaken } from "../../control/gateway-buckets.ts";
-import { withKeysFollowing } from "../../control/home-commands.ts";
+import { firstHolders } from "../../../cluster/placement/balancer/initial-placement.ts";
+import { regionChangesOfHomes, sharedBackupWarnings } from "../../../cluster/placement/balancer/residency.ts";
+import type { Counted } from "../../../cluster/placement/load/bucket-census.ts";
+import { compareText } from "../../../core/kernel/bytes.ts";
+import type { Result } from "../../../core/metadata/apply.ts";
+import { gatewayBucketsTaken } from "../../../core/metadata/gateway-buckets.ts";
+import { withKeysFollowing } from "../../../core/metadata/home-commands.ts";
 import {
   copiesSchema,
   EVERYWHERE_NAME,
@@ -12,18 +16,23 @@ import {
   homeOf,
   homeSettingsSchema,
   SHARDS_USUAL,
-} from "../../control/homes.ts";
-import { name } from "../../control/schemas.ts";
-import { type ControlState, needsLevel } from "../../control/state.ts";
-import { compareText } from "../../kernel/bytes.ts";
-import type { Counted } from "../../placement/load/census.ts";
-import { firstHolders } from "../../placement/planning/first-holders.ts";
-import { regionChangesOfHomes, sharedBackupWarnings } from "../../placement/planning/residency.ts";
-import { type Api, baseHeaders, jsonResponse } from "../api/api.ts";
-import { type Ask, agree, elsewhere, readSmallJson, stateOf, timeoutOf, versionTag, wishOf } from "../api/control.ts";
-import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import { ProblemError } from "../call/problem.ts";
+} from "../../../core/metadata/homes.ts";
+import { name } from "../../../core/metadata/schemas.ts";
+import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
+import {
+  type Ask,
+  agree,
+  elsewhere,
+  readSmallJson,
+  stateOf,
+  timeoutOf,
+  versionTag,
+  wishOf,
+} from "../handler/control.ts";
+import { check } from "../request/check.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { mustHaveKeysFor } from "../security/bucket-keys.ts";
 import { mustBeFreeOfGateways } from "./gateway-buckets.ts";
 import { homeIn, homeView } from "./homes.ts";
@@ -45,7 +54,7 @@ const NEW_HOME = { buckets: [], regions: [], shards: SHARDS_USUAL, outside: "sen
 
 /** `PUT /cluster/homes/{name}`: what the request leaves out stays as it is. The answer comes when all members know the home, so that the
  *  next write is right at every node. `waitingFor` names the members that were not ready in time. */
-export async function putHome(api: Api, call: Call, id: string): Promise<Response> {
+export async function putHome(api: Api, call: HttpRequest, id: string): Promise<Response> {
   const dryRun = isDryRun(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -71,7 +80,7 @@ export async function putHome(api: Api, call: Call, id: string): Promise<Respons
   return jsonResponse(api, call, view, { headers: { etag: versionTag(version) } });
 }
 
-function isDryRun(call: Call): boolean {
+function isDryRun(call: HttpRequest): boolean {
   const query = parseQuery(call.search);
   checkParameters(query, ["timeoutMs", "dryRun"]);
   return flagOf(query, "dryRun");
@@ -108,7 +117,7 @@ function settingsOf(
 /** @returns the version that the change has made */
 async function setHome(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   state: ControlState,
   home: string,
   settings: HomeSettings,
@@ -120,7 +129,7 @@ async function setHome(
 /** Throws all refusals of a change. Returns its command, and the homes after it. */
 async function checked(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   state: ControlState,
   home: string,
   settings: HomeSettings,
@@ -192,7 +201,7 @@ async function mustStayWhereTheyAre(api: Api, found: Buckets, before: HomeMap, a
 }
 
 /** `DELETE /cluster/homes/{name}`: only an empty home can go. It gives up its buckets first, so that no write arrives after the count. */
-export async function deleteHome(api: Api, call: Call, id: string): Promise<Response> {
+export async function deleteHome(api: Api, call: HttpRequest, id: string): Promise<Response> {
   const dryRun = isDryRun(call);
   const other = elsewhere(api, call);
   if (other) return other;

@@ -1,16 +1,16 @@
-import { type Home, homeName } from "../../control/homes.ts";
-import { type ControlState, sorted } from "../../control/state.ts";
-import { type Standing, standingsOf } from "../../placement/load/standing.ts";
-import { type Api, jsonResponse } from "../api/api.ts";
-import { stateOf, versionTag } from "../api/control.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import { type Standing, standingsOf } from "../../../cluster/placement/load/shard-health.ts";
+import { type Home, homeName } from "../../../core/metadata/homes.ts";
+import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { adviceAt, reportsAt } from "../cluster/shards.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
+import { stateOf, versionTag } from "../handler/control.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `GET /cluster/homes`: who holds what. Sizes and digests are what the holders reported last, some seconds ago. */
-export function listHomes(api: Api, call: Call): Response {
+export function listHomes(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const state = stateOf(api);
   const homes = sorted(state.homes).map((home) => homeView(api, state, home));
@@ -18,7 +18,7 @@ export function listHomes(api: Api, call: Call): Response {
 }
 
 /** `GET /cluster/homes/{name}` */
-export function getHome(api: Api, call: Call, id: string): Response {
+export function getHome(api: Api, call: HttpRequest, id: string): Response {
   checkParameters(parseQuery(call.search), []);
   const state = stateOf(api);
   const home = homeIn(state, id);

@@ -1,6 +1,6 @@
 import { z } from "@hono/zod-openapi";
-import { PHASES } from "../../control/moves.ts";
-import { regionChanges, warnings } from "./described.ts";
+import { PHASES } from "../../../core/metadata/moves.ts";
+import { regionChanges, warnings } from "./schemas.ts";
 
 const count = z.int().min(0);
 const ofBucket = { bucket: z.string(), from: z.string(), to: z.string() };

@@ -1,18 +1,27 @@
 import { z } from "@hono/zod-openapi";
-import { GATEWAY_BUCKETS } from "../../control/gateway-buckets.ts";
-import { EVERYWHERE_NAME, homeOf, isInside } from "../../control/homes.ts";
-import type { EndedMove, Move } from "../../control/moves.ts";
-import { bucketName, name } from "../../control/schemas.ts";
-import { type ControlState, needsLevel, sorted } from "../../control/state.ts";
-import { regionChangesOfMove } from "../../placement/planning/residency.ts";
-import { type Api, jsonResponse, rfc3339 } from "../api/api.ts";
-import { type Ask, agree, checkWrite, elsewhere, readSmallJson, stateOf, timeoutOf, wishOf } from "../api/control.ts";
-import { change, get, type Route } from "../api/route.ts";
+import { regionChangesOfMove } from "../../../cluster/placement/balancer/residency.ts";
+import { GATEWAY_BUCKETS } from "../../../core/metadata/gateway-buckets.ts";
+import { EVERYWHERE_NAME, homeOf, isInside } from "../../../core/metadata/homes.ts";
+import type { EndedMove, Move } from "../../../core/metadata/moves.ts";
+import { bucketName, name } from "../../../core/metadata/schemas.ts";
+import { type ControlState, needsLevel, sorted } from "../../../core/metadata/state.ts";
 import { keptOf } from "../buckets/drop.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
+import {
+  type Ask,
+  agree,
+  checkWrite,
+  elsewhere,
+  readSmallJson,
+  stateOf,
+  timeoutOf,
+  wishOf,
+} from "../handler/control.ts";
+import { change, get, type Route } from "../handler/route.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { mustBeFreeOfGateways } from "./gateway-buckets.ts";
 
 export const moveRequest = z.strictObject({ to: name, dryRun: z.boolean().exactOptional() });
@@ -44,7 +53,7 @@ export function moveRoutes(api: Api): Route[] {
   ];
 }
 
-async function startMove(api: Api, call: Call, named: string): Promise<Response> {
+async function startMove(api: Api, call: HttpRequest, named: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -79,7 +88,7 @@ async function startMove(api: Api, call: Call, named: string): Promise<Response>
 /** A mistyped name would "move" at once, and its operator would believe that the real bucket is in the new home. The bucket of a
  *  gateway may leave a home while it is empty, because the gateway can't write to it there. Throws 404 `no-such-bucket`.
  *  @returns a warning if only members that are away could have the bucket */
-async function mustExist(api: Api, call: Call, ask: Extract<Ask, { kind: "move-bucket" }>): Promise<string[]> {
+async function mustExist(api: Api, call: HttpRequest, ask: Extract<Ask, { kind: "move-bucket" }>): Promise<string[]> {
   const { bucket } = ask;
   const hasSettings = (state: ControlState): boolean => state.buckets.has(bucket) || keptOf(state, bucket).length > 0;
   if (hasSettings(stateOf(api)) || GATEWAY_BUCKETS.has(bucket)) return [];
@@ -98,12 +107,12 @@ async function mustExist(api: Api, call: Call, ask: Extract<Ask, { kind: "move-b
   );
 }
 
-function mustBePossible(api: Api, call: Call, ask: Ask): void {
+function mustBePossible(api: Api, call: HttpRequest, ask: Ask): void {
   const tried = api.plane.preview(wishOf(api, call, ask));
   if (!tried.ok) throw new ProblemError(tried.slug, tried.message, { status: tried.status });
 }
 
-async function changeMove(api: Api, call: Call, named: string, step: keyof typeof STEPS): Promise<Response> {
+async function changeMove(api: Api, call: HttpRequest, named: string, step: keyof typeof STEPS): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -113,12 +122,12 @@ async function changeMove(api: Api, call: Call, named: string, step: keyof typeo
   return jsonResponse(api, call, await viewOfBucket(api, bucket));
 }
 
-async function getMove(api: Api, call: Call, named: string): Promise<Response> {
+async function getMove(api: Api, call: HttpRequest, named: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   return jsonResponse(api, call, await viewOfBucket(api, check(bucketName, named, "bad-bucket")));
 }
 
-async function listMoves(api: Api, call: Call): Promise<Response> {
+async function listMoves(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const { moves, endedMoves = [] }: ControlState = stateOf(api);
   const isShown = ({ bucket }: { bucket: string }): boolean => call.caller.may("read", bucket);

@@ -1,5 +1,5 @@
 import { z } from "@hono/zod-openapi";
-import { transfer } from "../cluster/described-transfer.ts";
+import { transfer } from "../cluster/transfer-schemas.ts";
 
 const count = z.int().min(0);
 

@@ -1,12 +1,12 @@
 import { z } from "@hono/zod-openapi";
-import type { Order } from "../../control/rebalancing.ts";
-import { askedIn } from "../../placement/planning/planner.ts";
-import { type Api, jsonResponse } from "../api/api.ts";
-import { agree, checkWrite, elsewhere, readSmallJsonIfAny, stateOf } from "../api/control.ts";
-import { change, get, type Route } from "../api/route.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
+import { askedIn } from "../../../cluster/placement/balancer/planner.ts";
+import type { Order } from "../../../core/metadata/rebalancing.ts";
 import { type Outlook, outlook, transferView } from "../cluster/transfers.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
+import { agree, checkWrite, elsewhere, readSmallJsonIfAny, stateOf } from "../handler/control.ts";
+import { change, get, type Route } from "../handler/route.ts";
+import { check } from "../request/check.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 // The calls by which operators see and steer the moving of shards between nodes.
 
@@ -35,7 +35,7 @@ export function rebalanceRoutes(api: Api): Route[] {
   ];
 }
 
-async function beginRebalance(api: Api, call: Call): Promise<Response> {
+async function beginRebalance(api: Api, call: HttpRequest): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -46,7 +46,7 @@ async function beginRebalance(api: Api, call: Call): Promise<Response> {
   return jsonResponse(api, call, { ...statusView(api, outlook(api, false)), dryRun, version });
 }
 
-async function steer(api: Api, call: Call, what: keyof typeof ORDERS): Promise<Response> {
+async function steer(api: Api, call: HttpRequest, what: keyof typeof ORDERS): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -54,7 +54,7 @@ async function steer(api: Api, call: Call, what: keyof typeof ORDERS): Promise<R
   return jsonResponse(api, call, { ...statusView(api, outlook(api, false)), version });
 }
 
-function agreeOn(api: Api, call: Call, order: Order): Promise<number> {
+function agreeOn(api: Api, call: HttpRequest, order: Order): Promise<number> {
   return agree(api, call, { kind: "rebalance", order });
 }
 

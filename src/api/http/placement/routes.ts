@@ -1,8 +1,8 @@
-import type { Api } from "../api/api.ts";
-import { change, get, REFUSED, type Route } from "../api/route.ts";
+import type { Api } from "../handler/api.ts";
+import { change, get, REFUSED, type Route } from "../handler/route.ts";
+import { deleteHome, homeRequest, putHome } from "./home-changes.ts";
 import { getHome, listHomes } from "./homes.ts";
 import { getRouting, putRouting, routingRequest } from "./routing.ts";
-import { deleteHome, homeRequest, putHome } from "./setting-homes.ts";
 
 /** The routes by which operators say where buckets live, and see who holds them. */
 export function placementRoutes(api: Api): Route[] {

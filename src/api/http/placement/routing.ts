@@ -1,22 +1,22 @@
 import { z } from "@hono/zod-openapi";
-import { READS_BY } from "../../control/homes.ts";
-import { needsLevel } from "../../control/state.ts";
-import { type Api, jsonResponse } from "../api/api.ts";
-import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../api/control.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
+import { READS_BY } from "../../../core/metadata/homes.ts";
+import { needsLevel } from "../../../core/metadata/state.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
+import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../handler/control.ts";
+import { check } from "../request/check.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 export const routingRequest = z.strictObject({ reads: z.enum(READS_BY) });
 
 /** `GET /cluster/routing` */
-export function getRouting(api: Api, call: Call): Response {
+export function getRouting(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { version, sharding } = stateOf(api);
   return jsonResponse(api, call, { version, reads: sharding?.reads ?? "nearest" });
 }
 
 /** `PUT /cluster/routing`: to which holder a node sends reads that it can't answer itself. */
-export async function putRouting(api: Api, call: Call): Promise<Response> {
+export async function putRouting(api: Api, call: HttpRequest): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;

@@ -1,6 +1,6 @@
 import { z } from "@hono/zod-openapi";
+import { homeRequest } from "./home-changes.ts";
 import { routingRequest } from "./routing.ts";
-import { homeRequest } from "./setting-homes.ts";
 
 const count = z.int().min(0);
 

@@ -1,30 +1,30 @@
-import type { Op } from "../../../crdt/index.ts";
-import type { Shown } from "../../conflicts/projection.ts";
-import { needsLevel } from "../../control/state.ts";
-import { InputError, present } from "../../kernel/assert.ts";
-import type { PartitionSeen, WriteRequest, WriteResult } from "../../replication/api.ts";
-import { RefusedItem, Unavailable } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { type Api, addSession, baseHeaders, type HeaderMap } from "../api/api.ts";
-import { opsFrom } from "../api/ops.ts";
-import { isReadable, mustBeReadable } from "../api/readable.ts";
-import { type BatchItem, batchSchema, type SeenTerms } from "../api/schemas.ts";
-import { checkType, readList } from "../call/body.ts";
-import { type Call, checkParameters, flagOf, parseQuery, type Query } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import { etag } from "../call/etag.ts";
-import type { Facts } from "../call/facts.ts";
-import { RawJson, toJson, type View } from "../call/json.ts";
-import { MINIMAL, wantsMinimal } from "../call/prefer.ts";
-import { PROBLEM_TYPE, ProblemError, problemOf } from "../call/problem.ts";
-import { checkReason, reasonOf } from "../call/reason.ts";
-import { checkBucket, checkKey } from "../call/target.ts";
-import { joinSeen } from "../call/tokens.ts";
-import { contentFrom, JSON_TYPE, shownView, sizeBytes } from "../call/values.ts";
-import type { Wrote } from "../call/wrote.ts";
-import { wroteOf } from "../call/wrote.ts";
+import type { Op } from "../../../../crdt/index.ts";
+import type { Shown } from "../../../core/conflicts/projection.ts";
+import { InputError, present } from "../../../core/kernel/assert.ts";
+import { needsLevel } from "../../../core/metadata/state.ts";
+import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/api.ts";
+import { RefusedItem, Unavailable } from "../../../replica/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, addSession, baseHeaders, type HeaderMap } from "../handler/api.ts";
+import { opsFrom } from "../handler/ops.ts";
+import { isReadable, mustBeReadable } from "../handler/read-forwarding.ts";
+import { type BatchItem, batchSchema, type SeenTerms } from "../handler/schemas.ts";
+import { checkType, readList } from "../request/body.ts";
+import { check } from "../request/check.ts";
+import { etag } from "../request/etag.ts";
+import type { RecordView } from "../request/facts.ts";
+import { RawJson, toJson, type View } from "../request/json.ts";
+import { MINIMAL, wantsMinimal } from "../request/prefer.ts";
+import { PROBLEM_TYPE, ProblemError, problemOf } from "../request/problem.ts";
+import { checkReason, reasonOf } from "../request/reason.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery, type Query } from "../request/request.ts";
+import { checkBucket, checkKey } from "../request/target.ts";
+import { joinSeen } from "../request/tokens.ts";
+import { contentFrom, JSON_TYPE, shownView, sizeBytes } from "../request/values.ts";
+import type { Wrote } from "../request/wrote.ts";
+import { wroteOf } from "../request/wrote.ts";
 import { durableText, notMet, waitsFor } from "./durable.ts";
-import { type Awaited, readLevel, usualLevel, writeLevel } from "./levels.ts";
+import { readLevel, usualLevel, type WriteLevel, writeLevel } from "./levels.ts";
 import { PAGE_BYTES } from "./listing.ts";
 import { withoutUndone } from "./seen.ts";
 import { meetSession, sessionOf } from "./session.ts";
@@ -45,7 +45,7 @@ export interface Batch {
   readonly terms?: SeenTerms;
 }
 
-export async function readBatch(api: Api, call: Call): Promise<Batch> {
+export async function readBatch(api: Api, call: HttpRequest): Promise<Batch> {
   const query = parseQuery(call.search);
   checkParameters(query, ["atomic", "w", "r", "timeoutMs"]);
   checkType(call, ["application/json"]);
@@ -54,7 +54,7 @@ export async function readBatch(api: Api, call: Call): Promise<Batch> {
   const tooMany = (): InputError =>
     new InputError("too-many-items", `a batch has at most ${batchItems} items (limits.batch_items)`);
   const { items, ...terms } = check(batchSchema, await readList(call, bodyBytes, batchItems, tooMany), "bad-item");
-  call.caller.meter?.admitItems(call, items, api.world.clock.monotonicMs());
+  call.caller.meter?.admitItems(call, items, api.env.clock.monotonicMs());
   const hasTerms = Object.keys(terms).length > 0 || items.some((item) => "offline" in item);
   return { query, items, valueBytes: PAGE_BYTES, ...(hasTerms && { terms }) };
 }
@@ -69,12 +69,12 @@ export interface BatchOutcome {
 }
 
 export interface Wait {
-  readonly level: Awaited;
+  readonly level: WriteLevel;
   readonly wrote: readonly PartitionSeen[];
   readonly isMet: boolean;
 }
 
-export async function runBatch(api: Api, call: Call, asked: Batch): Promise<BatchOutcome> {
+export async function runBatch(api: Api, call: HttpRequest, asked: Batch): Promise<BatchOutcome> {
   const { query, items } = asked;
   if (query.has("r")) readLevel(api, query, "");
   const awaited = awaitedBy(api, query, items);
@@ -91,14 +91,14 @@ export async function runBatch(api: Api, call: Call, asked: Batch): Promise<Batc
   return { before, waits, ...(await answer(api, asked, requests, outcomes, isMinimal(call, items))) };
 }
 
-function isMinimal(call: Call, items: readonly BatchItem[]): boolean {
+function isMinimal(call: HttpRequest, items: readonly BatchItem[]): boolean {
   return wantsMinimal(call) && items.some(({ action }) => action === "ops");
 }
 
 /** `POST /v1/batch`: all accepted writes commit in one transaction at this node; a refused item doesn't hold back the others.
  *  With `?atomic` either all writes are accepted, and appear together at every node, or none is. Gets are answered after the
  *  writes, and show one moment. */
-export async function answerBatch(api: Api, call: Call, asked: Batch): Promise<Response> {
+export async function answerBatch(api: Api, call: HttpRequest, asked: Batch): Promise<Response> {
   const { results, before, seen, waits } = await runBatch(api, call, asked);
   const headers = batchHeaders(api, call, asked);
   addSession(api, headers, before, seen);
@@ -106,7 +106,7 @@ export async function answerBatch(api: Api, call: Call, asked: Batch): Promise<R
   return batchResponse(call, headers, results, late);
 }
 
-export function batchHeaders(api: Api, call: Call, { items }: Batch): HeaderMap {
+export function batchHeaders(api: Api, call: HttpRequest, { items }: Batch): HeaderMap {
   const headers: HeaderMap = { ...baseHeaders(api, call), "content-type": JSON_TYPE };
   if (isMinimal(call, items)) headers["preference-applied"] = MINIMAL;
   return headers;
@@ -114,7 +114,7 @@ export function batchHeaders(api: Api, call: Call, { items }: Batch): HeaderMap 
 
 /** @param late the problem of writes that are not as durable as the request asks */
 export function batchResponse(
-  call: Call,
+  call: HttpRequest,
   headers: HeaderMap,
   results: readonly View[],
   late?: ProblemError,
@@ -132,7 +132,7 @@ export function batchResponse(
 /** Like `meetSession`, for reads of several buckets, which may have different default levels. */
 async function meetAll(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   query: Query,
   items: readonly BatchItem[],
 ): Promise<readonly PartitionSeen[]> {
@@ -144,7 +144,7 @@ async function meetAll(
 }
 
 /** The durability to wait for, by the bucket that is written to. */
-export function awaitedBy(api: Api, query: Query, items: readonly BatchItem[]): ReadonlyMap<string, Awaited> {
+export function awaitedBy(api: Api, query: Query, items: readonly BatchItem[]): ReadonlyMap<string, WriteLevel> {
   const written = new Set(items.filter(({ action }) => action !== "get").map(({ bucket }) => bucket));
   // The parameter is checked even if nothing is written.
   if (written.size === 0 && query.has("w")) writeLevel(api, query, "");
@@ -154,11 +154,11 @@ export function awaitedBy(api: Api, query: Query, items: readonly BatchItem[]): 
 /** Waits until all writes are as durable as the request asks, or until its time is over. */
 export async function untilDurable(
   api: Api,
-  awaited: ReadonlyMap<string, Awaited>,
+  awaited: ReadonlyMap<string, WriteLevel>,
   items: readonly BatchItem[],
   outcomes: readonly Outcome[],
 ): Promise<Wait[]> {
-  const byLevel = new Map<string, { readonly level: Awaited; readonly wrote: Wrote[] }>();
+  const byLevel = new Map<string, { readonly level: WriteLevel; readonly wrote: Wrote[] }>();
   for (const [i, { bucket }] of items.entries()) {
     const [outcome, level] = [outcomes[i], awaited.get(bucket)];
     if (!outcome || outcome instanceof Error || !level) continue;
@@ -183,7 +183,7 @@ export async function untilDurable(
 type Tried = WriteRequest | Error | null;
 type Outcome = WriteResult | Error | null;
 
-async function writeEach(api: Api, call: Call, { numbers }: Batch, tried: readonly Tried[]): Promise<Outcome[]> {
+async function writeEach(api: Api, call: HttpRequest, { numbers }: Batch, tried: readonly Tried[]): Promise<Outcome[]> {
   // If the request has an Idempotency-Key, each item counts once.
   const requests = tried.map((request, at) => {
     const mark = isRequest(request) && api.idempotency.markOf(call, call.caller.name, request, numbers?.[at] ?? at);
@@ -193,7 +193,12 @@ async function writeEach(api: Api, call: Call, { numbers }: Batch, tried: readon
   return requests.map((one) => (isRequest(one) ? present(written.next().value, "each has a result") : one));
 }
 
-async function writeTogether(api: Api, call: Call, { items }: Batch, tried: readonly Tried[]): Promise<Outcome[]> {
+async function writeTogether(
+  api: Api,
+  call: HttpRequest,
+  { items }: Batch,
+  tried: readonly Tried[],
+): Promise<Outcome[]> {
   needsLevel(api.plane.state, 2, "atomic batches");
   for (const [at, request] of tried.entries()) if (request instanceof Error) throw refusedWhole(items, at, request);
   const requests = tried.filter(isRequest);
@@ -228,7 +233,7 @@ function isRequest(request: WriteRequest | Error | null): request is WriteReques
 /** Null for a get. */
 export function tryRequest(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   item: BatchItem,
   reason: string | undefined,
 ): WriteRequest | Error | null {
@@ -245,7 +250,7 @@ export function tryRequest(
 
 function requestOf(
   api: Api,
-  { caller, id: requestId }: Call,
+  { caller, id: requestId }: HttpRequest,
   item: Exclude<BatchItem, { action: "get" }>,
   common: string | undefined,
 ): WriteRequest {
@@ -376,7 +381,7 @@ class Answers {
 }
 
 function factsResult(
-  { type, conflict, expires }: Facts,
+  { type, conflict, expires }: RecordView,
   { context, tag }: { readonly context: string | null; readonly tag: string | null },
 ): ItemResult {
   return {

@@ -1,12 +1,12 @@
-import { InputError } from "../../kernel/assert.ts";
-import { utf8 } from "../../kernel/bytes.ts";
-import { type Api, baseHeaders } from "../api/api.ts";
-import { mustBeReadable } from "../api/readable.ts";
-import { eventStream } from "../api/sse.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { toJson } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
-import { checkBucket } from "../call/target.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { utf8 } from "../../../core/kernel/bytes.ts";
+import { type Api, baseHeaders } from "../handler/api.ts";
+import { mustBeReadable } from "../handler/read-forwarding.ts";
+import { eventStream } from "../handler/sse.ts";
+import { toJson } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkBucket } from "../request/target.ts";
 import { Feed, type FeedOptions, isEmpty, type Piece } from "./feed.ts";
 import { ANEW, EVENTS, type Form, LINES } from "./feed-forms.ts";
 import {
@@ -37,7 +37,7 @@ export interface ChangesAsked {
   readonly since: string | null;
 }
 
-export function changesAsked(api: Api, call: Call): ChangesAsked {
+export function changesAsked(api: Api, call: HttpRequest): ChangesAsked {
   const query = parseQuery(call.search);
   checkParameters(query, ["bucket", "prefix", "since", "device"]);
   const named = query.get("bucket");
@@ -62,7 +62,7 @@ export class Readers {
   readonly #ofKeys = { count: 0, max: READERS_OF_KEYS_MAX, what: "readers of changes with rules on keys" };
 
   /** Counts a reader until the returned function is called. Throws 503 if there is no room. */
-  take({ caller }: Call, bucket: string): () => void {
+  take({ caller }: HttpRequest, bucket: string): () => void {
     const kind = caller.may("read", bucket) ? this.#whole : this.#ofKeys;
     if (kind.count >= kind.max)
       throw new ProblemError("too-many-streams", `this node serves at most ${kind.max} ${kind.what}`);
@@ -76,7 +76,7 @@ export class Readers {
 /** `GET /v1/changes?bucket&prefix`: sends all records as they are, then each one that changes. `since` (or `Last-Event-ID`)
  *  continues another stream, at any node: each change since then is sent at least once. `since=now` leaves out the existing
  *  records. */
-export function makeChanges(api: Api): (call: Call) => Promise<Response> {
+export function makeChanges(api: Api): (call: HttpRequest) => Promise<Response> {
   const readers = new Readers();
   return async (call) => {
     const asked = changesAsked(api, call);
@@ -130,10 +130,10 @@ export interface Texts {
   end(): void;
 }
 
-export function changesAnswer(api: Api, call: Call, { form, scope }: ChangesAsked, texts: Texts): Response {
+export function changesAnswer(api: Api, call: HttpRequest, { form, scope }: ChangesAsked, texts: Texts): Response {
   // A device's first copy is large, and often comes over a slow line.
   const mayPack = form === LINES && scope.marks && TAKES_GZIP.test(call.headers.get("accept-encoding") ?? "");
-  const gzip = mayPack ? api.world.packing?.gzip() : undefined;
+  const gzip = mayPack ? api.env.packing?.gzip() : undefined;
   // Nobody reads the body of such an answer, so nobody would end it.
   if (call.method === "HEAD") texts.end();
   const body = new ReadableStream<Uint8Array>(
@@ -158,7 +158,7 @@ export function changesAnswer(api: Api, call: Call, { form, scope }: ChangesAske
   // A device refuses a larger value while its author is still there to hear it.
   const limit = scope.marks && { "starling-value-bytes-max": String(api.config.limits.valueBytes) };
   // By this a device finds out later whether its own clock was set.
-  const clock = scope.marks && { "starling-clock": String(Math.floor(api.world.clock.wallMs())) };
+  const clock = scope.marks && { "starling-clock": String(Math.floor(api.env.clock.wallMs())) };
   return new Response(body, {
     headers: { ...headers, ...limit, ...clock, "x-accel-buffering": "no", ...(gzip && { "content-encoding": "gzip" }) },
   });

@@ -1,17 +1,17 @@
-import { InputError } from "../../kernel/assert.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import { type Api, baseHeaders, noteAct, rfc3339 } from "../api/api.ts";
-import type { Deletion, DeletionScope } from "../api/deletions.ts";
-import { mustBeReadable } from "../api/readable.ts";
-import { type Call, checkParameters, flagOf, type Query } from "../call/call.ts";
-import { toJson, type View } from "../call/json.ts";
-import { reasonOf } from "../call/reason.ts";
-import { JSON_TYPE } from "../call/values.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { type Api, baseHeaders, noteAct, rfc3339 } from "../handler/api.ts";
+import type { Deletion, DeletionScope } from "../handler/deletions.ts";
+import { mustBeReadable } from "../handler/read-forwarding.ts";
+import { toJson, type View } from "../request/json.ts";
+import { reasonOf } from "../request/reason.ts";
+import { checkParameters, flagOf, type HttpRequest, type Query } from "../request/request.ts";
+import { JSON_TYPE } from "../request/values.ts";
 import { refuseClaim, refuseIdempotencyKey } from "./writes.ts";
 
 /** `DELETE /v1/kv/{bucket}?prefix=` or `?all`: answers 202 with the place where progress is shown. With `?dryRun` it only counts
  *  the records. */
-export async function deleteKeys(api: Api, call: Call, bucket: string, query: Query): Promise<WholeAnswer> {
+export async function deleteKeys(api: Api, call: HttpRequest, bucket: string, query: Query): Promise<BufferedResponse> {
   const scope = scopeOf(call, bucket, query);
   const reason = reasonOf(call.headers.get("starling-reason"));
   await mustBeReadable(api);
@@ -23,7 +23,7 @@ export async function deleteKeys(api: Api, call: Call, bucket: string, query: Qu
   return answer(api, call, 202, deletionView(deletion), { location: `/v1/operations/${deletion.id}` });
 }
 
-export function scopeOf(call: Call, bucket: string, query: Query): DeletionScope {
+export function scopeOf(call: HttpRequest, bucket: string, query: Query): DeletionScope {
   checkParameters(query, ["prefix", "all", "dryRun"]);
   refuseIdempotencyKey(call);
   refuseClaim(call);
@@ -39,7 +39,7 @@ export function scopeOf(call: Call, bucket: string, query: Query): DeletionScope
 }
 
 /** Throws 403 unless the caller may write all keys of the scope. A deletion that left some out would still say that it is done. */
-export function mustDelete({ caller }: Call, scope: DeletionScope): void {
+export function mustDelete({ caller }: HttpRequest, scope: DeletionScope): void {
   caller.mustAnyRecord("write", scope.bucket);
   if (!caller.mayPrefix("write", scope))
     throw caller.lacks("write", `all keys with this prefix in bucket ${scope.bucket}`);
@@ -47,11 +47,11 @@ export function mustDelete({ caller }: Call, scope: DeletionScope): void {
 
 function answer(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   status: number,
   view: View,
   more: Readonly<Record<string, string>> = {},
-): WholeAnswer {
+): BufferedResponse {
   return { status, headers: { ...baseHeaders(api, call), "content-type": JSON_TYPE, ...more }, body: toJson(view) };
 }
 

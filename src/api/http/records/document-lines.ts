@@ -1,17 +1,17 @@
-import { ENGINES } from "../../../crdt/index.ts";
-import { documentIn } from "../../conflicts/projection.ts";
-import type { Editor } from "../../documents/edits.ts";
-import { lookAt } from "../../documents/look.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { EMPTY_BYTES } from "../../kernel/bytes.ts";
-import { Unavailable } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { Api } from "../api/api.ts";
-import type { Facts } from "../call/facts.ts";
-import { isObject, type JsonObject, member, RawJson, toJson } from "../call/json.ts";
-import { checkBucket, checkKey } from "../call/target.ts";
-import { fromBase64, toBase64 } from "../call/values.ts";
-import { documentJson } from "../call/whole.ts";
+import { ENGINES } from "../../../../crdt/index.ts";
+import { documentIn } from "../../../core/conflicts/projection.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import type { Editor } from "../../../replica/documents/edits.ts";
+import { lookAt } from "../../../replica/documents/inspect.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import type { Api } from "../handler/api.ts";
+import type { RecordView } from "../request/facts.ts";
+import { isObject, type JsonObject, member, RawJson, toJson } from "../request/json.ts";
+import { checkBucket, checkKey } from "../request/target.ts";
+import { fromBase64, toBase64 } from "../request/values.ts";
+import { documentJson } from "../request/whole.ts";
 import type { Expiry } from "./records.ts";
 
 // The lines of import and export that hold documents:
@@ -23,7 +23,7 @@ import type { Expiry } from "./records.ts";
 export async function documentLine(
   api: Api,
   { bucket, key }: RowKey,
-  { conflict }: Facts,
+  { conflict }: RecordView,
   expiry: Expiry,
 ): Promise<string | null> {
   const { row, parts } = await api.replica.documents.read({ bucket, key });
@@ -87,6 +87,6 @@ export async function importDocument(api: Api, line: JsonObject, editor: Editor)
       return;
     } catch (error) {
       if (!(error instanceof Unavailable) || error.slug === "moved" || attempt === RETRIES) throw error;
-      await new Promise<void>((resume) => api.world.timers.after(RETRY_MS * 2 ** attempt, resume));
+      await new Promise<void>((resume) => api.env.timers.after(RETRY_MS * 2 ** attempt, resume));
     }
 }

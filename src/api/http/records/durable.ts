@@ -1,11 +1,11 @@
-import { levelName, type PartitionSeen, type WriteResult } from "../../replication/api.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import { type Api, type HeaderMap, problemAnswer } from "../api/api.ts";
-import type { Call } from "../call/call.ts";
-import { ProblemError } from "../call/problem.ts";
-import type { Wrote } from "../call/wrote.ts";
-import { wroteOf } from "../call/wrote.ts";
-import type { Awaited } from "./levels.ts";
+import { levelName, type PartitionSeen, type WriteResult } from "../../../replica/api.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { type Api, type HeaderMap, problemAnswer } from "../handler/api.ts";
+import { ProblemError } from "../request/problem.ts";
+import type { HttpRequest } from "../request/request.ts";
+import type { Wrote } from "../request/wrote.ts";
+import { wroteOf } from "../request/wrote.ts";
+import type { WriteLevel } from "./levels.ts";
 
 /** The number of owners that have a write, for every region with owners: `eu=2, us=0`. */
 export function durableText(api: Api, wrote: readonly PartitionSeen[]): string {
@@ -37,11 +37,11 @@ export function durableByRegion({ replica }: Api, wrote: readonly PartitionSeen[
  *  for. */
 export function whenDurable(
   api: Api,
-  call: Call,
-  awaited: Awaited,
+  call: HttpRequest,
+  awaited: WriteLevel,
   wrote: Wrote,
-  answer: WholeAnswer,
-): Promise<WholeAnswer> | null {
+  answer: BufferedResponse,
+): Promise<BufferedResponse> | null {
   const waits = waitsFor(api, awaited, [wrote], wrote.isNew);
   // A repeated answer was true only when it was first given: its `Starling-Durable` must be made again.
   if (!waits && wrote.isNew) return null;
@@ -52,7 +52,7 @@ export function whenDurable(
 }
 
 /** True if `whenDurable` would find nothing to wait for. Most writes are answered at once, and so need no vector of what they wrote. */
-export function isDurableAtOnce({ replica }: Api, { level }: Awaited, { dots, isRepeated }: WriteResult): boolean {
+export function isDurableAtOnce({ replica }: Api, { level }: WriteLevel, { dots, isRepeated }: WriteResult): boolean {
   if (dots.length === 0 || isRepeated) return false;
   return level === "node" || (level === "auto" && !replica.durability.hasOneMore());
 }
@@ -60,7 +60,7 @@ export function isDurableAtOnce({ replica }: Api, { level }: Awaited, { dots, is
 /** Waits until the writes are durable enough. Resolves with false if that takes too long; null if there is nothing to wait for. */
 export function waitsFor(
   { replica }: Api,
-  { level, timeoutMs }: Awaited,
+  { level, timeoutMs }: WriteLevel,
   wrote: readonly PartitionSeen[],
   isNew: boolean,
 ): Promise<boolean> | null {
@@ -91,19 +91,14 @@ export function spreadOf(api: Api, wrote: readonly PartitionSeen[]): Spread {
 }
 
 /** The 504 for a write that was made and not undone, but is not durable enough yet. */
-export function notMet(api: Api, awaited: Awaited, wrote: readonly PartitionSeen[]): ProblemError {
-  const { replica, tokens, world } = api;
-  return notMetAt(
-    api,
-    awaited,
-    spreadOf(api, wrote),
-    tokens.receipt(replica.notEverywhere(wrote), world.clock.wallMs()),
-  );
+export function notMet(api: Api, awaited: WriteLevel, wrote: readonly PartitionSeen[]): ProblemError {
+  const { replica, tokens, env } = api;
+  return notMetAt(api, awaited, spreadOf(api, wrote), tokens.receipt(replica.notEverywhere(wrote), env.clock.wallMs()));
 }
 
 export function notMetAt(
   { requests }: Api,
-  { name, timeoutMs }: Pick<Awaited, "name" | "timeoutMs">,
+  { name, timeoutMs }: Pick<WriteLevel, "name" | "timeoutMs">,
   { durable, have, missing }: Spread,
   receipt: string | null,
 ): ProblemError {

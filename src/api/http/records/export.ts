@@ -1,11 +1,11 @@
-import { utf8 } from "../../kernel/bytes.ts";
-import type { ReadResult } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { type Api, baseHeaders, type HeaderMap, noteAct } from "../api/api.ts";
-import { mustBeReadable } from "../api/readable.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { scanning } from "../call/covered-keys.ts";
-import { checkBucket } from "../call/target.ts";
+import { utf8 } from "../../../core/kernel/bytes.ts";
+import type { ReadResult } from "../../../replica/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, baseHeaders, type HeaderMap, noteAct } from "../handler/api.ts";
+import { mustBeReadable } from "../handler/read-forwarding.ts";
+import { scanning } from "../request/covered-keys.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkBucket } from "../request/target.ts";
 import { documentLine } from "./document-lines.ts";
 import { mustLiveHere } from "./listing.ts";
 import { expiryOf, recordLine } from "./records.ts";
@@ -16,7 +16,7 @@ export const PAGE_BYTES: number = 2 ** 20;
 
 /** `GET /v1/export?bucket`: one line for each record, read from the store page by page, as fast as the client reads. Without a
  *  bucket it exports all buckets. Each page shows its own moment, so records written meanwhile may be missing. */
-export async function exportRecords(api: Api, call: Call): Promise<Response> {
+export async function exportRecords(api: Api, call: HttpRequest): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, ["bucket", "prefix"]);
   const named = query.get("bucket");
@@ -31,7 +31,7 @@ export async function exportRecords(api: Api, call: Call): Promise<Response> {
 /** Asks for each page only when the client has read the one before. */
 export function linesResponse(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   pages: AsyncGenerator<Uint8Array, undefined>,
   more: HeaderMap = {},
 ): Response {
@@ -52,7 +52,7 @@ export function linesResponse(
   return new Response(body, { headers });
 }
 
-async function allBuckets({ replica }: Api, { caller }: Call): Promise<string[]> {
+async function allBuckets({ replica }: Api, { caller }: HttpRequest): Promise<string[]> {
   const isShown = (bucket: string): boolean =>
     !bucket.startsWith("$") && !replica.owners.destroyed.has(bucket) && caller.mayAnyRecord("read", bucket);
   return (await replica.buckets()).map(({ bucket }) => bucket).filter(isShown);
@@ -60,7 +60,7 @@ async function allBuckets({ replica }: Api, { caller }: Call): Promise<string[]>
 
 async function* pagesOf(
   api: Api,
-  { caller }: Call,
+  { caller }: HttpRequest,
   buckets: readonly string[],
   prefix: string,
 ): AsyncGenerator<Uint8Array, undefined> {

@@ -1,13 +1,13 @@
-import { isMarkKey } from "../../kernel/mark-keys.ts";
-import type { ChangedKeys, Reached, ReadResult } from "../../replication/api.ts";
-import type { OpeningPlace, RowKey } from "../../storage/store.ts";
-import type { Timer } from "../../world/world.ts";
-import type { Api } from "../api/api.ts";
-import { isServedBy } from "../api/bucket-home.ts";
-import { HEARTBEAT_MS } from "../api/sse.ts";
-import { covers, scanning } from "../call/covered-keys.ts";
-import type { Facts } from "../call/facts.ts";
-import { toJson } from "../call/json.ts";
+import { isMarkKey } from "../../../core/kernel/device-mark-keys.ts";
+import type { ChangedKeys, Reached, ReadResult } from "../../../replica/api.ts";
+import type { Timer } from "../../../runtime/env/env.ts";
+import type { OpeningPlace, RowKey } from "../../../storage/store.ts";
+import type { Api } from "../handler/api.ts";
+import { isServedBy } from "../handler/bucket-home.ts";
+import { HEARTBEAT_MS } from "../handler/sse.ts";
+import { covers, scanning } from "../request/covered-keys.ts";
+import type { RecordView } from "../request/facts.ts";
+import { toJson } from "../request/json.ts";
 import type { Form } from "./feed-forms.ts";
 import { type FeedPlace, policyMark, type Scope } from "./feed-token.ts";
 import { type Following, followScope } from "./followers.ts";
@@ -172,7 +172,7 @@ export class Feed {
     return row.cells.size === 0 ? "" : this.#o.form.event("mark", toJson({ values: namesIn(row) }), null);
   }
 
-  #record(key: RowKey, facts: Facts | null): string {
+  #record(key: RowKey, facts: RecordView | null): string {
     if (!facts) return "";
     const more = { expires: facts.expires, revision: this.#o.scope.marks ? facts.revision : undefined };
     return this.#o.form.event("record", recordLine(key, facts, more), null, facts.tag);
@@ -209,7 +209,7 @@ export class Feed {
   }
 
   #place(reached: Reached = this.#changes.reached): FeedPlace {
-    this.#placeMs = this.#api.world.clock.monotonicMs();
+    this.#placeMs = this.#api.env.clock.monotonicMs();
     this.#hasPlace = true;
     return { reached, policies: this.#policies };
   }
@@ -250,12 +250,12 @@ export class Feed {
       this.#wake = resolve;
     });
     if (this.#hasNews || this.#isOutdated || this.#ended) return;
-    if (this.#api.world.clock.monotonicMs() - this.#placeMs >= TOKEN_MS) yield* this.#news();
+    if (this.#api.env.clock.monotonicMs() - this.#placeMs >= TOKEN_MS) yield* this.#news();
     else yield { text: "" };
   }
 
   #beat(): void {
-    this.#heartbeat = this.#api.world.timers.after(HEARTBEAT_MS, () => {
+    this.#heartbeat = this.#api.env.timers.after(HEARTBEAT_MS, () => {
       this.#beat();
       this.#following.wake();
     });

@@ -1,10 +1,10 @@
-import { KeyIndex } from "../../kernel/key-index.ts";
-import { under } from "../../kernel/key-ranges.ts";
-import { isMarkKey } from "../../kernel/mark-keys.ts";
-import type { ReplicaApi, ReplicaEvent } from "../../replication/api.ts";
-import { Pace } from "../../world/pace.ts";
-import type { Api } from "../api/api.ts";
-import { isServedBy } from "../api/bucket-home.ts";
+import { isMarkKey } from "../../../core/kernel/device-mark-keys.ts";
+import { KeyIndex } from "../../../core/kernel/key-index.ts";
+import { under } from "../../../core/kernel/key-ranges.ts";
+import type { ReplicaApi, ReplicaEvent } from "../../../replica/api.ts";
+import { Pace } from "../../../runtime/env/pace.ts";
+import type { Api } from "../handler/api.ts";
+import { isServedBy } from "../handler/bucket-home.ts";
 import { Backlog } from "./backlog.ts";
 import type { Scope } from "./feed-token.ts";
 
@@ -103,7 +103,7 @@ function beginBucket(api: Api, bucket: string, pace: Pace): OfBucket {
   return { index: new KeyIndex(), backlog: new Backlog(pace), wakes, stop };
 }
 
-function begin({ replica, world }: Api): Followers {
+function begin({ replica, env }: Api): Followers {
   const [buckets, ofMarks] = [new Map<string, OfBucket>(), new KeyIndex<Listener>()];
   const stop = replica.subscribe((event) => {
     if (event.kind !== "committed") return;
@@ -114,7 +114,7 @@ function begin({ replica, world }: Api): Followers {
     else if (own && !event.isKnown && own.index.count(key) > TOLD_AT_ONCE) own.backlog.add({ key: { bucket, key } });
     else for (const listener of own?.index.find(key) ?? []) listener(event);
   }, true);
-  const followers = { buckets, ofMarks, pace: new Pace(world, WOKEN_IN_TURN), stop, count: 0 };
+  const followers = { buckets, ofMarks, pace: new Pace(env, WOKEN_IN_TURN), stop, count: 0 };
   all.set(replica, followers);
   return followers;
 }

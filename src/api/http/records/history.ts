@@ -1,10 +1,10 @@
-import type { Entry } from "../../../crdt/index.ts";
-import { addedCells, dotKey } from "../../../crdt/index.ts";
-import { historyOf } from "../../conflicts/ancestry.ts";
-import { type Api, jsonResponse, rfc3339 } from "../api/api.ts";
-import { type Call, checkParameters, integerOf } from "../call/call.ts";
-import type { View } from "../call/json.ts";
-import { keyOf } from "../call/target.ts";
+import type { Entry } from "../../../../crdt/index.ts";
+import { addedCells, dotKey } from "../../../../crdt/index.ts";
+import { historyOf } from "../../../core/conflicts/ancestry.ts";
+import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
+import type { View } from "../request/json.ts";
+import { checkParameters, type HttpRequest, integerOf } from "../request/request.ts";
+import { keyOf } from "../request/target.ts";
 import { walk } from "./lineage.ts";
 import { cellView } from "./typed-values.ts";
 import { dotView } from "./views.ts";
@@ -15,7 +15,7 @@ const VALUES_MAX = 100;
 
 /** `GET /v1/history/{bucket}/{key}`: who wrote what and when, and what that replaced. The newest write comes first; the list ends
  *  where the log begins. */
-export async function keyHistory(api: Api, call: Call): Promise<Response> {
+export async function keyHistory(api: Api, call: HttpRequest): Promise<Response> {
   const { key, query } = keyOf(call, HISTORY, api.config.limits.keyBytes);
   checkParameters(query, ["key64", "limit"]);
   const limit = integerOf(query, "limit", { min: 1, max: 1_000, otherwise: 100 });

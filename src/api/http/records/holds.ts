@@ -1,27 +1,27 @@
-import type { Row } from "../../../crdt/index.ts";
-import { COPIES_LEVEL, dotKey, hasCounterOf } from "../../../crdt/index.ts";
-import { needsLevel } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { toHex } from "../../kernel/bytes.ts";
+import type { Row } from "../../../../crdt/index.ts";
+import { COPIES_LEVEL, dotKey, hasCounterOf } from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { toHex } from "../../../core/kernel/bytes.ts";
+import { needsLevel } from "../../../core/metadata/state.ts";
 import {
   type ReadResult,
   RefusedItem,
   Unavailable,
   type WriteRequest,
   type WriteResult,
-} from "../../replication/api.ts";
-import { ending, firstShare, type Hold, holdsIn, isKept, taking } from "../../replication/holds/hold.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import type { Api } from "../api/api.ts";
-import { isReadable, mustBeReadable } from "../api/readable.ts";
-import { type HoldJson, holdSchema } from "../api/schemas.ts";
-import { checkType, readJson } from "../call/body.ts";
-import { type Call, checkParameters } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import { checkBucket, checkKey, keyOf } from "../call/target.ts";
-import { integerFrom } from "../call/values.ts";
-import { wroteOf } from "../call/wrote.ts";
+} from "../../../replica/api.ts";
+import { ending, firstShare, type Hold, holdsIn, isKept, taking } from "../../../replica/escrow/hold.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import type { Api } from "../handler/api.ts";
+import { isReadable, mustBeReadable } from "../handler/read-forwarding.ts";
+import { type HoldJson, holdSchema } from "../handler/schemas.ts";
+import { checkType, readJson } from "../request/body.ts";
+import { check } from "../request/check.ts";
+import { checkParameters, type HttpRequest } from "../request/request.ts";
+import { checkBucket, checkKey, keyOf } from "../request/target.ts";
+import { integerFrom } from "../request/values.ts";
+import { wroteOf } from "../request/wrote.ts";
 import { mustBeTogether } from "./apart.ts";
 import { whenDurable } from "./durable.ts";
 import { sendValue } from "./kv-read.ts";
@@ -31,7 +31,7 @@ export const HOLDS = "/v1/holds";
 
 /** `POST /v1/holds/{bucket}/{key}`: takes an amount from a counter with bounds for some time, and stores that in this record; or
  *  keeps the amount for good, or gives it back. */
-export async function holds(api: Api, call: Call): Promise<WholeAnswer> {
+export async function holds(api: Api, call: HttpRequest): Promise<BufferedResponse> {
   const { key: place, query } = keyOf(call, HOLDS, api.config.limits.keyBytes);
   call.caller.mustRecord("write", place.bucket, place.key);
   checkType(call, ["application/json"]);
@@ -52,7 +52,7 @@ interface Take {
   readonly terms: WriteTerms;
 }
 
-async function take(api: Api, call: Call, place: RowKey, { asked, terms }: Take): Promise<WholeAnswer> {
+async function take(api: Api, call: HttpRequest, place: RowKey, { asked, terms }: Take): Promise<BufferedResponse> {
   const { bucket, key, path = [] } = asked.counter;
   const counter = { bucket: checkBucket(bucket), key: checkKey(key, api.config.limits.keyBytes), path };
   call.caller.mustRecord("write", bucket, key);
@@ -65,7 +65,7 @@ async function take(api: Api, call: Call, place: RowKey, { asked, terms }: Take)
     { ...place, ops: asked, life },
     { ...counter, ops: asked, life },
   ]);
-  const id = toHex(marks?.[0]?.id ?? api.world.secretBytes(16));
+  const id = toHex(marks?.[0]?.id ?? api.env.secretBytes(16));
   const outcome = await api.idempotency.once(marks?.[0], async () => {
     const heldFrom = firstShare((await api.replica.read(counter)).row, path);
     const writes = taking(
@@ -98,7 +98,7 @@ interface End {
 /** Attempts to end a hold. Other requests may end it at the same time. */
 const TRIES = 8;
 
-async function end(api: Api, call: Call, place: RowKey, { how, terms }: End): Promise<WholeAnswer> {
+async function end(api: Api, call: HttpRequest, place: RowKey, { how, terms }: End): Promise<BufferedResponse> {
   for (let attempt = 0; attempt < TRIES; attempt++) {
     const read = await api.replica.read(place);
     const live = holdsIn(read.row).filter(({ isOver }) => !isOver);
@@ -113,7 +113,7 @@ async function end(api: Api, call: Call, place: RowKey, { how, terms }: End): Pr
       if (!live.every(({ dots }) => dots.some((dot) => cells.has(dotKey(dot))))) throw new Moved();
     };
     try {
-      const writes = ending(place, live, how, { ...said(terms), sha256: api.world.sha256, guard });
+      const writes = ending(place, live, how, { ...said(terms), sha256: api.env.sha256, guard });
       const [record, ...released] = await together(api, writes);
       return await whenWritten(api, call, place, terms, [record, ...released]);
     } catch (error) {
@@ -144,11 +144,11 @@ class Moved extends InputError {
 /** Answers a request for a hold that has ended. A repetition gets the same answer again; any other request is refused. */
 function endedBefore(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   place: RowKey,
   { how, terms }: End,
   read: ReadResult,
-): Promise<WholeAnswer> | WholeAnswer {
+): Promise<BufferedResponse> | BufferedResponse {
   const wasKept = isKept(read.row);
   if (how === "kept" && !wasKept) throw hasEnded();
   if (!wasKept && read.row.cells.size > 0 && holdsIn(read.row).length === 0)
@@ -189,11 +189,11 @@ async function together(api: Api, writes: readonly WriteRequest[]): Promise<Resu
 /** Answers with the record as it is now. A node that has the record's write has also the writes that count together with it. */
 function answerOf(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   place: RowKey,
   { before }: WriteTerms,
   [record, ...others]: Results,
-): WholeAnswer {
+): BufferedResponse {
   const facts = api.writtenFactsOf(place, record);
   const seen = others.map(({ partition, vector }) => ({ partition, vector }));
   const headers = writeHeaders(api, call, place, { result: record, facts }, [...before, ...seen]);
@@ -202,11 +202,11 @@ function answerOf(
 
 function whenWritten(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   place: RowKey,
   terms: WriteTerms,
   results: Results,
-): Promise<WholeAnswer> | WholeAnswer {
+): Promise<BufferedResponse> | BufferedResponse {
   const answer = answerOf(api, call, place, terms, results);
   return whenDurable(api, call, terms.awaited, wroteOf(results[0]), answer) ?? answer;
 }

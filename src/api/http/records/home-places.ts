@@ -1,9 +1,9 @@
 import { z } from "@hono/zod-openapi";
-import { equalBytes, Reader, utf8, Writer } from "../../kernel/bytes.ts";
-import { fnv1a, type Sha256 } from "../../kernel/hashing.ts";
-import { bytes, count } from "../../peer/frames.ts";
-import { dotsIn, type PartitionSeen } from "../../replication/api.ts";
-import { readSeen, writeSeen } from "../call/seen-bytes.ts";
+import { equalBytes, Reader, utf8, Writer } from "../../../core/kernel/bytes.ts";
+import { fnv1a, type Sha256 } from "../../../core/kernel/hashing.ts";
+import { dotsIn, type PartitionSeen } from "../../../replica/api.ts";
+import { bytes, count } from "../../../runtime/transport/frames.ts";
+import { readSeen, writeSeen } from "../request/seen-bytes.ts";
 import type { FeedPlace } from "./feed-token.ts";
 
 // Pure: where a reader of changes is in each shard, and how one token holds all these places.
@@ -16,7 +16,7 @@ const HASH_BYTES = 8;
 
 const facts = { endsMs: count, latestMs: count, policies: count.nullable() };
 const fullSchema = z.object({ ...facts, vectors: bytes });
-/** `shown`: vectors that cover the values which a device has (homes/changes/shown.ts). */
+/** `shown`: vectors that cover the values which a device has (api/http/homes/changes/shown.ts). */
 const shortSchema = z.object({ ...facts, dots: count, hash: bytes, shown: bytes.optional() });
 /** `isAhead`: the reader knows writes that the holder lacks. The short form doesn't name those. */
 export const placeSchema = fullSchema.extend({ ...shortSchema.shape, isAhead: z.boolean() });

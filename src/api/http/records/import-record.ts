@@ -1,4 +1,4 @@
-import type { Op, Row } from "../../../crdt/index.ts";
+import type { Op, Row } from "../../../../crdt/index.ts";
 import {
   applyEntry,
   emptyPartition,
@@ -7,13 +7,13 @@ import {
   MAX_ADDS,
   openRow,
   planWrite,
-} from "../../../crdt/index.ts";
-import type { Limits } from "../../config/types.ts";
-import { conflictsOf } from "../../conflicts/conflict.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { ActorId } from "../../kernel/ids.ts";
-import type { ReplicaApi, WriteRequest, WriteResult } from "../../replication/api.ts";
-import { isObject, member } from "../call/json.ts";
+} from "../../../../crdt/index.ts";
+import { conflictsOf } from "../../../core/conflicts/conflict.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { ActorId } from "../../../core/kernel/ids.ts";
+import type { ReplicaApi, WriteRequest, WriteResult } from "../../../replica/api.ts";
+import type { Limits } from "../../../runtime/config/types.ts";
+import { isObject, member } from "../request/json.ts";
 import type { ImportedRecord } from "./records.ts";
 import { hasTypedMembers } from "./typed-values.ts";
 

@@ -1,5 +1,5 @@
-import type { InputError } from "../../kernel/assert.ts";
-import { ProblemError } from "../call/problem.ts";
+import type { InputError } from "../../../core/kernel/assert.ts";
+import { ProblemError } from "../request/problem.ts";
 
 const ERRORS_KEPT = 100;
 

@@ -1,14 +1,14 @@
-import { InputError } from "../../kernel/assert.ts";
-import { fromUtf8 } from "../../kernel/bytes.ts";
-import { NOT_UTF8 } from "../../kernel/saved-text.ts";
-import { Unavailable, type WriteRequest } from "../../replication/api.ts";
-import { type Api, jsonResponse } from "../api/api.ts";
-import { checkEncoding, checkType } from "../call/body.ts";
-import { type Call, checkParameters, flagOf, integerOf, parseQuery } from "../call/call.ts";
-import { isObject, type JsonObject, member, parseToStore } from "../call/json.ts";
-import { type Line, linesOf } from "../call/lines.ts";
-import type { Principal } from "../call/principal.ts";
-import { reasonOf } from "../call/reason.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { NOT_UTF8 } from "../../../core/kernel/text-encoding.ts";
+import { Unavailable, type WriteRequest } from "../../../replica/api.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
+import { checkEncoding, checkType } from "../request/body.ts";
+import { isObject, type JsonObject, member, parseToStore } from "../request/json.ts";
+import { type Line, linesOf } from "../request/lines.ts";
+import type { Principal } from "../request/principal.ts";
+import { reasonOf } from "../request/reason.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
 import { documentFrom, importDocument, isDocumentLine } from "./document-lines.ts";
 import { withValuesMarked, writeRecords, writesOf } from "./import-record.ts";
 import { Tally } from "./import-tally.ts";
@@ -36,14 +36,14 @@ const WRITES_OF_LINE = 2 ** 16;
 /** `POST /v1/import`: takes one record a line. Refused lines are counted and named; the others are written. With an
  *  `Idempotency-Key` each line counts once. If a file is sent in parts, `firstLine` says with which of its lines a part begins.
  *  With `?dryRun` the answer is the same, and nothing is written. */
-export async function importRecords(api: Api, call: Call): Promise<Response> {
+export async function importRecords(api: Api, call: HttpRequest): Promise<Response> {
   const linesBefore = checkImport(api, call);
   mustHaveRoom(api);
   return importWith(api, call, new ImportRun(api, call), linesBefore);
 }
 
 /** Returns how many lines of the client's file come before this request. */
-export function checkImport(api: Api, call: Call): number {
+export function checkImport(api: Api, call: HttpRequest): number {
   const query = parseQuery(call.search);
   checkParameters(query, ["firstLine", "dryRun"]);
   const firstLine = integerOf(query, "firstLine", { min: 1, max: 2 ** 32, otherwise: 1 });
@@ -54,7 +54,7 @@ export function checkImport(api: Api, call: Call): number {
   return firstLine - 1;
 }
 
-export function isDryRun(call: Call): boolean {
+export function isDryRun(call: HttpRequest): boolean {
   return flagOf(parseQuery(call.search), "dryRun");
 }
 
@@ -75,7 +75,7 @@ export interface Importer {
   stopped(): Promise<Error>;
 }
 
-export async function importWith(api: Api, call: Call, run: Importer, linesBefore: number): Promise<Response> {
+export async function importWith(api: Api, call: HttpRequest, run: Importer, linesBefore: number): Promise<Response> {
   const body = call.source?.body;
   let isFirst = true;
   if (body)
@@ -112,7 +112,7 @@ interface Held {
 /** Writes lines to one replica. */
 export class ImportRun implements Importer {
   readonly #api: Api;
-  readonly #call: Call;
+  readonly #call: HttpRequest;
   readonly #caller: Principal;
   readonly #isDryRun: boolean;
   readonly #by: Pick<WriteRequest, "author" | "reason" | "requestId">;
@@ -129,7 +129,7 @@ export class ImportRun implements Importer {
   readonly #moved: number[] | undefined;
 
   /** @param moved gets the numbers of the lines whose bucket has moved to another replica; without it, such a line stops the import */
-  constructor(api: Api, call: Call, moved?: number[]) {
+  constructor(api: Api, call: HttpRequest, moved?: number[]) {
     const { caller, headers, id: requestId } = call;
     const reason = reasonOf(headers.get("starling-reason"));
     this.#api = api;
@@ -198,7 +198,7 @@ export class ImportRun implements Importer {
     const waitMs =
       this.#caller.meter?.brought(
         { records: batch.length, bytes: this.#batchBytes },
-        this.#api.world.clock.monotonicMs(),
+        this.#api.env.clock.monotonicMs(),
       ) ?? 0;
     if (waitMs > 0) await this.#pause(waitMs);
     this.#batch = [];
@@ -227,7 +227,7 @@ export class ImportRun implements Importer {
 
   #pause(delayMs: number): Promise<void> {
     return new Promise((resume) => {
-      this.#api.world.timers.after(delayMs, resume);
+      this.#api.env.timers.after(delayMs, resume);
     });
   }
 

@@ -1,8 +1,8 @@
-import { lastSeq } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { PartitionSeen, ReadResult } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { WholeAnswer } from "../../world/world.ts";
+import { lastSeq } from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { PartitionSeen, ReadResult } from "../../../replica/api.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import type { RowKey } from "../../../storage/store.ts";
 import {
   type Api,
   addContext,
@@ -14,13 +14,13 @@ import {
   problemAnswer,
   rfc3339,
   setSession,
-} from "../api/api.ts";
-import { type Call, checkParameters, flagOf, type Query } from "../call/call.ts";
-import { etag, matchesView, parseTags, type ViewName } from "../call/etag.ts";
-import type { Facts } from "../call/facts.ts";
-import { toJson, type View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
-import { hasLargeInteger, JSON_TYPE, shownView } from "../call/values.ts";
+} from "../handler/api.ts";
+import { etag, matchesView, parseTags, type ViewName } from "../request/etag.ts";
+import type { RecordView } from "../request/facts.ts";
+import { toJson, type View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, flagOf, type HttpRequest, type Query } from "../request/request.ts";
+import { hasLargeInteger, JSON_TYPE, shownView } from "../request/values.ts";
 import { isPlain, meetSession } from "./session.ts";
 import { recordSiblings, recordView } from "./views.ts";
 
@@ -28,7 +28,7 @@ export const SIBLINGS_TYPE = "application/vnd.starling.siblings+json";
 const READ_PARAMETERS = ["view", "siblings", "int", "key64", "r", "timeoutMs"];
 
 /** `GET /v1/kv/{bucket}/{key}`, also as HEAD. */
-export async function getKey(api: Api, call: Call, key: RowKey, query: Query): Promise<WholeAnswer> {
+export async function getKey(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
   const view = viewOf(query);
   const before = isPlain(api, call, query, key.bucket) ? [] : await meetSession(api, call, query, placeOf(api, key));
   let read = await api.replica.read(key);
@@ -64,7 +64,7 @@ function viewOf(query: Query): ViewName {
 }
 
 /** Adds the headers that every answer about an existing record has. */
-export function addFacts(headers: HeaderMap, facts: Facts): void {
+export function addFacts(headers: HeaderMap, facts: RecordView): void {
   addShown(headers, facts);
   addContext(headers, facts.context);
 }
@@ -84,10 +84,10 @@ function answer(
   api: Api,
   key: RowKey,
   read: ReadResult,
-  facts: Facts,
+  facts: RecordView,
   view: ViewName,
   headers: HeaderMap,
-): WholeAnswer {
+): BufferedResponse {
   if (view === "record") return sendJson(recordView(api, key, read.row, facts), JSON_TYPE, headers);
   if (view === "siblings" || facts.needsPerson) {
     const { shown, conflict } = facts;
@@ -104,7 +104,7 @@ function answer(
 }
 
 /** Sends the shown value: a register's own bytes, everything else as JSON. */
-export function sendValue({ answer }: Facts, headers: HeaderMap): WholeAnswer {
+export function sendValue({ answer }: RecordView, headers: HeaderMap): BufferedResponse {
   headers["content-type"] = answer.contentType;
   headers["content-length"] = answer.length;
   headers["content-security-policy"] = "sandbox";
@@ -112,7 +112,7 @@ export function sendValue({ answer }: Facts, headers: HeaderMap): WholeAnswer {
   return { status: 200, headers, body: answer.body };
 }
 
-function sendJson(view: View, type: string, headers: HeaderMap): WholeAnswer {
+function sendJson(view: View, type: string, headers: HeaderMap): BufferedResponse {
   headers["content-type"] = type;
   headers["content-security-policy"] = "sandbox";
   return { status: 200, headers, body: toJson(view) };
@@ -121,11 +121,11 @@ function sendJson(view: View, type: string, headers: HeaderMap): WholeAnswer {
 /** A 404 that tells "deleted" from "unknown". Its context says "I saw nothing", so a write with it replaces nothing. */
 export async function absent(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   key: RowKey,
   read: ReadResult,
   before: readonly PartitionSeen[],
-): Promise<WholeAnswer> {
+): Promise<BufferedResponse> {
   const headers: HeaderMap = { "starling-staleness": api.staleness() };
   addSeen(api, headers, before, read);
   const deletion = await api.replica.deletion(key);

@@ -1,19 +1,19 @@
-import type { DotKey, Op, Row } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { failedWith, type Span } from "../../kernel/span.ts";
-import type { WriteRequest, WriteResult } from "../../replication/api.ts";
-import { Unavailable } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import type { Api } from "../api/api.ts";
-import { opsFrom, opsSchema, tooManyOps } from "../api/ops.ts";
-import { mustBeReadable } from "../api/readable.ts";
-import { bodyAtHand, checkType, readBody, readJson, readList } from "../call/body.ts";
-import { type Call, checkParameters, type Query } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import { MINIMAL, wantsMinimal } from "../call/prefer.ts";
-import { BYTES_TYPE, checkContentType } from "../call/values.ts";
-import { wroteOf } from "../call/wrote.ts";
+import type { DotKey, Op, Row } from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { failedWith, type Span } from "../../../core/kernel/span.ts";
+import type { WriteRequest, WriteResult } from "../../../replica/api.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import type { Api } from "../handler/api.ts";
+import { opsFrom, opsSchema, tooManyOps } from "../handler/ops.ts";
+import { mustBeReadable } from "../handler/read-forwarding.ts";
+import { bodyAtHand, checkType, readBody, readJson, readList } from "../request/body.ts";
+import { check } from "../request/check.ts";
+import { MINIMAL, wantsMinimal } from "../request/prefer.ts";
+import { checkParameters, type HttpRequest, type Query } from "../request/request.ts";
+import { BYTES_TYPE, checkContentType } from "../request/values.ts";
+import { wroteOf } from "../request/wrote.ts";
 import { isDurableAtOnce, whenDurable } from "./durable.ts";
 import { sendValue } from "./kv-read.ts";
 import { mergePatchOps } from "./merge-patch.ts";
@@ -34,10 +34,10 @@ export const MERGE_PATCH_TYPE = "application/merge-patch+json";
 const ACCEPT_PATCH = `${OPS_TYPE}, ${MERGE_PATCH_TYPE}`;
 
 /** `PUT /v1/kv/{bucket}/{key}`: assigns a register. Body and Content-Type are stored as they are. */
-export function putKey(api: Api, call: Call, key: RowKey, query: Query): Promise<WholeAnswer> {
+export function putKey(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
   checkParameters(query, VALUE_PARAMETERS);
   const contentType = checkContentType(call.headers.get("content-type") ?? BYTES_TYPE);
-  const assign = (bytes: Uint8Array): Promise<WholeAnswer> =>
+  const assign = (bytes: Uint8Array): Promise<BufferedResponse> =>
     write(api, call, key, query, [{ path: [], slot: { op: "assign", contentType, bytes } }]);
   const limit = {
     bytes: api.config.limits.valueBytes,
@@ -50,22 +50,22 @@ export function putKey(api: Api, call: Call, key: RowKey, query: Query): Promise
 }
 
 /** Answers 204 even if there was nothing to delete. */
-export function deleteKey(api: Api, call: Call, key: RowKey, query: Query): Promise<WholeAnswer> {
+export function deleteKey(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
   checkParameters(query, WRITE_PARAMETERS);
   return write(api, call, key, query, [{ path: [], removeAll: true }]);
 }
 
 function write(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   key: RowKey,
   query: Query,
   ops: readonly Op[],
   terms = writeTerms(api, call, key, query),
-): Promise<WholeAnswer> {
+): Promise<BufferedResponse> {
   if (terms.claim !== undefined)
     return withClaimMet(api, call, key, terms).then((met) => write(api, call, key, query, ops, met));
-  const answer = (result: WriteResult): WholeAnswer => {
+  const answer = (result: WriteResult): BufferedResponse => {
     const facts = api.writtenFactsOf(key, result);
     const written = { result, facts, seen: terms.seen };
     return { status: 204, headers: writeHeaders(api, call, key, written, terms.before), body: null };
@@ -77,12 +77,12 @@ function write(
 /** Makes a write, or finds that the same request counted before. Then waits until the write is as durable as the request asks. */
 async function once(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   key: RowKey,
   ops: readonly Op[],
   terms: WriteTerms,
-  answer: (result: WriteResult) => WholeAnswer,
-): Promise<WholeAnswer> {
+  answer: (result: WriteResult) => BufferedResponse,
+): Promise<BufferedResponse> {
   // A repeated answer may hold a value, so this node must be allowed to serve the bucket.
   api.replica.owners.mustServe(key.bucket);
   const request = requestOf(key, ops, terms);
@@ -105,12 +105,12 @@ async function once(
 /** The same for a request that is traced: its parts are spans of their own. */
 async function traced(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   span: Span,
   request: WriteRequest,
   { awaited }: WriteTerms,
-  answer: (result: WriteResult) => WholeAnswer,
-): Promise<WholeAnswer> {
+  answer: (result: WriteResult) => BufferedResponse,
+): Promise<BufferedResponse> {
   const commit = span.child("commit");
   const result = await api.replica.write({ ...request, span: commit }).catch((error: unknown) => {
     commit.end(failedWith(error));
@@ -130,7 +130,7 @@ async function traced(
 }
 
 /** `PATCH /v1/kv/{bucket}/{key}`. */
-export async function patchKey(api: Api, call: Call, key: RowKey, query: Query): Promise<WholeAnswer> {
+export async function patchKey(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
   checkParameters(query, VALUE_PARAMETERS);
   const type = checkType(call, [OPS_TYPE, MERGE_PATCH_TYPE], { "accept-patch": ACCEPT_PATCH });
   if (type === OPS_TYPE) return applyOps(api, call, key, query);
@@ -138,13 +138,13 @@ export async function patchKey(api: Api, call: Call, key: RowKey, query: Query):
 }
 
 /** `POST /v1/ops/{bucket}/{key}`. */
-export async function postOps(api: Api, call: Call, key: RowKey, query: Query): Promise<WholeAnswer> {
+export async function postOps(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
   checkParameters(query, VALUE_PARAMETERS);
   checkType(call, ["application/json", OPS_TYPE]);
   return applyOps(api, call, key, query);
 }
 
-async function applyOps(api: Api, call: Call, key: RowKey, query: Query): Promise<WholeAnswer> {
+async function applyOps(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
   const { bodyBytes, opsPerRequest } = api.config.limits;
   const body = await readList(call, bodyBytes, opsPerRequest, () => tooManyOps(opsPerRequest));
   const ops = opsFrom(check(opsSchema, body, "bad-op").ops, opsPerRequest);
@@ -156,7 +156,7 @@ async function applyOps(api: Api, call: Call, key: RowKey, query: Query): Promis
 }
 
 /** The value after the write; 204 if the key is absent now, or if the client doesn't want the value. */
-function newValue(api: Api, call: Call, key: RowKey, result: WriteResult, terms: WriteTerms): WholeAnswer {
+function newValue(api: Api, call: HttpRequest, key: RowKey, result: WriteResult, terms: WriteTerms): BufferedResponse {
   const facts = api.writtenFactsOf(key, result);
   const isShown = facts !== null && !wantsMinimal(call);
   const written = isShown ? { result, facts } : { result, facts, seen: terms.seen };
@@ -170,7 +170,13 @@ function newValue(api: Api, call: Call, key: RowKey, result: WriteResult, terms:
  *  made again. More tries: fewer 503 for a key that changes often; each try costs a read. */
 const PATCH_TRIES = 8;
 
-async function applyMergePatch(api: Api, call: Call, key: RowKey, query: Query, patch: unknown): Promise<WholeAnswer> {
+async function applyMergePatch(
+  api: Api,
+  call: HttpRequest,
+  key: RowKey,
+  query: Query,
+  patch: unknown,
+): Promise<BufferedResponse> {
   const terms = await withClaimMet(api, call, key, writeTerms(api, call, key, query));
   await mustBeReadable(api);
   return writeMadeHere(api, call, key, terms, {

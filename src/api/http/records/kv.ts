@@ -1,10 +1,10 @@
-import type { WholeAnswer } from "../../world/world.ts";
-import { type Api, partitionOfKey } from "../api/api.ts";
-import { answerElsewhere, isReadable } from "../api/readable.ts";
-import type { Call } from "../call/call.ts";
-import type { Principal, Verb } from "../call/principal.ts";
-import { ProblemError } from "../call/problem.ts";
-import { checkKey, keyOf, type Target, targetOf } from "../call/target.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { type Api, partitionOfKey } from "../handler/api.ts";
+import { answerElsewhere, isReadable } from "../handler/read-forwarding.ts";
+import type { Principal, Verb } from "../request/principal.ts";
+import { ProblemError } from "../request/problem.ts";
+import type { HttpRequest } from "../request/request.ts";
+import { checkKey, keyOf, type Target, targetOf } from "../request/target.ts";
 import { deleteKeys } from "./deleting.ts";
 import { getKey } from "./kv-read.ts";
 import { deleteKey, patchKey, postOps, putKey } from "./kv-write.ts";
@@ -15,7 +15,7 @@ export const OPS = "/v1/ops";
 
 /** Handles everything under `/v1/kv`. The key is cut from the raw path, because keys may contain characters that routers decode
  *  or split. */
-export function kv(api: Api, call: Call): Promise<WholeAnswer> {
+export function kv(api: Api, call: HttpRequest): Promise<BufferedResponse> {
   const target = targetOf(call, KV);
   const isRead = call.method === "GET" || call.method === "HEAD";
   const verb = isRead ? "read" : "write";
@@ -31,7 +31,7 @@ export function mustReach(caller: Principal, verb: Verb, { bucket, key }: Pick<T
   else caller.mustAnyRecord(verb, bucket ?? undefined);
 }
 
-async function readElsewhere(api: Api, call: Call, target: Target): Promise<WholeAnswer> {
+async function readElsewhere(api: Api, call: HttpRequest, target: Target): Promise<BufferedResponse> {
   const answer = await answerElsewhere(api, call);
   if (answer === null) return readKeys(api, call, target);
   const { bucket, key } = target;
@@ -43,13 +43,13 @@ async function readElsewhere(api: Api, call: Call, target: Target): Promise<Whol
   return answer;
 }
 
-function readKeys(api: Api, call: Call, { bucket, key, query }: Target): Promise<WholeAnswer> {
+function readKeys(api: Api, call: HttpRequest, { bucket, key, query }: Target): Promise<BufferedResponse> {
   if (bucket === null) return listBuckets(api, call, query);
   if (key === null) return listKeys(api, call, bucket, query);
   return getKey(api, call, { bucket, key: checkKey(key, api.config.limits.keyBytes) }, query);
 }
 
-function writeKey(api: Api, call: Call, { bucket, key, query }: Target): Promise<WholeAnswer> {
+function writeKey(api: Api, call: HttpRequest, { bucket, key, query }: Target): Promise<BufferedResponse> {
   if (bucket !== null && key === null && call.method === "DELETE") return deleteKeys(api, call, bucket, query);
   if (bucket === null || key === null)
     throw new ProblemError("method-not-allowed", "name a key: a bucket can only be listed, and emptied", {
@@ -70,7 +70,7 @@ function writeKey(api: Api, call: Call, { bucket, key, query }: Target): Promise
   }
 }
 
-export function ops(api: Api, call: Call): Promise<WholeAnswer> {
+export function ops(api: Api, call: HttpRequest): Promise<BufferedResponse> {
   const { key, query } = keyOf(call, OPS, api.config.limits.keyBytes);
   call.caller.mustRecord("write", key.bucket, key.key);
   return postOps(api, call, key, query);

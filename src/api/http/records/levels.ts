@@ -1,12 +1,12 @@
-import { InputError } from "../../kernel/assert.ts";
-import { COUNTING_LEVELS, PLAIN_LEVELS } from "../../kernel/levels.ts";
-import { type Level, levelName, levelOf } from "../../replication/api.ts";
-import type { Api } from "../api/api.ts";
-import { integerOf, type Query } from "../call/call.ts";
-import { ProblemError } from "../call/problem.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { COUNTING_LEVELS, PLAIN_LEVELS } from "../../../core/kernel/consistency-levels.ts";
+import { type Level, levelName, levelOf } from "../../../replica/api.ts";
+import type { Api } from "../handler/api.ts";
+import { ProblemError } from "../request/problem.ts";
+import { integerOf, type Query } from "../request/request.ts";
 
 /** The durability that a write must reach before it is answered. */
-export interface Awaited {
+export interface WriteLevel {
   readonly level: Level | "node" | "auto";
   /** The level's name as the request gave it. */
   readonly name: string;
@@ -16,11 +16,11 @@ export interface Awaited {
 /** How long to wait for other nodes, which may be far away and busy. With less, clients would hear of trouble where there is
  *  none. */
 const LEVEL_MS = 3_000;
-const AUTO: Awaited = { level: "auto", name: "auto", timeoutMs: LEVEL_MS };
+const AUTO: WriteLevel = { level: "auto", name: "auto", timeoutMs: LEVEL_MS };
 
 /** The level from `w=`, else from the bucket's policy, else from this node's settings. Errors refuse the write before it is made: `bad-level`,
  *  `level-not-offered`, `level-impossible`; Unavailable while too many requests wait. */
-export function writeLevel(api: Api, query: Query, bucket: string): Awaited {
+export function writeLevel(api: Api, query: Query, bucket: string): WriteLevel {
   const asked = query.get("w");
   const timeoutMs = timeoutOf(query, LEVEL_MS);
   const name = asked ?? usualLevel(api, "w", bucket);

@@ -1,15 +1,15 @@
-import type { Cell, DotKey, Entry, Sibling } from "../../../crdt/index.ts";
-import { dotKey } from "../../../crdt/index.ts";
-import { type Ancestry, ancestryOf, type Walked, type Writes } from "../../conflicts/ancestry.ts";
-import type { Conflict } from "../../conflicts/conflict.ts";
-import { latest } from "../../conflicts/preference.ts";
-import { type Json, propose, sameJson } from "../../conflicts/proposal.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { equalBytes, utf8 } from "../../kernel/bytes.ts";
-import { isJsonType } from "../../kernel/content-types.ts";
-import type { Api } from "../api/api.ts";
-import { isObject, parseToStore, toJson, type View } from "../call/json.ts";
-import { type Content, contentView, JSON_TYPE } from "../call/values.ts";
+import type { Cell, DotKey, Entry, Sibling } from "../../../../crdt/index.ts";
+import { dotKey } from "../../../../crdt/index.ts";
+import { type Ancestry, ancestryOf, type Walked, type Writes } from "../../../core/conflicts/ancestry.ts";
+import type { Conflict } from "../../../core/conflicts/conflict.ts";
+import { latest } from "../../../core/conflicts/orderings.ts";
+import { type Json, propose, sameJson } from "../../../core/conflicts/three-way-merge.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { equalBytes, utf8 } from "../../../core/kernel/bytes.ts";
+import { isJsonType } from "../../../core/kernel/content-types.ts";
+import type { Api } from "../handler/api.ts";
+import { isObject, parseToStore, toJson, type View } from "../request/json.ts";
+import { type Content, contentView, JSON_TYPE } from "../request/values.ts";
 import { cellView } from "./typed-values.ts";
 import { dotView } from "./views.ts";
 

@@ -1,13 +1,13 @@
-import { compareText } from "../../kernel/bytes.ts";
-import { type Page, type PartitionSeen, Unavailable } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import { type Api, addSession, baseHeaders, livesHere } from "../api/api.ts";
-import { type Call, checkParameters, flagOf, integerOf, type Query } from "../call/call.ts";
-import { countWithin, type RuleRanges, scanning } from "../call/covered-keys.ts";
-import type { Facts } from "../call/facts.ts";
-import { toJson, type View } from "../call/json.ts";
-import { JSON_TYPE, shownView, sizeBytes } from "../call/values.ts";
+import { compareText } from "../../../core/kernel/bytes.ts";
+import { type Page, type PartitionSeen, Unavailable } from "../../../replica/api.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, addSession, baseHeaders, livesHere } from "../handler/api.ts";
+import { countWithin, type RuleRanges, scanning } from "../request/covered-keys.ts";
+import type { RecordView } from "../request/facts.ts";
+import { toJson, type View } from "../request/json.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../request/request.ts";
+import { JSON_TYPE, shownView, sizeBytes } from "../request/values.ts";
 import { type FolderPage, scanFolder } from "./folders.ts";
 import { besideShown } from "./records.ts";
 import { meetSession } from "./session.ts";
@@ -18,7 +18,7 @@ export const PAGE_BYTES = 4 * 2 ** 20;
 const LIST_PARAMETERS = ["prefix", "delimiter", "limit", "cursor", "values", "partial", "r", "timeoutMs"];
 
 /** `GET /v1/kv`. */
-export async function listBuckets(api: Api, call: Call, query: Query): Promise<WholeAnswer> {
+export async function listBuckets(api: Api, call: HttpRequest, query: Query): Promise<BufferedResponse> {
   checkParameters(query, []);
   const buckets: { bucket: string; rows: number }[] = (await api.replica.buckets()).filter(
     ({ bucket }) => !bucket.startsWith("$") && call.caller.may("read", bucket),
@@ -116,7 +116,7 @@ export function keyPageJson(
 }
 
 /** `GET /v1/kv/{bucket}`: keys in the order of their UTF-8 bytes. */
-export async function listKeys(api: Api, call: Call, bucket: string, query: Query): Promise<WholeAnswer> {
+export async function listKeys(api: Api, call: HttpRequest, bucket: string, query: Query): Promise<BufferedResponse> {
   const listing = listingOf(api, bucket, query);
   const before = await meetSession(api, call, query, { bucket });
   const page = await readKeyPage(api, listing, call.caller.keyRanges("read", bucket), PAGE_BYTES);
@@ -125,7 +125,7 @@ export async function listKeys(api: Api, call: Call, bucket: string, query: Quer
   return { status: 200, headers, body: keyPageJson(api, listing, page) };
 }
 
-function itemView({ key }: RowKey, facts: Facts, withValue: boolean): View {
+function itemView({ key }: RowKey, facts: RecordView, withValue: boolean): View {
   const { shown, conflict, expires, lacksDocument } = facts;
   return {
     key,

@@ -1,14 +1,14 @@
-import type { Row } from "../../../crdt/index.ts";
-import { decodeElement, encodeElement, hashKey } from "../../../crdt/index.ts";
-import { needsLevel } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { toBase64Url } from "../../kernel/bytes.ts";
-import { markKey, marksOfDevice } from "../../kernel/mark-keys.ts";
-import type { WriteRequest } from "../../replication/api.ts";
-import type { Api } from "../api/api.ts";
-import { DEVICE } from "../api/schemas.ts";
-import type { Call } from "../call/call.ts";
-import { elementFrom } from "../call/values.ts";
+import type { Row } from "../../../../crdt/index.ts";
+import { decodeElement, encodeElement, hashKey } from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { toBase64Url } from "../../../core/kernel/bytes.ts";
+import { markKey, marksOfDevice } from "../../../core/kernel/device-mark-keys.ts";
+import { needsLevel } from "../../../core/metadata/state.ts";
+import type { WriteRequest } from "../../../replica/api.ts";
+import type { Api } from "../handler/api.ts";
+import { DEVICE } from "../handler/schemas.ts";
+import type { HttpRequest } from "../request/request.ts";
+import { elementFrom } from "../request/values.ts";
 import { SEEN_LEVEL } from "./seen.ts";
 
 // The mark of a device names its last batch. It is written with that batch and told with its changes, so it says what counted long after
@@ -19,12 +19,10 @@ const LIFE_MS = 400 * 86_400_000;
 const HASH_BYTES = 16;
 
 /** The first part of the keys of a device's marks. Each caller has devices of its own. */
-export function marksOf({ world, config, plane }: Api, { caller }: Call, device: string): string {
+export function marksOf({ env, config, plane }: Api, { caller }: HttpRequest, device: string): string {
   if (!DEVICE.test(device)) throw new InputError("bad-device", "a device's id is 1 to 64 of A-Z a-z 0-9 _ -");
   needsLevel(plane.state, SEEN_LEVEL, "the marks of devices");
-  return marksOfDevice(
-    toBase64Url(hashKey(world.sha256, config.cluster.salt, device, caller.name).slice(0, HASH_BYTES)),
-  );
+  return marksOfDevice(toBase64Url(hashKey(env.sha256, config.cluster.salt, device, caller.name).slice(0, HASH_BYTES)));
 }
 
 /** The mark has this name already, so its batch has counted. */
@@ -35,7 +33,7 @@ export class HasCounted extends InputError {
 }
 
 /** The write of a mark. It throws HasCounted where only the mark remembers the batch. */
-export function markRequest(api: Api, call: Call, bucket: string, marks: string, name: string): WriteRequest {
+export function markRequest(api: Api, call: HttpRequest, bucket: string, marks: string, name: string): WriteRequest {
   return {
     ...{ bucket, key: markKey(marks, api.shard.index) },
     ...{ seen: "blind", author: call.caller.name, requestId: call.id, life: { ttlMs: LIFE_MS } },

@@ -1,16 +1,16 @@
-import type { DotKey, Op, Row } from "../../../crdt/index.ts";
-import { dotKey, samePath } from "../../../crdt/index.ts";
-import { type Conflict, conflictsOf } from "../../conflicts/conflict.ts";
-import type { Policy } from "../../conflicts/policy.ts";
-import { latest } from "../../conflicts/preference.ts";
-import { project, type Shown } from "../../conflicts/projection.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { utf8 } from "../../kernel/bytes.ts";
-import { isJsonType } from "../../kernel/content-types.ts";
-import { deeper } from "../api/ops.ts";
-import { isObject, type JsonObject, member, parseToStore } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
-import { contentFrom, JSON_TYPE } from "../call/values.ts";
+import type { DotKey, Op, Row } from "../../../../crdt/index.ts";
+import { dotKey, samePath } from "../../../../crdt/index.ts";
+import { type Conflict, conflictsOf } from "../../../core/conflicts/conflict.ts";
+import { latest } from "../../../core/conflicts/orderings.ts";
+import type { Policy } from "../../../core/conflicts/policy.ts";
+import { project, type Shown } from "../../../core/conflicts/projection.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { utf8 } from "../../../core/kernel/bytes.ts";
+import { isJsonType } from "../../../core/kernel/content-types.ts";
+import { deeper } from "../handler/ops.ts";
+import { isObject, type JsonObject, member, parseToStore } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { contentFrom, JSON_TYPE } from "../request/values.ts";
 
 /** The operations that apply an RFC 7386 patch to a record. In a map each member of the patch is one field (null removes it, an
  *  object is merged into a map there). A JSON register is read, patched and assigned. An absent key becomes a map. Other types

@@ -1,9 +1,9 @@
-import { InputError } from "../../kernel/assert.ts";
-import type { WriteRequest, WriteResult } from "../../replication/api.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import type { Api } from "../api/api.ts";
-import type { Call } from "../call/call.ts";
-import { wroteOf } from "../call/wrote.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { WriteRequest, WriteResult } from "../../../replica/api.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import type { Api } from "../handler/api.ts";
+import type { HttpRequest } from "../request/request.ts";
+import { wroteOf } from "../request/wrote.ts";
 import { whenDurable } from "./durable.ts";
 import type { WriteTerms } from "./writes.ts";
 
@@ -13,18 +13,18 @@ export interface MadeHere {
   readonly asked: unknown;
   /** Makes the write, with the given members added to its request. */
   readonly write: (named: Pick<WriteRequest, "mark" | "hasOwnValues">) => Promise<WriteResult>;
-  readonly answer: (result: WriteResult) => WholeAnswer;
+  readonly answer: (result: WriteResult) => BufferedResponse;
 }
 
 /** Makes such a write, once if the request has an `Idempotency-Key`, and waits until it is as durable as the request asks. A
  *  request that counted before is not made again: its new result might be refused, or undo later writes. */
 export async function writeMadeHere(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   record: Pick<WriteRequest, "bucket" | "key">,
   terms: WriteTerms,
   { asked, write, answer }: MadeHere,
-): Promise<WholeAnswer> {
+): Promise<BufferedResponse> {
   const { bucket, key } = record;
   const { owners } = api.replica;
   owners.mustServe(bucket);

@@ -1,15 +1,15 @@
-import type { Cell, Dot, Op, Row } from "../../../crdt/index.ts";
-import { dotKey, samePath, startsWith } from "../../../crdt/index.ts";
-import type { OfflineWrite } from "../../conflicts/dating.ts";
-import type { Policy } from "../../conflicts/policy.ts";
-import { isSettled, outlives } from "../../conflicts/settled.ts";
-import { equalBytes, utf8 } from "../../kernel/bytes.ts";
-import { fnv1a } from "../../kernel/hashing.ts";
-import type { WriteRequest, WriteResult } from "../../replication/api.ts";
-import type { Api } from "../api/api.ts";
-import type { OfflineTerms } from "../api/schemas.ts";
-import type { Facts } from "../call/facts.ts";
-import { ProblemError } from "../call/problem.ts";
+import type { Cell, Dot, Op, Row } from "../../../../crdt/index.ts";
+import { dotKey, samePath, startsWith } from "../../../../crdt/index.ts";
+import type { OfflineWrite } from "../../../core/conflicts/offline-timestamps.ts";
+import type { Policy } from "../../../core/conflicts/policy.ts";
+import { isSettled, outlives } from "../../../core/conflicts/settled.ts";
+import { equalBytes, utf8 } from "../../../core/kernel/bytes.ts";
+import { fnv1a } from "../../../core/kernel/hashing.ts";
+import type { WriteRequest, WriteResult } from "../../../replica/api.ts";
+import type { Api } from "../handler/api.ts";
+import type { OfflineTerms } from "../handler/schemas.ts";
+import type { RecordView } from "../request/facts.ts";
+import { ProblemError } from "../request/problem.ts";
 import { type Doubt, hasSeen, notHere, type Seen } from "./seen.ts";
 
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.
@@ -40,7 +40,7 @@ export async function byRevision(api: Api, item: OfflineItem): Promise<OfflineIt
 }
 
 /** A writer that has emptied a record knows all of it, too. */
-function revisionOf(facts: Facts | null): string {
+function revisionOf(facts: RecordView | null): string {
   return facts?.revision ?? "empty";
 }
 

@@ -1,5 +1,5 @@
-import { type Api, jsonResponse, rfc3339 } from "../api/api.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
+import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { spreadOf } from "./durable.ts";
 import { timeoutOf } from "./levels.ts";
 
@@ -7,7 +7,7 @@ import { timeoutOf } from "./levels.ts";
 const ASK_MS = 1_000;
 
 /** `GET /v1/receipts/{id}`: which owners have a write by now. Nothing is stored for a receipt: any node asks the owners. */
-export async function getReceipt(api: Api, call: Call, id: string): Promise<Response> {
+export async function getReceipt(api: Api, call: HttpRequest, id: string): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, ["timeoutMs"]);
   const timeoutMs = timeoutOf(query, ASK_MS);

@@ -1,14 +1,14 @@
-import type { Op, Row } from "../../../crdt/index.ts";
-import { type Conflict, conflictsOf } from "../../conflicts/conflict.ts";
-import type { Policies } from "../../conflicts/policy.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { WriteRequest } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { deeper } from "../api/ops.ts";
-import type { Facts } from "../call/facts.ts";
-import { isObject, type JsonObject, member, toJson, type View } from "../call/json.ts";
-import { checkBucket } from "../call/target.ts";
-import { exactValue } from "../call/values.ts";
+import type { Op, Row } from "../../../../crdt/index.ts";
+import { type Conflict, conflictsOf } from "../../../core/conflicts/conflict.ts";
+import type { Policies } from "../../../core/conflicts/policy.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { WriteRequest } from "../../../replica/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { deeper } from "../handler/ops.ts";
+import type { RecordView } from "../request/facts.ts";
+import { isObject, type JsonObject, member, toJson, type View } from "../request/json.ts";
+import { checkBucket } from "../request/target.ts";
+import { exactValue } from "../request/values.ts";
 import { parseExpiresMs, parseTtlMs } from "./ttl.ts";
 import { assignFrom, typedView, typeOf, writeTyped } from "./typed-values.ts";
 
@@ -142,12 +142,16 @@ function isPath(path: unknown): path is readonly string[] {
 export type Expiry = { readonly expires?: string | undefined; readonly ttl?: "none" };
 
 /** An import gives the bucket's default TTL to a line that names no expiry, so a record without one says so in such a bucket. */
-export function expiryOf({ expires }: Pick<Facts, "expires">, hasDefaultTtl: boolean): Expiry {
+export function expiryOf({ expires }: Pick<RecordView, "expires">, hasDefaultTtl: boolean): Expiry {
   return expires === undefined && hasDefaultTtl ? { ttl: "none" } : { expires };
 }
 
 /** One line, without the line break. */
-export function recordLine({ bucket, key }: RowKey, facts: Facts, expiry: Expiry = { expires: facts.expires }): string {
+export function recordLine(
+  { bucket, key }: RowKey,
+  facts: RecordView,
+  expiry: Expiry = { expires: facts.expires },
+): string {
   return toJson({
     bucket,
     key,
@@ -159,7 +163,7 @@ export function recordLine({ bucket, key }: RowKey, facts: Facts, expiry: Expiry
 }
 
 /** The concurrent register values that don't show. */
-export function besideShown({ conflicts }: Pick<Facts, "conflicts">): View[] | undefined {
+export function besideShown({ conflicts }: Pick<RecordView, "conflicts">): View[] | undefined {
   const siblings = conflicts.filter((one) => !isHidden(one, conflicts)).flatMap(siblingViews);
   return siblings.length > 0 ? siblings : undefined;
 }

@@ -1,5 +1,5 @@
 import { z } from "@hono/zod-openapi";
-import { TYPE_NAMES } from "../../../crdt/index.ts";
+import { TYPE_NAMES } from "../../../../crdt/index.ts";
 
 // Schemas of the answers about records. /openapi.json publishes them, and a test compares them with real answers.
 

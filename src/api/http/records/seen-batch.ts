@@ -1,14 +1,14 @@
-import { InputError, present } from "../../kernel/assert.ts";
-import type { PartitionSeen, WriteRequest, WriteResult } from "../../replication/api.ts";
-import { RefusedItem } from "../../replication/api.ts";
-import { type Api, addSession, baseHeaders, type HeaderMap } from "../api/api.ts";
-import { mustBeReadable } from "../api/readable.ts";
-import type { SeenTerms } from "../api/schemas.ts";
-import { type Call, flagOf } from "../call/call.ts";
-import type { View } from "../call/json.ts";
-import { reasonOf } from "../call/reason.ts";
-import { JSON_TYPE } from "../call/values.ts";
-import { wroteOf } from "../call/wrote.ts";
+import { InputError, present } from "../../../core/kernel/assert.ts";
+import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/api.ts";
+import { RefusedItem } from "../../../replica/api.ts";
+import { type Api, addSession, baseHeaders, type HeaderMap } from "../handler/api.ts";
+import { mustBeReadable } from "../handler/read-forwarding.ts";
+import type { SeenTerms } from "../handler/schemas.ts";
+import type { View } from "../request/json.ts";
+import { reasonOf } from "../request/reason.ts";
+import { flagOf, type HttpRequest } from "../request/request.ts";
+import { JSON_TYPE } from "../request/values.ts";
+import { wroteOf } from "../request/wrote.ts";
 import {
   answerBatch,
   awaitedBy,
@@ -27,11 +27,11 @@ import { sessionOf } from "./session.ts";
 
 // `POST /v1/batch?atomic` with `seen`: the edits of a device, which follows changes. So the answer shows no values.
 
-export async function batch(api: Api, call: Call): Promise<Response> {
+export async function batch(api: Api, call: HttpRequest): Promise<Response> {
   return answerAny(api, call, await readBatch(api, call));
 }
 
-export function answerAny(api: Api, call: Call, asked: Batch): Promise<Response> {
+export function answerAny(api: Api, call: HttpRequest, asked: Batch): Promise<Response> {
   return asked.terms ? answerSeenBatch(api, call, asked, asked.terms) : answerBatch(api, call, asked);
 }
 
@@ -48,9 +48,9 @@ export function checkSeenBatch({ query, items }: Batch, { seen }: SeenTerms): vo
     throw refusal("has each key once: put the operations of one record into one item");
 }
 
-async function answerSeenBatch(api: Api, call: Call, asked: Batch, terms: SeenTerms): Promise<Response> {
+async function answerSeenBatch(api: Api, call: HttpRequest, asked: Batch, terms: SeenTerms): Promise<Response> {
   checkSeenBatch(asked, terms);
-  const arrivalMs = api.world.clock.wallMs();
+  const arrivalMs = api.env.clock.wallMs();
   const { query, items } = asked;
   const awaited = awaitedBy(api, query, items);
   const before = sessionOf(api, call);
@@ -107,7 +107,7 @@ function offlineItems(
   return Promise.all(found);
 }
 
-function requestsOf(api: Api, call: Call, { items }: Batch): WriteRequest[] {
+function requestsOf(api: Api, call: HttpRequest, { items }: Batch): WriteRequest[] {
   const reason = reasonOf(call.headers.get("starling-reason"));
   return items.map((item, at) => {
     const { context: _, ...bare } = { context: undefined, ...item };
@@ -131,7 +131,12 @@ interface Written {
   readonly last: PartitionSeen | null;
 }
 
-async function write(api: Api, call: Call, { items }: Batch, { requests, mark, marks }: Writes): Promise<Written> {
+async function write(
+  api: Api,
+  call: HttpRequest,
+  { items }: Batch,
+  { requests, mark, marks }: Writes,
+): Promise<Written> {
   // The mark comes first: a batch that has counted must not be told that one of its items is refused.
   const all = mark ? [mark, ...requests] : requests;
   // A 503 would let the device try for ever. This refusal makes it send less at once.

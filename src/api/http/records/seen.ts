@@ -1,18 +1,18 @@
-import { type BackOp, type Dot, dotKey, type Op, VersionVector } from "../../../crdt/index.ts";
-import { isSettled } from "../../conflicts/settled.ts";
-import { ENDED_MOVES_MAX, type EndedMove } from "../../control/moves.ts";
-import { needsLevel } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { Reader } from "../../kernel/bytes.ts";
-import type { PartitionSeen, WriteRequest, WriteResult } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { type Api, partitionOfKey } from "../api/api.ts";
-import type { OfflineTerms } from "../api/schemas.ts";
-import { covers, rangesMark } from "../call/covered-keys.ts";
-import type { Principal } from "../call/principal.ts";
-import { ProblemError } from "../call/problem.ts";
-import { readSeen } from "../call/seen-bytes.ts";
-import { joinSeen } from "../call/tokens.ts";
+import { type BackOp, type Dot, dotKey, type Op, VersionVector } from "../../../../crdt/index.ts";
+import { isSettled } from "../../../core/conflicts/settled.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { Reader } from "../../../core/kernel/bytes.ts";
+import { ENDED_MOVES_MAX, type EndedMove } from "../../../core/metadata/moves.ts";
+import { needsLevel } from "../../../core/metadata/state.ts";
+import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, partitionOfKey } from "../handler/api.ts";
+import type { OfflineTerms } from "../handler/schemas.ts";
+import { covers, rangesMark } from "../request/covered-keys.ts";
+import type { Principal } from "../request/principal.ts";
+import { ProblemError } from "../request/problem.ts";
+import { readSeen } from "../request/seen-bytes.ts";
+import { joinSeen } from "../request/tokens.ts";
 import { isUnder, openSight, type Sight, scopeFor } from "./feed-token.ts";
 import { fromFull, fromShort, readPlaces } from "./home-places.ts";
 
@@ -135,7 +135,7 @@ interface Told {
 }
 
 /** Leaves out what a token only has from an earlier node (`ahead`): its reader may have been told the record without that since. */
-async function toldBy({ shard, replica, world }: Api, { place }: Sight): Promise<Told> {
+async function toldBy({ shard, replica, env }: Api, { place }: Sight): Promise<Told> {
   const isInHome = shard.number !== 0;
   if ("seen" in place && !isInHome) return { ...place, doubt: place.isSure ? null : "here" };
   const inShards = isInHome && "inShards" in place ? readPlaces(place.inShards, shard.number - shard.index) : null;
@@ -146,7 +146,7 @@ async function toldBy({ shard, replica, world }: Api, { place }: Sight): Promise
   const { endsMs } = start;
   if (start.shown) return { seen: readSeen(new Reader(start.shown)), endsMs, doubt: null };
   const seen = await replica.seenAtDots(start.dots);
-  return seen && fromShort(world.sha256, start, seen) ? { seen, endsMs, doubt: null } : { seen: [], doubt: "here" };
+  return seen && fromShort(env.sha256, start, seen) ? { seen, endsMs, doubt: null } : { seen: [], doubt: "here" };
 }
 
 const OTHER_SCOPE = "this token of changes is of another bucket or prefix, so its reader was never told this key";
@@ -188,7 +188,7 @@ export function ownDots({ row, dots, removed = [] }: WriteResult, seen: Seen): r
     if (content.kind === "share") return sawAll || content.name === null;
     return sawAll || content.kind !== "past";
   });
-  // A repeated request may find that a policy has settled its values. The writer's next edit must still name them (settled.ts).
+  // A repeated request may find that a policy has settled its values. The writer's next edit must still name them (core/conflicts/settled.ts).
   const settled = [...row.cells.values()].some(isSettled) ? dots.filter((dot) => !row.cells.has(dotKey(dot))) : [];
   return [...own.map(([, { dot }]) => dot), ...settled];
 }

@@ -1,21 +1,21 @@
-import { InputError } from "../../kernel/assert.ts";
-import { levelName, type PartitionSeen, Unavailable } from "../../replication/api.ts";
-import { type Api, livesHere, vectorView } from "../api/api.ts";
-import type { Call, Query } from "../call/call.ts";
-import { toJson } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { levelName, type PartitionSeen, Unavailable } from "../../../replica/api.ts";
+import { type Api, livesHere, vectorView } from "../handler/api.ts";
+import { toJson } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import type { HttpRequest, Query } from "../request/request.ts";
 import { readLevel, timeoutOf, usualLevel } from "./levels.ts";
 
 const NOTHING: readonly PartitionSeen[] = [];
 
 /** True if a read has no session and no parameters, and its bucket has no default level that waits. Most requests are like this, and
  *  need not wait an extra turn of the event loop. */
-export function isPlain(api: Api, { headers }: Call, query: Query, bucket: string): boolean {
+export function isPlain(api: Api, { headers }: HttpRequest, query: Query, bucket: string): boolean {
   return query.size === 0 && headers.get("starling-session") === null && usualLevel(api, "r", bucket) === "node";
 }
 
 /** What the request's `Starling-Session` tokens have seen. Throws InputError `bad-session`. */
-export function sessionOf(api: Api, { headers }: Call): readonly PartitionSeen[] {
+export function sessionOf(api: Api, { headers }: HttpRequest): readonly PartitionSeen[] {
   const tokens = headers.get("starling-session");
   return tokens === null ? NOTHING : api.tokens.openSessions(tokens);
 }
@@ -36,7 +36,7 @@ interface Asked {
  *  it. Throws 504 `session-not-met` with what is missing, or `level-not-met` with the missing nodes. */
 export async function meetSession(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   query: Query,
   { bucket, partition }: Asked,
 ): Promise<readonly PartitionSeen[]> {

@@ -1,13 +1,13 @@
-import type { Dot, Row } from "../../../crdt/index.ts";
-import { applyEntry, emptyPartition, openRow, planWrite } from "../../../crdt/index.ts";
-import { project } from "../../conflicts/projection.ts";
-import type { ReadResult, WriteRequest } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { Api } from "../api/api.ts";
-import { type DocumentsJson, withJson } from "../call/facts.ts";
-import type { View } from "../call/json.ts";
-import { ANONYMOUS } from "../call/principal.ts";
-import { shownView } from "../call/values.ts";
+import type { Dot, Row } from "../../../../crdt/index.ts";
+import { applyEntry, emptyPartition, openRow, planWrite } from "../../../../crdt/index.ts";
+import { project } from "../../../core/conflicts/projection.ts";
+import type { ReadResult, WriteRequest } from "../../../replica/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import type { Api } from "../handler/api.ts";
+import { type DocumentsJson, withJson } from "../request/facts.ts";
+import type { View } from "../request/json.ts";
+import { ANONYMOUS } from "../request/principal.ts";
+import { shownView } from "../request/values.ts";
 
 /** The record as these writes would leave it. They are applied to a copy. */
 export function tryWrites(
@@ -20,7 +20,7 @@ export function tryWrites(
   const partition = emptyPartition();
   partition.vector.join(read.sessionVector);
   const row = openRow(read.row);
-  const stamp = { hlc: { ms: api.world.clock.wallMs(), counter: 0 }, author: ANONYMOUS, suspect: false };
+  const stamp = { hlc: { ms: api.env.clock.wallMs(), counter: 0 }, author: ANONYMOUS, suspect: false };
   for (const { ops, dots } of writes) {
     const plan = planWrite(row, ops, dots, actor, api.replica.owners.featureLevel);
     applyEntry(partition, row, { actor, first: partition.vector.seq(actor) + 1, bucket, key, ...plan, stamp });

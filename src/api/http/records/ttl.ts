@@ -1,10 +1,10 @@
-import { EXPIRY_LEVEL } from "../../../crdt/index.ts";
-import { parseDurationMs } from "../../config/units.ts";
-import { needsLevel } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { parseMomentMs } from "../../kernel/moment.ts";
-import type { WriteRequest } from "../../replication/api.ts";
-import type { Api } from "../api/api.ts";
+import { EXPIRY_LEVEL } from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { parseMomentMs } from "../../../core/kernel/parse-time.ts";
+import { needsLevel } from "../../../core/metadata/state.ts";
+import type { WriteRequest } from "../../../replica/api.ts";
+import { parseDurationMs } from "../../../runtime/config/units.ts";
+import type { Api } from "../handler/api.ts";
 
 /** The shortest lifetime: clocks may be half a second apart. */
 const TTL_MS_MIN = 1_000;

@@ -1,10 +1,10 @@
-import type { Cell, LineType, Op, RunSums, SlotOp, SlotType } from "../../../crdt/index.ts";
-import { decodeElement, encodeElement, LINE_TYPES, MAX_ADDS, MAX_STEP, slotTypeOf } from "../../../crdt/index.ts";
-import type { Shown } from "../../conflicts/projection.ts";
-import { assertNever, InputError, InternalError } from "../../kernel/assert.ts";
-import { isHoldType } from "../../replication/holds/hold.ts";
-import { boundsFrom, deeper } from "../api/ops.ts";
-import { isObject, type JsonObject, member, RawJson, type View } from "../call/json.ts";
+import type { Cell, LineType, Op, RunSums, SlotOp, SlotType } from "../../../../crdt/index.ts";
+import { decodeElement, encodeElement, LINE_TYPES, MAX_ADDS, MAX_STEP, slotTypeOf } from "../../../../crdt/index.ts";
+import type { Shown } from "../../../core/conflicts/projection.ts";
+import { assertNever, InputError, InternalError } from "../../../core/kernel/assert.ts";
+import { isHoldType } from "../../../replica/escrow/hold.ts";
+import { boundsFrom, deeper } from "../handler/ops.ts";
+import { isObject, type JsonObject, member, RawJson, type View } from "../request/json.ts";
 import {
   boundsView,
   contentFrom,
@@ -14,7 +14,7 @@ import {
   exactValue,
   integerFrom,
   JSON_TYPE,
-} from "../call/values.ts";
+} from "../request/values.ts";
 
 // Reads and writes values in JSON that names their type.
 

@@ -1,13 +1,13 @@
-import type { Cell, Dot, DotKey, Row, Stamp } from "../../../crdt/index.ts";
-import { dotKey, register } from "../../../crdt/index.ts";
-import type { Conflict } from "../../conflicts/conflict.ts";
-import { nameOfType, placeOf, project, type Shown } from "../../conflicts/projection.ts";
-import { nodeOfActor } from "../../kernel/ids.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { type Api, rfc3339 } from "../api/api.ts";
-import { type Facts, withJson } from "../call/facts.ts";
-import type { View } from "../call/json.ts";
-import { boundsView, contentView, shownView } from "../call/values.ts";
+import type { Cell, Dot, DotKey, Row, Stamp } from "../../../../crdt/index.ts";
+import { dotKey, register } from "../../../../crdt/index.ts";
+import type { Conflict } from "../../../core/conflicts/conflict.ts";
+import { nameOfType, placeOf, project, type Shown } from "../../../core/conflicts/projection.ts";
+import { nodeOfActor } from "../../../core/kernel/ids.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, rfc3339 } from "../handler/api.ts";
+import { type RecordView, withJson } from "../request/facts.ts";
+import type { View } from "../request/json.ts";
+import { boundsView, contentView, shownView } from "../request/values.ts";
 
 /** Who wrote a dot, where and when. */
 export function dotView(api: Api, dot: Dot, stamp: Stamp): { readonly [name: string]: View | undefined } {
@@ -32,7 +32,7 @@ const NOT_ASKED: Replaced = new Map();
 export function siblingViews(
   api: Api,
   conflict: Pick<Conflict, "path" | "cells">,
-  { documents }: Pick<Facts, "documents">,
+  { documents }: Pick<RecordView, "documents">,
   replaced: Replaced = NOT_ASKED,
 ): View[] {
   const { slots } = placeOf(conflict.cells, conflict.path.length);
@@ -69,7 +69,7 @@ function projectPlace(cells: readonly Cell[], depth: number): Shown | null {
 export function conflictView(
   api: Api,
   conflict: Conflict,
-  facts: Facts,
+  facts: RecordView,
   replaced?: Replaced,
 ): { readonly [name: string]: View | undefined } {
   const { path, kind, types, shown, contested } = conflict;
@@ -77,12 +77,12 @@ export function conflictView(
   return { path, kind, types, shown: one, contested, siblings: siblingViews(api, conflict, facts, replaced) };
 }
 
-export function policyView({ policy }: Pick<Facts, "policy">): View {
+export function policyView({ policy }: Pick<RecordView, "policy">): View {
   return { name: policy.name, version: policy.version };
 }
 
 /** The answer to `?view=record`. */
-export function recordView(api: Api, key: RowKey, row: Row, facts: Facts): View {
+export function recordView(api: Api, key: RowKey, row: Row, facts: RecordView): View {
   return {
     bucket: key.bucket,
     key: key.key,
@@ -99,7 +99,7 @@ export function recordView(api: Api, key: RowKey, row: Row, facts: Facts): View 
 }
 
 /** The values of every place in conflict; without conflicts the record's only value. */
-export function recordSiblings(api: Api, row: Row, facts: Facts): View {
+export function recordSiblings(api: Api, row: Row, facts: RecordView): View {
   if (facts.conflicts.length === 0) return siblingViews(api, { path: [], cells: [...row.cells.values()] }, facts);
   return facts.conflicts.flatMap((conflict) =>
     siblingViews(api, conflict, facts).map((sibling) => withPath(conflict, sibling)),

@@ -1,16 +1,16 @@
-import { ENGINES } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { Page, ReadResult } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { Api } from "../api/api.ts";
-import type { Facts } from "../call/facts.ts";
+import { ENGINES } from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { Page, ReadResult } from "../../../replica/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import type { Api } from "../handler/api.ts";
+import type { RecordView } from "../request/facts.ts";
 
 /** Documents are put together one by one, in memory. So a page ends early if its documents are large. */
 const DOCUMENTS_BYTES = 2 ** 20;
 const DOCUMENTS_MS = 500;
 
 export interface FactsPage {
-  readonly rows: readonly { readonly row: RowKey & ReadResult; readonly facts: Facts }[];
+  readonly rows: readonly { readonly row: RowKey & ReadResult; readonly facts: RecordView }[];
   readonly next: RowKey | null;
 }
 
@@ -25,7 +25,7 @@ export function factsPage(api: Api, { rows, next }: Page): FactsPage {
 
 /** The same page with its documents. It may end before the given page does; its `next` says where to go on. */
 export async function wholePage(api: Api, page: Page): Promise<FactsPage> {
-  const { clock } = api.world;
+  const { clock } = api.env;
   const untilMs = clock.monotonicMs() + DOCUMENTS_MS;
   const { rows, next } = factsPage(api, page);
   const whole: FactsPage["rows"][number][] = [];
@@ -49,8 +49,8 @@ export async function wholePage(api: Api, page: Page): Promise<FactsPage> {
 async function wholeRow(
   api: Api,
   row: RowKey & ReadResult,
-  facts: Facts,
-): Promise<{ readonly read: ReadResult; readonly facts: Facts | null }> {
+  facts: RecordView,
+): Promise<{ readonly read: ReadResult; readonly facts: RecordView | null }> {
   try {
     return await api.wholeOf(row, { read: row, facts });
   } catch (error) {

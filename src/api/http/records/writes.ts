@@ -1,15 +1,15 @@
-import type { Dot, Op, Row } from "../../../crdt/index.ts";
-import { dotKey } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { PartitionSeen, WriteRequest, WriteResult } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { type Api, addContext, addSession, addShown, baseHeaders, type HeaderMap, hashOf } from "../api/api.ts";
-import type { Call, Query } from "../call/call.ts";
-import { etag, matchesRecord, parseTags, type TagList, tagOfRow, whyTooWeak } from "../call/etag.ts";
-import type { Facts } from "../call/facts.ts";
-import { reasonOf } from "../call/reason.ts";
+import type { Dot, Op, Row } from "../../../../crdt/index.ts";
+import { dotKey } from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, addContext, addSession, addShown, baseHeaders, type HeaderMap, hashOf } from "../handler/api.ts";
+import { etag, matchesRecord, parseTags, type TagList, tagOfRow, whyTooWeak } from "../request/etag.ts";
+import type { RecordView } from "../request/facts.ts";
+import { reasonOf } from "../request/reason.ts";
+import type { HttpRequest, Query } from "../request/request.ts";
 import { durableAtOnce } from "./durable.ts";
-import { type Awaited, writeLevel } from "./levels.ts";
+import { type WriteLevel, writeLevel } from "./levels.ts";
 import { claimIn, meetClaim } from "./seen.ts";
 import { sessionOf } from "./session.ts";
 import { lifeFrom } from "./ttl.ts";
@@ -28,14 +28,14 @@ export interface WriteTerms {
   readonly life?: WriteRequest["life"];
   /** What the session had seen before this write. */
   readonly before: readonly PartitionSeen[];
-  readonly awaited: Awaited;
+  readonly awaited: WriteLevel;
   /** The header `Starling-Seen`. Until `withClaimMet` has read it, the writer counts as having seen nothing. */
   readonly claim?: string;
 }
 
 /** Reads the headers and parameters of a write. The write doesn't wait for what its session has seen, because behind a network
  *  partition that may take days. To replace values that this node doesn't have yet, a client names them with `Starling-Context`. */
-export function writeTerms(api: Api, call: Call, key: RowKey, query: Query): WriteTerms {
+export function writeTerms(api: Api, call: HttpRequest, key: RowKey, query: Query): WriteTerms {
   const { headers } = call;
   const awaited = writeLevel(api, query, key.bucket);
   const context = headers.get("starling-context");
@@ -53,7 +53,7 @@ export function writeTerms(api: Api, call: Call, key: RowKey, query: Query): Wri
 }
 
 /** The terms of a writer that follows changes, once this node has what it saw. */
-export async function withClaimMet(api: Api, call: Call, key: RowKey, all: WriteTerms): Promise<WriteTerms> {
+export async function withClaimMet(api: Api, call: HttpRequest, key: RowKey, all: WriteTerms): Promise<WriteTerms> {
   const { claim, ...terms } = all;
   if (claim === undefined) return all;
   const target = { ...key, context: call.headers.get("starling-context") ?? undefined };
@@ -62,7 +62,7 @@ export async function withClaimMet(api: Api, call: Call, key: RowKey, all: Write
 }
 
 /** Refuses `Starling-Seen` where it has no effect. If it were ignored, the write might replace what its writer never saw. */
-export function refuseClaim({ headers }: Call): void {
+export function refuseClaim({ headers }: HttpRequest): void {
   if (headers.has("starling-seen"))
     throw new InputError(
       "seen-not-offered",
@@ -72,7 +72,7 @@ export function refuseClaim({ headers }: Call): void {
 
 /** Refuses a request with an Idempotency-Key. Its sender relies on the key: if the key were ignored, an increment might count
  *  twice. */
-export function refuseIdempotencyKey({ headers }: Call): void {
+export function refuseIdempotencyKey({ headers }: HttpRequest): void {
   if (headers.get("idempotency-key") !== null)
     throw new InputError(
       "idempotency-not-offered",
@@ -107,7 +107,7 @@ export function guardOf(
   if (ifMatch === null && ifNoneMatch === null) return undefined;
   const wanted = ifMatch === null ? null : parseTags(ifMatch);
   const unwanted = ifNoneMatch === null ? null : parseTags(ifNoneMatch);
-  const marking = { sha256: api.world.sha256, salt: api.config.cluster.salt, keyHash: hashOf(api, key) };
+  const marking = { sha256: api.env.sha256, salt: api.config.cluster.salt, keyHash: hashOf(api, key) };
   return (row, alike = []) => {
     const tagOf = (one: Row): string | null => tagOfRow(marking, one, api.policies.of(key.bucket, key.key));
     const tag = tagOf(row);
@@ -132,14 +132,14 @@ export function guardOf(
 /** A write and the facts of its record; `facts` is null if the key is absent now. */
 export interface Written {
   readonly result: WriteResult;
-  readonly facts: Facts | null;
+  readonly facts: RecordView | null;
   /** What the writer had seen, if the answer doesn't show the record. */
   readonly seen?: WriteRequest["seen"];
 }
 
 export function writeHeaders(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   key: RowKey,
   written: Written,
   before: readonly PartitionSeen[],
@@ -162,7 +162,7 @@ export function writeHeaders(
 export function tokensOfWriter(
   api: Api,
   key: RowKey,
-  facts: Facts,
+  facts: RecordView,
   { result, seen = "blind" }: Written,
 ): { readonly context: string | null; readonly tag: string | null } {
   const known = seen === "blind" ? null : knownDots(result, seen);
@@ -177,7 +177,7 @@ function knownDots({ row, dots }: WriteResult, seen: Exclude<WriteRequest["seen"
   return [...row.cells.values()].map(({ dot }) => dot).filter(isSeen);
 }
 
-function addWritten(headers: HeaderMap, facts: Facts, { context, tag }: ReturnType<typeof tokensOfWriter>): void {
+function addWritten(headers: HeaderMap, facts: RecordView, { context, tag }: ReturnType<typeof tokensOfWriter>): void {
   if (tag !== null) headers.etag = etag(tag, "value");
   addShown(headers, facts);
   addContext(headers, context);

@@ -1,8 +1,8 @@
-import { InputError } from "../../kernel/assert.ts";
-import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
-import type { Call } from "./call.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
 import { hasLongList, parseToStore } from "./json.ts";
 import { ProblemError } from "./problem.ts";
+import type { HttpRequest } from "./request.ts";
 
 export interface BodyLimit {
   readonly bytes: number;
@@ -12,7 +12,7 @@ export interface BodyLimit {
 }
 
 /** The body of a request whose body arrived with it, else null. */
-export function bodyAtHand(call: Call, limit: BodyLimit): Uint8Array | null {
+export function bodyAtHand(call: HttpRequest, limit: BodyLimit): Uint8Array | null {
   checkEncoding(call);
   const { body } = call;
   if (!body) return null;
@@ -22,7 +22,7 @@ export function bodyAtHand(call: Call, limit: BodyLimit): Uint8Array | null {
 
 /** Reads the whole body. A body over the limit is refused before it is buffered: because of its `Content-Length`, or while it
  *  arrives. */
-export async function readBody(call: Call, limit: BodyLimit): Promise<Uint8Array> {
+export async function readBody(call: HttpRequest, limit: BodyLimit): Promise<Uint8Array> {
   const body = bodyAtHand(call, limit);
   if (body) return body;
   const { headers, source } = call;
@@ -55,7 +55,7 @@ export async function readBody(call: Call, limit: BodyLimit): Promise<Uint8Array
 
 /** Refuses an encoded body. Bytes are stored as they arrive and sent back without `Content-Encoding`, so nobody could read an
  *  encoded value. */
-export function checkEncoding({ headers }: Call): void {
+export function checkEncoding({ headers }: HttpRequest): void {
   const encoding = headers.get("content-encoding");
   if (encoding !== null && encoding !== "" && encoding !== "identity")
     throw new InputError("unsupported-encoding", "send the body without Content-Encoding: it is kept as it comes");
@@ -78,14 +78,18 @@ function tooLarge(bytes: string, limit: BodyLimit): InputError {
 }
 
 /** The content type without its parameters, in lower case; "" if there is none. */
-export function mediaType({ headers }: Call): string {
+export function mediaType({ headers }: HttpRequest): string {
   const header = headers.get("content-type") ?? "";
   const semicolon = header.indexOf(";");
   return (semicolon < 0 ? header : header.slice(0, semicolon)).trim().toLowerCase();
 }
 
 /** Returns the content type if it is accepted. Throws `unsupported-type` (415). */
-export function checkType(call: Call, accepted: readonly string[], headers: Record<string, string> = {}): string {
+export function checkType(
+  call: HttpRequest,
+  accepted: readonly string[],
+  headers: Record<string, string> = {},
+): string {
   const type = mediaType(call);
   if (!accepted.includes(type))
     throw new ProblemError(
@@ -96,13 +100,13 @@ export function checkType(call: Call, accepted: readonly string[], headers: Reco
   return type;
 }
 
-export async function readJson(call: Call, bodyBytes: number): Promise<unknown> {
+export async function readJson(call: HttpRequest, bodyBytes: number): Promise<unknown> {
   return parseToStore(await readBody(call, wholeBody(bodyBytes)));
 }
 
 /** Reads a JSON object that contains one list. The list's items are counted before the JSON is parsed. */
 export async function readList(
-  call: Call,
+  call: HttpRequest,
   bodyBytes: number,
   itemsMax: number,
   tooMany: () => InputError,

@@ -1,11 +1,11 @@
-import type { Digest, DocumentContent, Row } from "../../../crdt/index.ts";
-import { rowDigest } from "../../../crdt/index.ts";
-import { type Conflict, conflictId, conflictsOf } from "../../conflicts/conflict.ts";
-import type { Policies, Policy } from "../../conflicts/policy.ts";
-import { project, type Shown, typeShown } from "../../conflicts/projection.ts";
-import { present } from "../../kernel/assert.ts";
-import type { Sha256 } from "../../kernel/hashing.ts";
-import type { RowKey } from "../../storage/store.ts";
+import type { Digest, DocumentContent, Row } from "../../../../crdt/index.ts";
+import { rowDigest } from "../../../../crdt/index.ts";
+import { type Conflict, conflictId, conflictsOf } from "../../../core/conflicts/conflict.ts";
+import type { Policies, Policy } from "../../../core/conflicts/policy.ts";
+import { project, type Shown, typeShown } from "../../../core/conflicts/projection.ts";
+import { present } from "../../../core/kernel/assert.ts";
+import type { Sha256 } from "../../../core/kernel/hashing.ts";
+import type { RowKey } from "../../../storage/store.ts";
 import { idIn } from "./conflict-ids.ts";
 import { etag, recordTag, rowMark, withRevision } from "./etag.ts";
 import { type Answer, answerOf } from "./respond.ts";
@@ -16,7 +16,7 @@ import type { Tokens } from "./tokens.ts";
 /** 64 bits guard against chance, and a device stores them with each record. */
 const REVISION_CHARS = 16;
 
-interface FactsParts {
+interface RecordViewParts {
   readonly sha256: Sha256;
   readonly salt: Uint8Array;
   readonly tokens: Tokens;
@@ -45,11 +45,11 @@ interface Seen {
 
 /** Facts that the API tells about an existing record. They follow from its row and its policy. Most are computed only when they
  *  are first asked for, because a listing, for example, needs neither tag nor context. */
-export class Facts {
+export class RecordView {
   readonly type: Shown["type"];
   readonly conflicts: readonly Conflict[];
   readonly policy: Policy;
-  readonly #parts: FactsParts;
+  readonly #parts: RecordViewParts;
   readonly #key: RowKey;
   readonly #found: Found;
   #shown: Shown | null;
@@ -65,7 +65,7 @@ export class Facts {
   /** The documents among the record's values, if they were read (whole.ts). */
   readonly documents: DocumentsJson | undefined;
 
-  constructor(parts: FactsParts, key: RowKey, found: Found, seen: Seen, documents?: DocumentsJson) {
+  constructor(parts: RecordViewParts, key: RowKey, found: Found, seen: Seen, documents?: DocumentsJson) {
     const { row, keyHash, digest, expiresMs } = found;
     this.#found = { row, keyHash, digest, expiresMs };
     this.documents = documents;
@@ -95,8 +95,8 @@ export class Facts {
     return this.type === "document" || this.conflicts.some(({ types }) => types.includes("document"));
   }
 
-  withDocuments(documents: DocumentsJson): Facts {
-    return new Facts(this.#parts, this.#key, this.#found, this, documents);
+  withDocuments(documents: DocumentsJson): RecordView {
+    return new RecordView(this.#parts, this.#key, this.#found, this, documents);
   }
 
   get tag(): string {
@@ -161,24 +161,24 @@ export function withJson(shown: Shown, documents: DocumentsJson | undefined): Sh
   return shown.type === "document" && json !== undefined ? { ...shown, json } : shown;
 }
 
-export type FactsOf = (key: RowKey, found: Found) => Facts | null;
+export type ViewOf = (key: RowKey, found: Found) => RecordView | null;
 
 /** Makes the two functions that return a record's facts, or null if the key is absent. `read` keeps the facts of a row while the
  *  replica has that row in memory, which saves two hashes for each read. `written` keeps none: most rows are written again before
  *  they are read, so kept facts would only burden the garbage collector. */
-export function makeFacts(
-  given: Omit<FactsParts, "sets">,
+export function makeRecordViews(
+  given: Omit<RecordViewParts, "sets">,
   policies: Policies,
-): { readonly read: FactsOf; readonly written: FactsOf } {
+): { readonly read: ViewOf; readonly written: ViewOf } {
   const parts = { ...given, sets: new SetTexts() };
-  const known = new WeakMap<Row, Facts>();
-  const written: FactsOf = (key, found) => {
+  const known = new WeakMap<Row, RecordView>();
+  const written: ViewOf = (key, found) => {
     const policy = policies.of(key.bucket, key.key);
     if (found.row.cells.size === 0) return null;
     const shown = typeShown(found.row) === null ? project(found.row, policy) : null;
-    return new Facts(parts, key, found, { shown, policy });
+    return new RecordView(parts, key, found, { shown, policy });
   };
-  const read: FactsOf = (key, found) => {
+  const read: ViewOf = (key, found) => {
     const cached = known.get(found.row);
     if (cached && cached.policy === policies.of(key.bucket, key.key)) return cached;
     const facts = written(key, found);

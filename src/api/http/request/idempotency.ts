@@ -1,14 +1,14 @@
-import type { RequestMark } from "../../../crdt/index.ts";
-import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
-import { toBase64Url, toHex, utf8, Writer } from "../../kernel/bytes.ts";
-import type { Sha256 } from "../../kernel/hashing.ts";
-import type { WriteRequest } from "../../replication/api.ts";
-import { otherBody } from "../../replication/requests/requests.ts";
-import type { WholeAnswer } from "../../world/world.ts";
-import type { Call } from "./call.ts";
+import type { RequestMark } from "../../../../crdt/index.ts";
+import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES } from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { toBase64Url, toHex, utf8, Writer } from "../../../core/kernel/bytes.ts";
+import type { Sha256 } from "../../../core/kernel/hashing.ts";
+import { LruMap } from "../../../core/kernel/lru-map.ts";
+import type { WriteRequest } from "../../../replica/api.ts";
+import { otherBody } from "../../../replica/idempotency/deduplication.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { ProblemError } from "./problem.ts";
+import type { HttpRequest } from "./request.ts";
 import type { Wrote } from "./wrote.ts";
 
 const NAME_CHARS_MAX = 128;
@@ -24,7 +24,7 @@ interface Write extends Pick<WriteRequest, "bucket" | "key" | "life"> {
 
 /** The answer to a request, and what the request wrote. */
 interface Outcome {
-  readonly answer: WholeAnswer;
+  readonly answer: BufferedResponse;
   readonly wrote: Wrote;
 }
 
@@ -33,7 +33,7 @@ interface Answered extends Outcome {
 }
 
 /** Makes sure that a request with an `Idempotency-Key` counts once, at this node and at all others
- *  (replication/requests/requests.ts). */
+ *  (replica/idempotency/deduplication.ts). */
 export class Idempotency {
   readonly #sha256: Sha256;
   readonly #mayMark: () => void;
@@ -57,21 +57,21 @@ export class Idempotency {
 
   /** The mark of one write of a request; undefined if the request has no name. `part` is the write's number in the request.
    *  Throws `bad-idempotency-key`. */
-  markOf(call: Call, author: string, write: Write, part = 0): RequestMark | undefined {
+  markOf(call: HttpRequest, author: string, write: Write, part = 0): RequestMark | undefined {
     const name = this.#nameOf(call);
     return name === null ? undefined : this.#mark(author, name, part, this.#bodyOf(asked(write)));
   }
 
   /** The marks of writes that count only together. Each write has its own id, but all share one hash, which covers all of the
    *  writes. */
-  marksOf(call: Call, author: string, writes: readonly Write[]): readonly RequestMark[] | null {
+  marksOf(call: HttpRequest, author: string, writes: readonly Write[]): readonly RequestMark[] | null {
     const name = this.#nameOf(call);
     if (name === null) return null;
     const body = this.#bodyOf([author, name, writes.map(asked)]);
     return writes.map((_, part) => this.#mark(author, name, part, body));
   }
 
-  #nameOf({ headers }: Call): string | null {
+  #nameOf({ headers }: HttpRequest): string | null {
     const name = headers.get("idempotency-key");
     if (name === null) return null;
     this.#mayMark();

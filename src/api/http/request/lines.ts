@@ -1,5 +1,5 @@
-import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
-import { SavedText, withoutMark } from "../../kernel/saved-text.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
+import { SavedText, withoutMark } from "../../../core/kernel/text-encoding.ts";
 import { arrived } from "./body.ts";
 
 export interface Line {

@@ -1,5 +1,5 @@
-import type { Limits } from "../../control/schemas.ts";
-import type { Connection } from "../../world/world.ts";
+import type { Limits } from "../../../core/metadata/schemas.ts";
+import type { Connection } from "../../../runtime/env/env.ts";
 import { ProblemError } from "./problem.ts";
 
 /** The parts of a request that count towards limits. */

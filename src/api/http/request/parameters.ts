@@ -1,5 +1,5 @@
 import { z } from "@hono/zod-openapi";
-import { BUCKET_TYPES, TYPE_NAMES } from "../../../crdt/index.ts";
+import { BUCKET_TYPES, TYPE_NAMES } from "../../../../crdt/index.ts";
 
 // Describes the parameters and headers of requests and answers, each in one place.
 

@@ -1,5 +1,5 @@
-import { grantSchema } from "../../control/schemas.ts";
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { grantSchema } from "../../../core/metadata/schemas.ts";
 import { covers, disjoint, type RuleRange, type RuleRanges, rangeOf, under } from "./covered-keys.ts";
 import type { Meter } from "./meter.ts";
 import { ProblemError } from "./problem.ts";

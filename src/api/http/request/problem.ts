@@ -1,7 +1,7 @@
-import { HasBounds, OutOfBounds } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { OutcomeUnknown, RaftRefusal } from "../../plane/api.ts";
-import { StoreFailedError, Unavailable } from "../../replication/api.ts";
+import { HasBounds, OutOfBounds } from "../../../../crdt/index.ts";
+import { OutcomeUnknown, RaftRefusal } from "../../../cluster/control-plane/api.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { StoreFailedError, Unavailable } from "../../../replica/api.ts";
 import { isSafe } from "./json.ts";
 
 /** An InputError with more to send than its slug and message: members of the problem, and headers. */
@@ -23,7 +23,7 @@ export class ProblemError extends InputError {
 }
 
 /** The status of every slug that is not a plain 400. Only this table chooses them, except for refused commands, which have their
- *  own status (src/control/refusals.ts). */
+ *  own status (src/core/metadata/refusals.ts). */
 const STATUS = new Map<string, number>([
   ["no-cluster", 404],
   ["no-such-bucket", 404],

@@ -1,5 +1,5 @@
-import { InputError } from "../../kernel/assert.ts";
-import { fromUtf8 } from "../../kernel/bytes.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 /** Reads the text of a `Starling-Reason` header. Headers carry bytes; those of a reason are UTF-8. */
 export function reasonOf(header: string | null): string | undefined {
   if (header === null) return undefined;

@@ -1,12 +1,12 @@
-import { InputError } from "../../kernel/assert.ts";
-import { fromUtf8, ownText } from "../../kernel/bytes.ts";
-import type { Span } from "../../kernel/span.ts";
-import type { HeaderView, WholeRequest } from "../../world/world.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { fromUtf8, ownText } from "../../../core/kernel/bytes.ts";
+import type { Span } from "../../../core/kernel/span.ts";
+import type { BufferedRequest, HeaderView } from "../../../runtime/env/env.ts";
 import { type Principal, STRANGER } from "./principal.ts";
 import { NO_WAY, type Way } from "./proxies.ts";
 
 /** One request, with its URL split into parts. */
-export interface Call extends Pick<Way, "from" | "isSecure" | "connection"> {
+export interface HttpRequest extends Pick<Way, "from" | "isSecure" | "connection"> {
   readonly headers: HeaderView;
   /** The body, if it arrived together with the request. */
   readonly body: Uint8Array | undefined;
@@ -26,7 +26,7 @@ export interface Call extends Pick<Way, "from" | "isSecure" | "connection"> {
   span?: Span;
 }
 
-export function openCall(request: Request, id: string, body?: Uint8Array, way = NO_WAY): Call {
+export function openCall(request: Request, id: string, body?: Uint8Array, way = NO_WAY): HttpRequest {
   const { url, method, headers } = request;
   const host = url.indexOf("//") + 2;
   const slash = url.indexOf("/", host);
@@ -39,7 +39,7 @@ export function openCall(request: Request, id: string, body?: Uint8Array, way = 
   return { headers, body, source, method, path, search, authority, id, from, isSecure, connection, caller: STRANGER };
 }
 
-export function openWhole({ method, target, headers, body }: WholeRequest, id: string, way = NO_WAY): Call {
+export function openWhole({ method, target, headers, body }: BufferedRequest, id: string, way = NO_WAY): HttpRequest {
   const { path, search } = cutTarget(target, 0, target.length);
   const { from, isSecure, connection } = way;
   const authority = way.host ?? headers.get("host") ?? "";
@@ -49,7 +49,7 @@ export function openWhole({ method, target, headers, body }: WholeRequest, id: s
 
 /** Copies the path out of the URL: the path holds the key, which stays in memory with its row, and the rest of the URL must not
  *  stay with it. */
-export function cutTarget(url: string, start: number, end: number): Pick<Call, "path" | "search"> {
+export function cutTarget(url: string, start: number, end: number): Pick<HttpRequest, "path" | "search"> {
   const mark = url.indexOf("?", start);
   const pathEnd = mark < 0 || mark > end ? end : mark;
   const path = pathEnd === start ? "/" : url.slice(start, pathEnd);

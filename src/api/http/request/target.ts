@@ -1,9 +1,9 @@
-import { InputError } from "../../kernel/assert.ts";
-import { fromBase64Url, fromUtf8, isWellFormed, utf8 } from "../../kernel/bytes.ts";
-import { isMarkKey } from "../../kernel/mark-keys.ts";
-import { remembering } from "../../kernel/remembering.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { type Call, parseQuery, percentDecode, type Query } from "./call.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { fromBase64Url, fromUtf8, isWellFormed, utf8 } from "../../../core/kernel/bytes.ts";
+import { isMarkKey } from "../../../core/kernel/device-mark-keys.ts";
+import { remembering } from "../../../core/kernel/memoize-last.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type HttpRequest, parseQuery, percentDecode, type Query } from "./request.ts";
 
 /** The bucket, key and query that follow `/v1/kv` and similar paths. */
 export interface Target {
@@ -16,7 +16,7 @@ const isBucket = remembering((name) => /^[a-z0-9._-]{1,64}$/.test(name));
 
 /** Splits `{family}/{bucket}/{key…}` of the raw path: the key is everything after the bucket, slashes included. A key that a URL
  *  can't carry (empty, or with `.` or `..` segments) is sent as `?key64=`. */
-export function targetOf(call: Call, family: string): Target {
+export function targetOf(call: HttpRequest, family: string): Target {
   const query = parseQuery(call.search);
   const rest = call.path.slice(family.length + 1);
   if (rest === "") return { bucket: null, key: null, query };
@@ -62,7 +62,7 @@ function decodeKey64(text: string): string {
 }
 
 /** The key that a call names, and its query. Throws `bad-bucket`, `bad-key`, `key-too-large`. */
-export function keyOf(call: Call, family: string, keyBytes: number): { key: RowKey; query: Query } {
+export function keyOf(call: HttpRequest, family: string, keyBytes: number): { key: RowKey; query: Query } {
   const { bucket, key, query } = targetOf(call, family);
   if (bucket === null) throw new InputError("bad-bucket", `name a bucket and a key: ${family}/{bucket}/{key}`);
   if (key === null) throw new InputError("bad-key", `name a key: ${family}/{bucket}/{key}, or ?key64= in base64url`);
@@ -74,7 +74,7 @@ export const DOCUMENT_PARTS = ["history", "undo", "events"] as const;
 export type DocumentPart = (typeof DOCUMENT_PARTS)[number] | "document";
 
 /** The last segment may name a part of the document. A slash in the key itself can be written as %2F, and usually is. */
-export function cutDocumentPath({ path, search }: Call): { readonly part: DocumentPart; readonly path: string } {
+export function cutDocumentPath({ path, search }: HttpRequest): { readonly part: DocumentPart; readonly path: string } {
   const slash = path.lastIndexOf("/");
   const part = DOCUMENT_PARTS.find((name) => name === path.slice(slash + 1));
   const isBehindKey = path.indexOf("/", DOCUMENTS.length + 1) < slash || /(?:^|&)key64=/.test(search);

@@ -1,7 +1,7 @@
-import { InternalError } from "../../kernel/assert.ts";
+import { InternalError } from "../../../core/kernel/assert.ts";
 
 export function rfc3339(wallMs: number): string {
-  // Only here the built-in Date is used, to turn a number into text. The time itself comes from the World.
+  // Only here the built-in Date is used, to turn a number into text. The time itself comes from the Env.
   if (!(Math.abs(wallMs) <= 8.64e15)) throw new InternalError("a time lies outside the calendar");
   return new Date(wallMs).toISOString();
 }

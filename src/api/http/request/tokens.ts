@@ -1,4 +1,4 @@
-import type { Dot, Row } from "../../../crdt/index.ts";
+import type { Dot, Row } from "../../../../crdt/index.ts";
 import {
   digestOfDots,
   hashKey,
@@ -7,13 +7,13 @@ import {
   VersionVector,
   writeDots,
   writeLiveDots,
-} from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { EMPTY_BYTES, fromBase64Url, Reader, utf8, Writer } from "../../kernel/bytes.ts";
-import type { Sha256 } from "../../kernel/hashing.ts";
-import { equalMacs, MAC_BYTES, Mac } from "../../kernel/mac.ts";
-import { EndedRuns, type PartitionSeen, type RunsBefore } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
+} from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { EMPTY_BYTES, fromBase64Url, Reader, utf8, Writer } from "../../../core/kernel/bytes.ts";
+import type { Sha256 } from "../../../core/kernel/hashing.ts";
+import { equalMacs, MAC_BYTES, Mac } from "../../../core/kernel/mac.ts";
+import { EndedRuns, type PartitionSeen, type RunsBefore } from "../../../replica/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
 import { rowMark } from "./etag.ts";
 import {
   BAD_SESSION,

@@ -1,12 +1,12 @@
-import { ENGINES, isDocument } from "../../../crdt/index.ts";
-import type { EngineName, OpenDocument } from "../../documents/engine.ts";
-import { lookAt } from "../../documents/look.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
-import type { ReadResult } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
+import { ENGINES, isDocument } from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { LruMap } from "../../../core/kernel/lru-map.ts";
+import type { ReadResult } from "../../../replica/api.ts";
+import type { EngineName, OpenDocument } from "../../../replica/documents/engine.ts";
+import { lookAt } from "../../../replica/documents/inspect.ts";
+import type { RowKey } from "../../../storage/store.ts";
 import type { HttpDeps } from "../deps.ts";
-import type { Facts } from "./facts.ts";
+import type { RecordView } from "./facts.ts";
 import { MAX_JSON_DEPTH, toJson, type View } from "./json.ts";
 import { ProblemError } from "./problem.ts";
 import { toBase64 } from "./values.ts";
@@ -19,13 +19,16 @@ const KNOWN_BYTES = 8 * 2 ** 20;
 export interface Whole {
   readonly read: ReadResult;
   /** The record's facts. Null if the record was deleted meanwhile. */
-  readonly facts: Facts | null;
+  readonly facts: RecordView | null;
 }
 
 /** Reads the documents of a record whose facts lack them. */
-export type WholeOf = (key: RowKey, seen: { readonly read: ReadResult; readonly facts: Facts }) => Promise<Whole>;
+export type LoadDocuments = (
+  key: RowKey,
+  seen: { readonly read: ReadResult; readonly facts: RecordView },
+) => Promise<Whole>;
 
-export function makeWhole(deps: HttpDeps): WholeOf {
+export function makeDocumentLoader(deps: HttpDeps): LoadDocuments {
   // The cache's key is the record's tag, which names its key and its live edits.
   const known = new LruMap<string, string>(KNOWN_BYTES);
   return async (key, { read, facts }) => {

@@ -1,8 +1,9 @@
-import { type ApiToken, tokenId } from "../../control/schemas.ts";
-import { sorted } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { toBase64Url, toHex, utf8 } from "../../kernel/bytes.ts";
-import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../api/api.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { toBase64Url, toHex, utf8 } from "../../../core/kernel/bytes.ts";
+import { type ApiToken, tokenId } from "../../../core/metadata/schemas.ts";
+import { sorted } from "../../../core/metadata/state.ts";
+import { COOKIE, textOfCertificate } from "../auth/access.ts";
+import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   type Ask,
   agree,
@@ -12,13 +13,12 @@ import {
   readSmallJsonIfAny,
   stateOf,
   wishOf,
-} from "../api/control.ts";
-import { apiTokenRequestSchema, loginSchema, renewSchema } from "../api/schemas.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
-import { COOKIE, textOfCertificate } from "../door/access.ts";
+} from "../handler/control.ts";
+import { apiTokenRequestSchema, loginSchema, renewSchema } from "../handler/schemas.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { BUILT_IN, grantView } from "./roles.ts";
 import { s3SecretOf } from "./s3-secret.ts";
 
@@ -31,7 +31,7 @@ const CERTIFICATE_LIFE_MS = 365 * 86_400_000;
 
 /** `POST /v1/tokens`: creates a token. Its secret is only in this answer. For a certificate, its name is given instead, and there
  *  is no secret. */
-export async function createApiToken(api: Api, call: Call): Promise<Response> {
+export async function createApiToken(api: Api, call: HttpRequest): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -44,7 +44,7 @@ export async function createApiToken(api: Api, call: Call): Promise<Response> {
 
 /** `POST /v1/tokens/{id}/renew`: creates another token with the same roles. The old one stays valid until it expires, so that its
  *  users have time to change. */
-export async function renewApiToken(api: Api, call: Call, id: string): Promise<Response> {
+export async function renewApiToken(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -57,22 +57,22 @@ export async function renewApiToken(api: Api, call: Call, id: string): Promise<R
 
 type Named = Pick<ApiToken, "roles" | "label">;
 
-function hashOfCertificate({ world }: Api, name: string): string {
-  return toHex(world.sha256(utf8(textOfCertificate(name))));
+function hashOfCertificate({ env }: Api, name: string): string {
+  return toHex(env.sha256(utf8(textOfCertificate(name))));
 }
 
 /** Gives roles to whoever shows a certificate with that name. They replace the certificate's earlier roles. */
-async function giveRoles(api: Api, call: Call, { roles, label }: Named, ttlMs: number): Promise<Response> {
+async function giveRoles(api: Api, call: HttpRequest, { roles, label }: Named, ttlMs: number): Promise<Response> {
   const hash = hashOfCertificate(api, label);
-  const token = `cert-${toHex(api.world.secretBytes(ID_BYTES))}`;
+  const token = `cert-${toHex(api.env.secretBytes(ID_BYTES))}`;
   const made = await agreeOnToken(api, call, { token, hash, label, roles }, ttlMs);
   const before = [...stateOf(api).apiTokens.values()].filter((one) => one.hash === hash && one.token !== token);
   for (const { token } of before) await agreeBesides(api, call, { kind: "api-token-revoke", token });
   return jsonResponse(api, call, made, { status: 201 });
 }
 
-async function makeToken(api: Api, call: Call, { roles, label }: Named, ttlMs: number): Promise<Response> {
-  const { secretBytes, sha256 } = api.world;
+async function makeToken(api: Api, call: HttpRequest, { roles, label }: Named, ttlMs: number): Promise<Response> {
+  const { secretBytes, sha256 } = api.env;
   const token = toHex(secretBytes(ID_BYTES));
   const secret = `${token}.${toBase64Url(secretBytes(SECRET_BYTES))}`;
   const hash = toHex(sha256(utf8(secret)));
@@ -88,34 +88,34 @@ async function makeToken(api: Api, call: Call, { roles, label }: Named, ttlMs: n
 
 async function agreeOnToken(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   made: Pick<ApiToken, "token" | "hash" | "label" | "roles">,
   ttlMs: number,
 ): Promise<{ readonly [name: string]: View }> {
   const { token, label, roles } = made;
   for (const role of roles) await haveBuiltIn(api, call, role);
-  const expiresAtMs = Math.floor(api.world.clock.wallMs()) + ttlMs;
+  const expiresAtMs = Math.floor(api.env.clock.wallMs()) + ttlMs;
   const version = await agree(api, call, { kind: "api-token-create", ...made, expiresAtMs });
   return { token, label, roles, expiresAt: rfc3339(expiresAtMs), version };
 }
 
-export async function haveBuiltIn(api: Api, call: Call, role: string): Promise<void> {
+export async function haveBuiltIn(api: Api, call: HttpRequest, role: string): Promise<void> {
   const grants = BUILT_IN.get(role);
   if (!grants || stateOf(api).roles.has(role)) return;
   await agreeBesides(api, call, { kind: "set-role", role, grants: [...grants] });
 }
 
 /** Proposes a change that accompanies the requested one. The request's `If-Match` doesn't apply to it. */
-async function agreeBesides(api: Api, call: Call, ask: Ask): Promise<void> {
+async function agreeBesides(api: Api, call: HttpRequest, ask: Ask): Promise<void> {
   const result = await api.plane.propose({ ...wishOf(api, call, ask), ifVersion: null }, 5_000);
   if (!result.ok) throw new ProblemError(result.slug, result.message, { status: result.status });
 }
 
 /** `GET /v1/tokens`: lists tokens without their secrets or hashes. */
-export function listApiTokens(api: Api, call: Call): Response {
+export function listApiTokens(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { version, apiTokens } = stateOf(api);
-  const nowMs = api.world.clock.wallMs();
+  const nowMs = api.env.clock.wallMs();
   const tokens = sorted(apiTokens).map(
     ({ token, label, roles, expiresAtMs, by, atMs }): View => ({
       token,
@@ -130,7 +130,7 @@ export function listApiTokens(api: Api, call: Call): Response {
   return jsonResponse(api, call, { version, tokens });
 }
 
-export async function revokeApiToken(api: Api, call: Call, id: string): Promise<Response> {
+export async function revokeApiToken(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -141,7 +141,7 @@ export async function revokeApiToken(api: Api, call: Call, id: string): Promise<
 // ---- browsers
 
 /** `GET /v1/login`: the caller's name and rights. */
-export function whoAsks(api: Api, call: Call): Response {
+export function whoAsks(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { name, grants } = call.caller;
   const view = { name, clients: api.config.clients, grants: grants?.map(grantView) ?? null };
@@ -149,7 +149,7 @@ export function whoAsks(api: Api, call: Call): Response {
 }
 
 /** `POST /v1/login`: stores the token in a cookie. The browser then sends it, but only for this node's own pages. */
-export async function login(api: Api, call: Call): Promise<Response> {
+export async function login(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const { token } = check(loginSchema, await readSmallJson(call), "bad-login");
   await api.access.check(token);
@@ -157,7 +157,7 @@ export async function login(api: Api, call: Call): Promise<Response> {
   return jsonResponse(api, call, { name }, { headers: cookie(call, token) });
 }
 
-export function logout(api: Api, call: Call): Response {
+export function logout(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   return new Response(null, {
     status: 204,
@@ -165,7 +165,7 @@ export function logout(api: Api, call: Call): Response {
   });
 }
 
-function cookie({ headers, isSecure }: Call, token: string, more = ""): Record<string, string> {
+function cookie({ headers, isSecure }: HttpRequest, token: string, more = ""): Record<string, string> {
   const secure = isSecure || headers.get("origin")?.startsWith("https:") ? "; Secure" : "";
   const text = `${COOKIE}=${token}; Path=/; HttpOnly; SameSite=Strict${secure}${more}`;
   return { "set-cookie": text, "cache-control": "no-store" };

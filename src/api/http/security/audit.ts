@@ -1,14 +1,14 @@
-import { type ReadLine, readLine } from "../../audit/line.ts";
-import { utf8 } from "../../kernel/bytes.ts";
-import { parseMomentMs, withPlusSign } from "../../kernel/moment.ts";
-import { type Api, baseHeaders } from "../api/api.ts";
-import { type Call, checkParameters, integerOf, parseQuery, type Query } from "../call/call.ts";
+import { utf8 } from "../../../core/kernel/bytes.ts";
+import { parseMomentMs, withPlusSign } from "../../../core/kernel/parse-time.ts";
+import { type ReadLine, readLine } from "../../../security/audit/line.ts";
+import { type Api, baseHeaders } from "../handler/api.ts";
+import { checkParameters, type HttpRequest, integerOf, parseQuery, type Query } from "../request/request.ts";
 
 /** The most lines in one answer. `since` reads further ones. */
 const LIMIT_MAX = 10_000;
 
 /** `GET /v1/audit`: the lines of this node's audit log as they were written, the oldest first. */
-export function readAudit(api: Api, call: Call): Response {
+export function readAudit(api: Api, call: HttpRequest): Response {
   const query = parseQuery(call.search);
   checkParameters(query, ["since", "who", "what", "limit"]);
   const isAsked = filterOf(api, query);
@@ -33,7 +33,7 @@ export function readAudit(api: Api, call: Call): Response {
 type Filter = ((line: string) => boolean) | null;
 
 /** Null means: all lines, whatever they contain. */
-function filterOf({ world }: Api, query: Query): Filter {
+function filterOf({ env }: Api, query: Query): Filter {
   const [since, who, what] = ["since", "who", "what"].map((name) => query.get(name));
   if ((since ?? who ?? what) === undefined) return null;
   const fromMs = since === undefined ? null : parseMomentMs(withPlusSign(since), "date", "since", "bad-parameter");
@@ -43,7 +43,7 @@ function filterOf({ world }: Api, query: Query): Filter {
     (who === undefined || line.by === who) &&
     (what === undefined || line.what === what || line.what.startsWith(`${what}.`));
   return (text) => {
-    const line = readLine(world.sha256, text);
+    const line = readLine(env.sha256, text);
     return line === null || isAsked(line); // somebody may have edited the file, so a line can contain anything
   };
 }

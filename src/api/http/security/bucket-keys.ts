@@ -1,19 +1,19 @@
-import { bucketName } from "../../control/schemas.ts";
-import { type ControlState, needsLevel } from "../../control/state.ts";
-import { nodesNeedingKey, nodesWithKey } from "../../placement/holding/keys.ts";
-import type { KeyStateOf } from "../../replication/sealing/bucket-keys.ts";
-import { type Api, jsonResponse } from "../api/api.ts";
-import { agree, elsewhere, stateOf, timeoutOf } from "../api/control.ts";
-import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import { ProblemError } from "../call/problem.ts";
+import { nodesNeedingKey, nodesWithKey } from "../../../cluster/placement/shards/bucket-keys.ts";
+import { bucketName } from "../../../core/metadata/schemas.ts";
+import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import type { KeyStateOf } from "../../../replica/encryption/bucket-keys.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
+import { agree, elsewhere, stateOf, timeoutOf } from "../handler/control.ts";
+import { check } from "../request/check.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** The first feature level at which buckets can have keys. */
 const KEYS_LEVEL = 2;
 const LOOK_MS = 50;
 
 /** `GET /v1/buckets/{bucket}/key`: the state of the bucket's key at each node that holds the bucket. */
-export async function getBucketKey(api: Api, call: Call, name: string): Promise<Response> {
+export async function getBucketKey(api: Api, call: HttpRequest, name: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const bucket = check(bucketName, name, "bad-bucket");
   return answer(api, call, bucket, await statesOf(api, bucket));
@@ -21,7 +21,7 @@ export async function getBucketKey(api: Api, call: Call, name: string): Promise<
 
 /** `PUT /v1/buckets/{bucket}/key`: encrypts a bucket. If it is encrypted already, its key is wrapped again. Answers when all
  *  nodes have done so. */
-export async function putBucketKey(api: Api, call: Call, name: string): Promise<Response> {
+export async function putBucketKey(api: Api, call: HttpRequest, name: string): Promise<Response> {
   checkParameters(parseQuery(call.search), ["timeoutMs"]);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -36,7 +36,7 @@ export async function putBucketKey(api: Api, call: Call, name: string): Promise<
 
 /** `DELETE /v1/buckets/{bucket}/key`: destroys the key, so nobody can read the bucket or its older copies any more. `?dryRun`
  *  shows what would be lost. */
-export async function destroyBucketKey(api: Api, call: Call, name: string): Promise<Response> {
+export async function destroyBucketKey(api: Api, call: HttpRequest, name: string): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, ["timeoutMs", "dryRun"]);
   const other = elsewhere(api, call);
@@ -77,8 +77,13 @@ function destroyed(bucket: string): ProblemError {
 }
 
 /** Waits for all nodes. A node that can't be reached learns of the change when it is back; the answer names it. */
-async function untilAll(api: Api, call: Call, bucket: string, state: KeyStateOf["state"]): Promise<KeyStateOf[]> {
-  const { clock, timers } = api.world;
+async function untilAll(
+  api: Api,
+  call: HttpRequest,
+  bucket: string,
+  state: KeyStateOf["state"],
+): Promise<KeyStateOf[]> {
+  const { clock, timers } = api.env;
   const untilMs = clock.monotonicMs() + timeoutOf(call);
   for (;;) {
     const states = await statesOf(api, bucket);
@@ -90,6 +95,6 @@ async function untilAll(api: Api, call: Call, bucket: string, state: KeyStateOf[
   }
 }
 
-function answer(api: Api, call: Call, bucket: string, nodes: readonly KeyStateOf[]): Response {
+function answer(api: Api, call: HttpRequest, bucket: string, nodes: readonly KeyStateOf[]): Response {
   return jsonResponse(api, call, { bucket, nodes: nodes.map((node) => ({ ...node })) });
 }

@@ -1,28 +1,28 @@
-import { parseAesKey } from "../../kernel/aead.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { fromBase64, toHex } from "../../kernel/bytes.ts";
-import { Unavailable } from "../../replication/api.ts";
-import { type Api, jsonResponse, noteAct } from "../api/api.ts";
-import { gossipKeySchema } from "../api/schemas.ts";
-import { checkType, readJson } from "../call/body.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import { parseAesKey } from "../../../core/kernel/aead.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { fromBase64, toHex } from "../../../core/kernel/bytes.ts";
+import { Unavailable } from "../../../replica/api.ts";
 import type { GossipKeyReport } from "../deps.ts";
+import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
+import { gossipKeySchema } from "../handler/schemas.ts";
+import { checkType, readJson } from "../request/body.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 const FINGERPRINT_BYTES = 8;
 const MAX_BODY_BYTES = 4096;
 const NO_KEY = new Uint8Array(0);
 
 /** `GET /cluster/gossip/keys`: how many members have each key. The answer shows fingerprints, because answers are often logged. */
-export async function listGossipKeys(api: Api, call: Call): Promise<Response> {
+export async function listGossipKeys(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   return jsonResponse(api, call, viewOf(api, await ask(api, "list", NO_KEY)));
 }
 
 /** `POST /cluster/gossip/keys`: installs, uses or removes a key on all members. */
-export async function changeGossipKeys(api: Api, call: Call): Promise<Response> {
+export async function changeGossipKeys(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   checkType(call, ["application/json"]);
   const { operation, key } = check(gossipKeySchema, await readJson(call, MAX_BODY_BYTES), "bad-gossip-keys");
@@ -87,5 +87,5 @@ function printOf(api: Api, key: string): string {
 }
 
 function fingerprintOf(api: Api, key: Uint8Array): string {
-  return toHex(api.world.sha256(key).subarray(0, FINGERPRINT_BYTES));
+  return toHex(api.env.sha256(key).subarray(0, FINGERPRINT_BYTES));
 }

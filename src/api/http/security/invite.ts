@@ -1,18 +1,18 @@
-import type { Answer, Question } from "../../joining/words.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { OutcomeUnknown } from "../../plane/api.ts";
-import { type Api, baseHeaders } from "../api/api.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { Principal } from "../call/principal.ts";
+import type { Answer, Question } from "../../../cluster/bootstrap/messages.ts";
+import { OutcomeUnknown } from "../../../cluster/control-plane/api.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { answerInvited } from "../auth/invitation.ts";
 import { heardAtMs } from "../cluster/join.ts";
-import { answerInvited } from "../door/invited.ts";
+import { type Api, baseHeaders } from "../handler/api.ts";
+import { Principal } from "../request/principal.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { makeJoinToken } from "./join-tokens.ts";
 
 /** The node joins at once, or asks again. */
 const TOKEN_MS = 60_000;
 
 /** `POST /cluster/invite`: tells a node that has the cluster's secret about the cluster, and lets it in. */
-export async function invite(api: Api, call: Call): Promise<Response> {
+export async function invite(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const sealed = await answerInvited(api.invitations, call, api.replica.node, (question) => tell(api, call, question));
   const headers = {
@@ -23,12 +23,12 @@ export async function invite(api: Api, call: Call): Promise<Response> {
   return new Response(sealed, { headers });
 }
 
-async function tell(api: Api, call: Call, { node: asking, wants }: Question): Promise<Answer> {
+async function tell(api: Api, call: HttpRequest, { node: asking, wants }: Question): Promise<Answer> {
   const { node } = api.replica;
   const { state } = api.plane;
   if (!state) return { node, state: "unable", why: "it has not heard yet what its cluster agreed on" };
   if (wants === "token") return letIn(api, call, asking);
-  const silentMs = api.world.clock.wallMs() - heardAtMs(api, asking);
+  const silentMs = api.env.clock.wallMs() - heardAtMs(api, asking);
   const isMember = state.members.has(asking);
   return {
     node,
@@ -39,7 +39,7 @@ async function tell(api: Api, call: Call, { node: asking, wants }: Question): Pr
   };
 }
 
-async function letIn(api: Api, call: Call, asking: string): Promise<Answer> {
+async function letIn(api: Api, call: HttpRequest, asking: string): Promise<Answer> {
   const { node } = api.replica;
   // The configuration, its events and the audit log of each node name whoever asked for the token.
   call.caller = new Principal(`${asking}, by the cluster's secret`, []);

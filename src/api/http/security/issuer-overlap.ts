@@ -1,6 +1,6 @@
-import { REFUSALS } from "../../control/refusals.ts";
-import { newlyShared, type Rights } from "../../control/shared-records.ts";
-import { ProblemError } from "../call/problem.ts";
+import { newlyShared, type Rights } from "../../../core/metadata/issuer-overlap.ts";
+import { REFUSALS } from "../../../core/metadata/refusals.ts";
+import { ProblemError } from "../request/problem.ts";
 
 const SLUG = "issuers-share-records";
 

@@ -1,15 +1,15 @@
 import { z } from "@hono/zod-openapi";
-import { agreedIssuerSchema, type Issuer, issuerSchema } from "../../control/issuers.ts";
-import { count, name } from "../../control/schemas.ts";
-import { sorted } from "../../control/state.ts";
-import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../api/api.ts";
-import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../api/control.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import { agreedIssuerSchema, type Issuer, issuerSchema } from "../../../core/metadata/issuers.ts";
+import { count, name } from "../../../core/metadata/schemas.ts";
+import { sorted } from "../../../core/metadata/state.ts";
+import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
+import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../handler/control.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { haveBuiltIn } from "./access.ts";
-import { mustStayApart } from "./issuers-apart.ts";
+import { mustStayApart } from "./issuer-overlap.ts";
 
 const SKEW_MS = 60_000;
 
@@ -35,14 +35,14 @@ export const issuerView = z
 export const issuersView = z.object({ version: count, issuers: z.array(issuerView) }).openapi("Issuers");
 
 /** `GET /v1/issuers`. */
-export function listIssuers(api: Api, call: Call): Response {
+export function listIssuers(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { version, issuers } = stateOf(api);
   return jsonResponse(api, call, { version, issuers: sorted(issuers).map((issuer) => viewOf(api, issuer)) });
 }
 
 /** `GET /v1/issuers/{id}`. */
-export function getIssuer(api: Api, call: Call, id: string): Response {
+export function getIssuer(api: Api, call: HttpRequest, id: string): Response {
   checkParameters(parseQuery(call.search), []);
   const issuer = stateOf(api).issuers.get(check(name, id, "bad-issuer"));
   if (!issuer) throw new ProblemError("no-such-issuer", `there is no issuer ${id}`, { status: 404 });
@@ -50,7 +50,7 @@ export function getIssuer(api: Api, call: Call, id: string): Response {
 }
 
 /** `PUT /v1/issuers/{id}`. The answer waits for this node's first fetch of the keys, so that a wrong URL shows at once. */
-export async function putIssuer(api: Api, call: Call, id: string): Promise<Response> {
+export async function putIssuer(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -66,7 +66,7 @@ export async function putIssuer(api: Api, call: Call, id: string): Promise<Respo
   });
 }
 
-export async function deleteIssuer(api: Api, call: Call, id: string): Promise<Response> {
+export async function deleteIssuer(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;

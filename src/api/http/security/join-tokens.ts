@@ -1,19 +1,19 @@
-import { type JoinToken, tokenId } from "../../control/schemas.ts";
-import { sorted } from "../../control/state.ts";
-import { toBase64Url, toHex, utf8 } from "../../kernel/bytes.ts";
-import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../api/api.ts";
-import { agree, checkWrite, elsewhere, isSecure, readSmallJson, stateOf } from "../api/control.ts";
-import { joinTokenRequestSchema } from "../api/schemas.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
+import { toBase64Url, toHex, utf8 } from "../../../core/kernel/bytes.ts";
+import { type JoinToken, tokenId } from "../../../core/metadata/schemas.ts";
+import { sorted } from "../../../core/metadata/state.ts";
+import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
+import { agree, checkWrite, elsewhere, isSecure, readSmallJson, stateOf } from "../handler/control.ts";
+import { joinTokenRequestSchema } from "../handler/schemas.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 const ID_BYTES = 8;
 const SECRET_BYTES = 32;
 const HOUR_MS = 3_600_000;
 
 /** `POST /cluster/tokens`: creates a join token. Its secret is only in this answer; the cluster stores its SHA-256. */
-export async function createToken(api: Api, call: Call): Promise<Response> {
+export async function createToken(api: Api, call: HttpRequest): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -34,10 +34,10 @@ interface MadeToken {
 /** Makes a join token in the name of the call's caller. Throws a ProblemError if the cluster doesn't agree. */
 export async function makeJoinToken(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   { uses, region, ttlMs }: { readonly uses: number; readonly region: string | null; readonly ttlMs: number },
 ): Promise<MadeToken> {
-  const { secretBytes, sha256, clock } = api.world;
+  const { secretBytes, sha256, clock } = api.env;
   const token = toHex(secretBytes(ID_BYTES));
   const secret = `${token}.${toBase64Url(secretBytes(SECRET_BYTES))}`;
   const expiresAtMs = Math.floor(clock.wallMs()) + ttlMs;
@@ -50,10 +50,10 @@ export async function makeJoinToken(
 }
 
 /** `GET /cluster/tokens`: lists join tokens without their secrets or hashes. Expired ones stay until the next one is created. */
-export function listTokens(api: Api, call: Call): Response {
+export function listTokens(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { version, joinTokens } = stateOf(api);
-  const nowMs = api.world.clock.wallMs();
+  const nowMs = api.env.clock.wallMs();
   return jsonResponse(api, call, { version, tokens: sorted(joinTokens).map((one) => tokenView(one, nowMs)) });
 }
 
@@ -62,7 +62,7 @@ function tokenView({ token, uses, usesLeft, region, expiresAtMs, by, atMs }: Joi
   return { token, state, uses, usesLeft, region, expiresAt: rfc3339(expiresAtMs), by, at: rfc3339(atMs) };
 }
 
-export async function revokeToken(api: Api, call: Call, id: string): Promise<Response> {
+export async function revokeToken(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;

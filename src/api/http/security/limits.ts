@@ -1,20 +1,20 @@
-import { limited } from "../../control/schemas.ts";
-import { sorted } from "../../control/state.ts";
-import { type Api, baseHeaders, jsonResponse } from "../api/api.ts";
-import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../api/control.ts";
-import { limitsRequestSchema } from "../api/schemas.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
+import { limited } from "../../../core/metadata/schemas.ts";
+import { sorted } from "../../../core/metadata/state.ts";
+import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
+import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../handler/control.ts";
+import { limitsRequestSchema } from "../handler/schemas.ts";
+import { check } from "../request/check.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `GET /v1/limits`. */
-export function listLimits(api: Api, call: Call): Response {
+export function listLimits(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { version, limits } = stateOf(api);
   return jsonResponse(api, call, { version, limits: sorted(limits).map((one) => ({ ...one })) });
 }
 
 /** `PUT /v1/limits/{id}`: replaces all limits of a label, a role, or callers without a token. */
-export async function putLimits(api: Api, call: Call, id: string): Promise<Response> {
+export async function putLimits(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -24,7 +24,7 @@ export async function putLimits(api: Api, call: Call, id: string): Promise<Respo
   return jsonResponse(api, call, { who, ...limits, version });
 }
 
-export async function deleteLimits(api: Api, call: Call, id: string): Promise<Response> {
+export async function deleteLimits(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;

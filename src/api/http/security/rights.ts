@@ -1,8 +1,8 @@
-import { CALLS } from "../../config/names.ts";
-import type { Route } from "../api/route.ts";
-import { type Call, parseQuery, percentDecode } from "../call/call.ts";
-import type { Verb } from "../call/principal.ts";
-import { cutDocumentPath, DOCUMENTS, targetOf } from "../call/target.ts";
+import { CALLS } from "../../../runtime/config/aliases.ts";
+import type { Route } from "../handler/route.ts";
+import type { Verb } from "../request/principal.ts";
+import { type HttpRequest, parseQuery, percentDecode } from "../request/request.ts";
+import { cutDocumentPath, DOCUMENTS, targetOf } from "../request/target.ts";
 
 /** The right that a call needs.
  *  - `open`: none, not even a token. `caller`: any valid token. `known`: a token whose holder is told of the cluster (`knowsCluster`).
@@ -221,7 +221,7 @@ export const RIGHTS: Readonly<Record<string, Right>> = {
 };
 
 /** Throws 403 if the caller lacks the right. */
-export function demand(call: Call, route: Pick<Route, "path" | "query">, right: Exclude<Right, "open">): void {
+export function demand(call: HttpRequest, route: Pick<Route, "path" | "query">, right: Exclude<Right, "open">): void {
   const { caller } = call;
   if (right === "caller" || caller.mayEverything) return;
   if (right === "known") {
@@ -239,13 +239,13 @@ export function demand(call: Call, route: Pick<Route, "path" | "query">, right: 
   } else caller.must(verb, bucket ?? "");
 }
 
-function keyNamedBy(call: Call, { path }: Pick<Route, "path">): string | null {
+function keyNamedBy(call: HttpRequest, { path }: Pick<Route, "path">): string | null {
   const family = path.slice(0, path.indexOf("/{bucket}"));
   return targetOf(family === DOCUMENTS ? { ...call, path: cutDocumentPath(call).path } : call, family).key;
 }
 
 /** The bucket that a call names; null if it names none. */
-export function bucketOf(call: Call, { path, query }: Pick<Route, "path" | "query">): string | null {
+export function bucketOf(call: HttpRequest, { path, query }: Pick<Route, "path" | "query">): string | null {
   const at = path.split("/").indexOf("{bucket}");
   if (at < 0) return query?.includes("bucket") ? (parseQuery(call.search).get("bucket") ?? null) : null;
   return percentDecode(call.path.split("/")[at] ?? "", "bad-bucket");

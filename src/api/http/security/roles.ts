@@ -1,18 +1,27 @@
 import { z } from "@hono/zod-openapi";
-import { versionOfRole } from "../../control/access.ts";
-import { apply } from "../../control/apply.ts";
-import { type Command, levelNeeded } from "../../control/commands.ts";
-import { type AccessRole, accessRoleSchema, name } from "../../control/schemas.ts";
-import { sorted } from "../../control/state.ts";
-import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../api/api.ts";
-import { type Ask, agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag, wishOf } from "../api/control.ts";
-import { type Call, checkParameters, flagOf, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
-import { type Grant, grantText, type Verb } from "../call/rules.ts";
-import { mustStayApart } from "./issuers-apart.ts";
-import { casesSchema, tryCases } from "./rule-trials.ts";
+import { versionOfRole } from "../../../core/metadata/access-commands.ts";
+import { apply } from "../../../core/metadata/apply.ts";
+import { type Command, levelNeeded } from "../../../core/metadata/commands.ts";
+import { type AccessRole, accessRoleSchema, name } from "../../../core/metadata/schemas.ts";
+import { sorted } from "../../../core/metadata/state.ts";
+import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
+import {
+  type Ask,
+  agree,
+  checkWrite,
+  elsewhere,
+  readSmallJson,
+  stateOf,
+  versionTag,
+  wishOf,
+} from "../handler/control.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
+import { type Grant, grantText, type Verb } from "../request/rules.ts";
+import { mustStayApart } from "./issuer-overlap.ts";
+import { casesSchema, tryCases } from "./rule-tests.ts";
 
 /** Room for all cases of a trial. */
 const BODY_BYTES = 2 ** 18;
@@ -40,7 +49,7 @@ export const BUILT_IN: ReadonlyMap<string, readonly Grant[]> = new Map([
 ]);
 
 /** `GET /v1/roles`. */
-export function listRoles(api: Api, call: Call): Response {
+export function listRoles(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { version, roles } = stateOf(api);
   const own = sorted(roles).filter(({ role }) => !BUILT_IN.has(role));
@@ -67,7 +76,7 @@ function roleNamed(api: Api, id: string): AccessRole {
 }
 
 /** `GET /v1/roles/{id}/history`: the present version, then the earlier ones that are kept. */
-export function roleHistory(api: Api, call: Call, id: string): Response {
+export function roleHistory(api: Api, call: HttpRequest, id: string): Response {
   checkParameters(parseQuery(call.search), []);
   const found = roleNamed(api, id);
   const history = [found, ...(found.history ?? [])].map(
@@ -84,16 +93,16 @@ export function roleHistory(api: Api, call: Call, id: string): Response {
 }
 
 /** `POST /v1/roles/{id}/try`: decides cases and says why. Changes nothing, and reads no record. */
-export async function tryRole(api: Api, call: Call, id: string): Promise<Response> {
+export async function tryRole(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const asked = check(trialRequestSchema, await readSmallJson(call, BODY_BYTES), "bad-trial");
   const tried = asked.grants ?? roleNamed(api, id).grants;
-  const cases = (await tryCases(api.world.timers, tried, asked.cases)).map(({ json }) => json);
+  const cases = (await tryCases(api.env.timers, tried, asked.cases)).map(({ json }) => json);
   return jsonResponse(api, call, { role: id, cases });
 }
 
 /** `PUT /v1/roles/{id}`: changes a role. All of its holders have the new rights at once. */
-export async function putRole(api: Api, call: Call, id: string): Promise<Response> {
+export async function putRole(api: Api, call: HttpRequest, id: string): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, ["timeoutMs", "dryRun"]);
   const isDryRun = flagOf(query, "dryRun");
@@ -103,7 +112,7 @@ export async function putRole(api: Api, call: Call, id: string): Promise<Respons
   const { grants, cases = [] } = check(roleRequestSchema, await readSmallJson(call, BODY_BYTES), "bad-role");
   if (cases.some(({ expect }) => expect === undefined))
     throw new ProblemError("bad-role", "each case must say what it expects: allow or deny", { status: 400 });
-  const failed = (await tryCases(api.world.timers, grants, cases))
+  const failed = (await tryCases(api.env.timers, grants, cases))
     .map(({ verdict }) => verdict)
     .filter(({ passed }) => !passed);
   if (failed.length > 0)
@@ -130,7 +139,7 @@ export async function putRole(api: Api, call: Call, id: string): Promise<Respons
 }
 
 /** Throws the refusal that the change would get in this node's state. Returns the role's present version. */
-function rehearsed(api: Api, call: Call, role: string, ask: Ask): number {
+function rehearsed(api: Api, call: HttpRequest, role: string, ask: Ask): number {
   const state = stateOf(api);
   const wish = wishOf(api, call, ask);
   const command = { ...wish, id: "dry-run-", basis: state.version, level: levelNeeded(wish), atMs: 0 } as Command;
@@ -139,7 +148,7 @@ function rehearsed(api: Api, call: Call, role: string, ask: Ask): number {
   return versionOfRole(state.roles.get(role));
 }
 
-export async function deleteRole(api: Api, call: Call, id: string): Promise<Response> {
+export async function deleteRole(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;

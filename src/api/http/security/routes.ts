@@ -1,5 +1,5 @@
-import type { Api } from "../api/api.ts";
-import type { Method, Route } from "../api/route.ts";
+import type { Api } from "../handler/api.ts";
+import type { Method, Route } from "../handler/route.ts";
 import {
   apiTokenRequestSchema,
   limitsRequestSchema,
@@ -7,7 +7,7 @@ import {
   ofClusterSchema,
   renewSchema,
   rotateSchema,
-} from "../api/schemas.ts";
+} from "../handler/schemas.ts";
 import { createApiToken, listApiTokens, login, logout, renewApiToken, revokeApiToken, whoAsks } from "./access.ts";
 import { readAudit } from "./audit.ts";
 import { deleteIssuer, getIssuer, issuerRequestSchema, listIssuers, putIssuer } from "./issuers.ts";

@@ -1,10 +1,10 @@
 import { z } from "@hono/zod-openapi";
-import { grantSchema } from "../../control/schemas.ts";
-import type { Timers } from "../../world/world.ts";
-import { isIn, rangeOf } from "../call/covered-keys.ts";
-import { RawJson } from "../call/json.ts";
-import { Principal } from "../call/principal.ts";
-import { fillIn, type Grant, grantText, includesVerb } from "../call/rules.ts";
+import { grantSchema } from "../../../core/metadata/schemas.ts";
+import type { Timers } from "../../../runtime/env/env.ts";
+import { isIn, rangeOf } from "../request/covered-keys.ts";
+import { RawJson } from "../request/json.ts";
+import { Principal } from "../request/principal.ts";
+import { fillIn, type Grant, grantText, includesVerb } from "../request/rules.ts";
 
 // Decides cases by a role's grants, and says why.
 

@@ -4,10 +4,12 @@ import {
   withGossipKey,
   withNewCertificates,
   withoutOldAuthorities,
-} from "../../control/rotation.ts";
-import type { AgreedSecurity, Security } from "../../control/schemas.ts";
-import { sorted } from "../../control/state.ts";
-import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../api/api.ts";
+} from "../../../core/metadata/key-rotation.ts";
+import type { AgreedSecurity, Security } from "../../../core/metadata/schemas.ts";
+import { sorted } from "../../../core/metadata/state.ts";
+import { issuerFor } from "../cluster/join.ts";
+import type { ClusterSecurity } from "../deps.ts";
+import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   agree,
   checkWrite,
@@ -16,21 +18,19 @@ import {
   readSmallJson,
   readSmallJsonIfAny,
   stateOf,
-} from "../api/control.ts";
-import { ofClusterSchema, rotateSchema } from "../api/schemas.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
-import { issuerFor } from "../cluster/join.ts";
-import type { ClusterSecurity } from "../deps.ts";
+} from "../handler/control.ts";
+import { ofClusterSchema, rotateSchema } from "../handler/schemas.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** How many digits of a key are shown: as many as wherever gossip keys are named. */
 const SHOWN_DIGITS = 16;
 
 /** `GET /cluster/authority`: the authority's certificate, for clients that know its fingerprint, or that trust this node's
  *  answer. */
-export function getAuthority(api: Api, call: Call): Response {
+export function getAuthority(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { authorities } = securityOf(api);
   return new Response(authorities, {
@@ -39,13 +39,13 @@ export function getAuthority(api: Api, call: Call): Response {
 }
 
 /** `GET /cluster/security`: the trusted authorities, and the members that are behind. */
-export function getSecurity(api: Api, call: Call): Response {
+export function getSecurity(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   return jsonResponse(api, call, viewOf(api));
 }
 
 /** `POST /cluster/security/rotate`: replaces the authority, the certificates or the gossip key. */
-export async function rotate(api: Api, call: Call): Promise<Response> {
+export async function rotate(api: Api, call: HttpRequest): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -81,7 +81,7 @@ async function rotated(
 }
 
 /** `POST /cluster/security`: gives a plain-text cluster an authority, the first step towards encrypted connections. */
-export async function enableSecurity(api: Api, call: Call): Promise<Response> {
+export async function enableSecurity(api: Api, call: HttpRequest): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -98,7 +98,7 @@ export async function enableSecurity(api: Api, call: Call): Promise<Response> {
 }
 
 /** `POST /cluster/security/finalize`: from now on nodes refuse plain text and older authorities. */
-export async function finalizeSecurity(api: Api, call: Call): Promise<Response> {
+export async function finalizeSecurity(api: Api, call: HttpRequest): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;

@@ -1,21 +1,21 @@
 import { z } from "@hono/zod-openapi";
-import type { Op, Row } from "../../../crdt/index.ts";
-import { parseDurationMs } from "../../config/units.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { toHex, utf8 } from "../../kernel/bytes.ts";
-import type { WriteRequest } from "../../replication/api.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { type Api, livesHere, partitionOfKey, rfc3339 } from "../api/api.ts";
-import { mustBeReadable } from "../api/readable.ts";
-import { checkType, readJson } from "../call/body.ts";
-import { type Call, checkParameters, parseQuery, type Query } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import { ProblemError } from "../call/problem.ts";
-import { checkKey } from "../call/target.ts";
-import { wroteOf } from "../call/wrote.ts";
+import type { Op, Row } from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
+import type { WriteRequest } from "../../../replica/api.ts";
+import { parseDurationMs } from "../../../runtime/config/units.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, livesHere, partitionOfKey, rfc3339 } from "../handler/api.ts";
+import { mustBeReadable } from "../handler/read-forwarding.ts";
 import { notMet, waitsFor } from "../records/durable.ts";
 import { writeLevel } from "../records/levels.ts";
 import { meetSession } from "../records/session.ts";
+import { checkType, readJson } from "../request/body.ts";
+import { check } from "../request/check.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery, type Query } from "../request/request.ts";
+import { checkKey } from "../request/target.ts";
+import { wroteOf } from "../request/wrote.ts";
 
 // A lock is a map of claims. A client writes its claim to a quorum, then reads a quorum, and has the lock if it finds no other claim.
 // Of two clients, at least one reads after the other has written, so at most one succeeds. No leader is needed (I10).
@@ -60,11 +60,11 @@ const viewOf = ({ holder, untilMs }: Claim): { holder: string; expires: string }
 /** One request about one lock. */
 export class Lock {
   readonly #api: Api;
-  readonly #call: Call;
+  readonly #call: HttpRequest;
   readonly #key: RowKey;
   readonly #query: Query;
 
-  constructor(api: Api, call: Call, name: string) {
+  constructor(api: Api, call: HttpRequest, name: string) {
     call.caller.must(call.method === "GET" || call.method === "HEAD" ? "read" : "write", BUCKET);
     const query = parseQuery(call.search);
     checkParameters(query, ["level", "timeoutMs", ...(call.method === "DELETE" ? ["lease"] : [])]);
@@ -79,7 +79,7 @@ export class Lock {
   }
 
   get #nowMs(): number {
-    return this.#api.world.clock.wallMs();
+    return this.#api.env.clock.wallMs();
   }
 
   async claims(): Promise<unknown> {
@@ -145,10 +145,10 @@ export class Lock {
 
   /** A repeated request gets the same lease, at any node. */
   #newLease(): string {
-    const { world } = this.#api;
+    const { env } = this.#api;
     const named = this.#call.headers.get("idempotency-key");
     const bytes =
-      named === null ? world.secretBytes(16) : world.sha256(utf8(JSON.stringify([this.#call.caller.name, named])));
+      named === null ? env.secretBytes(16) : env.sha256(utf8(JSON.stringify([this.#call.caller.name, named])));
     return toHex(bytes.subarray(0, 16));
   }
 

@@ -1,8 +1,8 @@
-import { utf8 } from "../../kernel/bytes.ts";
-import { type Api, baseHeaders } from "../api/api.ts";
-import { get, type Route } from "../api/route.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
+import { utf8 } from "../../../core/kernel/bytes.ts";
+import { type Api, baseHeaders } from "../handler/api.ts";
+import { get, type Route } from "../handler/route.ts";
 import { linesResponse } from "../records/export.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { acquireRequest, Lock, renewRequest } from "./locks.ts";
 
 const LOCK = "/v1/locks/{id}";
@@ -12,21 +12,21 @@ const NOT_MET = { 504: "`level-not-met`: too few nodes can be reached" };
 const SLICE_CHARS = 256 * 2 ** 10;
 
 /** `{"instances": […]}`, a slice in each turn of the event loop: the tags of one node's instances alone can have 32 MiB. */
-async function* slicesOf({ world }: Api, instances: readonly unknown[]): AsyncGenerator<Uint8Array, undefined> {
+async function* slicesOf({ env }: Api, instances: readonly unknown[]): AsyncGenerator<Uint8Array, undefined> {
   let text = '{"instances":[';
   for (const [place, instance] of instances.entries()) {
     text += (place === 0 ? "" : ",") + JSON.stringify(instance);
     if (text.length < SLICE_CHARS) continue;
     yield utf8(text);
     text = "";
-    await new Promise<void>((resume) => world.timers.soon(resume));
+    await new Promise<void>((resume) => env.timers.soon(resume));
   }
   yield utf8(`${text}]}`);
 }
 
 /** The routes for the registry of services, and for locks. */
 export function serviceRoutes(api: Api): Route[] {
-  const json = (call: Call, value: unknown): Response =>
+  const json = (call: HttpRequest, value: unknown): Response =>
     new Response(JSON.stringify(value), { headers: { ...baseHeaders(api, call), "content-type": "application/json" } });
   return [
     {

@@ -1,17 +1,17 @@
 import { z } from "@hono/zod-openapi";
-import { InputError } from "../../kernel/assert.ts";
-import { utf8 } from "../../kernel/bytes.ts";
-import type { LiveEvent, LiveQuery, Query, QueryResult, SqlValue } from "../../queries/api.ts";
-import type { Timer } from "../../world/world.ts";
-import { type Api, baseHeaders } from "../api/api.ts";
-import { readSmallJson } from "../api/control.ts";
-import { mustBeReadable } from "../api/readable.ts";
-import { eventStream, eventText, HEARTBEAT_MS } from "../api/sse.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import { toJson, type View } from "../call/json.ts";
-import { problemOf } from "../call/problem.ts";
-import { toBase64 } from "../call/values.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { utf8 } from "../../../core/kernel/bytes.ts";
+import type { LiveEvent, LiveQuery, Query, QueryResult, SqlValue } from "../../../db/sql/api.ts";
+import type { Timer } from "../../../runtime/env/env.ts";
+import { type Api, baseHeaders } from "../handler/api.ts";
+import { readSmallJson } from "../handler/control.ts";
+import { mustBeReadable } from "../handler/read-forwarding.ts";
+import { eventStream, eventText, HEARTBEAT_MS } from "../handler/sse.ts";
+import { check } from "../request/check.ts";
+import { toJson, type View } from "../request/json.ts";
+import { problemOf } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { toBase64 } from "../request/values.ts";
 
 const BODY_BYTES = 2 ** 20;
 const PART_ROWS = 500;
@@ -24,7 +24,7 @@ export const queryRequest = z.strictObject({
 
 /** `POST /v1/query`: runs a SELECT over the rows that the caller may read. With `?live`, or if the client accepts an
  *  event stream, it sends the rows and then their changes. */
-export async function postQuery(api: Api, call: Call): Promise<Response> {
+export async function postQuery(api: Api, call: HttpRequest): Promise<Response> {
   const parameters = parseQuery(call.search);
   checkParameters(parameters, ["live"]);
   const { sql, params = [] } = check(queryRequest, await readSmallJson(call, BODY_BYTES), "bad-query");
@@ -47,7 +47,7 @@ export async function postQuery(api: Api, call: Call): Promise<Response> {
 }
 
 /** Writes a large answer in parts, so that other requests are served in between. */
-function inParts({ world }: Api, parts: Iterator<string>): ReadableStream<Uint8Array> {
+function inParts({ env }: Api, parts: Iterator<string>): ReadableStream<Uint8Array> {
   let next = parts.next();
   return new ReadableStream<Uint8Array>(
     {
@@ -55,7 +55,7 @@ function inParts({ world }: Api, parts: Iterator<string>): ReadableStream<Uint8A
         if (!next.done) controller.enqueue(utf8(next.value));
         next = parts.next();
         if (next.done) controller.close();
-        else await new Promise<void>((resume) => world.timers.soon(resume));
+        else await new Promise<void>((resume) => env.timers.soon(resume));
       },
     },
     { highWaterMark: 0 },
@@ -116,7 +116,7 @@ function liveBody(api: Api, live: LiveQuery): ReadableStream<Uint8Array> {
   };
   const quiet = (): Promise<string> =>
     new Promise((resolve) => {
-      heartbeat = api.world.timers.after(HEARTBEAT_MS, () => resolve(": still here\n\n"));
+      heartbeat = api.env.timers.after(HEARTBEAT_MS, () => resolve(": still here\n\n"));
     });
   return new ReadableStream<Uint8Array>(
     {

@@ -1,6 +1,6 @@
-import { tableRequestSchema } from "../../control/tables.ts";
-import type { Api } from "../api/api.ts";
-import type { Route } from "../api/route.ts";
+import { tableRequestSchema } from "../../../core/metadata/tables.ts";
+import type { Api } from "../handler/api.ts";
+import type { Route } from "../handler/route.ts";
 import { postQuery, queryRequest } from "./query.ts";
 import { deleteTable, getTable, listTables, putTable } from "./tables.ts";
 

@@ -1,5 +1,5 @@
 import { z } from "@hono/zod-openapi";
-import { columnSchema, tableSchema } from "../../control/tables.ts";
+import { columnSchema, tableSchema } from "../../../core/metadata/tables.ts";
 
 const count = z.int().min(0);
 const agreed = { table: z.string(), version: count, ...tableSchema.shape };

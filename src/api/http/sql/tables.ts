@@ -1,22 +1,22 @@
-import { type Declaration, tableName, tableRequestSchema } from "../../control/tables.ts";
-import { type Reads, seesProgress, type TableStatus } from "../../queries/api.ts";
-import { type Api, baseHeaders, jsonResponse } from "../api/api.ts";
-import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../api/control.ts";
-import { type Call, checkParameters, parseQuery } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import type { View } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import { type Declaration, tableName, tableRequestSchema } from "../../../core/metadata/tables.ts";
+import { type Reads, seesProgress, type TableStatus } from "../../../db/sql/api.ts";
+import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
+import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../handler/control.ts";
+import { check } from "../request/check.ts";
+import type { View } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** The longest declaration of a table, with spaces. */
 const BODY_BYTES = 65_536;
 
 /** `GET /v1/tables`: the tables with rows that the caller may read, and how much of them this node, or their keepers, have built. */
-export async function listTables(api: Api, call: Call): Promise<Response> {
+export async function listTables(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   return jsonResponse(api, call, { tables: (await visible(api, call)).map((table) => tableView(call, table)) });
 }
 
-export async function getTable(api: Api, call: Call, name: string): Promise<Response> {
+export async function getTable(api: Api, call: HttpRequest, name: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const bucket = api.queries?.tables().find(({ table }) => table === name)?.declaration.bucket;
   const table = (await visible(api, call, (one) => one === bucket)).find(({ table }) => table === name);
@@ -24,7 +24,7 @@ export async function getTable(api: Api, call: Call, name: string): Promise<Resp
   return jsonResponse(api, call, tableView(call, table), { headers: { etag: versionTag(table.version) } });
 }
 
-export async function putTable(api: Api, call: Call, name: string): Promise<Response> {
+export async function putTable(api: Api, call: HttpRequest, name: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -38,7 +38,7 @@ export async function putTable(api: Api, call: Call, name: string): Promise<Resp
   return jsonResponse(api, call, view, { headers: { etag: versionTag(version) } });
 }
 
-export async function deleteTable(api: Api, call: Call, name: string): Promise<Response> {
+export async function deleteTable(api: Api, call: HttpRequest, name: string): Promise<Response> {
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
@@ -54,17 +54,17 @@ function missing(name: string): ProblemError {
 
 async function visible(
   { queries }: Api,
-  call: Call,
+  call: HttpRequest,
   wants = (_bucket: string) => true,
 ): Promise<readonly TableStatus[]> {
   return (await queries?.statuses((bucket) => (wants(bucket) ? readsOf(call)(bucket) : []))) ?? [];
 }
 
-function readsOf({ caller }: Call): Reads {
+function readsOf({ caller }: HttpRequest): Reads {
   return (bucket) => caller.keyRanges("read", bucket);
 }
 
-function tableView(call: Call, status: TableStatus): { readonly [name: string]: View } {
+function tableView(call: HttpRequest, status: TableStatus): { readonly [name: string]: View } {
   const { table, version, declaration, state, done, total, behind, problem, kept } = status;
   if (!seesProgress(readsOf(call), status)) return { table, version, ...declarationView(declaration), state };
   const where = kept && { home: kept.home, keepers: kept.keepers.map((keeper) => ({ ...keeper })) };

@@ -1,4 +1,4 @@
-import type { MessageSocket } from "../../world/world.ts";
+import type { MessageSocket } from "../../../runtime/env/env.ts";
 
 /** Messages that wait for one socket. With one more, all are sent at once: a sender that is faster than the turns must not fill the memory. */
 const WAITING_MAX = 16;

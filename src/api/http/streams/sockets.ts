@@ -1,23 +1,23 @@
-import { type Home, homeOf } from "../../control/homes.ts";
-import { tokenIn } from "../../gateways/editors/hocuspocus.ts";
-import type { Caller } from "../../gateways/editors/hub.ts";
-import { CLOSE } from "../../gateways/editors/queue.ts";
-import { afterChecks } from "../../gateways/editors/token-wait.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { areSame } from "../../kernel/key-ranges.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { MessageSocket, SocketHandler } from "../../world/world.ts";
-import { type Api, problemAnswer } from "../api/api.ts";
-import { type Call, openWhole, parseQuery } from "../call/call.ts";
-import type { Meter } from "../call/meter.ts";
-import type { Principal } from "../call/principal.ts";
-import { ProblemError } from "../call/problem.ts";
-import { wayOf } from "../call/proxies.ts";
-import { checkBucket, keyOf, targetOf } from "../call/target.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { areSame } from "../../../core/kernel/key-ranges.ts";
+import { type Home, homeOf } from "../../../core/metadata/homes.ts";
+import type { Caller } from "../../../replica/documents/hub.ts";
+import type { MessageSocket, SocketHandler } from "../../../runtime/env/env.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { afterChecks } from "../../editors/auth-queue.ts";
+import { tokenIn } from "../../editors/hocuspocus.ts";
+import { CLOSE } from "../../editors/queue.ts";
+import type { Access, Credential, Looked } from "../auth/access.ts";
+import type { Guard } from "../auth/host-guard.ts";
+import { charsOf, type Seat } from "../auth/stream-budget.ts";
 import { automergeKeyOf, type Editors, editorsEverywhere, hocuspocusKeyOf } from "../documents/editors.ts";
-import type { Access, Credential, Looked } from "../door/access.ts";
-import type { Guard } from "../door/guard.ts";
-import { charsOf, type Seat } from "../door/stream-room.ts";
+import { type Api, problemAnswer } from "../handler/api.ts";
+import type { Meter } from "../request/meter.ts";
+import type { Principal } from "../request/principal.ts";
+import { ProblemError } from "../request/problem.ts";
+import { wayOf } from "../request/proxies.ts";
+import { type HttpRequest, openWhole, parseQuery } from "../request/request.ts";
+import { checkBucket, keyOf, targetOf } from "../request/target.ts";
 import { Outbox } from "./outbox.ts";
 import { type makeStreamSockets, STREAM_SOCKET } from "./stream-socket.ts";
 
@@ -34,10 +34,10 @@ export function makeSockets(
   api: Api,
   guard: Guard,
   streams: ReturnType<typeof makeStreamSockets>,
-  inHomes?: (home: Readonly<Home>, bucket: string, call: Call) => Editors,
+  inHomes?: (home: Readonly<Home>, bucket: string, call: HttpRequest) => Editors,
 ): SocketHandler {
   const { config, access, plane } = api;
-  const editorsOf = (bucket: string, call: Call): Editors => {
+  const editorsOf = (bucket: string, call: HttpRequest): Editors => {
     const home = plane.state && homeOf(plane.state, bucket);
     return home && inHomes ? inHomes(home, bucket, call) : editorsEverywhere(api, bucket);
   };
@@ -133,7 +133,7 @@ class EditorRights {
   /** The credentials shown so far, and the holder of each. They have seats while the socket is open. */
   readonly #shown = new Map<Credential, { holder: Principal; seat: Seat | null }>();
 
-  constructor(access: Access, bucket: string, { id }: Pick<Call, "id">) {
+  constructor(access: Access, bucket: string, { id }: Pick<HttpRequest, "id">) {
     this.#access = access;
     this.#bucket = bucket;
     this.#requestId = id;

@@ -1,11 +1,11 @@
-import { areSame } from "../../kernel/key-ranges.ts";
-import type { Api } from "../api/api.ts";
-import type { Route } from "../api/route.ts";
-import type { Call } from "../call/call.ts";
-import { grantsText, type Principal } from "../call/principal.ts";
-import { ProblemError } from "../call/problem.ts";
-import type { Looked } from "../door/access.ts";
-import { charsOf, type Seat } from "../door/stream-room.ts";
+import { areSame } from "../../../core/kernel/key-ranges.ts";
+import type { Looked } from "../auth/access.ts";
+import { charsOf, type Seat } from "../auth/stream-budget.ts";
+import type { Api } from "../handler/api.ts";
+import type { Route } from "../handler/route.ts";
+import { grantsText, type Principal } from "../request/principal.ts";
+import { ProblemError } from "../request/problem.ts";
+import type { HttpRequest } from "../request/request.ts";
 import { bucketOf, demand, type Right } from "../security/rights.ts";
 
 const STREAMS = /^(?:text\/event-stream|application\/x-ndjson)/;
@@ -17,7 +17,7 @@ const WHOLE = ["/v1/export", "/v1/query"];
  *  checked just before it leaves. Throws 503 if the node has no room for its reader's rules. */
 export async function whileAllowed(
   api: Api,
-  call: Call,
+  call: HttpRequest,
   { route, right }: { readonly route: Route; readonly right: Exclude<Right, "open"> },
   answer: Response | Promise<Response>,
 ): Promise<Response> {
@@ -126,7 +126,7 @@ function whileRead(response: Response, reader: Reader, begin: () => () => void):
   return new Response(body, response);
 }
 
-function isAllowed(api: Api, call: Call, route: Route, right: Exclude<Right, "open">): boolean {
+function isAllowed(api: Api, call: HttpRequest, route: Route, right: Exclude<Right, "open">): boolean {
   try {
     if (!api.access.renew(call)) return false;
     demand(call, route, right);
@@ -137,7 +137,7 @@ function isAllowed(api: Api, call: Call, route: Route, right: Exclude<Right, "op
   }
 }
 
-function readsSameKeys(first: Principal, call: Call, route: Route): boolean {
+function readsSameKeys(first: Principal, call: HttpRequest, route: Route): boolean {
   const now = call.caller;
   if (now === first || (!first.hasKeyRules && !now.hasKeyRules)) return true;
   const bucket = bucketOf(call, route);

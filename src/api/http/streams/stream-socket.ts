@@ -1,13 +1,13 @@
 import { z } from "@hono/zod-openapi";
-import { CLOSE } from "../../gateways/editors/queue.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { EMPTY_BYTES, utf8 } from "../../kernel/bytes.ts";
-import type { HeaderView, MessageSocket, Timer } from "../../world/world.ts";
-import { type Api, problemAnswer, toResponse } from "../api/api.ts";
-import { type Call, openWhole } from "../call/call.ts";
-import { check } from "../call/check.ts";
-import { parseJson } from "../call/json.ts";
-import { ProblemError } from "../call/problem.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { EMPTY_BYTES, utf8 } from "../../../core/kernel/bytes.ts";
+import type { HeaderView, MessageSocket, Timer } from "../../../runtime/env/env.ts";
+import { CLOSE } from "../../editors/queue.ts";
+import { type Api, problemAnswer, toResponse } from "../handler/api.ts";
+import { check } from "../request/check.ts";
+import { parseJson } from "../request/json.ts";
+import { ProblemError } from "../request/problem.ts";
+import { type HttpRequest, openWhole } from "../request/request.ts";
 
 // Carries many streams over one WebSocket. Without TLS a browser opens at most six connections to a node for all its tabs
 // together, and each stream would use one; WebSockets don't count among them.
@@ -46,11 +46,11 @@ const messageSchema = z.strictObject({
 });
 
 type Message = z.infer<typeof messageSchema>;
-type Answer = (call: Call) => Promise<Response>;
+type Answer = (call: HttpRequest) => Promise<Response>;
 
 /** @param answer calls the routes, so that a stream has the same rights, limits and tokens as on a connection of its own */
 export function makeStreamSockets(api: Api, answer: Answer) {
-  return (call: Call) =>
+  return (call: HttpRequest) =>
     (socket: MessageSocket): void => {
       const carrier = new Carrier(api, call, socket, answer);
       socket.open({ onMessage: (message) => carrier.take(message), onClose: () => carrier.end() });
@@ -59,13 +59,13 @@ export function makeStreamSockets(api: Api, answer: Answer) {
 
 class Carrier {
   readonly #api: Api;
-  readonly #call: Call;
+  readonly #call: HttpRequest;
   readonly #socket: MessageSocket;
   readonly #answer: Answer;
   readonly #streams = new Map<number, Carried>();
   #idle: Timer | null = null;
 
-  constructor(api: Api, call: Call, socket: MessageSocket, answer: Answer) {
+  constructor(api: Api, call: HttpRequest, socket: MessageSocket, answer: Answer) {
     this.#api = api;
     this.#call = call;
     this.#socket = socket;
@@ -131,7 +131,7 @@ class Carrier {
     return why ? toResponse(problemAnswer(this.#api, call, why)) : this.#answer(call);
   }
 
-  #whyNot({ method, path }: Call): ProblemError | null {
+  #whyNot({ method, path }: HttpRequest): ProblemError | null {
     if (!STREAMS.includes(`${method} ${path}`))
       return new ProblemError("not-found", `${STREAM_SOCKET} carries ${STREAMS.join(" and ")}`);
     if (this.#streams.size < STREAMS_MAX) return null;
@@ -147,7 +147,7 @@ class Carrier {
   }
 
   #rest(): void {
-    this.#idle = this.#api.world.timers.after(IDLE_MS, () => this.#socket.close(CLOSE.normal, "nothing was asked"));
+    this.#idle = this.#api.env.timers.after(IDLE_MS, () => this.#socket.close(CLOSE.normal, "nothing was asked"));
   }
 }
 

@@ -1,6 +1,6 @@
-import type { Draft } from "./draft.ts";
-import type { Kind, Type, Typed, TypeName } from "./kinds.ts";
+import type { Draft } from "./rewriter.ts";
 import { refused } from "./terms.ts";
+import type { Kind, Type, Typed, TypeName } from "./type-inference.ts";
 
 // The types that casts name, and how they pass through expressions (PostgreSQL's manual, "Type Conversion").
 

@@ -1,8 +1,8 @@
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
 import { KINDS, RANGES, type Target } from "./cast-types.ts";
-import type { Kind, Type, Typed, TypeName } from "./kinds.ts";
 import { refused } from "./terms.ts";
 import { quoted } from "./tokens.ts";
+import type { Kind, Type, Typed, TypeName } from "./type-inference.ts";
 
 export interface Cast {
   readonly sql: string;

@@ -1,12 +1,12 @@
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
 import { commonType, KINDS, type Target, targetAt, typeOfCall, typeOfNumber, UNKNOWN } from "./cast-types.ts";
 import { castTo } from "./casts.ts";
-import type { Draft } from "./draft.ts";
 import { elementOf, firstOf, signatureOf, type Written } from "./functions.ts";
-import type { Kind } from "./kinds.ts";
 import { NOT, Operators, UNARY } from "./operators.ts";
+import type { Draft } from "./rewriter.ts";
 import type { Scope } from "./scope.ts";
 import { openIn, refused, type Term, term } from "./terms.ts";
+import type { Kind } from "./type-inference.ts";
 
 /** Schemas that Postgres allows before a name. SQLite doesn't have them. */
 const SCHEMAS = new Set(["public", "pg_catalog", "information_schema"]);

@@ -1,8 +1,8 @@
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
 import { lookedUp } from "./casts.ts";
-import type { Kind } from "./kinds.ts";
 import { refused } from "./terms.ts";
 import { quoted } from "./tokens.ts";
+import type { Kind } from "./type-inference.ts";
 
 /** The result type of a SQLite function. "all" and "number": the common type of its arguments; "first": the type of the first
  *  one. */

@@ -1,10 +1,10 @@
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
 import { typeOfArithmetic } from "./cast-types.ts";
-import type { Draft } from "./draft.ts";
-import { type Kind, Places, type Typed } from "./kinds.ts";
+import type { Draft } from "./rewriter.ts";
 import type { Scope } from "./scope.ts";
 import { give, openIn, refused, relate, type Term, term } from "./terms.ts";
 import { quoted } from "./tokens.ts";
+import { type Kind, Places, type Typed } from "./type-inference.ts";
 
 /** The precedence of operators in SQLite: a higher number binds more tightly. */
 const BINDS = { or: 1, and: 2, not: 3, equals: 4, compares: 5, bits: 6, adds: 7, times: 8, joins: 9, collates: 10 };
@@ -199,7 +199,7 @@ export abstract class Operators {
     return term(left.from, this.at, "boolean");
   }
 
-  /** Translates a list that comes as a single value. A parameter is bound as JSON (types.ts), and a column may contain JSON, too. */
+  /** Translates a list that comes as a single value. A parameter is bound as JSON (api/postgres/types.ts), and a column may contain JSON, too. */
   #anyOf(left: Term, open: number, close: number, scope: Scope): void {
     const { draft } = this;
     const token = draft.tokens[this.at];

@@ -1,4 +1,4 @@
-import type { Named, Typed } from "./kinds.ts";
+import type { Named, Typed } from "./type-inference.ts";
 
 /** A table or query in a FROM. `columns` is null if they aren't known here. */
 export interface Source {

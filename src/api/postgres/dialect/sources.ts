@@ -1,8 +1,8 @@
-import type { Draft } from "./draft.ts";
 import { Expressions, type Facts } from "./expressions.ts";
-import type { Kind, Named } from "./kinds.ts";
+import type { Draft } from "./rewriter.ts";
 import { Scope, type Source } from "./scope.ts";
 import { refused } from "./terms.ts";
+import type { Kind, Named } from "./type-inference.ts";
 
 /** The tables that exist, with their names in the rewritten statement. */
 export interface Tables {

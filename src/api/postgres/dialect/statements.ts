@@ -1,11 +1,11 @@
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
 import { commonType } from "./cast-types.ts";
-import type { Draft } from "./draft.ts";
 import type { Facts } from "./expressions.ts";
-import { type Kind, type Named, type Param, type Typed, together } from "./kinds.ts";
+import type { Draft } from "./rewriter.ts";
 import { Scope } from "./scope.ts";
 import { called, Sources, type Tables } from "./sources.ts";
 import { refused } from "./terms.ts";
+import { type Kind, type Named, type Param, type Typed, together } from "./type-inference.ts";
 
 const CLAUSES = ["from", "where", "group", "having", "window"];
 const AFTER = ["order", "limit", "offset", "fetch", "for"];

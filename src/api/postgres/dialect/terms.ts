@@ -1,6 +1,6 @@
-import { InputError } from "../../kernel/assert.ts";
-import type { Draft } from "./draft.ts";
-import { type Asking, type Kind, type Places, type Typed, together } from "./kinds.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { Draft } from "./rewriter.ts";
+import { type Asking, type Kind, type Places, type Typed, together } from "./type-inference.ts";
 
 /** A parameter or a text whose type is still open: as in Postgres, its place decides. */
 export type Leaf = { readonly param: number } | { readonly text: number };

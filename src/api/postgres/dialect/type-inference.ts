@@ -1,5 +1,5 @@
-import type { Column } from "../../control/tables.ts";
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { Column } from "../../../core/metadata/tables.ts";
 
 /** The type of a value. Where null is allowed, it means that only the rows tell the type. */
 export type Kind = Column["type"];

@@ -1,14 +1,14 @@
-import type { Call } from "../../../http/call/call.ts";
-import { s3SecretOf } from "../../../http/security/s3-secret.ts";
-import type { GatewayParts } from "../../port/gateway.ts";
+import type { GatewayParts } from "../../gateway/gateway.ts";
+import type { HttpRequest } from "../../http/request/request.ts";
+import { s3SecretOf } from "../../http/security/s3-secret.ts";
 import { s3Error } from "../wire/errors.ts";
-import type { Claim, PieceCheck } from "../wire/signature.ts";
+import type { Claim, PieceCheck } from "../wire/sigv4.ts";
 
 /** Finds the caller, and counts the request. Where clients need no token, any access key will do, as S3's clients must sign with
  *  something. Returns what checks a body's signed pieces; null if the signature is not checked. */
-export function admit({ api, world }: GatewayParts, call: Call, claim: Claim | null): PieceCheck | null {
+export function admit({ api, env }: GatewayParts, call: HttpRequest, claim: Claim | null): PieceCheck | null {
   const { access, plane } = api;
-  claim?.checkTime(world.clock.wallMs());
+  claim?.checkTime(env.clock.wallMs());
   const signer = claim && access.signerOf(claim.accessKey);
   const secret = signer && s3SecretOf(api, signer.token);
   if (!claim || !signer || !secret) {

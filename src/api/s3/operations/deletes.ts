@@ -1,12 +1,12 @@
-import { problemOf } from "../../../http/call/problem.ts";
-import { groupBy } from "../../../kernel/group-by.ts";
-import { Turns } from "../../../storage/turns.ts";
-import type { WholeAnswer } from "../../../world/world.ts";
+import { groupBy } from "../../../core/kernel/group-by.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { Turns } from "../../../storage/mutex.ts";
+import { problemOf } from "../../http/request/problem.ts";
 import { conditionsOf } from "../records/conditions.ts";
 import type { Outcome } from "../records/objects.ts";
 import { codeOf } from "../wire/errors.ts";
 import { type Element, malformed, type Xml, xmlAnswer } from "../wire/xml.ts";
-import type { Exchange } from "./exchange.ts";
+import type { Exchange } from "./request-context.ts";
 import { change } from "./writes.ts";
 
 const DELETES_MAX = 1_000;
@@ -28,7 +28,7 @@ function itemOf(one: Element): Item {
   };
 }
 
-export async function deleteObjects(exchange: Exchange): Promise<WholeAnswer> {
+export async function deleteObjects(exchange: Exchange): Promise<BufferedResponse> {
   const { pause } = exchange.holdings;
   const asked = await exchange.payload().xml("Delete", pause);
   const all = asked.all("Object");

@@ -1,12 +1,12 @@
-import type { WholeAnswer } from "../../../world/world.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { notImplemented, s3Error } from "../wire/errors.ts";
 import type { S3Request } from "../wire/request.ts";
 import { malformed, xmlAnswer } from "../wire/xml.ts";
 import { deleteObjects } from "./deletes.ts";
 import { findObject, getAttributes, getObject } from "./downloads.ts";
-import { type Exchange, emptyAnswer, type Handler, OWNER } from "./exchange.ts";
 import { listObjects, listUploads, listVersions } from "./listings.ts";
 import { abortUpload, completeUpload, copyPart, createUpload, listParts, putPart } from "./multipart.ts";
+import { type Exchange, emptyAnswer, type Handler, OWNER } from "./request-context.ts";
 import { copyObject, deleteObject, putObject } from "./writes.ts";
 
 /** The parameters that say which call of S3 is meant. A call that isn't offered must not be taken for a plain PUT or DELETE. */
@@ -49,7 +49,7 @@ const SUBJECTS: readonly string[] = [
 ];
 
 const XSI = { "@xmlns:xsi": "http://www.w3.org/2001/XMLSchema-instance", "@xsi:type": "CanonicalUser" };
-const accessList = (): WholeAnswer =>
+const accessList = (): BufferedResponse =>
   xmlAnswer("AccessControlPolicy", {
     Owner: OWNER,
     AccessControlList: { Grant: { Grantee: { ...XSI, ...OWNER }, Permission: "FULL_CONTROL" } },
@@ -62,7 +62,7 @@ const notSet =
     throw s3Error(code, "buckets here have no such setting");
   };
 
-async function putVersioning(exchange: Exchange): Promise<WholeAnswer> {
+async function putVersioning(exchange: Exchange): Promise<BufferedResponse> {
   const asked = await exchange.payload().xml("VersioningConfiguration", exchange.holdings.pause);
   const status = asked.textOf("Status");
   if (asked.textOf("MfaDelete") === "Enabled") throw notImplemented("MFA delete");
@@ -72,7 +72,7 @@ async function putVersioning(exchange: Exchange): Promise<WholeAnswer> {
 }
 
 /** Access lists other than `private` were refused before. */
-function putAccessList({ headers }: Exchange): WholeAnswer {
+function putAccessList({ headers }: Exchange): BufferedResponse {
   if (!headers.has("x-amz-acl")) throw notImplemented("an access list");
   return emptyAnswer(200);
 }

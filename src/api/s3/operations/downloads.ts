@@ -1,13 +1,13 @@
-import { CHUNK_BYTES } from "../../../chunks/body.ts";
-import { concatBytes } from "../../../kernel/bytes.ts";
-import type { WholeAnswer } from "../../../world/world.ts";
+import { concatBytes } from "../../../core/kernel/bytes.ts";
+import { CHUNK_BYTES } from "../../../replica/chunks/manifest.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { isWanted } from "../records/conditions.ts";
 import { NULL_VERSION, partSizesOf, quoted, type Version } from "../records/layout.ts";
 import { s3Error } from "../wire/errors.ts";
 import { asHeader, countOf } from "../wire/request.ts";
 import { xmlAnswer } from "../wire/xml.ts";
-import { type Exchange, emptyAnswer } from "./exchange.ts";
 import { checksumHeaders, checksumXml, STANDARD_HEADERS } from "./metadata.ts";
+import { type Exchange, emptyAnswer } from "./request-context.ts";
 
 export const PARTS_MAX = 10_000;
 
@@ -57,7 +57,7 @@ function rangeOf(exchange: Exchange, object: Version): readonly [number, number]
 }
 
 /** GET and HEAD. */
-export async function getObject(exchange: Exchange): Promise<WholeAnswer | Response> {
+export async function getObject(exchange: Exchange): Promise<BufferedResponse | Response> {
   const { query, call } = exchange;
   const object = await findObject(exchange);
   const { size } = object.body;
@@ -122,7 +122,7 @@ async function bytesOf(
   });
 }
 
-export async function getAttributes(exchange: Exchange): Promise<WholeAnswer> {
+export async function getAttributes(exchange: Exchange): Promise<BufferedResponse> {
   const { headers } = exchange;
   const object = await findObject(exchange);
   const wanted = (headers.get("x-amz-object-attributes") ?? "").split(",").map((name) => name.trim());

@@ -1,16 +1,16 @@
-import { mediaType } from "../../../http/call/body.ts";
-import type { WholeAnswer } from "../../../world/world.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { mediaType } from "../../http/request/body.ts";
 import { checkKey } from "../records/objects.ts";
 import { s3Error } from "../wire/errors.ts";
 import { readForm } from "../wire/form-data.ts";
 import { checkPolicy, type Sizes } from "../wire/form-policy.ts";
 import { asHeader, pathEncode, type S3Request } from "../wire/request.ts";
-import { claimOfForm } from "../wire/signature.ts";
+import { claimOfForm } from "../wire/sigv4.ts";
 import { xmlAnswer } from "../wire/xml.ts";
-import { admit } from "./callers.ts";
-import { type Exchange, emptyAnswer, type Kit } from "./exchange.ts";
+import { admit } from "./authentication.ts";
 import { mustBeOffered, STANDARD_HEADERS } from "./metadata.ts";
 import { Payload, rawBody } from "./payload.ts";
+import { type Exchange, emptyAnswer, type Kit } from "./request-context.ts";
 import { store } from "./writes.ts";
 
 /** The fields that stand for headers of a PUT. */
@@ -27,10 +27,10 @@ export function isForm({ call, bucket, key, query }: S3Request): boolean {
 }
 
 /** An upload from a browser's form. The form has a policy, which the owner of a token has signed. */
-export async function postForm(kit: Kit, request: S3Request): Promise<WholeAnswer> {
+export async function postForm(kit: Kit, request: S3Request): Promise<BufferedResponse> {
   const { call, bucket } = request;
   const { parts, nowMs } = kit.holdings;
-  const { cryptography } = parts.world;
+  const { cryptography } = parts.env;
   const { fields, fileName, file } = await readForm(rawBody(request), request.headers.get("content-type") ?? "");
   const key = (fields.get("key") ?? "").replace(/\$\{filename\}/g, () => fileName.split(/[/\\]/).at(-1) ?? "");
   checkKey(key, parts.api.config.limits.keyBytes);
@@ -68,7 +68,7 @@ function answerOf(
   { call, bucket, key }: Exchange,
   fields: ReadonlyMap<string, string>,
   stored: Record<string, string>,
-): WholeAnswer {
+): BufferedResponse {
   const [next = "", status] = [fields.get("success_action_redirect"), fields.get("success_action_status")];
   const { etag = "" } = stored;
   if (/^https?:/.test(next) && URL.canParse(next)) {

@@ -1,10 +1,10 @@
-import { INTERNAL, problemOf } from "../../../http/call/problem.ts";
-import { utf8 } from "../../../kernel/bytes.ts";
-import { within } from "../../../world/within.ts";
-import type { WholeAnswer } from "../../../world/world.ts";
+import { utf8 } from "../../../core/kernel/bytes.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { within } from "../../../runtime/env/timeout.ts";
+import { INTERNAL, problemOf } from "../../http/request/problem.ts";
 import { errorXml } from "../wire/errors.ts";
 import { DECLARATION, XML_HEADERS, xmlOf } from "../wire/xml.ts";
-import type { Exchange } from "./exchange.ts";
+import type { Exchange } from "./request-context.ts";
 
 /** Well below the time for which clients and proxies wait for a byte. */
 const SILENCE_MS = 10_000;
@@ -13,29 +13,29 @@ const SILENCE_MS = 10_000;
  *  does the same, so its clients look for that error. */
 export async function patiently(
   { holdings, call }: Exchange,
-  work: Promise<WholeAnswer>,
-): Promise<WholeAnswer | Response> {
-  const { world } = holdings.parts;
+  work: Promise<BufferedResponse>,
+): Promise<BufferedResponse | Response> {
+  const { env } = holdings.parts;
   let isOver = false;
   const end = (): void => {
     isOver = true;
   };
   const over = work.then(end, end);
-  await within(world, SILENCE_MS, over);
+  await within(env, SILENCE_MS, over);
   if (isOver) return work;
   const rest = work.then(
     ({ body }) => (body as string).slice(DECLARATION.length),
     (error: unknown) => {
       const problem = problemOf(error)?.problem;
       if (!problem)
-        world.log.error("http.handler-failed", { error: error instanceof Error ? error.stack : String(error) });
+        env.log.error("http.handler-failed", { error: error instanceof Error ? error.stack : String(error) });
       return xmlOf("Error", errorXml(problem ?? INTERNAL, call.id));
     },
   );
   const body = new ReadableStream<Uint8Array>({
     start: (controller) => controller.enqueue(utf8(DECLARATION)),
     async pull(controller) {
-      await within(world, SILENCE_MS, over);
+      await within(env, SILENCE_MS, over);
       if (!isOver) return controller.enqueue(utf8(" "));
       controller.enqueue(utf8(await rest));
       controller.close();

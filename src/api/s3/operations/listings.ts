@@ -1,14 +1,14 @@
-import { InputError } from "../../../kernel/assert.ts";
-import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../../kernel/bytes.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../../core/kernel/bytes.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { compareUtf8 } from "../../../storage/key-order.ts";
-import type { WholeAnswer } from "../../../world/world.ts";
+import { folderOf, type Scope, walk } from "../records/key-walk.ts";
 import { isoTime, quoted, type Version } from "../records/layout.ts";
 import type { Upload } from "../records/uploads.ts";
-import { folderOf, type Scope, walk } from "../records/walking.ts";
 import { s3Error } from "../wire/errors.ts";
 import { countOf, pathEncode } from "../wire/request.ts";
 import { type Xml, xmlAnswer } from "../wire/xml.ts";
-import { type Exchange, OWNER } from "./exchange.ts";
+import { type Exchange, OWNER } from "./request-context.ts";
 
 const ENTRIES_MAX = 1_000;
 
@@ -62,7 +62,7 @@ class Listing<T> {
     return this.isTruncated ? this.text(this.last) : undefined;
   }
 
-  answer(root: string, own: Xml): WholeAnswer {
+  answer(root: string, own: Xml): BufferedResponse {
     const { prefix, delimiter } = this.scope;
     return xmlAnswer(root, {
       ...{ Prefix: this.text(prefix), Delimiter: this.text(delimiter) || undefined, IsTruncated: this.isTruncated },
@@ -90,7 +90,7 @@ function placeIn(token: string): string {
 }
 
 /** Both versions of ListObjects. */
-export async function listObjects(exchange: Exchange): Promise<WholeAnswer> {
+export async function listObjects(exchange: Exchange): Promise<BufferedResponse> {
   const { query, bucket, holdings } = exchange;
   const isSecond = query.get("list-type") === "2";
   const [token, from] = [query.get("continuation-token"), query.get(isSecond ? "start-after" : "marker")];
@@ -118,7 +118,7 @@ export async function listObjects(exchange: Exchange): Promise<WholeAnswer> {
   return listing.answer("ListBucketResult", { Name: bucket, MaxKeys: listing.most, ...own, Contents: listing.items });
 }
 
-export async function listVersions(exchange: Exchange): Promise<WholeAnswer> {
+export async function listVersions(exchange: Exchange): Promise<BufferedResponse> {
   const { query, bucket, holdings, objects } = exchange;
   const [keyMarker = "", versionMarker = ""] = [query.get("key-marker"), query.get("version-id-marker")];
   const listing = new Listing<{ key: string; version: Version; isLatest: boolean }>(exchange, keyMarker, "max-keys");
@@ -155,7 +155,7 @@ export async function listVersions(exchange: Exchange): Promise<WholeAnswer> {
 }
 
 /** Uploads are stored by their ids, so all of a bucket's are read. */
-export async function listUploads(exchange: Exchange): Promise<WholeAnswer> {
+export async function listUploads(exchange: Exchange): Promise<BufferedResponse> {
   const { query, bucket, uploads } = exchange;
   const [keyMarker = "", idMarker = ""] = [query.get("key-marker"), query.get("upload-id-marker")];
   const listing = new Listing<Upload>(exchange, keyMarker, "max-uploads");

@@ -1,9 +1,9 @@
-import type { Piece } from "../../../chunks/body.ts";
-import type { Pins } from "../../../chunks/shelf.ts";
-import { fromBase64, fromHex, toBase64, toHex } from "../../../kernel/bytes.ts";
-import { ignorePassing } from "../../../replication/api.ts";
-import { hashOf } from "../../../world/cryptography.ts";
-import type { WholeAnswer } from "../../../world/world.ts";
+import { fromBase64, fromHex, toBase64, toHex } from "../../../core/kernel/bytes.ts";
+import { ignorePassing } from "../../../replica/api.ts";
+import type { Pins } from "../../../replica/chunks/chunk-store.ts";
+import type { Piece } from "../../../replica/chunks/manifest.ts";
+import { hashOf } from "../../../runtime/env/cryptography.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { writeConditions } from "../records/conditions.ts";
 import { type Checksum, isoTime, type Manifest, NULL_VERSION, quoted, UPLOADS } from "../records/layout.ts";
 import { noSuchUpload, type Upload } from "../records/uploads.ts";
@@ -11,10 +11,10 @@ import { s3Error } from "../wire/errors.ts";
 import { countOf, pathEncode } from "../wire/request.ts";
 import { malformed, xmlAnswer } from "../wire/xml.ts";
 import { PARTS_MAX, partNumberOf } from "./downloads.ts";
-import { type Exchange, emptyAnswer, OWNER, outcomeHeaders } from "./exchange.ts";
+import { patiently } from "./keep-alive.ts";
 import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
-import { patiently } from "./patience.ts";
 import { checksumNamed, Summed, UPLOAD_BYTES_MAX } from "./payload.ts";
+import { type Exchange, emptyAnswer, OWNER, outcomeHeaders } from "./request-context.ts";
 import { change, sourceOf } from "./writes.ts";
 
 const PART_BYTES_MIN = 5 * 2 ** 20;
@@ -28,7 +28,7 @@ async function uploadOf(exchange: Exchange): Promise<Upload> {
   return upload;
 }
 
-export async function createUpload(exchange: Exchange): Promise<WholeAnswer> {
+export async function createUpload(exchange: Exchange): Promise<BufferedResponse> {
   const { uploads, call, headers, bucket, key } = exchange;
   const asked = checksumNamed(headers.get("x-amz-checksum-algorithm"));
   // The checksum of a whole object would need all its bytes read again. Its parts are checked all the same.
@@ -51,14 +51,14 @@ async function storePart(exchange: Exchange, pins: Pins, upload: Upload, bytes: 
   return part;
 }
 
-export async function putPart(exchange: Exchange): Promise<WholeAnswer> {
+export async function putPart(exchange: Exchange): Promise<BufferedResponse> {
   const upload = await uploadOf(exchange);
   const bytes = exchange.payload(upload.checksum);
   const part = await exchange.holdings.chunks.shelf.pinning((pins) => storePart(exchange, pins, upload, bytes));
   return emptyAnswer(200, { etag: quoted(part), ...checksumHeaders(part.checksum) });
 }
 
-export async function copyPart(exchange: Exchange): Promise<WholeAnswer | Response> {
+export async function copyPart(exchange: Exchange): Promise<BufferedResponse | Response> {
   const { chunks, parts } = exchange.holdings;
   const [upload, { object, headers }] = [await uploadOf(exchange), await sourceOf(exchange)];
   const range = exchange.headers.get("x-amz-copy-source-range");
@@ -69,11 +69,7 @@ export async function copyPart(exchange: Exchange): Promise<WholeAnswer | Respon
   if (to > object.body.size) throw s3Error("InvalidRange", `the source has ${object.body.size} bytes`);
   if (to - from > UPLOAD_BYTES_MAX) throw s3Error("EntityTooLarge", "a part has 5 GiB at most");
   const copy = chunks.shelf.pinning(async (pins) => {
-    const bytes = new Summed(
-      parts.world.cryptography,
-      chunks.bodies.read(pins, object.body, from, to),
-      upload.checksum,
-    );
+    const bytes = new Summed(parts.env.cryptography, chunks.bodies.read(pins, object.body, from, to), upload.checksum);
     const part = await storePart(exchange, pins, upload, bytes);
     const result = { LastModified: isoTime(part.atMs), ETag: quoted(part), ...checksumXml(part.checksum, false) };
     return xmlAnswer("CopyPartResult", result, headers);
@@ -81,7 +77,7 @@ export async function copyPart(exchange: Exchange): Promise<WholeAnswer | Respon
   return patiently(exchange, copy);
 }
 
-export async function listParts(exchange: Exchange): Promise<WholeAnswer> {
+export async function listParts(exchange: Exchange): Promise<BufferedResponse> {
   const { holdings, uploads, query, bucket, key } = exchange;
   const upload = await uploadOf(exchange);
   const most = countOf(query.get("max-parts"), "max-parts", 1_000);
@@ -108,7 +104,7 @@ export async function listParts(exchange: Exchange): Promise<WholeAnswer> {
   });
 }
 
-export async function abortUpload(exchange: Exchange): Promise<WholeAnswer> {
+export async function abortUpload(exchange: Exchange): Promise<BufferedResponse> {
   await exchange.uploads.abort(exchange.call, exchange.bucket, await uploadOf(exchange));
   return emptyAnswer(204);
 }
@@ -116,7 +112,7 @@ export async function abortUpload(exchange: Exchange): Promise<WholeAnswer> {
 type Named = readonly { readonly number: number; readonly etag: string }[];
 
 /** The object has its upload's id. So a repeated request finds it, also at another node, and writes no second version. */
-export async function completeUpload(exchange: Exchange): Promise<WholeAnswer | Response> {
+export async function completeUpload(exchange: Exchange): Promise<BufferedResponse | Response> {
   const { holdings, uploads, objects, query } = exchange;
   const id = query.get("uploadId") ?? "";
   const upload = await uploads.find(exchange, id);
@@ -151,10 +147,15 @@ async function chosen({ uploads, bucket }: Exchange, upload: Upload, named: Name
   return parts.length === named.length ? parts : null;
 }
 
-async function join(exchange: Exchange, pins: Pins, upload: Upload, parts: readonly Manifest[]): Promise<WholeAnswer> {
+async function join(
+  exchange: Exchange,
+  pins: Pins,
+  upload: Upload,
+  parts: readonly Manifest[],
+): Promise<BufferedResponse> {
   const { holdings, uploads, call, bucket, headers } = exchange;
   const { supply, bodies } = holdings.chunks;
-  const { cryptography } = holdings.parts.world;
+  const { cryptography } = holdings.parts.env;
   const conditions = writeConditions(headers);
   const sums = parts.flatMap(({ checksum }) => (checksum ? [fromBase64(checksum.value)] : []));
   const name = upload.checksum;
@@ -185,7 +186,7 @@ function completed(
   { bucket, key }: Exchange,
   object: Pick<Manifest, "etag" | "checksum">,
   version: string | undefined,
-): WholeAnswer {
+): BufferedResponse {
   const result = {
     Location: `/${bucket}/${pathEncode(key)}`,
     Bucket: bucket,

@@ -1,12 +1,12 @@
-import { bodyIncomplete } from "../../../http/call/body.ts";
-import { concatBytes, EMPTY_BYTES, fromUtf8, toBase64, toHex } from "../../../kernel/bytes.ts";
-import { finishInTurns } from "../../../storage/turns.ts";
-import type { Cryptography, Hasher } from "../../../world/cryptography.ts";
+import { concatBytes, EMPTY_BYTES, fromUtf8, toBase64, toHex } from "../../../core/kernel/bytes.ts";
+import type { Cryptography, Hasher } from "../../../runtime/env/cryptography.ts";
+import { finishInTurns } from "../../../storage/mutex.ts";
+import { bodyIncomplete } from "../../http/request/body.ts";
 import { CHECKSUMS, type Checksum, type ChecksumName } from "../records/layout.ts";
+import { unframed } from "../wire/aws-chunked.ts";
 import { s3Error } from "../wire/errors.ts";
-import { unframed } from "../wire/framing.ts";
 import type { S3Request } from "../wire/request.ts";
-import type { PieceCheck } from "../wire/signature.ts";
+import type { PieceCheck } from "../wire/sigv4.ts";
 import { type Element, parseXml } from "../wire/xml.ts";
 
 /** As in S3, for one PUT or one part. */

@@ -1,8 +1,8 @@
-import type { WholeAnswer } from "../../../world/world.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Bucket, Buckets } from "../records/buckets.ts";
 import type { ConditionalWrites } from "../records/conditional-writes.ts";
-import type { Holdings } from "../records/holdings.ts";
 import type { ChecksumName } from "../records/layout.ts";
+import type { Holdings } from "../records/object-storage.ts";
 import type { Objects, Outcome } from "../records/objects.ts";
 import type { Uploads } from "../records/uploads.ts";
 import type { S3Request } from "../wire/request.ts";
@@ -24,9 +24,9 @@ export interface Exchange extends Kit, S3Request {
   payload(checksum?: ChecksumName | null): Payload;
 }
 
-export type Handler = (exchange: Exchange) => Promise<WholeAnswer | Response> | WholeAnswer;
+export type Handler = (exchange: Exchange) => Promise<BufferedResponse | Response> | BufferedResponse;
 
-export function emptyAnswer(status: number, headers: Readonly<Record<string, string>> = {}): WholeAnswer {
+export function emptyAnswer(status: number, headers: Readonly<Record<string, string>> = {}): BufferedResponse {
   return { status, headers, body: null };
 }
 

@@ -1,16 +1,16 @@
-import { BUCKET_KEY } from "../../../chunks/body.ts";
-import { percentDecode } from "../../../http/call/call.ts";
-import { toHex } from "../../../kernel/bytes.ts";
-import type { WholeAnswer } from "../../../world/world.ts";
+import { toHex } from "../../../core/kernel/bytes.ts";
+import { BUCKET_KEY } from "../../../replica/chunks/manifest.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { percentDecode } from "../../http/request/request.ts";
 import { conditionsOf, failed, isWanted, writeConditions } from "../records/conditions.ts";
 import { isoTime, NULL_VERSION, quoted, type Version } from "../records/layout.ts";
 import { checkKey, type Order, type Outcome } from "../records/objects.ts";
 import { s3Error } from "../wire/errors.ts";
 import { xmlAnswer } from "../wire/xml.ts";
-import { type Exchange, emptyAnswer, outcomeHeaders } from "./exchange.ts";
+import { patiently } from "./keep-alive.ts";
 import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
-import { patiently } from "./patience.ts";
 import { checksumNamed, Summed } from "./payload.ts";
+import { type Exchange, emptyAnswer, outcomeHeaders } from "./request-context.ts";
 
 /** Begins the names of the conditions about a copy's source. */
 const SOURCE = "x-amz-copy-source-";
@@ -33,7 +33,7 @@ export function store(exchange: Exchange, bytes: Summed): Promise<Record<string,
   });
 }
 
-export async function putObject(exchange: Exchange): Promise<WholeAnswer> {
+export async function putObject(exchange: Exchange): Promise<BufferedResponse> {
   return emptyAnswer(200, await store(exchange, exchange.payload()));
 }
 
@@ -69,7 +69,7 @@ export async function sourceOf(exchange: Exchange): Promise<Source> {
   };
 }
 
-export async function copyObject(exchange: Exchange): Promise<WholeAnswer | Response> {
+export async function copyObject(exchange: Exchange): Promise<BufferedResponse | Response> {
   const { holdings, bucket } = exchange;
   const { shelf, bodies, supply } = holdings.chunks;
   const source = await sourceOf(exchange);
@@ -86,7 +86,7 @@ export async function copyObject(exchange: Exchange): Promise<WholeAnswer | Resp
     const isShared = body.key === undefined ? key === undefined : source.bucket === bucket;
     if (isShared && name === checksum?.name) await supply.hold(pins, body);
     else {
-      const bytes = new Summed(holdings.parts.world.cryptography, bodies.read(pins, body), name);
+      const bytes = new Summed(holdings.parts.env.cryptography, bodies.read(pins, body), name);
       body = await bodies.write(pins, bytes, { key, mayInline: true });
       [etag, checksum, parts] = [toHex(bytes.md5), bytes.checksum, undefined];
     }
@@ -100,7 +100,7 @@ export async function copyObject(exchange: Exchange): Promise<WholeAnswer | Resp
   return patiently(exchange, copy);
 }
 
-export async function deleteObject(exchange: Exchange): Promise<WholeAnswer> {
+export async function deleteObject(exchange: Exchange): Promise<BufferedResponse> {
   const { headers, query } = exchange;
   const conditions = conditionsOf({
     ifMatch: headers.get("if-match"),

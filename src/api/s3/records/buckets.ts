@@ -1,10 +1,10 @@
-import { BUCKET_KEY, OWN_KEYS } from "../../../chunks/body.ts";
-import { noteAct } from "../../../http/api/api.ts";
-import type { Call } from "../../../http/call/call.ts";
-import { REMOVE_ALL, storedIn } from "../../port/records.ts";
+import { BUCKET_KEY, OWN_KEYS } from "../../../replica/chunks/manifest.ts";
+import { REMOVE_ALL, storedIn } from "../../gateway/records.ts";
+import { noteAct } from "../../http/handler/api.ts";
+import type { HttpRequest } from "../../http/request/request.ts";
 import { s3Error } from "../wire/errors.ts";
-import type { Holdings } from "./holdings.ts";
 import { assign, versionsIn } from "./layout.ts";
+import type { Holdings } from "./object-storage.ts";
 
 const NAME = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
 const NO_NAME = /\.\.|\.-|-\.|^\d+\.\d+\.\d+\.\d+$/;
@@ -53,7 +53,7 @@ export class Buckets {
   }
 
   /** Those that the caller may read. */
-  async list({ caller }: Call): Promise<Bucket[]> {
+  async list({ caller }: HttpRequest): Promise<Bucket[]> {
     const { api } = this.#holdings.parts;
     const found: Bucket[] = [];
     for (const { bucket } of await api.replica.buckets()) {
@@ -65,7 +65,7 @@ export class Buckets {
   }
 
   /** A bucket that exists is no error: rclone creates its bucket before each upload. */
-  async create(call: Call, name: string): Promise<void> {
+  async create(call: HttpRequest, name: string): Promise<void> {
     if (!NAME.test(name) || NO_NAME.test(name))
       throw s3Error(
         "InvalidBucketName",
@@ -80,14 +80,14 @@ export class Buckets {
     await this.#change(call, name, "s3.create-bucket", [assign(["layout"], 1, JSON_TYPE)]);
   }
 
-  setVersioning(call: Call, { name }: Bucket, versioning: Versioning): Promise<void> {
+  setVersioning(call: HttpRequest, { name }: Bucket, versioning: Versioning): Promise<void> {
     return this.#change(call, name, `s3.versioning-${versioning.toLowerCase()}`, [
       assign(["versioning"], versioning, JSON_TYPE),
     ]);
   }
 
   /** Also ends the uploads that are under way. */
-  async remove(call: Call, { name }: Bucket): Promise<void> {
+  async remove(call: HttpRequest, { name }: Bucket): Promise<void> {
     const { records } = this.#holdings;
     await Promise.all([records.meetReadLevel(name), this.#holdings.catchUp("everywhere", null)]);
     for await (const { key } of records.scan(name, "")) {
@@ -100,7 +100,7 @@ export class Buckets {
     await this.#change(call, name, "s3.delete-bucket", REMOVE_ALL);
   }
 
-  async #change(call: Call, bucket: string, what: string, ops: typeof REMOVE_ALL): Promise<void> {
+  async #change(call: HttpRequest, bucket: string, what: string, ops: typeof REMOVE_ALL): Promise<void> {
     const life = ops === REMOVE_ALL ? {} : { life: null };
     await this.#holdings.write(call, [{ bucket, key: BUCKET_KEY, ops, ...life }], { reach: "everywhere" });
     noteAct(this.#holdings.parts.api, call, what, { bucket });

@@ -1,12 +1,12 @@
 import type { Cell, Op } from "../../../../crdt/index.ts";
-import { OWN_KEYS } from "../../../chunks/body.ts";
-import { toHex, utf8 } from "../../../kernel/bytes.ts";
-import { ignorePassing } from "../../../replication/api.ts";
+import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
+import { ignorePassing } from "../../../replica/api.ts";
+import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import { type Change, REMOVE_ALL } from "../../port/records.ts";
-import type { Holdings } from "./holdings.ts";
-import { Lanes } from "./lanes.ts";
-import { type Majority, tryAgain } from "./majority.ts";
+import { type Change, REMOVE_ALL } from "../../gateway/records.ts";
+import { Lanes } from "./keyed-semaphore.ts";
+import type { Holdings } from "./object-storage.ts";
+import { type Majority, tryAgain } from "./quorum.ts";
 
 /** A claim that a node has watched for so long is taken for that of a dead node. Longer: a crash holds up its key for longer; shorter:
  *  a slow node and the next one write at the same time, and their clients get 409. */
@@ -37,7 +37,7 @@ export class Claims {
   /** Runs the work in the key's turn, when a majority has all that this node had before. Throws 503.
    *  @param mustGoOn rejects if the turn isn't needed any more */
   async holding<T>(key: RowKey, mustGoOn: () => Promise<unknown>, work: () => Promise<T>): Promise<T> {
-    const { clock, sha256 } = this.#holdings.parts.world;
+    const { clock, sha256 } = this.#holdings.parts.env;
     const place = { bucket: key.bucket, key: `${OWN_KEYS}s3/claims/${toHex(sha256(utf8(key.key)))}` };
     const [id, untilMs] = [this.#holdings.newId(), clock.monotonicMs() + WAIT_MS];
     return this.#queues.run(`${key.bucket}/${key.key}`, async () => {
@@ -51,7 +51,7 @@ export class Claims {
   }
 
   async #win({ key, place, id, untilMs }: Contender, mustGoOn: () => Promise<unknown>): Promise<void> {
-    const { clock, timers } = this.#holdings.parts.world;
+    const { clock, timers } = this.#holdings.parts.env;
     const firstSeenMs = new Map<string, number>();
     for (;;) {
       await mustGoOn();
@@ -73,7 +73,7 @@ export class Claims {
   /** Removes the claims whose time is over. Only this node's monotonic clock counts, because the clocks of nodes differ. */
   async #liveClaims(place: RowKey, firstSeenMs: Map<string, number>): Promise<string[]> {
     const cells = [...(await this.#holdings.records.read(place)).cells.values()];
-    const nowMs = this.#holdings.parts.world.clock.monotonicMs();
+    const nowMs = this.#holdings.parts.env.clock.monotonicMs();
     const over = cells.filter(({ dot }) => {
       const name = `${dot.actor}:${dot.seq}`;
       const sinceMs = firstSeenMs.get(name) ?? nowMs;

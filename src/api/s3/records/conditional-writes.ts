@@ -1,13 +1,13 @@
-import { Principal } from "../../../http/call/principal.ts";
-import { problemOf } from "../../../http/call/problem.ts";
-import type { Answerer } from "../../port/elsewhere.ts";
-import { textAnswer } from "../../port/port.ts";
-import type { Writer } from "../../port/records.ts";
+import { textAnswer } from "../../gateway/listener.ts";
+import type { Writer } from "../../gateway/records.ts";
+import type { Answerer } from "../../gateway/rpc.ts";
+import { Principal } from "../../http/request/principal.ts";
+import { problemOf } from "../../http/request/problem.ts";
 import { s3Error } from "../wire/errors.ts";
 import { Claims } from "./claims.ts";
-import type { Holdings } from "./holdings.ts";
-import type { Majority } from "./majority.ts";
+import type { Holdings } from "./object-storage.ts";
 import { checkKey, type Objects, type Order, type Outcome } from "./objects.ts";
+import type { Majority } from "./quorum.ts";
 
 /** What a node of an earlier version sends to the node that it takes for the key's home. */
 interface Sent {

@@ -1,7 +1,7 @@
-import { OWN_KEYS } from "../../../chunks/body.ts";
-import { LAST_CHARACTER } from "../../../kernel/last-character.ts";
-import type { Holdings } from "./holdings.ts";
+import { LAST_CHARACTER } from "../../../core/kernel/max-character.ts";
+import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
 import { unexpired, type Version } from "./layout.ts";
+import type { Holdings } from "./object-storage.ts";
 
 const PAGE_MAX = 1_001;
 

@@ -1,4 +1,4 @@
-import { Turns } from "../../../storage/turns.ts";
+import { Turns } from "../../../storage/mutex.ts";
 
 interface Road {
   readonly lanes: Turns[];

@@ -1,5 +1,8 @@
 import { z } from "zod";
 import type { Cell, Op, Row } from "../../../../crdt/index.ts";
+import { later } from "../../../core/conflicts/orderings.ts";
+import { compareText, utf8 } from "../../../core/kernel/bytes.ts";
+import { groupBy } from "../../../core/kernel/group-by.ts";
 import {
   type Body,
   bodySchema,
@@ -8,10 +11,7 @@ import {
   manifestIn,
   OWN_KEYS,
   remembering,
-} from "../../../chunks/body.ts";
-import { later } from "../../../conflicts/preference.ts";
-import { compareText, utf8 } from "../../../kernel/bytes.ts";
-import { groupBy } from "../../../kernel/group-by.ts";
+} from "../../../replica/chunks/manifest.ts";
 
 // How objects stand in records (docs/object-store.md, Records and files).
 

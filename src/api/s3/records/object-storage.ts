@@ -1,13 +1,13 @@
-import { OWN_KEYS } from "../../../chunks/body.ts";
-import type { Chunks } from "../../../chunks/chunks.ts";
-import { mustBeReadable } from "../../../http/api/readable.ts";
-import { joinSeen } from "../../../http/call/tokens.ts";
-import { wroteOf } from "../../../http/call/wrote.ts";
-import { toBase64, toHex } from "../../../kernel/bytes.ts";
-import type { Level, PartitionSeen, WriteResult } from "../../../replication/api.ts";
+import { toBase64, toHex } from "../../../core/kernel/bytes.ts";
+import type { Level, PartitionSeen, WriteResult } from "../../../replica/api.ts";
+import type { Chunks } from "../../../replica/chunks/chunks.ts";
+import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import type { GatewayParts } from "../../port/gateway.ts";
-import type { Change, Records, Writer } from "../../port/records.ts";
+import type { GatewayParts } from "../../gateway/gateway.ts";
+import type { Change, Records, Writer } from "../../gateway/records.ts";
+import { mustBeReadable } from "../../http/handler/read-forwarding.ts";
+import { joinSeen } from "../../http/request/tokens.ts";
+import { wroteOf } from "../../http/request/wrote.ts";
 import { s3Error } from "../wire/errors.ts";
 import { Versions } from "./versions.ts";
 
@@ -35,7 +35,7 @@ export class Holdings {
   readonly records: Records;
   readonly chunks: Chunks;
   /** Lets other requests run. */
-  readonly pause = (): Promise<void> => new Promise((resume) => this.parts.world.timers.soon(resume));
+  readonly pause = (): Promise<void> => new Promise((resume) => this.parts.env.timers.soon(resume));
   readonly versions: Versions = new Versions(this.pause);
   readonly #lastUploads = new Set<LastUpload>();
 
@@ -46,18 +46,18 @@ export class Holdings {
   }
 
   get nowMs(): number {
-    return Math.floor(this.parts.world.clock.wallMs());
+    return Math.floor(this.parts.env.clock.wallMs());
   }
 
   /** Ids sort by their time. */
   newId(): string {
-    return this.nowMs.toString(16).padStart(12, "0") + toHex(this.parts.world.secretBytes(10));
+    return this.nowMs.toString(16).padStart(12, "0") + toHex(this.parts.env.secretBytes(10));
   }
 
   /** In an encrypted bucket each body has a key of its own. The key stands in a record, which the bucket's key seals. */
   newKey(bucket: string): string | undefined {
-    const { api, world } = this.parts;
-    return api.plane.state?.bucketKeys.has(bucket) ? toBase64(world.secretBytes(KEY_BYTES)) : undefined;
+    const { api, env } = this.parts;
+    return api.plane.state?.bucketKeys.has(bucket) ? toBase64(env.secretBytes(KEY_BYTES)) : undefined;
   }
 
   /** Throws 503 while this node lacks records. */

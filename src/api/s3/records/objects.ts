@@ -1,13 +1,12 @@
 import type { Dot, Op, Row } from "../../../../crdt/index.ts";
-import { OWN_KEYS } from "../../../chunks/body.ts";
-import { utf8Length } from "../../../kernel/bytes.ts";
+import { utf8Length } from "../../../core/kernel/bytes.ts";
+import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import { type Change, REMOVE_ALL, type Writer } from "../../port/records.ts";
+import { type Change, REMOVE_ALL, type Writer } from "../../gateway/records.ts";
 import { s3Error } from "../wire/errors.ts";
 import type { Versioning } from "./buckets.ts";
 import { type Conditions, mustHold } from "./conditions.ts";
-import type { Holdings } from "./holdings.ts";
-import { Lanes } from "./lanes.ts";
+import { Lanes } from "./keyed-semaphore.ts";
 import {
   assign,
   finderIn,
@@ -18,7 +17,8 @@ import {
   type Version,
   versionsIn,
 } from "./layout.ts";
-import { type Majority, QUORUM } from "./majority.ts";
+import type { Holdings } from "./object-storage.ts";
+import { type Majority, QUORUM } from "./quorum.ts";
 
 /** All versions of a key stand in one record, which has a size. */
 export const VERSIONS_MAX = 1_000;

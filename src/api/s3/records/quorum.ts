@@ -1,7 +1,7 @@
-import type { Level } from "../../../replication/api.ts";
+import type { Level } from "../../../replica/api.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { s3Error } from "../wire/errors.ts";
-import type { Holdings } from "./holdings.ts";
+import type { Holdings } from "./object-storage.ts";
 
 export const QUORUM: Level = { among: "owners", amount: "majority" };
 const ASK_MS = 3_000;

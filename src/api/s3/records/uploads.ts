@@ -1,11 +1,10 @@
 import { z } from "zod";
 import type { Row } from "../../../../crdt/index.ts";
-import { keySchema, MANIFEST_TYPE, manifestIn } from "../../../chunks/body.ts";
-import type { Page } from "../../../replication/api.ts";
+import type { Page } from "../../../replica/api.ts";
+import { keySchema, MANIFEST_TYPE, manifestIn } from "../../../replica/chunks/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import { REMOVE_ALL, type Writer } from "../../port/records.ts";
+import { REMOVE_ALL, type Writer } from "../../gateway/records.ts";
 import { s3Error } from "../wire/errors.ts";
-import type { Holdings } from "./holdings.ts";
 import {
   assign,
   CHECKSUMS,
@@ -19,6 +18,7 @@ import {
   type Version,
   versionsIn,
 } from "./layout.ts";
+import type { Holdings } from "./object-storage.ts";
 
 /** An upload that nobody completes ends by itself, with its parts. */
 const LIFE_MS = 7 * 86_400_000;

@@ -1,6 +1,6 @@
 import type { Row } from "../../../../crdt/index.ts";
-import { MANY_CELLS } from "../../../chunks/body.ts";
-import { finishInTurns, Turns } from "../../../storage/turns.ts";
+import { MANY_CELLS } from "../../../replica/chunks/manifest.ts";
+import { finishInTurns, Turns } from "../../../storage/mutex.ts";
 import { findingVersions, type Version, versionsIn } from "./layout.ts";
 
 /** Finds the versions in committed records. A record with many of them is worked out once for all requests, in turns of the event

@@ -1,8 +1,8 @@
-import { bodyIncomplete } from "../../../http/call/body.ts";
-import { concatBytes, EMPTY_BYTES } from "../../../kernel/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
+import { bodyIncomplete } from "../../http/request/body.ts";
 import { s3Error } from "./errors.ts";
 import { bytesOfHeader } from "./request.ts";
-import type { PieceCheck } from "./signature.ts";
+import type { PieceCheck } from "./sigv4.ts";
 
 const LINE_BYTES_MAX = 1_024;
 /** A signed piece is held in memory until its signature is checked. Clients send 64 KiB to 1 MiB. */

@@ -1,5 +1,5 @@
-import { type Problem, ProblemError } from "../../../http/call/problem.ts";
-import type { WholeAnswer } from "../../../world/world.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { type Problem, ProblemError } from "../../http/request/problem.ts";
 import { type Xml, xmlAnswer } from "./xml.ts";
 
 /** The status of each code that is not a plain 400. */
@@ -63,7 +63,7 @@ export function errorXml(problem: Pick<Problem, "type" | "status" | "detail">, r
   return { Code: codeOf(problem).code, Message: problem.detail, ...elements, RequestId: requestId };
 }
 
-export function refusalOf(problem: Problem, requestId: string): WholeAnswer {
+export function refusalOf(problem: Problem, requestId: string): BufferedResponse {
   const answer = xmlAnswer("Error", errorXml(problem, requestId), { "x-amz-request-id": requestId });
   return { ...answer, status: codeOf(problem).status };
 }

@@ -1,10 +1,10 @@
-import { type Call, percentDecode } from "../../../http/call/call.ts";
-import { utf8 } from "../../../kernel/bytes.ts";
+import { utf8 } from "../../../core/kernel/bytes.ts";
+import { type HttpRequest, percentDecode } from "../../http/request/request.ts";
 import { s3Error } from "./errors.ts";
 
 /** A request in path style: `/bucket/key`. */
 export interface S3Request {
-  readonly call: Call;
+  readonly call: HttpRequest;
   /** "" for a request about all buckets. */
   readonly bucket: string;
   /** "" for a request about the bucket. */
@@ -20,7 +20,7 @@ export interface S3Request {
   readonly file?: AsyncIterable<Uint8Array>;
 }
 
-export function requestOf(call: Call, parts?: AsyncIterable<Uint8Array>): S3Request {
+export function requestOf(call: HttpRequest, parts?: AsyncIterable<Uint8Array>): S3Request {
   const path = percentDecode(call.path, "InvalidURI");
   const slash = path.indexOf("/", 1);
   const pairs = call.search

@@ -1,7 +1,7 @@
-import { concatBytes, EMPTY_BYTES, toBase64, toHex, utf8 } from "../../../kernel/bytes.ts";
-import { equalMacs } from "../../../kernel/mac.ts";
+import { concatBytes, EMPTY_BYTES, toBase64, toHex, utf8 } from "../../../core/kernel/bytes.ts";
+import { equalMacs } from "../../../core/kernel/mac.ts";
+import { type Cryptography, hashOf, hmac } from "../../../runtime/env/cryptography.ts";
 import { compareUtf8 } from "../../../storage/key-order.ts";
-import { type Cryptography, hashOf, hmac } from "../../../world/cryptography.ts";
 import { s3Error } from "./errors.ts";
 import { bytesOfHeader, pathEncode, type S3Request, uriEncode } from "./request.ts";
 

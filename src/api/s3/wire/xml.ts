@@ -1,5 +1,5 @@
-import { InputError } from "../../../kernel/assert.ts";
-import type { WholeAnswer } from "../../../world/world.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
 
 type Leaf = string | number | boolean | undefined;
 /** A list repeats its element. A name that begins with `@` is an attribute. */
@@ -46,7 +46,7 @@ export function xmlAnswer(
   root: string,
   content: Xml | string,
   headers: Readonly<Record<string, string>> = {},
-): WholeAnswer {
+): BufferedResponse {
   return { status: 200, headers: { ...XML_HEADERS, ...headers }, body: DECLARATION + xmlOf(root, content) };
 }
 

@@ -1,7 +1,7 @@
+import type { ColumnType, Reading } from "./cell-parsers.ts";
+import { hasShortYear, isCode, isShortened, READINGS, READINGS_OF, read } from "./cell-parsers.ts";
 import { type Cell, type Doubt, Lookalikes } from "./lookalikes.ts";
 import { type TableOptions, type TableQuestion, YEARS_FROM } from "./options.ts";
-import type { ColumnType, Reading } from "./readings.ts";
-import { hasShortYear, isCode, isShortened, READINGS, READINGS_OF, read } from "./readings.ts";
 
 /** The type of a column, and why it was chosen. */
 export interface Meaning {

@@ -1,7 +1,7 @@
-import { CliError, EXIT } from "../../exit.ts";
-import type { Choice } from "../questions.ts";
+import { CliError, EXIT } from "../../framework/exit.ts";
+import type { Choice } from "../prompts.ts";
+import { isCode, READINGS, read } from "./cell-parsers.ts";
 import { DELIMITERS, delimiterName, type TableOptions, type TableQuestion, YEARS_FROM } from "./options.ts";
-import { isCode, READINGS, read } from "./readings.ts";
 import { BrokenRow, type Reopened, type Row, rowsOf } from "./rows.ts";
 
 // Finds the table in a file from its first rows: the separator of the cells, and the line with the column names.

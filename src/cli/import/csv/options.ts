@@ -1,5 +1,5 @@
-import type { Question } from "../questions.ts";
-import type { ColumnType } from "./readings.ts";
+import type { Question } from "../prompts.ts";
+import type { ColumnType } from "./cell-parsers.ts";
 
 /** Answers to what a file leaves open, or to what can be read in several ways. Each is an option of `starling import`. */
 export interface TableOptions {

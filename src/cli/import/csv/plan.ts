@@ -1,12 +1,12 @@
-import { CliError, EXIT } from "../../exit.ts";
-import type { Ask } from "../../terminal.ts";
-import { beforeWriting, settled } from "../questions.ts";
-import { RepeatedKeys } from "../repeated-keys.ts";
+import { CliError, EXIT } from "../../framework/exit.ts";
+import type { Ask } from "../../output/prompt.ts";
+import { RepeatedKeys } from "../duplicate-keys.ts";
+import { beforeWriting, settled } from "../prompts.ts";
+import type { ColumnType, Reading } from "./cell-parsers.ts";
 import { Column, type Meaning } from "./column.ts";
+import { delimiterOf, firstRows, type Header, headerOf, nameFrom } from "./dialect.ts";
 import { type TableOptions, type TableQuestion, withAnswer } from "./options.ts";
-import type { ColumnType, Reading } from "./readings.ts";
 import { findNotUtf8, type Reopened, type Row, rowsOf } from "./rows.ts";
-import { delimiterOf, firstRows, type Header, headerOf, nameFrom } from "./shape.ts";
 
 /** A file, and the position of the table in it. */
 export interface TableFile {

@@ -1,8 +1,8 @@
-import { type Output, preview } from "../../output.ts";
+import { type Output, preview } from "../../output/output.ts";
 import type { TextLine } from "../lines.ts";
+import { read } from "./cell-parsers.ts";
 import { delimiterName, YEARS_FROM } from "./options.ts";
 import { keyOf, type Plan, recordsOf } from "./plan.ts";
-import { read } from "./readings.ts";
 
 /** Returns the line of an import for each row. */
 export async function* linesOf(plan: Plan): AsyncGenerator<TextLine> {

@@ -1,7 +1,7 @@
 import { isUtf8 } from "node:buffer";
 import { pipeline, Readable } from "node:stream";
 import { CsvError, parse } from "csv-parse";
-import { CliError, EXIT } from "../../exit.ts";
+import { CliError, EXIT } from "../../framework/exit.ts";
 import { utf8Of, windowsText } from "../encoding.ts";
 import { lineBlocks } from "../lines.ts";
 

@@ -1,5 +1,5 @@
-import { CliError, EXIT } from "../../exit.ts";
-import { formatCount } from "../../format.ts";
+import { CliError, EXIT } from "../../framework/exit.ts";
+import { formatCount } from "../../output/format.ts";
 import { type Choose, valuesIn } from "../json.ts";
 import type { TextLine } from "../lines.ts";
 import { isObject, keyIn, type Members, valueAt } from "../members.ts";

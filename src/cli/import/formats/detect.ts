@@ -1,5 +1,5 @@
-import { encodingOf } from "../../../kernel/saved-text.ts";
-import { CliError, EXIT } from "../../exit.ts";
+import { encodingOf } from "../../../core/kernel/text-encoding.ts";
+import { CliError, EXIT } from "../../framework/exit.ts";
 import { CONSUL } from "./consul.ts";
 import { COUCHDB } from "./couchdb.ts";
 import { DYNAMODB, refuseOtherExports } from "./dynamodb.ts";

@@ -1,6 +1,6 @@
-import { CliError, EXIT } from "../../exit.ts";
+import { CliError, EXIT } from "../../framework/exit.ts";
 import { isObject, type Members } from "../members.ts";
-import type { Question } from "../questions.ts";
+import type { Question } from "../prompts.ts";
 import type { FormatOptions } from "./format.ts";
 
 const YEAR_MS = 365.25 * 86_400_000;

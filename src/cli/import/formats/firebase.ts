@@ -1,4 +1,4 @@
-import { CliError, EXIT } from "../../exit.ts";
+import { CliError, EXIT } from "../../framework/exit.ts";
 import { type Choose, type Found, valuesIn } from "../json.ts";
 import type { TextLine } from "../lines.ts";
 import { valuesAt } from "../nested.ts";

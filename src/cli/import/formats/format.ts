@@ -1,5 +1,5 @@
-import { exactText } from "../../exact-json.ts";
-import type { Ask } from "../../terminal.ts";
+import { exactText } from "../../framework/exact-json.ts";
+import type { Ask } from "../../output/prompt.ts";
 import type { Findings } from "../findings.ts";
 import type { Found } from "../json.ts";
 import type { TextLine } from "../lines.ts";

@@ -1,4 +1,4 @@
-import { exactText } from "../../exact-json.ts";
+import { exactText } from "../../framework/exact-json.ts";
 import type { Findings } from "../findings.ts";
 import { EACH_OBJECT, valuesIn } from "../json.ts";
 import { isObject, keyIn, keyText, type Members } from "../members.ts";

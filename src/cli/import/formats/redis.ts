@@ -1,5 +1,5 @@
 import { isUtf8 } from "node:buffer";
-import { digitsOf } from "../../exact-json.ts";
+import { digitsOf } from "../../framework/exact-json.ts";
 import { EACH_OBJECT, valuesIn } from "../json.ts";
 import type { TextLine } from "../lines.ts";
 import { isObject, type Members } from "../members.ts";

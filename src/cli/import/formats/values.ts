@@ -1,6 +1,6 @@
 import { isUtf8 } from "node:buffer";
 import { isNumber, LosslessNumber } from "lossless-json";
-import { exactText, holds } from "../../exact-json.ts";
+import { exactText, holds } from "../../framework/exact-json.ts";
 import { isObject, type Members } from "../members.ts";
 import { asValues } from "../objects.ts";
 import { type Content, type Life, Unfit } from "./format.ts";

@@ -1,9 +1,9 @@
-import { assert, InputError } from "../../kernel/assert.ts";
-import { compareText, toHex } from "../../kernel/bytes.ts";
-import type { Target, TargetFile } from "../../world/archives.ts";
-import { inTurns } from "./in-turns.ts";
+import { assert, InputError } from "../../../core/kernel/assert.ts";
+import { compareText, toHex } from "../../../core/kernel/bytes.ts";
+import type { Target, TargetFile } from "../../../runtime/env/backup-target.ts";
+import { type ArchiveEnv, KEY_BYTES, Sealing } from "./encryption.ts";
 import { type BackupFile, decodeManifest, encodeManifest, type Manifest, type StoredManifest } from "./manifest.ts";
-import { type ArchiveWorld, KEY_BYTES, Sealing } from "./sealing.ts";
+import { inTurns } from "./map-concurrently.ts";
 
 /** The largest file, before and after compression. Rows and entries are joined up to 8 MiB, and one of them may have more than that. */
 export const FILE_BYTES_MAX: number = 64 * 2 ** 20;
@@ -40,7 +40,7 @@ export interface ClusterBackups {
 /** The backups of one replica of a cluster in a target: files named by their content, which never change, and a manifest for each backup. */
 export class Archive {
   readonly target: Target;
-  readonly #world: ArchiveWorld;
+  readonly #env: ArchiveEnv;
   readonly folder: string;
   readonly #key: Uint8Array | null;
   readonly #sealing: Sealing | null;
@@ -48,17 +48,17 @@ export class Archive {
 
   /** @param key 32 bytes, from `backup.key_file`; null: files are only compressed
    *  @param folder if given, an archive that is there already. Without its key, only the manifests of a sealed one can be read */
-  constructor(world: ArchiveWorld, target: Target, clusterId: string, key: Uint8Array | null, folder?: string) {
+  constructor(env: ArchiveEnv, target: Target, clusterId: string, key: Uint8Array | null, folder?: string) {
     assert(key === null || key.length === KEY_BYTES, `the key of an archive has ${KEY_BYTES} bytes`);
     this.target = target;
-    this.#world = world;
+    this.#env = env;
     this.#key = key;
-    this.#sealing = key && new Sealing(world, key);
+    this.#sealing = key && new Sealing(env, key);
     this.folder = folder ?? folderOf(clusterId, this.#sealing);
   }
 
   /** Returns the clusters that have backups in a target, the one with the newest backup first. */
-  static async clusters(world: Pick<ArchiveWorld, "archives">, target: Target): Promise<ClusterBackups[]> {
+  static async clusters(env: Pick<ArchiveEnv, "archives">, target: Target): Promise<ClusterBackups[]> {
     const names = new Map<string, string[]>();
     for await (const { name } of target.list("")) {
       const [folder = "", kind, file = ""] = name.split("/");
@@ -71,7 +71,7 @@ export class Archive {
       for (const name of newestFirst) {
         const bytes = await target.get(`${folder}/manifest/${name}.json.gz`);
         // A damaged one is the business of whoever reads that backup.
-        const manifest = bytes && (await readManifest(world, name, bytes).catch(() => null));
+        const manifest = bytes && (await readManifest(env, name, bytes).catch(() => null));
         if (manifest) return { id, folder, name: manifest.cluster.name, lastMs };
       }
       return { id, folder, name: id, lastMs };
@@ -86,14 +86,14 @@ export class Archive {
 
   /** The archive of one shard of this cluster. Shards lie beside this archive's folder, so that no listing of that folder has their files. */
   ofShard({ name, number }: ShardName): Archive {
-    const archive = new Archive(this.#world, this.target, "", this.#key, `${this.folder}+shards/${name}-${number}`);
+    const archive = new Archive(this.#env, this.target, "", this.#key, `${this.folder}+shards/${name}-${number}`);
     archive.#replica = name;
     return archive;
   }
 
   /** The same cluster's archive in another place. */
   in(target: Target): Archive {
-    return new Archive(this.#world, target, "", this.#key, this.folder);
+    return new Archive(this.#env, target, "", this.#key, this.folder);
   }
 
   /** Returns the shards of this cluster that have backups here, by their numbers. Their homes may have been removed. */
@@ -127,9 +127,9 @@ export class Archive {
     const bytes = await this.target.get(this.pathOfManifest(name));
     if (bytes === null) throw new InputError("backup-missing", `the backup ${name} isn't in the archive any more`);
     const sum = MANIFEST.exec(name)?.[3];
-    const isPlain = toHex(this.#world.sha256(bytes)).startsWith(sum ?? "?");
+    const isPlain = toHex(this.#env.sha256(bytes)).startsWith(sum ?? "?");
     const isRight = this.#sealing ? this.#sealing.sumOf(bytes) === sum : isPlain;
-    const manifest = isRight || !this.#sealing ? await readManifest(this.#world, name, bytes) : null;
+    const manifest = isRight || !this.#sealing ? await readManifest(this.#env, name, bytes) : null;
     // Without the key, the sum of a sealed manifest can't be checked.
     if (manifest?.replica === this.#replica && (isRight || manifest.isSealed)) return manifest;
     throw new InputError("backup-damaged", `${this.pathOfManifest(name)} is damaged`);
@@ -155,9 +155,9 @@ export class Archive {
     kept: readonly BackupFile[] = [],
   ): Promise<BackupFile> {
     assert(plain.length <= FILE_BYTES_MAX, `a file of a backup has at most ${FILE_BYTES_MAX} bytes`);
-    const packed = await this.#world.archives.compress(plain);
+    const packed = await this.#env.archives.compress(plain);
     const bytes = this.#sealingOf(kind)?.seal(kind, packed) ?? packed;
-    const file = { kind, name: toHex(this.#world.sha256(bytes)), sizeBytes: bytes.length };
+    const file = { kind, name: toHex(this.#env.sha256(bytes)), sizeBytes: bytes.length };
     // Also if the file is there: an old one that no backup names could be removed at any time.
     if (!kept.some((one) => one.kind === kind && one.name === file.name))
       await this.target.put(this.pathOf(file), bytes);
@@ -170,7 +170,7 @@ export class Archive {
     const path = this.pathOf(file);
     const bytes = await this.target.get(path);
     if (bytes === null) throw new InputError("backup-file-missing", `${path} is missing`);
-    if (toHex(this.#world.sha256(bytes)) !== file.name)
+    if (toHex(this.#env.sha256(bytes)) !== file.name)
       throw new InputError("backup-file-damaged", `${path} is damaged: its content doesn't match its name`);
     const sealing = this.#sealingOf(file.kind);
     const opened = sealing ? sealing.open(file.kind, bytes) : isGzip(bytes) ? bytes : undefined;
@@ -179,7 +179,7 @@ export class Archive {
         "wrong-backup-key",
         `${path} is ${this.#sealing ? "not sealed with the key of backup.key_file" : "sealed: set backup.key_file"}`,
       );
-    return expanded(this.#world, path, opened);
+    return expanded(this.#env, path, opened);
   }
 
   /** A list `held` has only names of files, which `backup verify` must read without the key. */
@@ -228,7 +228,7 @@ export class Archive {
     const bytes = (await this.target.get(path)) ?? (await this.#spareOf(name)) ?? (await this.target.get(path));
     if (bytes === null) throw new InputError("backup-file-missing", `${path} is missing`);
     const plain = this.#sealing ? this.#sealing.open("chunk", bytes) : bytes;
-    if (plain && this.chunkName(toHex(this.#world.sha256(plain))) === name) return plain;
+    if (plain && this.chunkName(toHex(this.#env.sha256(plain))) === name) return plain;
     throw new InputError("backup-file-damaged", `${path} is damaged: its content doesn't match its name`);
   }
 
@@ -245,8 +245,8 @@ export class Archive {
 
   /** Stores the manifest of a backup, last of all: without it there is no backup. Returns its name. */
   async putManifest(manifest: Manifest): Promise<string> {
-    const bytes = await this.#world.archives.compress(encodeManifest(manifest, this.#sealing !== null));
-    const sum = this.#sealing?.sumOf(bytes) ?? toHex(this.#world.sha256(bytes)).slice(0, 32);
+    const bytes = await this.#env.archives.compress(encodeManifest(manifest, this.#sealing !== null));
+    const sum = this.#sealing?.sumOf(bytes) ?? toHex(this.#env.sha256(bytes)).slice(0, 32);
     const name = `${new Date(manifest.atMs).toISOString().replace(/[-:]/g, "")}-${manifest.node}-${sum}`;
     await this.target.put(this.pathOfManifest(name), bytes);
     return name;
@@ -273,15 +273,15 @@ export class Archive {
 }
 
 async function readManifest(
-  world: Pick<ArchiveWorld, "archives">,
+  env: Pick<ArchiveEnv, "archives">,
   name: string,
   bytes: Uint8Array,
 ): Promise<StoredManifest> {
-  return decodeManifest(name, await expanded(world, `the manifest of the backup ${name}`, bytes));
+  return decodeManifest(name, await expanded(env, `the manifest of the backup ${name}`, bytes));
 }
 
 async function expanded(
-  { archives }: Pick<ArchiveWorld, "archives">,
+  { archives }: Pick<ArchiveEnv, "archives">,
   what: string,
   bytes: Uint8Array,
 ): Promise<Uint8Array> {

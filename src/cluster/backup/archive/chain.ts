@@ -1,10 +1,10 @@
-import { VersionVector } from "../../../crdt/index.ts";
-import { InputError, present } from "../../kernel/assert.ts";
-import { fromBase64 } from "../../kernel/bytes.ts";
-import type { ActorId } from "../../kernel/ids.ts";
+import { VersionVector } from "../../../../crdt/index.ts";
+import { InputError, present } from "../../../core/kernel/assert.ts";
+import { fromBase64 } from "../../../core/kernel/bytes.ts";
+import type { ActorId } from "../../../core/kernel/ids.ts";
 import { lateWriters } from "./late-writes.ts";
 import type { BackupFile, Manifest } from "./manifest.ts";
-import { newestConfigured } from "./newest.ts";
+import { newestConfigured } from "./newest-config.ts";
 
 /** The files from which the data of one moment can be made. */
 export interface Chain {

@@ -1,7 +1,7 @@
-import { fromUtf8, utf8 } from "../../kernel/bytes.ts";
+import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
 import type { Archive } from "./archive.ts";
-import { inTurns } from "./in-turns.ts";
 import type { BackupFile, Manifest } from "./manifest.ts";
+import { inTurns } from "./map-concurrently.ts";
 
 // Which chunks of objects the backups need (docs/backup.md, Format).
 

@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { InputError } from "../../kernel/assert.ts";
-import { fromUtf8, Reader, utf8, Writer } from "../../kernel/bytes.ts";
-import type { StoredRow } from "../../storage/store.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { fromUtf8, Reader, utf8, Writer } from "../../../core/kernel/bytes.ts";
+import type { StoredRow } from "../../../storage/store.ts";
 import { jsonIn } from "./manifest.ts";
 
 // What is in the files of a backup, before compression. docs/backup.md describes the bytes.
@@ -66,7 +66,7 @@ export function decodeLog(bytes: Uint8Array): LoggedEntry[] {
 
 /** What the cluster had agreed on, without members, join tokens, voters and private keys. */
 export interface Control {
-  /** `encodeState()` of src/control/codec.ts. */
+  /** `encodeState()` of src/core/metadata/codec.ts. */
   readonly state: Uint8Array;
   /** The cluster's salt, in hex. */
   readonly salt: string;

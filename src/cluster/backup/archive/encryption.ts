@@ -1,12 +1,12 @@
-import { parseAesKey } from "../../kernel/aead.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { concatBytes, toHex, utf8 } from "../../kernel/bytes.ts";
-import { Mac } from "../../kernel/mac.ts";
-import type { Archives } from "../../world/archives.ts";
-import type { World } from "../../world/world.ts";
+import { parseAesKey } from "../../../core/kernel/aead.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { concatBytes, toHex, utf8 } from "../../../core/kernel/bytes.ts";
+import { Mac } from "../../../core/kernel/mac.ts";
+import type { Archives } from "../../../runtime/env/backup-target.ts";
+import type { Env } from "../../../runtime/env/env.ts";
 
 /** What an archive needs of the machine. */
-export type ArchiveWorld = Pick<World, "sha256" | "aead"> & { readonly archives: Archives };
+export type ArchiveEnv = Pick<Env, "sha256" | "aead"> & { readonly archives: Archives };
 
 export const KEY_BYTES = 32;
 const SUM_BYTES = 16;
@@ -25,37 +25,37 @@ export function parseBackupKey(text: string): Uint8Array {
 export class Sealing {
   /** Tells keys apart. */
   readonly name: string;
-  readonly #world: ArchiveWorld;
+  readonly #env: ArchiveEnv;
   readonly #key: Uint8Array;
   readonly #nonces: Mac;
   readonly #sums: Mac;
   readonly #chunks: Uint8Array;
 
-  constructor(world: ArchiveWorld, key: Uint8Array) {
-    const derive = (use: string): Uint8Array => world.sha256(concatBytes([key, utf8(use)]));
+  constructor(env: ArchiveEnv, key: Uint8Array) {
+    const derive = (use: string): Uint8Array => env.sha256(concatBytes([key, utf8(use)]));
     this.name = toHex(derive("name")).slice(0, NAME_CHARS);
-    this.#world = world;
+    this.#env = env;
     this.#key = key;
-    this.#nonces = new Mac(world.sha256, derive("nonce"));
-    this.#sums = new Mac(world.sha256, derive("manifest"));
+    this.#nonces = new Mac(env.sha256, derive("nonce"));
+    this.#sums = new Mac(env.sha256, derive("manifest"));
     this.#chunks = derive("chunk");
   }
 
   /** The nonce is a MAC of the content: two contents get the same one as seldom as with random nonces. */
   seal(kind: string, plain: Uint8Array): Uint8Array {
-    const mac = this.#nonces.end(this.#nonces.begin().raw(this.#world.sha256(plain))).finish();
+    const mac = this.#nonces.end(this.#nonces.begin().raw(this.#env.sha256(plain))).finish();
     const nonce = mac.subarray(mac.length - SUM_BYTES).subarray(0, NONCE_BYTES);
-    return this.#world.aead.seal(this.#key, plain, utf8(kind), nonce);
+    return this.#env.aead.seal(this.#key, plain, utf8(kind), nonce);
   }
 
   /** Undefined if these bytes were sealed with another key, or as a file of another kind. */
   open(kind: string, sealed: Uint8Array): Uint8Array | undefined {
-    return this.#world.aead.open(this.#key, sealed, utf8(kind));
+    return this.#env.aead.open(this.#key, sealed, utf8(kind));
   }
 
   /** Without the key, the name doesn't tell whether a chunk has some known content. */
   chunkName(hash: string): string {
-    return toHex(this.#world.sha256(concatBytes([this.#chunks, utf8(hash)])));
+    return toHex(this.#env.sha256(concatBytes([this.#chunks, utf8(hash)])));
   }
 
   sumOf(manifest: Uint8Array): string {

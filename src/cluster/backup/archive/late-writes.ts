@@ -1,6 +1,6 @@
-import { VersionVector } from "../../../crdt/index.ts";
-import { fromBase64 } from "../../kernel/bytes.ts";
-import { type ActorId, nodeOfActor, startOfActor } from "../../kernel/ids.ts";
+import { VersionVector } from "../../../../crdt/index.ts";
+import { fromBase64 } from "../../../core/kernel/bytes.ts";
+import { type ActorId, nodeOfActor, startOfActor } from "../../../core/kernel/ids.ts";
 import type { Manifest } from "./manifest.ts";
 
 /** Returns the nodes whose writes from before a time may be among the changes that are missing after these backups. A node that was cut off

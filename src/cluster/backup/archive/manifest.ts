@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { InputError } from "../../kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../kernel/bytes.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
 
 /** The format that this version writes, and the only one that it reads. docs/backup.md describes it. */
 const FORMAT = 1;

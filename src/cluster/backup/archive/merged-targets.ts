@@ -1,4 +1,4 @@
-import { type Target, TargetError } from "../../world/archives.ts";
+import { type Target, TargetError } from "../../../runtime/env/backup-target.ts";
 
 /** Several places as one, for reading. Files are named by their content, so it doesn't matter from which place one comes, and backups from
  *  two places join like those of two nodes. */

@@ -1,7 +1,7 @@
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
 import type { Archive } from "./archive.ts";
-import { inTurns } from "./in-turns.ts";
 import type { StoredManifest } from "./manifest.ts";
+import { inTurns } from "./map-concurrently.ts";
 
 /** What is wrong with an archive. */
 export interface Finding {

@@ -1,4 +1,4 @@
-import type { TargetFile } from "../../world/archives.ts";
+import type { TargetFile } from "../../../runtime/env/backup-target.ts";
 import type { Archive } from "./archive.ts";
 import { gapsIn } from "./chain.ts";
 import { CHUNK_STAYS_MS, filesOf, heldBy } from "./chunk-files.ts";

@@ -1,8 +1,8 @@
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
 import type { Archive, ShardBackups, ShardName } from "./archive.ts";
-import { inTurns } from "./in-turns.ts";
 import type { Manifest, StoredManifest } from "./manifest.ts";
-import { newestConfigured } from "./newest.ts";
+import { inTurns } from "./map-concurrently.ts";
+import { newestConfigured } from "./newest-config.ts";
 
 /** A shard that has backups, with the newest one. Null if its manifest is damaged. */
 export interface FoundShard extends ShardBackups {

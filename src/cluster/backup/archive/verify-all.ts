@@ -1,7 +1,7 @@
-import type { Target } from "../../world/archives.ts";
+import type { Target } from "../../../runtime/env/backup-target.ts";
 import type { Archive } from "./archive.ts";
-import { allOf } from "./places.ts";
-import { readAll } from "./reading.ts";
+import { allOf } from "./merged-targets.ts";
+import { readAll } from "./read-manifests.ts";
 import { coverageOf, lackingText } from "./shards.ts";
 import { type DigestsOf, type Verified, verifyArchive } from "./verify.ts";
 

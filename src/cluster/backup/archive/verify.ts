@@ -1,13 +1,13 @@
-import { VersionVector } from "../../../crdt/index.ts";
-import { fromBase64, fromUtf8 } from "../../kernel/bytes.ts";
+import { VersionVector } from "../../../../crdt/index.ts";
+import { fromBase64, fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { type Archive, timeOfManifest } from "./archive.ts";
 import { type Chain, chainTo, firstWhole, gapsIn, lostTimesIn } from "./chain.ts";
 import { filesOf, heldBy } from "./chunk-files.ts";
 import { decodeControl, decodeLog, decodeRows } from "./contents.ts";
-import { inTurns } from "./in-turns.ts";
+import { type Shortfall, shortfallOf } from "./coverage.ts";
 import type { BackupFile, StoredManifest } from "./manifest.ts";
-import { type Finding, findingOf, readAll } from "./reading.ts";
-import { type Shortfall, shortfallOf } from "./shortfall.ts";
+import { inTurns } from "./map-concurrently.ts";
+import { type Finding, findingOf, readAll } from "./read-manifests.ts";
 
 export interface Verified {
   readonly backups: number;

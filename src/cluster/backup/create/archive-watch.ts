@@ -1,4 +1,4 @@
-import type { World } from "../../world/world.ts";
+import type { Env } from "../../../runtime/env/env.ts";
 
 /** The note that names the archive in which this replica has seen backups. */
 const NOTE = "backup.archive";
@@ -6,7 +6,7 @@ const NOTE = "backup.archive";
 export const LOSS_SHOWN_MS = 86_400_000;
 
 /** Keeps notes in the replica's store. */
-export interface Notebook {
+export interface LocalState {
   readonly remembered: ReadonlyMap<string, string>;
   remember(name: string, value: string): Promise<boolean>;
 }
@@ -14,14 +14,14 @@ export interface Notebook {
 /** Notices that an archive is gone, as after a lost mount: an empty place looks like one that never had backups. A mount is often lost by a
  *  restart, so the store remembers the archive. */
 export class ArchiveWatch {
-  readonly #world: Pick<World, "clock" | "log">;
-  readonly #notebook: Notebook;
+  readonly #env: Pick<Env, "clock" | "log">;
+  readonly #notebook: LocalState;
   #known: string | undefined;
   #loss: { readonly archive: string; readonly to: string; readonly atMs: number } | null = null;
   #isEmpty = false;
 
-  constructor(world: Pick<World, "clock" | "log">, notebook: Notebook) {
-    this.#world = world;
+  constructor(env: Pick<Env, "clock" | "log">, notebook: LocalState) {
+    this.#env = env;
     this.#notebook = notebook;
     this.#known = notebook.remembered.get(NOTE);
   }
@@ -29,7 +29,7 @@ export class ArchiveWatch {
   /** What the operator must know of the place where backups go on schedule; null if all is well. */
   lossIn(to: string): string | null {
     const loss = this.#loss;
-    if (loss?.to !== to || this.#world.clock.wallMs() - loss.atMs > LOSS_SHOWN_MS) return null;
+    if (loss?.to !== to || this.#env.clock.wallMs() - loss.atMs > LOSS_SHOWN_MS) return null;
     return `the earlier backups in ${to} are gone, so a new archive begins there: is its disk still mounted?`;
   }
 
@@ -41,8 +41,8 @@ export class ArchiveWatch {
     const isLost = oldestMs === null && archive === this.#known && !this.#isEmpty;
     this.#isEmpty = oldestMs === null;
     if (isLost) {
-      this.#loss = { archive, to, atMs: Math.floor(this.#world.clock.wallMs()) };
-      this.#world.log.warn("backup.archive-gone", { to, reason: this.lossIn(to) });
+      this.#loss = { archive, to, atMs: Math.floor(this.#env.clock.wallMs()) };
+      this.#env.log.warn("backup.archive-gone", { to, reason: this.lossIn(to) });
     }
     if (oldestMs === null) return;
     if (this.#loss?.archive === archive && oldestMs < this.#loss.atMs) this.#loss = null;

@@ -1,19 +1,19 @@
-import { type Layout, VersionVector } from "../../../crdt/index.ts";
-import { EVERYWHERE_NAME } from "../../control/homes.ts";
-import { present } from "../../kernel/assert.ts";
-import { fromBase64, toBase64 } from "../../kernel/bytes.ts";
-import type { ActorId } from "../../kernel/ids.ts";
-import { Unavailable } from "../../replication/api.ts";
-import type { StoredData, StoredMoment, StoredRows } from "../../replication/copy/stored.ts";
-import { writtenMsOf } from "../../replication/sealing/bodies.ts";
-import type { World } from "../../world/world.ts";
+import { type Layout, VersionVector } from "../../../../crdt/index.ts";
+import { present } from "../../../core/kernel/assert.ts";
+import { fromBase64, toBase64 } from "../../../core/kernel/bytes.ts";
+import type { ActorId } from "../../../core/kernel/ids.ts";
+import { EVERYWHERE_NAME } from "../../../core/metadata/homes.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import { writtenMsOf } from "../../../replica/encryption/envelope.ts";
+import type { StoredData, StoredMoment, StoredRows } from "../../../replica/snapshot/raw-data.ts";
+import type { Env } from "../../../runtime/env/env.ts";
 import type { Archive } from "../archive/archive.ts";
 import { type Control, encodeControl } from "../archive/contents.ts";
 import type { BackedUpPartition, BackupFile, Manifest, StoredManifest } from "../archive/manifest.ts";
 import { isFullDue } from "../archive/retention.ts";
-import { FileWriter } from "./files.ts";
+import { FileWriter } from "./file-writer.ts";
 import { type ObjectParts, ObjectWriter } from "./objects.ts";
-import { Pace } from "./pace.ts";
+import { Pace } from "./throttle.ts";
 
 /** How many bytes are read at a time. More: clients wait longer; less: more reads. */
 const READ_BYTES = 2 ** 20;
@@ -46,7 +46,7 @@ export interface BackupOptions {
   readonly data: StoredData;
   readonly layout: Layout;
   readonly archive: Archive;
-  readonly world: Pick<World, "clock" | "timers" | "log">;
+  readonly env: Pick<Env, "clock" | "timers" | "log">;
   /** The newest backup, with which this one goes on; null if there is none. */
   readonly before: StoredManifest | null;
   readonly circumstances: () => Circumstances;
@@ -95,21 +95,21 @@ class Backup {
 
   constructor(options: BackupOptions) {
     this.#o = options;
-    this.#pace = new Pace(options.world);
+    this.#pace = new Pace(options.env);
     this.#files = new FileWriter(options.archive, options.layout);
     this.#objects = options.objects && new ObjectWriter(options.objects, options.archive, options.before?.chunks);
     Object.assign(options.progress, { rows: 0, entries: 0, partitionsDone: 0, storedBytes: 0 });
   }
 
   async make(): Promise<StoredManifest> {
-    const { data, archive, world, before, progress } = this.#o;
+    const { data, archive, env, before, progress } = this.#o;
     // First: a node that knows no configuration yet must not read its data for nothing.
     let agreed = this.#o.control();
     let control = await this.#putControl(agreed);
     const parts = await this.#begin(await data.moment());
     for (const part of parts) if (part.rowsAt) part.from = commonOf(part.from, part.rowsAt);
     const now = await data.moment();
-    const atMs = Math.floor(world.clock.wallMs());
+    const atMs = Math.floor(env.clock.wallMs());
     // Rows may take long, and a restore must know where buckets lived at the time of the backup.
     const later = this.#o.control();
     if (later.mapVersion !== agreed.mapVersion) [agreed, control] = [later, await this.#putControl(later)];
@@ -126,7 +126,7 @@ class Backup {
         return this.#step([{ body }]);
       },
     });
-    if (chunks?.lacking) world.log.warn("backup.lacks-objects", { objects: chunks.lacking });
+    if (chunks?.lacking) env.log.warn("backup.lacks-objects", { objects: chunks.lacking });
     const manifest: Manifest = {
       ...this.#o.circumstances(),
       format: 1,
@@ -147,14 +147,14 @@ class Backup {
 
   /** Many shards would store the same configuration again and again. A backup with all rows does, in case the file was lost. */
   #putControl({ state, salt, bucketKeys }: Control): Promise<BackupFile> {
-    const { archive, before, world } = this.#o;
-    const isKept = archive.replica !== EVERYWHERE_NAME && !isFullDue(before, world.clock.wallMs());
+    const { archive, before, env } = this.#o;
+    const isKept = archive.replica !== EVERYWHERE_NAME && !isFullDue(before, env.clock.wallMs());
     return archive.put("control", encodeControl({ state, salt, bucketKeys }), undefined, isKept ? before?.files : []);
   }
 
   /** Decides where each partition goes on from, and stores the rows of those that begin anew. */
   async #begin(now: readonly StoredMoment[]): Promise<Part[]> {
-    const { before, world } = this.#o;
+    const { before, env } = this.#o;
     const parts = now.map((_, id): Part => {
       const last = before?.partitions[id];
       return { id, rowsAt: null, from: last ? VersionVector.decode(fromBase64(last.to)) : new VersionVector() };
@@ -166,7 +166,7 @@ class Backup {
       const rowsAt = present(part.rowsAt, "its rows were read just now");
       part.from = before ? whereLogBegins(part.from, rowsAt, momentOf(part)) : rowsAt;
     }
-    if (!isFullDue(before, world.clock.wallMs())) return parts;
+    if (!isFullDue(before, env.clock.wallMs())) return parts;
     try {
       await this.#addRows(
         parts,
@@ -175,7 +175,7 @@ class Backup {
     } catch (error) {
       // Their log goes on. Without new rows only the oldest files can't be removed yet.
       if (!(error instanceof Unavailable) || this.#o.isOver()) throw error;
-      world.log.warn("backup.not-full", { reason: error.message });
+      env.log.warn("backup.not-full", { reason: error.message });
     }
     return parts;
   }

@@ -1,7 +1,7 @@
-import { versionOfRole } from "../../control/access.ts";
-import { encodeState } from "../../control/codec.ts";
-import type { ApiToken } from "../../control/schemas.ts";
-import type { ControlState } from "../../control/state.ts";
+import { versionOfRole } from "../../../core/metadata/access-commands.ts";
+import { encodeState } from "../../../core/metadata/codec.ts";
+import type { ApiToken } from "../../../core/metadata/schemas.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
 
 /** The agreed configuration as backups have it. It leaves out what belongs to nodes and not to data: members and voters, and tokens with which
  *  nodes join. The certificates of the cluster's authority are in it, because they tell a restore that the new cluster needs an authority, too.

@@ -1,5 +1,5 @@
-import { type Layout, partitionOf } from "../../../crdt/index.ts";
-import type { StoredRow } from "../../storage/store.ts";
+import { type Layout, partitionOf } from "../../../../crdt/index.ts";
+import type { StoredRow } from "../../../storage/store.ts";
 import type { Archive } from "../archive/archive.ts";
 import { encodeLog, encodeRows, type LoggedEntry, type RowsSection } from "../archive/contents.ts";
 import type { BackupFile } from "../archive/manifest.ts";

@@ -1,14 +1,14 @@
 import { z } from "zod";
-import type { ControlState } from "../../control/state.ts";
-import { count, parseBody } from "../../peer/frames.ts";
-import type { HeldShard } from "../../placement/holding/held-shard.ts";
-import { allShards, holdersOf, type Shard } from "../../placement/map.ts";
-import { Moved, type SendingOn } from "../../placement/sending/sending-on.ts";
-import type { PlaneApi } from "../../plane/api.ts";
-import { isPassing } from "../../replication/terms/passing.ts";
-import type { World } from "../../world/world.ts";
-import { inTurns } from "../archive/in-turns.ts";
-import type { ShardMade, ShardsRun } from "./runs.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { isPassing } from "../../../replica/types/transient-errors.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { count, parseBody } from "../../../runtime/transport/frames.ts";
+import type { PlaneApi } from "../../control-plane/api.ts";
+import { Moved, type SendingOn } from "../../placement/rpc/shard-rpc.ts";
+import { allShards, holdersOf, type Shard } from "../../placement/shard-map.ts";
+import type { HeldShard } from "../../placement/shards/held-shard.ts";
+import { inTurns } from "../archive/map-concurrently.ts";
+import type { ShardMade, ShardsRun } from "./runner.ts";
 
 export const BACKUP_QUESTION = "backup";
 
@@ -21,7 +21,7 @@ const answerBody = z.union([
 ]);
 
 export interface AskingParts {
-  readonly world: Pick<World, "clock">;
+  readonly env: Pick<Env, "clock">;
   readonly plane: Pick<PlaneApi, "state">;
   readonly sending: Pick<SendingOn, "ask">;
   readonly here: { make(held: HeldShard): Promise<HolderAnswer> };
@@ -36,7 +36,7 @@ export function askHolders(parts: AskingParts, state: ControlState): ShardsRun {
     if ("made" in answer) run.made.push(answer.made);
     else run.failed.push({ shard: shard.name, reason: answer.reason });
   }).then(() => {
-    run.endedMs = parts.world.clock.wallMs();
+    run.endedMs = parts.env.clock.wallMs();
   });
   return run;
 }

@@ -1,26 +1,26 @@
-import { type ControlState, sorted } from "../../control/state.ts";
+import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import type { Closer } from "../../../storage/close-all.ts";
 import type { Placement } from "../../placement/placement.ts";
-import type { Closer } from "../../storage/closing.ts";
-import type { World } from "../../world/world.ts";
-import { askHolders } from "./asking-holders.ts";
-import { Backups, type BackupsView } from "./backups.ts";
 import { mayWithdrawRights } from "./configuration.ts";
+import { askHolders } from "./holder-rpc.ts";
 import type { ObjectParts } from "./objects.ts";
-import { onChangeThat, onOtherText, optionsOf, type ReplicaParts } from "./of-replica.ts";
-import { ShardBackups } from "./of-shards.ts";
-import type { BackupRun } from "./runs.ts";
+import { onChangeThat, onOtherText, optionsOf, type ReplicaParts } from "./replica-source.ts";
+import type { BackupRun } from "./runner.ts";
+import { Backups, type BackupsView } from "./scheduler.ts";
+import { ShardBackups } from "./shard-backups.ts";
 
-export interface NodeParts extends Omit<ReplicaParts, "world"> {
-  readonly world: World;
+export interface NodeParts extends Omit<ReplicaParts, "env"> {
+  readonly env: Env;
   readonly placement: Placement;
   readonly chunks: ObjectParts["chunks"];
   readonly bucketKeys: ReplicaParts["bucketKeys"] & ObjectParts["bucketKeys"];
 }
 
-/** Lets a node make backups. Null in a World without places for them. */
+/** Lets a node make backups. Null in an Env without places for them. */
 export function openBackups(given: NodeParts, closers: Closer[]): NodeBackups | null {
-  const { archives } = given.world;
-  return archives ? new NodeBackups({ ...given, world: { ...given.world, archives } }, closers) : null;
+  const { archives } = given.env;
+  return archives ? new NodeBackups({ ...given, env: { ...given.env, archives } }, closers) : null;
 }
 
 /** A node's part in backups: of the data that every node holds, and of shards. */
@@ -40,7 +40,7 @@ export class NodeBackups {
     closers.push(onOtherText(parts.plane, placesOf, () => this.#everywhere.hurry()));
     // A restore can keep a right withdrawn only if some backup knows of that.
     const withdraws = (before: ControlState, now: ControlState): boolean =>
-      mayWithdrawRights(before, now, parts.world.clock.wallMs());
+      mayWithdrawRights(before, now, parts.env.clock.wallMs());
     closers.push(onChangeThat(parts.plane, withdraws, () => this.#everywhere.hurry()));
     this.#shards = new ShardBackups(parts, closers);
   }
@@ -57,11 +57,11 @@ export class NodeBackups {
    *  @param to where a request wants the data that every node holds; null: where backups go on schedule. Shards never go to the place
    *    of a request, which may lie outside their regions */
   begin(to: string | null): BackupRun {
-    const { plane, placement, world } = this.#parts;
+    const { plane, placement, env } = this.#parts;
     const run = this.#everywhere.begin(to);
     if (!plane.state?.homes.size) return run;
     const { shards: running } = this.#asked ?? {};
-    const parts = { world, plane, sending: placement.sending, here: this.#shards };
+    const parts = { env, plane, sending: placement.sending, here: this.#shards };
     const shards = running?.endedMs === null ? running : askHolders(parts, plane.state);
     this.#asked = { run, shards };
     return { ...run, shards };

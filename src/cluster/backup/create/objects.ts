@@ -1,16 +1,16 @@
-import { decodeEntry, decodeRow } from "../../../crdt/index.ts";
-import { type Body, bodiesIn } from "../../chunks/body.ts";
-import type { Chunks } from "../../chunks/chunks.ts";
-import { ChunkMissing } from "../../chunks/supply.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { groupBy } from "../../kernel/group-by.ts";
-import { isBeside } from "../../replication/rows/beside.ts";
-import type { BucketKeys } from "../../replication/sealing/bucket-keys.ts";
-import type { StoredRow } from "../../storage/store.ts";
+import { decodeEntry, decodeRow } from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { groupBy } from "../../../core/kernel/group-by.ts";
+import type { Chunks } from "../../../replica/chunks/chunks.ts";
+import { ChunkMissing } from "../../../replica/chunks/fetch.ts";
+import { type Body, bodiesIn } from "../../../replica/chunks/manifest.ts";
+import type { BucketKeys } from "../../../replica/encryption/bucket-keys.ts";
+import { isBeside } from "../../../replica/rows/aux-rows.ts";
+import type { StoredRow } from "../../../storage/store.ts";
 import { type Archive, CHUNK_FOLDER_DIGITS } from "../archive/archive.ts";
 import { CHUNK_YOUNG_MS, eachLine, putLines } from "../archive/chunk-files.ts";
-import { inTurns } from "../archive/in-turns.ts";
 import type { BackedUpChunks } from "../archive/manifest.ts";
+import { inTurns } from "../archive/map-concurrently.ts";
 
 export interface ObjectParts {
   readonly chunks: Pick<Chunks, "figures" | "shelf" | "supply">;

@@ -1,17 +1,17 @@
-import type { Config } from "../../config/types.ts";
-import { type ControlState, sorted } from "../../control/state.ts";
-import { toHex } from "../../kernel/bytes.ts";
-import type { PlaneApi } from "../../plane/api.ts";
-import { Unavailable } from "../../replication/api.ts";
-import type { Replica } from "../../replication/replica.ts";
-import { readableOf } from "../../replication/sealing/bodies.ts";
-import type { BucketKeys } from "../../replication/sealing/bucket-keys.ts";
-import type { Store } from "../../storage/store.ts";
+import { toHex } from "../../../core/kernel/bytes.ts";
+import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import type { BucketKeys } from "../../../replica/encryption/bucket-keys.ts";
+import { readableOf } from "../../../replica/encryption/envelope.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Store } from "../../../storage/store.ts";
+import type { PlaneApi } from "../../control-plane/api.ts";
 import type { Circumstances, NamedControl } from "./backup.ts";
-import type { BackupsOptions } from "./backups.ts";
 import { configurationOf } from "./configuration.ts";
+import type { BackupsOptions } from "./scheduler.ts";
 
-export interface ReplicaParts extends Pick<BackupsOptions, "world"> {
+export interface ReplicaParts extends Pick<BackupsOptions, "env"> {
   /** With this replica's portion of the room for logs. */
   readonly config: Config;
   readonly replica: Replica;
@@ -23,10 +23,10 @@ export interface ReplicaParts extends Pick<BackupsOptions, "world"> {
 
 /** What backups need to know of one replica. */
 export function optionsOf(parts: ReplicaParts): BackupsOptions {
-  const { config, world, replica, store } = parts;
+  const { config, env, replica, store } = parts;
   return {
     config,
-    world,
+    env,
     layout: replica.layout,
     notebook: replica,
     data: replica.stored({ store, readable: readableOf }),

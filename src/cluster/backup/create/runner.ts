@@ -1,13 +1,13 @@
-import type { Layout } from "../../../crdt/index.ts";
-import type { Config } from "../../config/types.ts";
-import { InputError, InternalError } from "../../kernel/assert.ts";
-import type { StoredData } from "../../replication/copy/stored.ts";
-import type { Archives } from "../../world/archives.ts";
-import type { World } from "../../world/world.ts";
+import type { Layout } from "../../../../crdt/index.ts";
+import { InputError, InternalError } from "../../../core/kernel/assert.ts";
+import type { StoredData } from "../../../replica/snapshot/raw-data.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Archives } from "../../../runtime/env/backup-target.ts";
+import type { Env } from "../../../runtime/env/env.ts";
 import { Archive, type ShardName, timeOfManifest } from "../archive/archive.ts";
+import { parseBackupKey } from "../archive/encryption.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
-import { parseBackupKey } from "../archive/sealing.ts";
-import { ArchiveWatch, type Notebook } from "./archive-watch.ts";
+import { ArchiveWatch, type LocalState } from "./archive-watch.ts";
 import { type Circumstances, makeBackup, type NamedControl, type Progress } from "./backup.ts";
 import type { ObjectParts } from "./objects.ts";
 import { lastOf } from "./schedule.ts";
@@ -54,7 +54,7 @@ export interface NewestBackup {
 
 export interface RunOptions {
   readonly config: Pick<Config, "settings" | "cluster">;
-  readonly world: World & { readonly archives: Archives };
+  readonly env: Env & { readonly archives: Archives };
   /** Absent for the data that every node holds. */
   readonly shard?: ShardName;
   readonly layout: Layout;
@@ -62,7 +62,7 @@ export interface RunOptions {
   readonly circumstances: () => Circumstances;
   readonly control: () => NamedControl;
   readonly objects?: ObjectParts;
-  readonly notebook: Notebook;
+  readonly notebook: LocalState;
 }
 
 /** Makes backups of one replica of this node, one at a time. */
@@ -79,7 +79,7 @@ export class BackupRuns {
 
   constructor(options: RunOptions) {
     this.#o = options;
-    this.watch = new ArchiveWatch(options.world, options.notebook);
+    this.watch = new ArchiveWatch(options.env, options.notebook);
   }
 
   get isRunning(): boolean {
@@ -98,7 +98,7 @@ export class BackupRuns {
     if (last?.ended === null && last.to === to) return last;
     if (last?.ended === null)
       throw new InputError("backup-running", `a backup to ${last.to} is running: ask again when it has ended`);
-    const startedMs = Math.floor(this.#o.world.clock.wallMs());
+    const startedMs = Math.floor(this.#o.env.clock.wallMs());
     const partitions = 2 ** this.#o.layout.partitionBits;
     const progress = { startedMs, rows: 0, entries: 0, partitionsDone: 0, partitions, storedBytes: 0 };
     const run: BackupRun = { id: `backup-${startedMs.toString(36)}`, to, progress, ended: null };
@@ -108,7 +108,7 @@ export class BackupRuns {
   }
 
   async #make(run: BackupRun, newest: NewestBackup | null | undefined): Promise<void> {
-    const { world } = this.#o;
+    const { env } = this.#o;
     let archive: Archive | null = null;
     let ended: Ended;
     try {
@@ -121,30 +121,30 @@ export class BackupRuns {
         isOver: () => this.#isStopped,
       });
       if (made.before === null) await this.#saw(archive, run.to, made.atMs);
-      ended = { atMs: world.clock.wallMs(), made };
+      ended = { atMs: env.clock.wallMs(), made };
     } catch (error) {
       // A shard's store may have been closed under the backup.
       const reason = this.#isStopped ? "the node or the shard was stopped" : reasonOf(error);
-      ended = { atMs: world.clock.wallMs(), made: null, reason };
+      ended = { atMs: env.clock.wallMs(), made: null, reason };
     }
     run.ended = ended;
     if (!this.#isStopped) await this.onEnd(run, ended, archive);
   }
 
   async open(to: string): Promise<Archive> {
-    const { world, config, shard } = this.#o;
+    const { env, config, shard } = this.#o;
     const file = config.settings["backup.key_file"];
-    const key = file === "" ? null : parseBackupKey(await world.disk.readText(file, KEY_FILE_BYTES_MAX));
-    const archive = new Archive(world, world.archives.open(to), config.cluster.id, key);
+    const key = file === "" ? null : parseBackupKey(await env.disk.readText(file, KEY_FILE_BYTES_MAX));
+    const archive = new Archive(env, env.archives.open(to), config.cluster.id, key);
     return shard ? archive.ofShard(shard) : archive;
   }
 
   /** The newest backup that any node made; null if there is none. */
   async newestIn(archive: Archive, to: string): Promise<NewestBackup | null> {
-    const { world, config } = this.#o;
+    const { env, config } = this.#o;
     const names = await archive.names();
     await this.#saw(archive, to, names[0] === undefined ? null : timeOfManifest(names[0]));
-    const lastMs = lastOf(names.map(timeOfManifest), world.clock.wallMs(), config.settings["backup.every"]);
+    const lastMs = lastOf(names.map(timeOfManifest), env.clock.wallMs(), config.settings["backup.every"]);
     const name = names.findLast((one) => timeOfManifest(one) === lastMs);
     return name === undefined || lastMs === null ? null : { name, atMs: lastMs };
   }
@@ -163,7 +163,7 @@ export class BackupRuns {
       return manifest.layout.partitionBits === this.#o.layout.partitionBits ? manifest : null;
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
-      this.#o.world.log.warn("backup.begins-anew", { after: newest.name, reason: error.message });
+      this.#o.env.log.warn("backup.begins-anew", { after: newest.name, reason: error.message });
       return null;
     }
   }

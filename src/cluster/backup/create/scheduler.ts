@@ -1,12 +1,12 @@
-import type { Config } from "../../config/types.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { isLoopbackHost } from "../../kernel/host-port.ts";
-import type { Timer } from "../../world/world.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { isLoopbackHost } from "../../../core/kernel/host-port.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Timer } from "../../../runtime/env/env.ts";
 import { type Archive, timeOfManifest } from "../archive/archive.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
 import { removeOld } from "../archive/retention.ts";
-import { LogGrowth } from "./growth.ts";
-import { type BackupRun, BackupRuns, type Ended, type NewestBackup, type RunOptions, reasonOf } from "./runs.ts";
+import { LogGrowth } from "./log-growth.ts";
+import { type BackupRun, BackupRuns, type Ended, type NewestBackup, type RunOptions, reasonOf } from "./runner.ts";
 import { growthOfTurn, intervalOf, lateAfterMs, type Queued, turnOf } from "./schedule.ts";
 
 /** How often each node looks at the newest backup, at least: health and metrics show it. */
@@ -81,7 +81,7 @@ export interface BackupsOptions extends RunOptions {
 /** Makes backups of one replica on a schedule, and on request. */
 export class Backups {
   readonly #o: BackupsOptions;
-  readonly #world: RunOptions["world"];
+  readonly #env: RunOptions["env"];
   readonly #runs: BackupRuns;
   readonly #growth = new LogGrowth();
   /** Null during a turn. */
@@ -97,7 +97,7 @@ export class Backups {
 
   constructor(options: BackupsOptions) {
     this.#o = options;
-    this.#world = options.world;
+    this.#env = options.env;
     this.#runs = new BackupRuns(options);
     this.#runs.onEnd = (run, ended, archive) => this.#ended(run, ended, archive);
   }
@@ -115,7 +115,7 @@ export class Backups {
     if (!this.#runs.isRunning) return;
     let timer: Timer | undefined;
     const late = new Promise<void>((resolve) => {
-      timer = this.#world.timers.after(STOP_MS, resolve);
+      timer = this.#env.timers.after(STOP_MS, resolve);
     });
     await Promise.race([this.#runs.idle, late]);
     timer?.cancel();
@@ -131,7 +131,7 @@ export class Backups {
       everyMs,
       isLost: loss !== null,
       newest: isKnown ? this.#newest : null,
-      isLate: this.#world.clock.wallMs() - fromMs > lateAfterMs(everyMs),
+      isLate: this.#env.clock.wallMs() - fromMs > lateAfterMs(everyMs),
       run: this.#runs.last,
       trouble: this.#trouble ?? loss,
       failures: this.#failures,
@@ -161,7 +161,7 @@ export class Backups {
 
   /** Makes the next backup due now. */
   hurry(): void {
-    this.#hurriedMs = Math.floor(this.#world.clock.wallMs());
+    this.#hurriedMs = Math.floor(this.#env.clock.wallMs());
     if (this.#timer && !this.#isStopped) void this.#turn();
   }
 
@@ -178,7 +178,7 @@ export class Backups {
         "forbidden",
         "this node asks nobody for a token, so a request can't choose where it writes: set backup.to, or security.clients = tokens",
       );
-    this.#world.archives.open(place, node.dataDir);
+    this.#env.archives.open(place, node.dataDir);
   }
 
   get #settings(): { readonly to: string; readonly everyMs: number } {
@@ -192,16 +192,16 @@ export class Backups {
     if (this.#settings.to !== "")
       try {
         const sizeBytes = await logBytes();
-        this.#growth.note(this.#world.clock.wallMs(), sizeBytes, logMaxBytes());
+        this.#growth.note(this.#env.clock.wallMs(), sizeBytes, logMaxBytes());
       } catch (error) {
         // The store reports its failures itself, and a stopping node closes it under this.
         if (this.#isStopped) return;
-        this.#world.log.debug("backup.log-not-measured", { reason: reasonOf(error) });
+        this.#env.log.debug("backup.log-not-measured", { reason: reasonOf(error) });
       }
     if (this.#isStopped) return;
     // After a failure, the next attempt waits for its time.
     if (this.#timer && this.#trouble === null && !this.#runs.isRunning && this.#hasLogGrown) void this.#turn();
-    this.#measuring = this.#world.timers.after(MEASURE_MS, () => void this.#measure());
+    this.#measuring = this.#env.timers.after(MEASURE_MS, () => void this.#measure());
   }
 
   get #hasLogGrown(): boolean {
@@ -220,7 +220,7 @@ export class Backups {
   get #leftMs(): number {
     if (this.#hasLogGrown) return 0;
     const times = { lastMs: this.#newest?.atMs ?? null, sinceMs: this.#since?.atMs ?? 0, hurriedMs: this.#hurriedMs };
-    return turnOf({ ...this.#queue, ...times, everyMs: this.#settings.everyMs }) - this.#world.clock.wallMs();
+    return turnOf({ ...this.#queue, ...times, everyMs: this.#settings.everyMs }) - this.#env.clock.wallMs();
   }
 
   /** Looks at the newest backup, and makes one if it is this node's turn. The settings may have changed since the last time. */
@@ -231,7 +231,7 @@ export class Backups {
     let waitMs = everyMs * AGAIN_PART;
     if (to !== "") waitMs = this.#restMs(to) ?? (await this.#queued(() => this.#look(to))) ?? waitMs;
     if (this.#isStopped) return;
-    this.#timer = this.#world.timers.after(Math.min(LOOK_MS, Math.max(AGAIN_MS_MIN, waitMs)), () => void this.#turn());
+    this.#timer = this.#env.timers.after(Math.min(LOOK_MS, Math.max(AGAIN_MS_MIN, waitMs)), () => void this.#turn());
   }
 
   /** A holder looks into the archive of a shard once, and then only at its turn: each look is a request to S3. Null: look now. */
@@ -245,7 +245,7 @@ export class Backups {
   async #look(to: string): Promise<number | null> {
     if (this.#isStopped) return null;
     if (this.#since?.to !== to) {
-      this.#since = { to, atMs: this.#world.clock.wallMs() };
+      this.#since = { to, atMs: this.#env.clock.wallMs() };
       this.#found(null);
     }
     try {
@@ -282,7 +282,7 @@ export class Backups {
     if (ended.made === null) return this.#failed(to, ended.reason);
     const { name, atMs, files } = ended.made;
     this.#trouble = null;
-    this.#world.log.info("backup.made", { to, name, files: files.length, storedBytes: progress.storedBytes });
+    this.#env.log.info("backup.made", { to, name, files: files.length, storedBytes: progress.storedBytes });
     if (to !== this.#settings.to || !archive) return;
     this.#found({ name, atMs });
     if (ended.made.partitions.every(({ rowsAt }) => rowsAt !== null)) await this.#removeOld(archive, ended.made);
@@ -295,9 +295,9 @@ export class Backups {
     const nowMs = Math.min(atMs, timeOfManifest(before) + AHEAD_MS);
     try {
       const { backups, files, sizeBytes } = await removeOld(archive, this.#o.config.settings["backup.keep"], nowMs);
-      if (files > 0) this.#world.log.info("backup.removed-old", { backups, files, sizeBytes });
+      if (files > 0) this.#env.log.info("backup.removed-old", { backups, files, sizeBytes });
     } catch (error) {
-      this.#world.log.warn("backup.not-removed", { reason: reasonOf(error) });
+      this.#env.log.warn("backup.not-removed", { reason: reasonOf(error) });
     }
   }
 
@@ -305,6 +305,6 @@ export class Backups {
     if (this.#isStopped) return;
     if (to === this.#settings.to) this.#trouble = reason;
     this.#failures += 1;
-    this.#world.log.warn("backup.failed", { to, reason });
+    this.#env.log.warn("backup.failed", { to, reason });
   }
 }

@@ -1,19 +1,19 @@
-import { type ControlState, sorted } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { HeldShard } from "../../placement/holding/held-shard.ts";
-import { allShards, holdersOf, type Shard } from "../../placement/map.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import type { Closer } from "../../../storage/close-all.ts";
+import { Slots } from "../../../storage/mutex.ts";
 import type { Placement } from "../../placement/placement.ts";
-import type { Closer } from "../../storage/closing.ts";
-import { Slots } from "../../storage/turns.ts";
-import { BACKUP_QUESTION, type HolderAnswer } from "./asking-holders.ts";
-import { Backups, type BackupsView } from "./backups.ts";
-import { onOtherText, optionsOf, type ReplicaParts } from "./of-replica.ts";
+import { allShards, holdersOf, type Shard } from "../../placement/shard-map.ts";
+import type { HeldShard } from "../../placement/shards/held-shard.ts";
+import { BACKUP_QUESTION, type HolderAnswer } from "./holder-rpc.ts";
+import { onOtherText, optionsOf, type ReplicaParts } from "./replica-source.ts";
 import { intervalOf, lateAfterMs } from "./schedule.ts";
+import { Backups, type BackupsView } from "./scheduler.ts";
 
 /** How many shards a node backs up at the same time. Each takes memory for its files, and room on the disk for a copy. */
 export const SHARDS_AT_ONCE = 2;
 
-type Parts = Pick<ReplicaParts, "config" | "world" | "plane"> & { readonly placement: Placement };
+type Parts = Pick<ReplicaParts, "config" | "env" | "plane"> & { readonly placement: Placement };
 
 /** Backs up the shards that this node holds, each into an archive of its own, and knows from reports how old the backups of all shards
  *  are. */
@@ -39,14 +39,14 @@ export class ShardBackups {
   #begin(held: HeldShard): void {
     const { plane } = this.#parts;
     const { shard, config, replica, store, bucketKeys } = held;
-    const world = { ...this.#parts.world, log: this.#parts.world.log.child({ shard: shard.name }) };
+    const env = { ...this.#parts.env, log: this.#parts.env.log.child({ shard: shard.name }) };
     let copiedMs = held.isWhole ? 0 : null;
     const backups = new Backups({
-      ...optionsOf({ config, world, plane, replica, store, bucketKeys }),
+      ...optionsOf({ config, env, plane, replica, store, bucketKeys }),
       shard,
       isFit: () => {
         if (!held.isReady) return false;
-        copiedMs ??= world.clock.wallMs();
+        copiedMs ??= env.clock.wallMs();
         return true;
       },
       asShard: {
@@ -90,7 +90,7 @@ export class ShardBackups {
 
   /** Adds the shards to what the node knows of the data that every node holds. */
   addTo(view: BackupsView): BackupsView {
-    const { plane, config, world } = this.#parts;
+    const { plane, config, env } = this.#parts;
     const own = [...this.#open].map(([{ shard }, backups]) => ({ shard, ...backups.view() }));
     const failures = own.reduce((sum, one) => sum + one.failures, view.failures + this.#failuresOfClosed);
     const { state } = plane;
@@ -98,7 +98,7 @@ export class ShardBackups {
     const [oldest] = ages.sort((a, b) => (a.atMs ?? 0) - (b.atMs ?? 0));
     if (!oldest) return { ...view, failures };
     const everyMs = intervalOf(config.settings["backup.every"], config.replication.historyMs);
-    const lateMs = world.clock.wallMs() - lateAfterMs(everyMs);
+    const lateMs = env.clock.wallMs() - lateAfterMs(everyMs);
     const isLate = ({ shard, atMs }: typeof oldest): boolean =>
       (atMs ?? this.#heardMs.get(shard.number - shard.index) ?? lateMs) < lateMs;
     const troubled = own.find(({ trouble }) => trouble !== null);
@@ -122,8 +122,8 @@ export class ShardBackups {
   }
 
   #noteHomes(): void {
-    const { plane, world } = this.#parts;
+    const { plane, env } = this.#parts;
     const homes = [...(plane.state?.homes.values() ?? [])];
-    this.#heardMs = new Map(homes.map(({ first }) => [first, this.#heardMs.get(first) ?? world.clock.wallMs()]));
+    this.#heardMs = new Map(homes.map(({ first }) => [first, this.#heardMs.get(first) ?? env.clock.wallMs()]));
   }
 }

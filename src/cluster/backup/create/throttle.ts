@@ -1,4 +1,4 @@
-import type { World } from "../../world/world.ts";
+import type { Env } from "../../../runtime/env/env.ts";
 
 /** How many bytes a backup reads between two rests. */
 const STEP_BYTES = 2 ** 19;
@@ -10,11 +10,11 @@ const IDLE_MS = 1;
 
 /** Slows a backup down while the node serves clients. The longer one turn of the event loop takes, the more is going on. */
 export class Pace {
-  readonly #world: Pick<World, "clock" | "timers">;
+  readonly #env: Pick<Env, "clock" | "timers">;
   #bytes = 0;
 
-  constructor(world: Pick<World, "clock" | "timers">) {
-    this.#world = world;
+  constructor(env: Pick<Env, "clock" | "timers">) {
+    this.#env = env;
   }
 
   /** To be awaited after each read. */
@@ -22,7 +22,7 @@ export class Pace {
     this.#bytes += bytes;
     if (this.#bytes < STEP_BYTES) return;
     this.#bytes = 0;
-    const { clock, timers } = this.#world;
+    const { clock, timers } = this.#env;
     const fromMs = clock.monotonicMs();
     await new Promise<void>((resolve) => {
       timers.soon(resolve);

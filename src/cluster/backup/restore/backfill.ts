@@ -1,14 +1,14 @@
-import { decodeEntry, includes, VersionVector } from "../../../crdt/index.ts";
-import { fromBase64 } from "../../kernel/bytes.ts";
-import { type ActorId, parseActorId } from "../../kernel/ids.ts";
-import { allShards, EVERYWHERE, type Shard } from "../../placement/map.ts";
-import { readableOf } from "../../replication/sealing/bodies.ts";
+import { decodeEntry, includes, VersionVector } from "../../../../crdt/index.ts";
+import { fromBase64 } from "../../../core/kernel/bytes.ts";
+import { type ActorId, parseActorId } from "../../../core/kernel/ids.ts";
+import { readableOf } from "../../../replica/encryption/envelope.ts";
+import { allShards, EVERYWHERE, type Shard } from "../../placement/shard-map.ts";
 import type { Archive } from "../archive/archive.ts";
 import { decodeLog, encodeLog, type LoggedEntry } from "../archive/contents.ts";
 import { lackingText } from "../archive/shards.ts";
+import { Survey } from "./bucket-locations.ts";
+import { type Receiver, replay } from "./log-replay.ts";
 import { type Ask, type ObjectRecord, offerChunks } from "./objects.ts";
-import { type Receiver, replay } from "./replaying.ts";
-import { Survey } from "./survey.ts";
 
 export interface Offered {
   /** Changes that only the backups had. */

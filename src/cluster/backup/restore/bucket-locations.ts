@@ -1,20 +1,20 @@
-import { homesOfKey } from "../../control/home-commands.ts";
-import { homeOf } from "../../control/homes.ts";
-import { type ControlState, sorted } from "../../control/state.ts";
-import { InputError, present } from "../../kernel/assert.ts";
-import { layoutOfShard } from "../../placement/holding/folders.ts";
-import { EVERYWHERE, type Shard, shardsOfBucket } from "../../placement/map.ts";
+import { InputError, present } from "../../../core/kernel/assert.ts";
+import { homesOfKey } from "../../../core/metadata/home-commands.ts";
+import { homeOf } from "../../../core/metadata/homes.ts";
+import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import { EVERYWHERE, type Shard, shardsOfBucket } from "../../placement/shard-map.ts";
+import { layoutOfShard } from "../../placement/shards/folders.ts";
 import { type Archive, type ShardBackups, timeOfManifest } from "../archive/archive.ts";
 import { chainFor } from "../archive/chain.ts";
 import { decodeControl } from "../archive/contents.ts";
-import { inTurns } from "../archive/in-turns.ts";
+import { type Shortfall, shortfallOf } from "../archive/coverage.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
-import { newestConfigured } from "../archive/newest.ts";
+import { inTurns } from "../archive/map-concurrently.ts";
+import { newestConfigured } from "../archive/newest-config.ts";
 import { isNewer, lackingText } from "../archive/shards.ts";
-import { type Shortfall, shortfallOf } from "../archive/shortfall.ts";
 import { type DatedPlan, planRestore, type Source, stateIn } from "./plan.ts";
-import { chainBefore, firstReturn } from "./returning.ts";
-import { type Around, type UnsureSettings, unsureSettings } from "./unsure.ts";
+import { chainBefore, firstReturn } from "./returned-buckets.ts";
+import { type Around, type UnsureSettings, unsureSettings } from "./uncertain-config.ts";
 
 /** What a restore reads for one replica. */
 export interface ShardPlan extends DatedPlan {

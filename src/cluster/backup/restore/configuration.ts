@@ -1,5 +1,5 @@
-import { homeOf } from "../../control/homes.ts";
-import { type ControlState, sorted } from "../../control/state.ts";
+import { homeOf } from "../../../core/metadata/homes.ts";
+import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { rightsAfterRestore } from "./rights.ts";
 
 // Pure: the agreed configuration of a restored cluster.

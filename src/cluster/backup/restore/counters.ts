@@ -1,7 +1,7 @@
-import { bounded, boundedIn, isDeleted, samePath, withoutCopies } from "../../../crdt/index.ts";
-import type { ReadResult } from "../../replication/api.ts";
-import type { Replica } from "../../replication/replica.ts";
-import type { RowKey } from "../../storage/store.ts";
+import { bounded, boundedIn, isDeleted, samePath, withoutCopies } from "../../../../crdt/index.ts";
+import type { ReadResult } from "../../../replica/api.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import type { RowKey } from "../../../storage/store.ts";
 
 /** A counter with bounds, as it shows. */
 export interface BoundedCounter extends RowKey {

@@ -1,20 +1,20 @@
-import { decodeEntry, includes, VersionVector } from "../../../crdt/index.ts";
-import { BUCKET_KEY } from "../../chunks/body.ts";
-import type { Config } from "../../config/types.ts";
-import { Policies } from "../../conflicts/policy.ts";
-import { fromBase64, toBase64 } from "../../kernel/bytes.ts";
-import { type NodeId, nodeOfActor, type Region, startOfActor } from "../../kernel/ids.ts";
-import { Replica } from "../../replication/replica.ts";
-import { isBeside, recordBeside } from "../../replication/rows/beside.ts";
-import { BucketKeys } from "../../replication/sealing/bucket-keys.ts";
-import { Owners } from "../../replication/terms/owners.ts";
-import { closeAll } from "../../storage/closing.ts";
-import { type Commit, commitOf, type RowKey } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
+import { decodeEntry, includes, VersionVector } from "../../../../crdt/index.ts";
+import { Policies } from "../../../core/conflicts/policy.ts";
+import { fromBase64, toBase64 } from "../../../core/kernel/bytes.ts";
+import { type NodeId, nodeOfActor, type Region, startOfActor } from "../../../core/kernel/ids.ts";
+import { BUCKET_KEY } from "../../../replica/chunks/manifest.ts";
+import { BucketKeys } from "../../../replica/encryption/bucket-keys.ts";
+import { Replica } from "../../../replica/replica.ts";
+import { isBeside, recordBeside } from "../../../replica/rows/aux-rows.ts";
+import { ReplicaSet } from "../../../replica/types/replica-set.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { closeAll } from "../../../storage/close-all.ts";
+import { type Commit, commitOf, type RowKey } from "../../../storage/store.ts";
 import { decodeLog, decodeRows, type LoggedEntry } from "../archive/contents.ts";
-import { Moment } from "./moment.ts";
+import { replay } from "./log-replay.ts";
 import type { Plan } from "./plan.ts";
-import { replay } from "./replaying.ts";
+import { Moment } from "./point-in-time.ts";
 
 /** Rows that one transaction writes. */
 const ROWS_AT_ONCE = 2_000;
@@ -22,7 +22,7 @@ const ROWS_AT_ONCE = 2_000;
 export interface Place {
   /** The node to which the data will belong. Its data directory must be empty, and its cluster must have the salt of the plan. */
   readonly config: Config;
-  readonly world: World;
+  readonly env: Env;
   /** Set if the directory is the folder of a shard. */
   readonly use?: "shard";
 }
@@ -55,20 +55,20 @@ export interface MadeData<T> {
  *  as those of other nodes. */
 export async function makeData<T = null>(plan: Plan, place: Place, wishes: Wishes<T> = {}): Promise<MadeData<T>> {
   await fillRows(plan, place, wishes);
-  const { config, world } = place;
+  const { config, env } = place;
   const { id, region, dataDir } = config.node;
-  const store = await world.disk.openStore(dataDir, place.use);
+  const store = await env.disk.openStore(dataDir, place.use);
   let failed: string | null = null;
   const onFailure = (reason: string): void => {
     failed = reason;
   };
-  const keys = new BucketKeys(world, onFailure);
-  const owners = new Owners(id as NodeId, [{ id: id as NodeId, region: region as Region }]);
+  const keys = new BucketKeys(env, onFailure);
+  const owners = new ReplicaSet(id as NodeId, [{ id: id as NodeId, region: region as Region }]);
   owners.agree(plan.newest.featureLevel);
   let replica: Replica | null = null;
   try {
     replica = await Replica.open({
-      ...{ config, owners, world, onFailure },
+      ...{ config, owners, env, onFailure },
       policies: new Policies(() => null),
       store: keys.over(store),
       gossipedAddress: () => null,
@@ -124,7 +124,7 @@ function wantedBy({ chain: { upTo }, atMs }: Plan): (entry: LoggedEntry) => bool
 /** Writes the rows as they are in the backup: those of encrypted buckets stay sealed. */
 async function fillRows<T>(
   plan: Plan,
-  { config, world, use }: Place,
+  { config, env, use }: Place,
   { only, withoutSecrets, onRow }: Wishes<T>,
 ): Promise<void> {
   const { chain } = plan;
@@ -134,7 +134,7 @@ async function fillRows<T>(
     const record = isBeside(row) ? recordBeside(row).record : row;
     return record.bucket === only.bucket && (record.key.startsWith(only.prefix) || record.key === BUCKET_KEY);
   };
-  const store = await world.disk.openStore(config.node.dataDir, use);
+  const store = await env.disk.openStore(config.node.dataDir, use);
   try {
     await store.load();
     for (const file of chain.rows)
@@ -150,7 +150,7 @@ async function fillRows<T>(
         .map(([actor, seq]) => ({ partition, actor, seq })),
     );
     const own = vectors.filter(({ actor }) => nodeOfActor(actor) === config.node.id);
-    const sinceMs = Math.max(Math.floor(world.clock.wallMs()), ...own.map(({ actor }) => startOfActor(actor) + 1));
+    const sinceMs = Math.max(Math.floor(env.clock.wallMs()), ...own.map(({ actor }) => startOfActor(actor) + 1));
     // A floor without sums makes the next start add up the sums from the rows.
     const settings = settingsOf(plan, sinceMs, withoutSecrets === true);
     await store.commit(commitOf({ vectors, floors: vectors, settings }));

@@ -1,16 +1,16 @@
-import type { VersionVector } from "../../../crdt/index.ts";
-import { present } from "../../kernel/assert.ts";
-import { folderOf, markOf, SHARD_NOTE, WHOLE_NOTE } from "../../placement/holding/folders.ts";
-import type { Replica } from "../../replication/replica.ts";
-import { DiskFullError } from "../../storage/store.ts";
+import type { VersionVector } from "../../../../crdt/index.ts";
+import { present } from "../../../core/kernel/assert.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import { DiskFullError } from "../../../storage/store.ts";
+import { folderOf, markOf, SHARD_NOTE, WHOLE_NOTE } from "../../placement/shards/folders.ts";
+import type { ShardPlan } from "./bucket-locations.ts";
 import { restoredState } from "./configuration.ts";
 import { type BoundedCounter, countersWithBounds, reopen } from "./counters.ts";
 import { type MadeData, makeData, type Place, type Wishes } from "./data.ts";
-import { foundedState, foundWith } from "./founding.ts";
 import { type ClusterPlan, withHomesOf } from "./homes.ts";
+import { foundedState, foundWith } from "./init-cluster.ts";
 import { type ObjectRecord, objectsIn } from "./objects.ts";
 import type { Plan } from "./plan.ts";
-import type { ShardPlan } from "./survey.ts";
 
 export interface DirectoryOptions extends Pick<Wishes<unknown>, "only" | "onRow" | "onEntry"> {
   /** Takes over the tokens of clients. */
@@ -48,14 +48,14 @@ export async function makeDirectory(
     finally: async (replica) => {
       if ("shards" in plan) await removeCopies(replica, plan);
       const counters = await countersOf(replica, reopens);
-      if (plan.hasChunks) objects = await objectsIn(replica, place.world);
+      if (plan.hasChunks) objects = await objectsIn(replica, place.env);
       vectors = replica.written();
       return counters;
     },
   });
   const shards: RestoredShard[] = [];
   for (const one of "shards" in plan ? plan.shards : []) shards.push(await makeShard(one, place, reopens));
-  const nowMs = place.world.clock.wallMs();
+  const nowMs = place.env.clock.wallMs();
   const { state, leftOut } = restoredState(foundedState(place, plan.layout.partitionBits), {
     ...plan,
     withTokens,
@@ -68,7 +68,7 @@ export async function makeDirectory(
 }
 
 /** Makes the folder of one shard in a data directory. */
-export async function makeShard(plan: ShardPlan, { config, world }: Place, reopens: boolean): Promise<RestoredShard> {
+export async function makeShard(plan: ShardPlan, { config, env }: Place, reopens: boolean): Promise<RestoredShard> {
   const { shard } = plan;
   const inFolder = { ...config, node: { ...config.node, dataDir: folderOf(config, shard.name) } };
   const finish = async (replica: Replica): Promise<BoundedCounter[]> => {
@@ -78,7 +78,7 @@ export async function makeShard(plan: ShardPlan, { config, world }: Place, reope
       return counters;
     throw new DiskFullError(`the disk has no room for shard ${shard.name}`);
   };
-  const place = { config: inFolder, world, use: "shard" } as const;
+  const place = { config: inFolder, env, use: "shard" } as const;
   const { digest, records, waiting, result } = await makeData(plan, place, { finally: finish });
   return { shard: shard.name, digest, records, waiting, counters: present(result, "it was finished") };
 }

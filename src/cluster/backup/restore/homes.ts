@@ -1,11 +1,11 @@
-import { withKeysFollowing } from "../../control/home-commands.ts";
-import { type Holders, homeOf, isInside, SHARDS_OF_NODE_MAX } from "../../control/homes.ts";
-import { type ControlState, sorted } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { allShards, EVERYWHERE, type Shard, shardsOf } from "../../placement/map.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { withKeysFollowing } from "../../../core/metadata/home-commands.ts";
+import { type Holders, homeOf, isInside, SHARDS_OF_NODE_MAX } from "../../../core/metadata/homes.ts";
+import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import { allShards, EVERYWHERE, type Shard, shardsOf } from "../../placement/shard-map.ts";
 import { shardsText } from "../archive/shards.ts";
-import type { ShardPlan, Survey } from "./survey.ts";
-import { changedEntries, type Interval } from "./unsure.ts";
+import type { ShardPlan, Survey } from "./bucket-locations.ts";
+import { changedEntries, type Interval } from "./uncertain-config.ts";
 
 // Pure, but for the plans: which shards a restore brings to a node, and the homes of the new cluster.
 

@@ -1,37 +1,37 @@
-import type { VersionVector } from "../../../crdt/index.ts";
-import { goesOnAlone } from "../../consensus/core/core.ts";
-import { UNFOUNDED } from "../../control/apply.ts";
-import { encodeControl, encodeState } from "../../control/codec.ts";
-import { ControlMachine } from "../../control/machine.ts";
-import { encodeTold } from "../../control/past.ts";
-import { MAX } from "../../control/schemas.ts";
-import type { ControlState } from "../../control/state.ts";
-import { present } from "../../kernel/assert.ts";
-import { toHex } from "../../kernel/bytes.ts";
-import { nodeOfActor, startOfActor } from "../../kernel/ids.ts";
-import { foundingOf } from "../../plane/founding.ts";
-import { keptEntry } from "../../plane/keeper.ts";
-import { sumOfRuns } from "../../replication/terms/runs-sum.ts";
-import { commitOf } from "../../storage/store.ts";
+import type { VersionVector } from "../../../../crdt/index.ts";
+import { present } from "../../../core/kernel/assert.ts";
+import { toHex } from "../../../core/kernel/bytes.ts";
+import { nodeOfActor, startOfActor } from "../../../core/kernel/ids.ts";
+import { UNFOUNDED } from "../../../core/metadata/apply.ts";
+import { encodeControl, encodeState } from "../../../core/metadata/codec.ts";
+import { MAX } from "../../../core/metadata/schemas.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { ControlMachine } from "../../../core/metadata/state-machine.ts";
+import { encodeTold } from "../../../core/metadata/state-transfer.ts";
+import { goesOnAlone } from "../../../core/raft/core.ts";
+import { sumOfRuns } from "../../../replica/types/actor-digest.ts";
+import { commitOf } from "../../../storage/store.ts";
+import { foundingOf } from "../../control-plane/init-cluster.ts";
+import { keptEntry } from "../../control-plane/state-cache.ts";
 import type { Place } from "./data.ts";
 
 const INSTANCE_BYTES = 16;
 
 /** The state with which a node would found a cluster at its first start. */
-export function foundedState({ config, world }: Place, partitionBits: number): ControlState {
+export function foundedState({ config, env }: Place, partitionBits: number): ControlState {
   const { cluster, node } = config;
-  const instance = toHex(world.secretBytes(INSTANCE_BYTES));
-  const atMs = Math.max(0, Math.floor(world.clock.wallMs()));
+  const instance = toHex(env.secretBytes(INSTANCE_BYTES));
+  const atMs = Math.max(0, Math.floor(env.clock.wallMs()));
   const founder = { id: node.id, region: node.region, zone: node.zone, peer: null };
-  const machine = new ControlMachine(world.sha256);
-  machine.restore(foundingOf({ cluster, self: node.id }, [founder], { instance, partitionBits, atMs }, world.sha256));
+  const machine = new ControlMachine(env.sha256);
+  machine.restore(foundingOf({ cluster, self: node.id }, [founder], { instance, partitionBits, atMs }, env.sha256));
   return present(machine.state, "it was founded");
 }
 
 /** Writes the Raft log of a cluster with one node, which has agreed on this state, into that node's data directory.
  *  @param vectors one for each partition of the restored data */
 export async function foundWith(
-  { config, world }: Place,
+  { config, env }: Place,
   restored: ControlState,
   vectors: readonly VersionVector[],
 ): Promise<void> {
@@ -39,14 +39,14 @@ export async function foundWith(
   const state = withEndedRuns(restored, vectors);
   const { founding: instance, version: index } = state;
   const snapshot = encodeTold(encodeControl({ ...UNFOUNDED, state }), []);
-  const raft = await world.disk.openRaftStore(node.dataDir);
+  const raft = await env.disk.openRaftStore(node.dataDir);
   try {
     const last = { index: index - 1, term: 0 };
     await raft.replace({ cluster: cluster.id, node: node.id, instance }, goesOnAlone(node.id, last, snapshot));
   } finally {
     await raft.close();
   }
-  const store = await world.disk.openStore(node.dataDir);
+  const store = await env.disk.openStore(node.dataDir);
   try {
     await store.load();
     await store.commit(commitOf({ settings: [keptEntry(encodeTold(encodeState(state), []))] }));

@@ -1,6 +1,6 @@
-import { decodeEntry, includes, type VersionVector } from "../../../crdt/index.ts";
-import { present } from "../../kernel/assert.ts";
-import { readableOf } from "../../replication/sealing/bodies.ts";
+import { decodeEntry, includes, type VersionVector } from "../../../../crdt/index.ts";
+import { present } from "../../../core/kernel/assert.ts";
+import { readableOf } from "../../../replica/encryption/envelope.ts";
 import type { LoggedEntry } from "../archive/contents.ts";
 
 /** How many entries the receiver gets at a time, and the bytes after which it gets fewer. */

@@ -1,10 +1,10 @@
-import { type Body, piecesIn, unpackPieces } from "../../chunks/body.ts";
-import { survey } from "../../chunks/survey.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
-import type { Replica } from "../../replication/replica.ts";
-import type { World } from "../../world/world.ts";
-import { inTurns } from "../archive/in-turns.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
+import { type Body, piecesIn, unpackPieces } from "../../../replica/chunks/manifest.ts";
+import { survey } from "../../../replica/chunks/reference-scan.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { inTurns } from "../archive/map-concurrently.ts";
 import type { Source } from "./plan.ts";
 
 /** Sends a request to a node of the living cluster. Rejects if the node refuses it. */
@@ -23,9 +23,9 @@ export interface ChunkPlace {
   put(name: string, bytes: Uint8Array): Promise<unknown>;
 }
 
-export async function objectsIn(replica: Replica, world: World): Promise<ObjectRecord[]> {
+export async function objectsIn(replica: Replica, env: Env): Promise<ObjectRecord[]> {
   const objects: ObjectRecord[] = [];
-  for await (const { key, bodies } of survey({ replica, world, isStopped: () => false }))
+  for await (const { key, bodies } of survey({ replica, env, isStopped: () => false }))
     objects.push({ ...key, bodies });
   return objects;
 }

@@ -1,9 +1,9 @@
-import type { Layout } from "../../../crdt/index.ts";
-import { decodeState } from "../../control/codec.ts";
-import { type ControlState, LEVEL_KNOWN } from "../../control/state.ts";
-import { InputError, present } from "../../kernel/assert.ts";
-import { fromHex } from "../../kernel/bytes.ts";
-import { LAYOUT } from "../../replication/replica.ts";
+import type { Layout } from "../../../../crdt/index.ts";
+import { InputError, present } from "../../../core/kernel/assert.ts";
+import { fromHex } from "../../../core/kernel/bytes.ts";
+import { decodeState } from "../../../core/metadata/codec.ts";
+import { type ControlState, LEVEL_KNOWN } from "../../../core/metadata/state.ts";
+import { LAYOUT } from "../../../replica/replica.ts";
 import type { Archive } from "../archive/archive.ts";
 import { type Chain, chainFor } from "../archive/chain.ts";
 import { decodeControl } from "../archive/contents.ts";

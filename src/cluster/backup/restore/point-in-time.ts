@@ -1,4 +1,4 @@
-import { decodeEntry } from "../../../crdt/index.ts";
+import { decodeEntry } from "../../../../crdt/index.ts";
 import type { LoggedEntry } from "../archive/contents.ts";
 
 /** Tells the log entries of one moment from later ones. An entry's time doesn't always say that: a move writes values again with their old

@@ -1,9 +1,9 @@
-import type { Config } from "../../config/types.ts";
-import { present } from "../../kernel/assert.ts";
-import type { Address, HttpHandler, Network, World } from "../../world/world.ts";
+import { present } from "../../../core/kernel/assert.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Address, Env, HttpHandler, Network } from "../../../runtime/env/env.ts";
 
-/** Starts a node on a World. */
-export type StartNode = (config: Config, world: World) => Promise<{ stop(): Promise<void> }>;
+/** Starts a node on an Env. */
+export type StartNode = (config: Config, env: Env) => Promise<{ stop(): Promise<void> }>;
 
 export interface PrivateNode {
   /** Asks the node's API. @param path begins with a slash */
@@ -15,22 +15,22 @@ const READY_MS = 30_000;
 const LOOK_MS = 20;
 
 /** Starts a node that nobody else can reach, because it has no sockets: only this process can read its data. */
-export async function startPrivately(config: Config, world: World, start: StartNode): Promise<PrivateNode> {
+export async function startPrivately(config: Config, env: Env, start: StartNode): Promise<PrivateNode> {
   let api: HttpHandler | null = null;
   const network = withoutSockets((handler) => {
     api = handler;
   });
-  const node = await start(config, { ...world, network });
+  const node = await start(config, { ...env, network });
   const ask = async (path: string, request: RequestInit = {}): Promise<Response> =>
     present(api, "a node that has started serves clients")(new Request(`http://localhost${path}`, request));
-  const untilMs = world.clock.monotonicMs() + READY_MS;
+  const untilMs = env.clock.monotonicMs() + READY_MS;
   while ((await ask("/health/ready")).status !== 200) {
-    if (world.clock.monotonicMs() >= untilMs) {
+    if (env.clock.monotonicMs() >= untilMs) {
       await node.stop();
       throw new Error("a node on the restored data didn't get ready");
     }
     await new Promise<void>((resolve) => {
-      world.timers.after(LOOK_MS, resolve);
+      env.timers.after(LOOK_MS, resolve);
     });
   }
   return { ask, stop: () => node.stop() };

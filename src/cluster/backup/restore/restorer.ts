@@ -1,17 +1,19 @@
-import { decodeEntry } from "../../../crdt/index.ts";
-import { BUCKET_KEY } from "../../chunks/body.ts";
-import { makeConfig } from "../../config/config.ts";
-import { resolveSettings } from "../../config/resolve.ts";
-import type { Config } from "../../config/types.ts";
-import { decodeTold } from "../../control/past.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { nodeOfActor } from "../../kernel/ids.ts";
-import { allShards, EVERYWHERE } from "../../placement/map.ts";
-import { keptIn } from "../../plane/keeper.ts";
-import { LAYOUT } from "../../replication/replica.ts";
-import type { World } from "../../world/world.ts";
+import { decodeEntry } from "../../../../crdt/index.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { nodeOfActor } from "../../../core/kernel/ids.ts";
+import { decodeTold } from "../../../core/metadata/state-transfer.ts";
+import { BUCKET_KEY } from "../../../replica/chunks/manifest.ts";
+import { LAYOUT } from "../../../replica/replica.ts";
+import { makeConfig } from "../../../runtime/config/config.ts";
+import { resolveSettings } from "../../../runtime/config/resolve.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { keptIn } from "../../control-plane/state-cache.ts";
+import { allShards, EVERYWHERE } from "../../placement/shard-map.ts";
 import type { Archive } from "../archive/archive.ts";
 import type { Chain } from "../archive/chain.ts";
+import { type Offered, offer } from "./backfill.ts";
+import { misplacedBuckets, type ReplicaShortfall, type ShardPlan, Survey } from "./bucket-locations.ts";
 import { makeData } from "./data.ts";
 import {
   type DirectoryOptions,
@@ -22,11 +24,9 @@ import {
 } from "./directory.ts";
 import { type Choice, type ClusterPlan, planCluster, planShards } from "./homes.ts";
 import { type Ask, bringChunks, nodeAt, type ObjectRecord } from "./objects.ts";
-import { type Offered, offer } from "./offering.ts";
 import { type Plan, planOf, stateIn } from "./plan.ts";
 import { type PrivateNode, type StartNode, startPrivately } from "./private-node.ts";
-import { scratchWorld } from "./scratch-world.ts";
-import { misplacedBuckets, type ReplicaShortfall, type ShardPlan, Survey } from "./survey.ts";
+import { scratchEnv } from "./scratch-env.ts";
 
 /** Records of one bucket whose keys begin with the prefix. */
 export interface Scope {
@@ -59,11 +59,11 @@ export interface Past {
 
 /** What `starling restore` does with the files of backups. */
 export class Restoring {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #start: StartNode;
 
-  constructor(world: World, start: StartNode) {
-    this.#world = world;
+  constructor(env: Env, start: StartNode) {
+    this.#env = env;
     this.#start = start;
   }
 
@@ -101,14 +101,14 @@ export class Restoring {
 
   /** The buckets for which these shards don't fit the new cluster; null if the node has not saved that cluster's state yet. */
   async misplaced(plans: readonly ShardPlan[], dataDir: string): Promise<string[] | null> {
-    const kept = keptIn((await this.#world.disk.peekSettings?.(dataDir)) ?? new Map());
+    const kept = keptIn((await this.#env.disk.peekSettings?.(dataDir)) ?? new Map());
     if (kept === null) return null;
     const restored = stateIn(decodeTold(kept).state);
     return [...new Set(plans.flatMap((plan) => misplacedBuckets(plan, restored)))].sort();
   }
 
   shard(plan: ShardPlan, config: Config, reopens: boolean): Promise<RestoredShard> {
-    return makeShard(plan, { config, world: this.#world }, reopens);
+    return makeShard(plan, { config, env: this.#env }, reopens);
   }
 
   /** `lacking` has the objects of which the archive has a chunk missing or damaged. They hold up nothing else. */
@@ -117,8 +117,8 @@ export class Restoring {
     config: Config,
     options: DirectoryOptions,
   ): Promise<RestoredDirectory & { readonly lacking: readonly ObjectRecord[] }> {
-    const made = await makeDirectory(plan, { config, world: this.#world }, options);
-    const blobs = this.#world.disk.openBlobs(config.node.dataDir);
+    const made = await makeDirectory(plan, { config, env: this.#env }, options);
+    const blobs = this.#env.disk.openBlobs(config.node.dataDir);
     return { ...made, lacking: await bringChunks(plan.archive, made.objects, blobs) };
   }
 
@@ -135,7 +135,7 @@ export class Restoring {
    *  @param dataDir an empty directory for the data. The caller removes it */
   async digests(archive: Archive, chain: Chain, dataDir: string): Promise<readonly string[]> {
     const plan = await planOf(archive, chain);
-    const place = { config: configFor(dataDir, plan), world: scratchWorld(this.#world) };
+    const place = { config: configFor(dataDir, plan), env: scratchEnv(this.#env) };
     const { partitions } = await makeData(plan, place, { withoutSecrets: true });
     return partitions.map(({ digest }) => digest);
   }
@@ -143,7 +143,7 @@ export class Restoring {
   /** Shows one replica's records of a bucket as they were, by means of a node that only this process can reach.
    *  @param dataDir an empty directory for the node's data. The caller removes it */
   async past(plan: Plan, { bucket, prefix }: Scope, dataDir: string): Promise<Past> {
-    const world = { ...scratchWorld(this.#world), ...keysToRead(this.#world) };
+    const env = { ...scratchEnv(this.#env), ...keysToRead(this.#env) };
     const config = configFor(dataDir, plan);
     const suspects = new Set<string>();
     let isKnown = plan.state.buckets.has(bucket);
@@ -156,8 +156,8 @@ export class Restoring {
       if (entry.bucket === bucket && entry.stamp.suspect) suspects.add(nodeOfActor(entry.actor));
     };
     const wishes = { only: { bucket, prefix }, onRow, onEntry };
-    const made = await makeDirectory(onlyKeyOf(plan, bucket), { config, world }, wishes);
-    const node = await startPrivately(config, stoppedAt(world, plan), this.#start);
+    const made = await makeDirectory(onlyKeyOf(plan, bucket), { config, env }, wishes);
+    const node = await startPrivately(config, stoppedAt(env, plan), this.#start);
     const about = await aboutBucket(node, bucket).catch(async (error: unknown) => {
       await node.stop();
       throw error;
@@ -191,14 +191,14 @@ export function configFor(dataDir: string, { salt }: Pick<Plan, "salt">): Config
   return makeConfig(resolveSettings({ environment: new Map(), flags }).values, own);
 }
 
-/** A World whose wall clock stands at the restored moment, so that records show which have expired since. */
-function stoppedAt(world: World, { atMs, newestMs }: Plan & { readonly newestMs?: number }): World {
-  const wallMs = Math.min(Number.isFinite(atMs) ? atMs : (newestMs ?? atMs), world.clock.wallMs());
-  return { ...world, clock: { monotonicMs: () => world.clock.monotonicMs(), wallMs: () => wallMs } };
+/** An Env whose wall clock stands at the restored moment, so that records show which have expired since. */
+function stoppedAt(env: Env, { atMs, newestMs }: Plan & { readonly newestMs?: number }): Env {
+  const wallMs = Math.min(Number.isFinite(atMs) ? atMs : (newestMs ?? atMs), env.clock.wallMs());
+  return { ...env, clock: { monotonicMs: () => env.clock.monotonicMs(), wallMs: () => wallMs } };
 }
 
 /** Whoever looks at a backup must not destroy the key of a bucket. */
-function keysToRead({ wrappingKeys }: World): Pick<World, "wrappingKeys"> {
+function keysToRead({ wrappingKeys }: Env): Pick<Env, "wrappingKeys"> {
   return wrappingKeys
     ? { wrappingKeys: { find: (bucket) => wrappingKeys.find(bucket), destroy: async () => null } }
     : {};

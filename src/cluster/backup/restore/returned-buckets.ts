@@ -1,10 +1,10 @@
-import { EVERYWHERE_NAME, homeOf } from "../../control/homes.ts";
-import { ENDED_MOVES_MAX } from "../../control/moves.ts";
-import type { ControlState } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
+import { ENDED_MOVES_MAX } from "../../../core/metadata/moves.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Chain } from "../archive/chain.ts";
+import { shortfallOf } from "../archive/coverage.ts";
 import type { Manifest } from "../archive/manifest.ts";
-import { shortfallOf } from "../archive/shortfall.ts";
 
 // Pure. A bucket that leaves a replica and returns is written there a second time, with the old times of its values. In the log these
 // entries look like late writes from before the restored moment. So the log must end before them.

@@ -1,7 +1,7 @@
-import { canonicalJson } from "../../control/codec.ts";
-import type { Issuer } from "../../control/issuers.ts";
-import { type AccessRole, MAX } from "../../control/schemas.ts";
-import { type ControlState, sorted } from "../../control/state.ts";
+import { canonicalJson } from "../../../core/metadata/codec.ts";
+import type { Issuer } from "../../../core/metadata/issuers.ts";
+import { type AccessRole, MAX } from "../../../core/metadata/schemas.ts";
+import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 
 // Pure: who may do what in a restored cluster. A right counts only if it was given at the restored moment and still stands in the newest
 // backup. An operator may restore because a token has leaked: its revocation must hold, and what its thief granted later must not.

@@ -1,22 +1,22 @@
-import { present } from "../../kernel/assert.ts";
-import { EMPTY_BYTES } from "../../kernel/bytes.ts";
-import type { Store } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
+import { present } from "../../../core/kernel/assert.ts";
+import { EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import type { Store } from "../../../storage/store.ts";
 
 const KEY_BYTES = 32;
 
 type Change = (body: Uint8Array) => Uint8Array;
 
-/** A World for data in a temporary directory. Its stores seal all values with a key that only this process has, so a process that is
+/** An Env for data in a temporary directory. Its stores seal all values with a key that only this process has, so a process that is
  *  killed leaves none that can be read. Names of buckets and keys stay readable, as in an encrypted bucket. */
-export function scratchWorld(world: World): World {
-  const key = world.secretBytes(KEY_BYTES);
-  const seal: Change = (body) => world.aead.seal(key, body, EMPTY_BYTES);
-  const open: Change = (body) => present(world.aead.open(key, body, EMPTY_BYTES), "this process has sealed it");
-  const disk = overriding(world.disk, {
-    openStore: async (dataDir, use) => sealing(await world.disk.openStore(dataDir, use), seal, open),
+export function scratchEnv(env: Env): Env {
+  const key = env.secretBytes(KEY_BYTES);
+  const seal: Change = (body) => env.aead.seal(key, body, EMPTY_BYTES);
+  const open: Change = (body) => present(env.aead.open(key, body, EMPTY_BYTES), "this process has sealed it");
+  const disk = overriding(env.disk, {
+    openStore: async (dataDir, use) => sealing(await env.disk.openStore(dataDir, use), seal, open),
   });
-  return { ...world, disk };
+  return { ...env, disk };
 }
 
 /** Staged leaves stay as they are: only a node with peers has any. */

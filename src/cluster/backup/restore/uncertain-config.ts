@@ -1,4 +1,4 @@
-import type { ControlState } from "../../control/state.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
 import { RESTORED_FIELDS } from "./configuration.ts";
 
 // Pure: what a restore can't know of the configuration. Records have a log, but the configuration is known only as of each backup.

@@ -1,13 +1,13 @@
-import type { Config } from "../../config/types.ts";
-import type { Order } from "../../control/rebalancing.ts";
-import type { ControlState } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { OutcomeUnknown, type PlaneApi, type Wish } from "../../plane/api.ts";
-import { Looks } from "../../plane/looks.ts";
-import type { World } from "../../world/world.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { Order } from "../../../core/metadata/rebalancing.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { OutcomeUnknown, type PlaneApi, type Wish } from "../../control-plane/api.ts";
+import { Looks } from "../../control-plane/periodic-task.ts";
 import type { Reports } from "../load/reports.ts";
-import { type Facts, PRESENT, type Presence } from "./facts.ts";
-import { listed } from "./notes.ts";
+import { type Facts, PRESENT, type Presence } from "./inputs.ts";
+import { listed } from "./plan-warnings.ts";
 import { type Plan, plan } from "./planner.ts";
 import { type Scheduled, schedule, stepsOf } from "./schedule.ts";
 
@@ -18,11 +18,11 @@ const AGREE_TIMEOUT_MS = 3_000;
 export const REST_MS = 10 * 60_000;
 /** If this many looks are missed, the process was stopped, and it has heard nobody for that reason. */
 const LOOKS_MISSED_MAX = 6;
-/** Longest reason of a command (control/schemas.ts). */
+/** Longest reason of a command (core/metadata/schemas.ts). */
 const REASON_CHARS_MAX = 256;
 
 export interface StewardOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly config: Pick<Config, "node" | "settings">;
   readonly plane: Pick<PlaneApi, "state" | "status" | "onChange" | "propose" | "heardAtMs">;
   readonly reports: Pick<Reports, "of" | "freshOf" | "everyMs">;
@@ -51,7 +51,7 @@ export class ShardSteward {
 
   constructor(options: StewardOptions) {
     this.#o = options;
-    this.#openedMs = options.world.clock.monotonicMs();
+    this.#openedMs = options.env.clock.monotonicMs();
     this.#stopFollowing = options.plane.onChange(() => this.#follow());
     this.#follow();
   }
@@ -71,26 +71,26 @@ export class ShardSteward {
 
   /** Silence counts only while this node has listened as the leader: before, it may have been the one that was cut off. */
   #presenceOf(node: string): Presence {
-    const { world, config, plane, reports, isAlive } = this.#o;
+    const { env, config, plane, reports, isAlive } = this.#o;
     if (node === config.node.id) return PRESENT;
     const [isGossiped, isTelling] = [isAlive(node), reports.freshOf(node) !== undefined];
     if (isGossiped && isTelling) return PRESENT;
-    const nowMs = world.clock.monotonicMs();
+    const nowMs = env.clock.monotonicMs();
     const listenedMs = nowMs - (this.#watch?.sinceMs ?? this.#openedMs);
     const heardAtMs = isGossiped ? null : plane.heardAtMs(node);
-    const gossipMs = isGossiped ? 0 : heardAtMs === null ? listenedMs : world.clock.wallMs() - heardAtMs;
+    const gossipMs = isGossiped ? 0 : heardAtMs === null ? listenedMs : env.clock.wallMs() - heardAtMs;
     const reportMs = Math.min(listenedMs, nowMs - (reports.of(node)?.atMs ?? this.#openedMs));
     return { absentMs: Math.max(1, gossipMs, isTelling ? 0 : reportMs), silentMs: Math.min(gossipMs, reportMs) };
   }
 
   #follow(): void {
-    const { world, plane } = this.#o;
+    const { env, plane } = this.#o;
     if (!plane.state?.homes.size || plane.status().role !== "leader") {
       this.#endWatch();
       return;
     }
-    const nowMs = world.clock.monotonicMs();
-    this.#watch ??= { looks: new Looks(world, () => this.#lookOrFail()), sinceMs: nowMs, lookedMs: nowMs, rest: null };
+    const nowMs = env.clock.monotonicMs();
+    this.#watch ??= { looks: new Looks(env, () => this.#lookOrFail()), sinceMs: nowMs, lookedMs: nowMs, rest: null };
     this.#watch.looks.within(SOON_MS);
   }
 
@@ -100,23 +100,22 @@ export class ShardSteward {
   }
 
   async #lookOrFail(): Promise<number> {
-    const { world, plane, reports, onFailure } = this.#o;
+    const { env, plane, reports, onFailure } = this.#o;
     const [watch, { state }] = [this.#watch, plane];
     try {
       if (watch && state) await this.#look(watch, state);
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       // Without a quorum nothing is agreed, and the next look decides anew.
-      if (error instanceof InputError || error instanceof OutcomeUnknown)
-        world.log.info("steward.not-done", { reason });
+      if (error instanceof InputError || error instanceof OutcomeUnknown) env.log.info("steward.not-done", { reason });
       else if (this.#watch === watch) onFailure(reason);
     }
     return reports.everyMs;
   }
 
   async #look(watch: Watch, state: ControlState): Promise<void> {
-    const { world, reports } = this.#o;
-    const nowMs = world.clock.monotonicMs();
+    const { env, reports } = this.#o;
+    const nowMs = env.clock.monotonicMs();
     if (nowMs - watch.lookedMs > LOOKS_MISSED_MAX * reports.everyMs + AGREE_TIMEOUT_MS) watch.sinceMs = nowMs;
     watch.lookedMs = nowMs;
     const halt = state.sharding?.halt;
@@ -148,10 +147,10 @@ export class ShardSteward {
   }
 
   async #propose(wish: Wish): Promise<void> {
-    const { world, plane } = this.#o;
+    const { env, plane } = this.#o;
     const result = await plane.propose(wish, AGREE_TIMEOUT_MS);
-    if (result.ok) world.log.info("steward", { kind: wish.kind, why: wish.reason });
-    else if (result.slug !== "version-mismatch") world.log.warn("steward.refused", { reason: result.message });
+    if (result.ok) env.log.info("steward", { kind: wish.kind, why: wish.reason });
+    else if (result.slug !== "version-mismatch") env.log.warn("steward.refused", { reason: result.message });
   }
 }
 

@@ -1,9 +1,9 @@
-import type { Home } from "../../control/homes.ts";
-import type { Member } from "../../control/schemas.ts";
-import { type ControlState, sorted } from "../../control/state.ts";
-import { staysMember } from "./board.ts";
-import { TAKES_ABOVE, type Tellings } from "./facts.ts";
-import { byZone, fairShares, sum } from "./shares.ts";
+import type { Home } from "../../../core/metadata/homes.ts";
+import type { Member } from "../../../core/metadata/schemas.ts";
+import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import { byZone, fairShares, sum } from "./fair-shares.ts";
+import { TAKES_ABOVE, type Tellings } from "./inputs.ts";
+import { staysMember } from "./planned-layout.ts";
 
 // Pure: says in advance when a home needs another node.
 

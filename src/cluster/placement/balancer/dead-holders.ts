@@ -1,9 +1,9 @@
-import { isInside, nodesOf } from "../../control/homes.ts";
-import { mayLoseQuorumWrites } from "../../control/quorum-overlap.ts";
-import type { Shard } from "../map.ts";
-import { type Board, type Piece, type Site, staysMember } from "./board.ts";
-import { copiesIn, sitesOf, wantsAll } from "./duties.ts";
-import { isAway, isLost } from "./facts.ts";
+import { isInside, nodesOf } from "../../../core/metadata/homes.ts";
+import { mayLoseQuorumWrites } from "../../../core/metadata/quorum-overlap.ts";
+import type { Shard } from "../shard-map.ts";
+import { isAway, isLost } from "./inputs.ts";
+import { type Board, type Piece, type Site, staysMember } from "./planned-layout.ts";
+import { copiesIn, sitesOf, wantsAll } from "./required-transfers.ts";
 
 // What the planner does about changes that can't end, and about holders that don't answer.
 

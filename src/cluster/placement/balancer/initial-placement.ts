@@ -1,8 +1,8 @@
-import type { Home, HomeSettings } from "../../control/homes.ts";
-import type { ControlState } from "../../control/state.ts";
-import { Board } from "./board.ts";
-import { addMissing, addToAll } from "./duties.ts";
-import { withAllPresent } from "./facts.ts";
+import type { Home, HomeSettings } from "../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { withAllPresent } from "./inputs.ts";
+import { Board } from "./planned-layout.ts";
+import { addMissing, addToAll } from "./required-transfers.ts";
 
 /** No home can have this name. */
 const NEW_HOME = "";

@@ -1,5 +1,5 @@
-import { type Holders, nodesOf } from "../../control/homes.ts";
-import type { ControlState } from "../../control/state.ts";
+import { type Holders, nodesOf } from "../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
 import type { NodeReport, ShardReport } from "../load/reports.ts";
 
 // What the planner knows of a cluster.

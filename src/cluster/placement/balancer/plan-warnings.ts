@@ -1,8 +1,8 @@
-import { isInside } from "../../control/homes.ts";
-import { type Board, crowd, type Piece, staysMember } from "./board.ts";
-import { copiesIn, sitesOf } from "./duties.ts";
-import { SHEDS_BELOW } from "./facts.ts";
-import { lostHolders, whyNotToGiveUp } from "./silence.ts";
+import { isInside } from "../../../core/metadata/homes.ts";
+import { lostHolders, whyNotToGiveUp } from "./dead-holders.ts";
+import { SHEDS_BELOW } from "./inputs.ts";
+import { type Board, crowd, type Piece, staysMember } from "./planned-layout.ts";
+import { copiesIn, sitesOf } from "./required-transfers.ts";
 
 // What a plan leaves undone, in sentences for operators.
 

@@ -1,10 +1,10 @@
-import { type Holders, type Home, nodesOf, shardsByNode } from "../../control/homes.ts";
-import type { Cause } from "../../control/rebalancing.ts";
-import type { Member } from "../../control/schemas.ts";
-import { sorted } from "../../control/state.ts";
-import { type Shard, shardAt } from "../map.ts";
-import { bytesOf, type Facts, isAway, isLiving, isLost, TAKES_ABOVE } from "./facts.ts";
-import { fairShares, sum } from "./shares.ts";
+import { type Holders, type Home, nodesOf, shardsByNode } from "../../../core/metadata/homes.ts";
+import type { Cause } from "../../../core/metadata/rebalancing.ts";
+import type { Member } from "../../../core/metadata/schemas.ts";
+import { sorted } from "../../../core/metadata/state.ts";
+import { type Shard, shardAt } from "../shard-map.ts";
+import { fairShares, sum } from "./fair-shares.ts";
+import { bytesOf, type Facts, isAway, isLiving, isLost, TAKES_ABOVE } from "./inputs.ts";
 
 /** Smaller shards count as this large. So empty shards are spread by their number, and not by the sizes of their files, which
  *  differ by some MiB of write-ahead log. */

@@ -1,11 +1,19 @@
-import { SHARDS_OF_NODE_MAX } from "../../control/homes.ts";
-import type { Asked } from "../../control/rebalancing.ts";
-import { Board, crowd, type Piece, type Transfer } from "./board.ts";
-import { addMissing, addToAll, dropSurplus, emptyDraining, emptyOutside, isMovable, relieveDisk } from "./duties.ts";
-import { evenOut, fillNewcomers } from "./evening.ts";
-import type { Facts } from "./facts.ts";
-import { notesOn } from "./notes.ts";
-import { type Correction, cancelHopeless, giveUpLost } from "./silence.ts";
+import { SHARDS_OF_NODE_MAX } from "../../../core/metadata/homes.ts";
+import type { Asked } from "../../../core/metadata/rebalancing.ts";
+import { type Correction, cancelHopeless, giveUpLost } from "./dead-holders.ts";
+import type { Facts } from "./inputs.ts";
+import { notesOn } from "./plan-warnings.ts";
+import { Board, crowd, type Piece, type Transfer } from "./planned-layout.ts";
+import { evenOut, fillNewcomers } from "./rebalance.ts";
+import {
+  addMissing,
+  addToAll,
+  dropSurplus,
+  emptyDraining,
+  emptyOutside,
+  isMovable,
+  relieveDisk,
+} from "./required-transfers.ts";
 
 // Pure: the table, the members and their reports in; all that should change out. Equal facts give equal plans, because ties go to the
 // first name. The steward takes the first steps, and plans again.

@@ -1,11 +1,11 @@
-import type { Holders } from "../../control/homes.ts";
-import type { Cause } from "../../control/rebalancing.ts";
-import { allShards, holdersOf, type Shard } from "../map.ts";
-import type { Transfer } from "./board.ts";
-import { bytesOf, type Facts, isLiving, SHEDS_BELOW } from "./facts.ts";
+import type { Holders } from "../../../core/metadata/homes.ts";
+import type { Cause } from "../../../core/metadata/rebalancing.ts";
+import { allShards, holdersOf, type Shard } from "../shard-map.ts";
+import { sum } from "./fair-shares.ts";
+import { bytesOf, type Facts, isLiving, SHEDS_BELOW } from "./inputs.ts";
+import type { Transfer } from "./planned-layout.ts";
 import type { Plan } from "./planner.ts";
 import { schedule } from "./schedule.ts";
-import { sum } from "./shares.ts";
 
 // Pure: what moves and what will move, for operators.
 

@@ -1,6 +1,6 @@
-import { ASKED_MAX } from "../../control/rebalancing.ts";
-import { type Board, best, crowd, type Piece, pressure, type Site } from "./board.ts";
-import { isMovable } from "./duties.ts";
+import { ASKED_MAX } from "../../../core/metadata/rebalancing.ts";
+import { type Board, best, crowd, type Piece, pressure, type Site } from "./planned-layout.ts";
+import { isMovable } from "./required-transfers.ts";
 
 // The transfers that make nodes even: for newcomers by themselves, and for all nodes when an operator asks.
 

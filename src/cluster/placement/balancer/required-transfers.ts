@@ -1,6 +1,6 @@
-import { isInside } from "../../control/homes.ts";
-import { type Board, best, crowd, type Piece, pressure, type Site, staysMember } from "./board.ts";
-import { SHEDS_BELOW } from "./facts.ts";
+import { isInside } from "../../../core/metadata/homes.ts";
+import { SHEDS_BELOW } from "./inputs.ts";
+import { type Board, best, crowd, type Piece, pressure, type Site, staysMember } from "./planned-layout.ts";
 
 // The transfers that a cluster needs. None of them moves a copy that could stay.
 

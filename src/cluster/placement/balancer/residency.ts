@@ -1,5 +1,5 @@
-import { type HomeMap, type HomeSettings, homeOf, isInside } from "../../control/homes.ts";
-import type { ControlState } from "../../control/state.ts";
+import { type HomeMap, type HomeSettings, homeOf, isInside } from "../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
 
 // Pure: what a change of homes does to the regions in which data is stored, in sentences for operators.
 

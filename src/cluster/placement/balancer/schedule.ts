@@ -1,9 +1,9 @@
-import type { Step } from "../../control/holder-commands.ts";
-import { SHARDS_MAX } from "../../control/homes.ts";
-import { present } from "../../kernel/assert.ts";
-import { holdersOf } from "../map.ts";
-import type { Transfer } from "./board.ts";
-import { type Facts, isLiving } from "./facts.ts";
+import { present } from "../../../core/kernel/assert.ts";
+import type { Step } from "../../../core/metadata/holder-commands.ts";
+import { SHARDS_MAX } from "../../../core/metadata/homes.ts";
+import { holdersOf } from "../shard-map.ts";
+import { type Facts, isLiving } from "./inputs.ts";
+import type { Transfer } from "./planned-layout.ts";
 import type { Plan } from "./planner.ts";
 
 // Pure: which transfers of a plan can begin now, and what the others wait for.

@@ -1,19 +1,19 @@
-import type { ControlState } from "../../control/state.ts";
-import type { ControlPlane } from "../../plane/plane.ts";
-import { isPassing } from "../../replication/terms/passing.ts";
-import type { World } from "../../world/world.ts";
-import type { Shards } from "../holding/shards.ts";
-import type { Replicas } from "../moving/replicas.ts";
-import type { ClientLinks } from "../sending/client-links.ts";
-import type { HolderOrder } from "../sending/holder-order.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { isPassing } from "../../../replica/types/transient-errors.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import type { ControlPlane } from "../../control-plane/control-plane.ts";
+import type { Replicas } from "../migration/replicas.ts";
+import type { ClientLinks } from "../rpc/client-links.ts";
+import type { HolderOrder } from "../rpc/replica-selector.ts";
+import type { Shards } from "../shards/shards.ts";
 import { Drops } from "./drops.ts";
-import { Emptying } from "./emptying.ts";
-import { type Handlers, Questions } from "./questions.ts";
+import { Emptying } from "./purge.ts";
 import { Quotas } from "./quotas.ts";
+import { type Handlers, Questions } from "./rpc.ts";
 import { mayDiffer, type RulesByHome, rulesByHome } from "./rules.ts";
 
 export interface BucketsOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly self: string;
   readonly plane: ControlPlane;
   readonly replicas: Replicas;

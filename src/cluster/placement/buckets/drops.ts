@@ -1,12 +1,12 @@
-import type { Drop } from "../../control/drops.ts";
-import type { ControlState } from "../../control/state.ts";
-import { OutcomeUnknown, RaftRefusal } from "../../plane/api.ts";
-import { Looks } from "../../plane/looks.ts";
-import type { ControlPlane } from "../../plane/plane.ts";
-import type { World } from "../../world/world.ts";
-import { shardNumbered } from "../map.ts";
-import { CLEAR_MS } from "./emptying.ts";
-import type { Questions } from "./questions.ts";
+import type { Drop } from "../../../core/metadata/drops.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { OutcomeUnknown, RaftRefusal } from "../../control-plane/api.ts";
+import type { ControlPlane } from "../../control-plane/control-plane.ts";
+import { Looks } from "../../control-plane/periodic-task.ts";
+import { shardNumbered } from "../shard-map.ts";
+import { CLEAR_MS } from "./purge.ts";
+import type { Questions } from "./rpc.ts";
 
 const LEFT_MS = 5_000;
 const PROPOSE_MS = 5_000;
@@ -15,7 +15,7 @@ const ROUND_MS = 500;
 const IDLE_MS = 3_600_000;
 
 export interface DropsOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly plane: Pick<ControlPlane, "state" | "status" | "propose">;
   readonly questions: Questions;
   readonly onFailure: (error: unknown) => void;
@@ -40,7 +40,7 @@ export class Drops {
 
   constructor(options: DropsOptions) {
     this.#o = options;
-    this.#looks = new Looks(options.world, async () => {
+    this.#looks = new Looks(options.env, async () => {
       await Promise.all(this.#mine().map((drop) => this.#round(drop))).catch(options.onFailure);
       return this.#mine().length > 0 ? ROUND_MS : IDLE_MS;
     });

@@ -1,5 +1,5 @@
-import { utf8 } from "../../kernel/bytes.ts";
-import { fnv1a } from "../../kernel/hashing.ts";
+import { utf8 } from "../../../core/kernel/bytes.ts";
+import { fnv1a } from "../../../core/kernel/hashing.ts";
 
 /** The bytes of buckets in one shard, as a holder tells them. */
 export type Told = readonly (readonly [string, number])[];

@@ -1,16 +1,16 @@
-import type { VersionVector } from "../../../crdt/index.ts";
-import { type Drop, dropOf } from "../../control/drops.ts";
-import { EVERYWHERE_NAME, homeOf } from "../../control/homes.ts";
-import type { ControlPlane } from "../../plane/plane.ts";
-import { type ReadResult, Unavailable, type WriteRequest } from "../../replication/api.ts";
-import { ending, holdsIn } from "../../replication/holds/hold.ts";
-import type { Replica } from "../../replication/replica.ts";
-import type { RowKey } from "../../storage/store.ts";
-import { within } from "../../world/within.ts";
-import type { World } from "../../world/world.ts";
-import { shardsOfBucket } from "../map.ts";
-import type { Here, Replicas } from "../moving/replicas.ts";
-import type { Answer, Ask } from "./questions.ts";
+import type { VersionVector } from "../../../../crdt/index.ts";
+import { type Drop, dropOf } from "../../../core/metadata/drops.ts";
+import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
+import { type ReadResult, Unavailable, type WriteRequest } from "../../../replica/api.ts";
+import { ending, holdsIn } from "../../../replica/escrow/hold.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { within } from "../../../runtime/env/timeout.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import type { ControlPlane } from "../../control-plane/control-plane.ts";
+import type { Here, Replicas } from "../migration/replicas.ts";
+import { shardsOfBucket } from "../shard-map.ts";
+import type { Answer, Ask } from "./rpc.ts";
 
 const PAGE = { prefix: "", limit: 200, maxBytes: 2 ** 20 };
 /** How long a node waits for a newer state. */
@@ -19,7 +19,7 @@ const LEARN_MS = 2_000;
 export const CLEAR_MS = 5_000;
 
 export interface EmptyingOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly plane: Pick<ControlPlane, "state" | "learnFrom" | "read">;
   readonly replicas: Replicas;
   /** Gives each replica the rules of the present state. */
@@ -56,8 +56,8 @@ export class Emptying {
 
   /** The state is saved, because a node that has said that it writes no more must not write after a crash either. */
   async #stopWriting(bucket: string, since: number, from: string): Promise<void> {
-    const { world, plane, replicas, applyRules } = this.#o;
-    if ((plane.state?.version ?? 0) < since) await within(world, LEARN_MS, plane.learnFrom(from));
+    const { env, plane, replicas, applyRules } = this.#o;
+    if ((plane.state?.version ?? 0) < since) await within(env, LEARN_MS, plane.learnFrom(from));
     if (dropOf(plane.state, bucket)?.since !== since)
       throw new Unavailable("drop-waits", "it doesn't know of the drop");
     applyRules();
@@ -67,20 +67,20 @@ export class Emptying {
   /** Deletes only values that were here before the leader confirmed that the drop still runs. So a question that comes late deletes
    *  nothing that a client has written after the drop. */
   async clear({ bucket, since, shard }: Ask<"clear">): Promise<null> {
-    const { world, plane, replicas } = this.#o;
+    const { env, plane, replicas } = this.#o;
     const { replica } = replicas.open(shard);
     const vectors = await replica.carrying.source.vectors();
     const drop = dropOf(await plane.read(LEARN_MS), bucket);
     if (drop?.since !== since) return null;
-    const untilMs = world.clock.monotonicMs() + CLEAR_MS;
+    const untilMs = env.clock.monotonicMs() + CLEAR_MS;
     for await (const rows of pagesOf(replica, bucket)) {
-      const startedMs = world.clock.monotonicMs();
+      const startedMs = env.clock.monotonicMs();
       if (dropOf(plane.state, bucket)?.since !== since) break;
       await this.#delete(replica, rows, vectors, drop);
-      const nowMs = world.clock.monotonicMs();
+      const nowMs = env.clock.monotonicMs();
       if (nowMs >= untilMs) break;
       // A pause as long as the work leaves half of the time to other requests.
-      await new Promise<void>((resolve) => void world.timers.after(Math.ceil(nowMs - startedMs), resolve));
+      await new Promise<void>((resolve) => void env.timers.after(Math.ceil(nowMs - startedMs), resolve));
     }
     return null;
   }
@@ -98,7 +98,7 @@ export class Emptying {
       const vector = vectors[partition];
       if (!vector) continue;
       const holds = holdsIn(row).filter(({ dots }) => dots.every((dot) => vector.covers(dot)));
-      const terms = { ...said, sha256: this.#o.world.sha256 };
+      const terms = { ...said, sha256: this.#o.env.sha256 };
       if (holds.length > 0) await replica.writeAll(ending({ bucket, key }, holds, "given back", terms), true);
       else writes.push({ bucket, key, ops: [{ path: [], removeAll: true }], seen: { vector }, ...said });
     }

@@ -1,12 +1,12 @@
-import type { ControlState } from "../../control/state.ts";
-import { groupBy } from "../../kernel/group-by.ts";
-import { Looks } from "../../plane/looks.ts";
-import type { World } from "../../world/world.ts";
-import { EVERYWHERE, holdersOf, type Shard, shardsOf, shardsOfBucket } from "../map.ts";
-import type { Here, Replicas } from "../moving/replicas.ts";
-import type { HolderOrder } from "../sending/holder-order.ts";
+import { groupBy } from "../../../core/kernel/group-by.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { Looks } from "../../control-plane/periodic-task.ts";
+import type { Here, Replicas } from "../migration/replicas.ts";
+import type { HolderOrder } from "../rpc/replica-selector.ts";
+import { EVERYWHERE, holdersOf, type Shard, shardsOf, shardsOfBucket } from "../shard-map.ts";
 import { HomeBytes, markOf, type Told } from "./home-bytes.ts";
-import type { Answer, Ask, Questions } from "./questions.ts";
+import type { Answer, Ask, Questions } from "./rpc.ts";
 
 /** The time between two sums over the shards of a home. Longer: a bucket grows further beyond its quota; shorter: more small messages. */
 export const SUM_EVERY_MS = 1_000;
@@ -16,7 +16,7 @@ const COUNT_MS = 30_000;
 const IDLE_MS = 3_600_000;
 
 export interface QuotasOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly self: string;
   readonly replicas: Replicas;
   readonly order: HolderOrder;
@@ -35,7 +35,7 @@ export class Quotas {
 
   constructor(options: QuotasOptions) {
     this.#o = options;
-    this.#looks = new Looks(options.world, async () => {
+    this.#looks = new Looks(options.env, async () => {
       await this.#round().catch(options.onFailure);
       return this.#withQuotas().length > 0 ? SUM_EVERY_MS : IDLE_MS;
     });

@@ -1,14 +1,14 @@
 import { z } from "zod";
-import { SHARDS_MAX } from "../../control/homes.ts";
-import { bucketName, MANY_MAX } from "../../control/schemas.ts";
-import { copyBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
-import type { Channel, Message } from "../../peer/channels.ts";
-import { count, decodeBody, encodeBody, parseBody, text } from "../../peer/frames.ts";
-import { LinkError } from "../../peer/link.ts";
-import { Unavailable } from "../../replication/api.ts";
-import { isPassing } from "../../replication/terms/passing.ts";
-import type { Timer, World } from "../../world/world.ts";
-import type { ClientLinks } from "../sending/client-links.ts";
+import { copyBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
+import { SHARDS_MAX } from "../../../core/metadata/homes.ts";
+import { bucketName, MANY_MAX } from "../../../core/metadata/schemas.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import { isPassing } from "../../../replica/types/transient-errors.ts";
+import type { Env, Timer } from "../../../runtime/env/env.ts";
+import type { Channel, Message } from "../../../runtime/transport/channels.ts";
+import { count, decodeBody, encodeBody, parseBody, text } from "../../../runtime/transport/frames.ts";
+import { LinkError } from "../../../runtime/transport/link.ts";
+import type { ClientLinks } from "../rpc/client-links.ts";
 
 // What nodes ask each other about whole buckets. No key and no value travels, so these questions may leave a home's regions.
 
@@ -44,7 +44,7 @@ const questionHead = z.enum(Object.keys(QUESTIONS) as [Kind, ...Kind[]]);
 const refusalHead = z.object({ refusal: text.nullable() });
 
 export interface QuestionsOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly self: string;
   readonly links: ClientLinks;
   readonly handlers: Handlers;
@@ -61,10 +61,10 @@ export class Questions {
 
   /** Resolves with the answer, or with an error whose message names the node and says why there is none. */
   async ask<K extends Kind>(node: string, kind: K, ask: Ask<K>, timeoutMs: number): Promise<Answer<K> | Error> {
-    const { world, self, handlers, links } = this.#o;
+    const { env, self, handlers, links } = this.#o;
     let timer: Timer | undefined;
     const late = new Promise<never>((_, reject) => {
-      timer = world.timers.after(timeoutMs, () => reject(new LinkError("no answer in time")));
+      timer = env.timers.after(timeoutMs, () => reject(new LinkError("no answer in time")));
     });
     const send = async (): Promise<Answer<K>> => {
       const channel = await links.open(node, CHANNEL, { head: kind, bytes: copyBytes(encodeBody(ask)), isLast: true });

@@ -1,7 +1,7 @@
-import { dropOf } from "../../control/drops.ts";
-import { EVERYWHERE_NAME, homeOf } from "../../control/homes.ts";
-import type { ControlState } from "../../control/state.ts";
-import type { BucketRule } from "../../replication/terms/bucket-rules.ts";
+import { dropOf } from "../../../core/metadata/drops.ts";
+import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { BucketRule } from "../../../replica/types/bucket-rules.ts";
 
 export type RulesByHome = ReadonlyMap<string, ReadonlyMap<string, BucketRule>>;
 

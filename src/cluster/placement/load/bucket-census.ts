@@ -1,16 +1,16 @@
 import { z } from "zod";
-import type { Config } from "../../config/types.ts";
-import { GATEWAY_PORTS } from "../../control/gateway-buckets.ts";
-import type { ControlState } from "../../control/state.ts";
-import { count, parseBody, text } from "../../peer/frames.ts";
-import { LinkError } from "../../peer/link.ts";
-import type { Replica } from "../../replication/replica.ts";
-import { ignorePassing } from "../../replication/terms/passing.ts";
-import { within } from "../../world/within.ts";
-import type { World } from "../../world/world.ts";
-import type { Shards } from "../holding/shards.ts";
-import { EVERYWHERE } from "../map.ts";
-import type { ClientLinks } from "../sending/client-links.ts";
+import { GATEWAY_PORTS } from "../../../core/metadata/gateway-buckets.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import { ignorePassing } from "../../../replica/types/transient-errors.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { within } from "../../../runtime/env/timeout.ts";
+import { count, parseBody, text } from "../../../runtime/transport/frames.ts";
+import { LinkError } from "../../../runtime/transport/link.ts";
+import type { ClientLinks } from "../rpc/client-links.ts";
+import { EVERYWHERE } from "../shard-map.ts";
+import type { Shards } from "../shards/shards.ts";
 import type { Reports } from "./reports.ts";
 
 const KIND = "census";
@@ -33,7 +33,7 @@ const answerHead = z.object({
 export type Counted = z.infer<typeof answerHead>;
 
 export interface CensusOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly config: Pick<Config, "settings">;
   readonly everywhere: Replica;
   readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<boolean> };
@@ -51,8 +51,8 @@ export class Census {
     this.#o = options;
     options.links.serve(KIND, async (channel, first, from) => {
       const { version, waitMs } = parseBody(questionHead, first.head);
-      const { plane, world } = options;
-      if ((plane.state?.version ?? 0) < version) await within(world, LEARN_MS, plane.learnFrom(from));
+      const { plane, env } = options;
+      if ((plane.state?.version ?? 0) < version) await within(env, LEARN_MS, plane.learnFrom(from));
       channel.send({ head: await this.#count(waitMs), isLast: true });
     });
   }
@@ -78,10 +78,10 @@ export class Census {
   }
 
   async #count(waitMs: number): Promise<Counted> {
-    const { world, config, everywhere, shards, plane } = this.#o;
-    const untilMs = world.clock.monotonicMs() + waitMs;
-    while (shards.notReady().length > 0 && world.clock.monotonicMs() < untilMs)
-      await new Promise<void>((resume) => void world.timers.after(LOOK_MS, resume));
+    const { env, config, everywhere, shards, plane } = this.#o;
+    const untilMs = env.clock.monotonicMs() + waitMs;
+    while (shards.notReady().length > 0 && env.clock.monotonicMs() < untilMs)
+      await new Promise<void>((resume) => void env.timers.after(LOOK_MS, resume));
     // Else the status of a new home would say for some seconds that no holder is ready.
     if (shards.all.length > 0) await this.#o.reports.tellNow();
     const version = plane.state?.version ?? 0;

@@ -1,12 +1,12 @@
 import { z } from "zod";
-import { SHARDS_MAX } from "../../control/homes.ts";
-import { count, parseBody } from "../../peer/frames.ts";
-import type { PlaneApi } from "../../plane/api.ts";
-import type { Replica } from "../../replication/replica.ts";
-import { ignorePassing } from "../../replication/terms/passing.ts";
-import type { Timer, World } from "../../world/world.ts";
-import type { HeldShard } from "../holding/held-shard.ts";
-import type { Shards } from "../holding/shards.ts";
+import { SHARDS_MAX } from "../../../core/metadata/homes.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import { ignorePassing } from "../../../replica/types/transient-errors.ts";
+import type { Env, Timer } from "../../../runtime/env/env.ts";
+import { count, parseBody } from "../../../runtime/transport/frames.ts";
+import type { PlaneApi } from "../../control-plane/api.ts";
+import type { HeldShard } from "../shards/held-shard.ts";
+import type { Shards } from "../shards/shards.ts";
 
 const QUESTION = "shards";
 /** How many heartbeats lie between two reports. Longer: the steward and operators see changes later; shorter: more small messages. */
@@ -53,7 +53,7 @@ export interface NodeReport extends Omit<ReportBody, "shards"> {
 }
 
 export interface ReportsOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly everywhere: Replica;
   readonly plane: Pick<PlaneApi, "state" | "onChange">;
   readonly shards: Shards;
@@ -103,7 +103,7 @@ export class Reports {
   /** A node's report, unless the node has missed some rounds. */
   freshOf(node: string): NodeReport | undefined {
     const report = this.#reports.get(node);
-    return report && this.#o.world.clock.monotonicMs() - report.atMs < 3 * this.everyMs ? report : undefined;
+    return report && this.#o.env.clock.monotonicMs() - report.atMs < 3 * this.everyMs ? report : undefined;
   }
 
   /** Reports out of turn, and resolves when the nodes that can be reached have the report. */
@@ -120,7 +120,7 @@ export class Reports {
 
   #begin(afterMs: number): void {
     if (this.#timer || this.#isStopped || !this.#o.plane.state?.homes.size) return;
-    this.#timer = this.#o.world.timers.after(afterMs, () => {
+    this.#timer = this.#o.env.timers.after(afterMs, () => {
       void this.#round().then(() => {
         this.#timer = null;
         this.#begin(this.everyMs);
@@ -129,10 +129,10 @@ export class Reports {
   }
 
   async #round(): Promise<void> {
-    const { plane, world } = this.#o;
+    const { plane, env } = this.#o;
     await this.#measure().catch(ignorePassing);
     for (const node of this.#reports.keys()) if (!plane.state?.members.has(node)) this.#reports.delete(node);
-    void this.#tell(world.clock.monotonicMs() - this.everyMs / 2);
+    void this.#tell(env.clock.monotonicMs() - this.everyMs / 2);
   }
 
   /** Leaves out the nodes with which this node has exchanged reports after `sinceMs`. */
@@ -174,7 +174,7 @@ export class Reports {
       before && !countsConflicts ? before.conflicts : replica.countConflicts(),
     ]);
     const { records, digest, partitions, writes } = replica.status();
-    const now = { atMs: this.#o.world.clock.monotonicMs(), reads: load.reads, writes, conflicts };
+    const now = { atMs: this.#o.env.clock.monotonicMs(), reads: load.reads, writes, conflicts };
     const perSecond = (of: "reads" | "writes"): number =>
       before && now.atMs > before.atMs ? (1_000 * (now[of] - before[of])) / (now.atMs - before.atMs) : 0;
     this.#counted.set(held, now);
@@ -190,7 +190,7 @@ export class Reports {
   }
 
   #keep(node: string, { shards, ...disk }: ReportBody): void {
-    const atMs = this.#o.world.clock.monotonicMs();
+    const atMs = this.#o.env.clock.monotonicMs();
     this.#reports.set(node, { ...disk, atMs, shards: new Map(shards.map((one) => [one.shard, one])) });
   }
 }

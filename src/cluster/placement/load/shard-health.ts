@@ -1,6 +1,6 @@
-import type { Holders, Home } from "../../control/homes.ts";
-import type { ControlState } from "../../control/state.ts";
-import { type Shard, shardsOf } from "../map.ts";
+import type { Holders, Home } from "../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { type Shard, shardsOf } from "../shard-map.ts";
 import type { NodeReport, ShardReport } from "./reports.ts";
 
 // Pure: how each shard stands, by the table and by what its holders have reported.

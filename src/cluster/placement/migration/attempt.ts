@@ -1,23 +1,23 @@
-import type { Move } from "../../control/moves.ts";
-import type { ControlState } from "../../control/state.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import type { PlaneApi, Wish } from "../../plane/api.ts";
-import { OutcomeUnknown } from "../../plane/api.ts";
-import { Unavailable } from "../../replication/api.ts";
-import { isPassing } from "../../replication/terms/passing.ts";
-import type { World } from "../../world/world.ts";
-import type { Hashing, Shard } from "../map.ts";
-import { allOf, type Calls, SHORT_MS } from "./calls.ts";
-import type { Told } from "./ended-runs.ts";
+import type { NodeId } from "../../../core/kernel/ids.ts";
+import type { Move } from "../../../core/metadata/moves.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import { isPassing } from "../../../replica/types/transient-errors.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import type { PlaneApi, Wish } from "../../control-plane/api.ts";
+import { OutcomeUnknown } from "../../control-plane/api.ts";
+import type { Hashing, Shard } from "../shard-map.ts";
 import { holding } from "./homes.ts";
-import { type Answer, type Ask, joinVectors, type Kind, type Progress, type Vectors } from "./questions.ts";
+import type { Told } from "./retired-actors.ts";
+import { allOf, type Calls, SHORT_MS } from "./rpc-client.ts";
+import { type Answer, type Ask, joinVectors, type Kind, type Progress, type Vectors } from "./rpc-messages.ts";
 
 const AGREE_TIMEOUT_MS = 2_000;
 /** How often a coordinator that waits looks whether its move has gone on. */
 const WAKE_MS = 100;
 
 export interface Tools {
-  readonly world: World;
+  readonly env: Env;
   readonly self: string;
   readonly hashing: Hashing;
   readonly plane: Pick<PlaneApi, "state" | "propose" | "read">;
@@ -127,7 +127,7 @@ export class Attempt {
   }
 
   get nowMs(): number {
-    return this.tools.world.clock.monotonicMs();
+    return this.tools.env.clock.monotonicMs();
   }
 
   stop(): void {
@@ -138,7 +138,7 @@ export class Attempt {
   async rest(ms: number): Promise<void> {
     const { move } = this.now;
     for (const untilMs = this.nowMs + ms; this.nowMs < untilMs && this.now.move === move; )
-      await new Promise<void>((resume) => void this.tools.world.timers.after(WAKE_MS, resume));
+      await new Promise<void>((resume) => void this.tools.env.timers.after(WAKE_MS, resume));
   }
 
   askAny<K extends Kind>(shard: Shard, kind: K, ask: Ask<K>): Promise<Answer<K>> {

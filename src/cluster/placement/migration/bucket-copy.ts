@@ -1,17 +1,17 @@
-import type { HomeMap } from "../../control/homes.ts";
-import { present } from "../../kernel/assert.ts";
-import { type ActorId, type NodeId, nodeOfActor } from "../../kernel/ids.ts";
-import { Unavailable } from "../../replication/api.ts";
-import { STEP } from "../../replication/carrying/source.ts";
-import { receiptBuckets } from "../../replication/requests/receipts.ts";
-import { runsWithShares } from "../../replication/terms/sellers.ts";
-import { type Shard, shardOfKey } from "../map.ts";
+import { present } from "../../../core/kernel/assert.ts";
+import { type ActorId, type NodeId, nodeOfActor } from "../../../core/kernel/ids.ts";
+import type { HomeMap } from "../../../core/metadata/homes.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import { receiptBuckets } from "../../../replica/idempotency/receipts.ts";
+import { STEP } from "../../../replica/migration/source.ts";
+import { runsWithShares } from "../../../replica/types/share-owners.ts";
+import { type Shard, shardOfKey } from "../shard-map.ts";
 import { type Attempt, AttemptOver, inOrder, type Stands } from "./attempt.ts";
-import { allOf } from "./calls.ts";
-import { CarriedEdits } from "./edits.ts";
-import { hasEnded } from "./ended-runs.ts";
+import { CarriedEdits } from "./document-edits.ts";
 import { afterMove, shardsNamed, staying } from "./homes.ts";
-import { type Answer, type Ask, decodeVectors, type Packed, type Vectors } from "./questions.ts";
+import { hasEnded } from "./retired-actors.ts";
+import { allOf } from "./rpc-client.ts";
+import { type Answer, type Ask, decodeVectors, type Packed, type Vectors } from "./rpc-messages.ts";
 
 /** Shards of the old home that are read together. Each answer may take a MiB, and all may go to one mover in one message. */
 const READS_AT_ONCE = 16;

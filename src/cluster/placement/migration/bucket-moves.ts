@@ -1,23 +1,23 @@
-import type { Config } from "../../config/types.ts";
-import type { Move } from "../../control/moves.ts";
-import type { ControlState } from "../../control/state.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import { Looks } from "../../plane/looks.ts";
-import type { ControlPlane } from "../../plane/plane.ts";
-import { Unavailable } from "../../replication/api.ts";
-import type { Replica } from "../../replication/replica.ts";
-import { ignorePassing } from "../../replication/terms/passing.ts";
-import type { World } from "../../world/world.ts";
-import type { Shards } from "../holding/shards.ts";
-import type { ClientLinks } from "../sending/client-links.ts";
-import { Answers } from "./answers.ts";
+import type { NodeId } from "../../../core/kernel/ids.ts";
+import type { Move } from "../../../core/metadata/moves.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import { ignorePassing } from "../../../replica/types/transient-errors.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import type { ControlPlane } from "../../control-plane/control-plane.ts";
+import { Looks } from "../../control-plane/periodic-task.ts";
+import type { ClientLinks } from "../rpc/client-links.ts";
+import type { Shards } from "../shards/shards.ts";
 import { Attempt, askAny, report, type Tools } from "./attempt.ts";
-import { Calls, SHORT_MS } from "./calls.ts";
 import { Coordinator } from "./coordinator.ts";
 import { candidatesFor, shardsNamed } from "./homes.ts";
-import type { Progress } from "./questions.ts";
 import { Replicas } from "./replicas.ts";
-import { Strays } from "./strays.ts";
+import { Calls, SHORT_MS } from "./rpc-client.ts";
+import type { Progress } from "./rpc-messages.ts";
+import { Answers } from "./rpc-server.ts";
+import { Strays } from "./stray-records.ts";
 
 /** A bucket that has been closed for this long is opened again, whatever has become of its coordinator. Clients repeat a write after a
  *  second, so they wait less than five. */
@@ -30,7 +30,7 @@ const STRAYS_MS = 5_000;
 const IDLE_MS = 3_600_000;
 
 export interface MovesOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly config: Config;
   readonly plane: ControlPlane;
   readonly everywhere: Replica;
@@ -66,16 +66,16 @@ export class Moves {
   #isStopped = false;
 
   constructor(options: MovesOptions) {
-    const { world, config, plane, links, isAlive } = options;
+    const { env, config, plane, links, isAlive } = options;
     this.#o = options;
-    const [self, hashing] = [config.node.id, { sha256: world.sha256, salt: config.cluster.salt }];
+    const [self, hashing] = [config.node.id, { sha256: env.sha256, salt: config.cluster.salt }];
     this.replicas = new Replicas({ ...options, hashing });
     const progress = async ({ bucket }: { bucket: string }): Promise<Progress> => this.#progressHere(bucket);
-    const handlers = { ...new Answers(world, this.replicas).handlers, progress };
-    this.#tools = { world, self, hashing, plane, isAlive, calls: new Calls({ world, self, plane, links, handlers }) };
+    const handlers = { ...new Answers(env, this.replicas).handlers, progress };
+    this.#tools = { env, self, hashing, plane, isAlive, calls: new Calls({ env, self, plane, links, handlers }) };
     this.#strays = new Strays(this.#tools, this.replicas);
-    this.#looks = new Looks(world, async () => this.#look());
-    this.#strayLooks = new Looks(world, async () => {
+    this.#looks = new Looks(env, async () => this.#look());
+    this.#strayLooks = new Looks(env, async () => {
       await this.#strays.look().catch((error: unknown) => this.#fail(error));
       return plane.state?.homes.size ? STRAYS_MS : IDLE_MS;
     });
@@ -132,9 +132,9 @@ export class Moves {
   }
 
   #look(): number {
-    const { plane, world } = this.#o;
+    const { plane, env } = this.#o;
     const { state } = plane;
-    const [nowMs, before] = [world.clock.monotonicMs(), this.#seenSinceMs];
+    const [nowMs, before] = [env.clock.monotonicMs(), this.#seenSinceMs];
     this.#seenSinceMs = new Map();
     const lastsMs = (what: string): number => {
       this.#seenSinceMs.set(what, before.get(what) ?? nowMs);
@@ -171,7 +171,7 @@ export class Moves {
     this.#attempts.set(bucket, attempt);
     const reason = await new Coordinator(attempt).run();
     if (this.#attempts.get(bucket) === attempt) this.#attempts.delete(bucket);
-    this.#o.world.log.info("move.attempt-ended", { bucket, attempt: version, reason });
+    this.#o.env.log.info("move.attempt-ended", { bucket, attempt: version, reason });
   }
 
   #fail(error: unknown): void {

@@ -1,13 +1,13 @@
-import type { Move } from "../../control/moves.ts";
-import type { ControlState } from "../../control/state.ts";
-import { Unavailable } from "../../replication/api.ts";
-import { ignorePassing } from "../../replication/terms/passing.ts";
-import { holdersOf, type Shard } from "../map.ts";
+import type { Move } from "../../../core/metadata/moves.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import { ignorePassing } from "../../../replica/types/transient-errors.ts";
+import { holdersOf, type Shard } from "../shard-map.ts";
 import { type Attempt, AttemptOver, report } from "./attempt.ts";
-import { allOf } from "./calls.ts";
-import { Copy } from "./copy.ts";
+import { Copy } from "./bucket-copy.ts";
 import { holding, serving, shardsNamed } from "./homes.ts";
-import type { Answer, Vectors } from "./questions.ts";
+import { allOf } from "./rpc-client.ts";
+import type { Answer, Vectors } from "./rpc-messages.ts";
 
 /** The bucket is closed only after a round that took at most this long, because the last round is like it. */
 export const ROUND_MS_MAX = 1_500;

@@ -1,6 +1,6 @@
-import { decodeRow, dotKey, type Part, type Row } from "../../../crdt/index.ts";
-import { LruMap } from "../../kernel/bounded-map.ts";
-import { type Packed, packed, unpacked } from "./questions.ts";
+import { decodeRow, dotKey, type Part, type Row } from "../../../../crdt/index.ts";
+import { LruMap } from "../../../core/kernel/lru-map.ts";
+import { type Packed, packed, unpacked } from "./rpc-messages.ts";
 
 /** Dots that are remembered, of all documents together. A document that is forgotten is read whole at its next change. */
 const DOTS_MAX = 500_000;

@@ -1,7 +1,7 @@
-import { EVERYWHERE_NAME, type HomeMap, nodesOf } from "../../control/homes.ts";
-import type { Move } from "../../control/moves.ts";
-import { type ControlState, ownersOf, sorted } from "../../control/state.ts";
-import { EVERYWHERE, holdersOf, type Shard, shardsOf } from "../map.ts";
+import { EVERYWHERE_NAME, type HomeMap, nodesOf } from "../../../core/metadata/homes.ts";
+import type { Move } from "../../../core/metadata/moves.ts";
+import { type ControlState, ownersOf, sorted } from "../../../core/metadata/state.ts";
+import { EVERYWHERE, holdersOf, type Shard, shardsOf } from "../shard-map.ts";
 
 // Pure: the shards and nodes of a home, where `everywhere` is a home like any other.
 

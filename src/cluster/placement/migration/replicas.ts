@@ -1,17 +1,17 @@
-import type { Config } from "../../config/types.ts";
-import { homesOfKey } from "../../control/home-commands.ts";
-import { hiddenIn } from "../../control/moves.ts";
-import type { ControlState } from "../../control/state.ts";
-import { Unavailable } from "../../replication/api.ts";
-import type { Replica } from "../../replication/replica.ts";
-import type { World } from "../../world/world.ts";
-import { fenceOf } from "../holding/fence.ts";
-import { shardsFolder } from "../holding/folders.ts";
-import type { Shards } from "../holding/shards.ts";
-import { EVERYWHERE, type Hashing, type Shard } from "../map.ts";
+import { homesOfKey } from "../../../core/metadata/home-commands.ts";
+import { hiddenIn } from "../../../core/metadata/moves.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { EVERYWHERE, type Hashing, type Shard } from "../shard-map.ts";
+import { shardsFolder } from "../shards/folders.ts";
+import type { Shards } from "../shards/shards.ts";
+import { fenceOf } from "../shards/write-fence.ts";
 
 export interface ReplicasOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly config: Config;
   readonly hashing: Hashing;
   readonly plane: { readonly state: ControlState | null; keep(): Promise<boolean> };
@@ -89,8 +89,8 @@ export class Replicas {
 
   /** Those of these shards that are here. Rejects with Unavailable if a folder isn't open yet: it may have writes that no other has. */
   async among(wanted: readonly Shard[]): Promise<Here[]> {
-    const { world, config } = this.#o;
-    const folders = await world.disk.listStores(shardsFolder(config));
+    const { env, config } = this.#o;
+    const folders = await env.disk.listStores(shardsFolder(config));
     const here = this.all.filter(({ shard }) => wanted.some(({ number }) => number === shard.number));
     const closed = wanted.find(({ name }) => folders.includes(name) && !here.some(({ shard }) => shard.name === name));
     if (closed) throw new Unavailable("move-waits", `it is opening shard ${closed.name}`);

@@ -1,7 +1,7 @@
-import type { ControlState } from "../../control/state.ts";
-import { type ActorId, nodeOfActor } from "../../kernel/ids.ts";
-import { maySell, type Selling } from "../../replication/terms/sellers.ts";
-import type { Shard } from "../map.ts";
+import { type ActorId, nodeOfActor } from "../../../core/kernel/ids.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { maySell, type Selling } from "../../../replica/types/share-owners.ts";
+import type { Shard } from "../shard-map.ts";
 import { holding, serving } from "./homes.ts";
 
 // Pure: the runs whose shares of counters with bounds nobody may sell. Their shares are carried without an heir that could.

@@ -1,15 +1,15 @@
 import { z } from "zod";
-import type { ControlState } from "../../control/state.ts";
-import { copyBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
-import type { Channel, Message } from "../../peer/channels.ts";
-import { count, decodeBody, encodeBody, parseBody, text } from "../../peer/frames.ts";
-import { LinkError } from "../../peer/link.ts";
-import { Unavailable } from "../../replication/api.ts";
-import { isPassing } from "../../replication/terms/passing.ts";
-import { within } from "../../world/within.ts";
-import type { Timer, World } from "../../world/world.ts";
-import type { ClientLinks } from "../sending/client-links.ts";
-import { type Answer, type Ask, type Kind, QUESTIONS } from "./questions.ts";
+import { copyBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import { isPassing } from "../../../replica/types/transient-errors.ts";
+import type { Env, Timer } from "../../../runtime/env/env.ts";
+import { within } from "../../../runtime/env/timeout.ts";
+import type { Channel, Message } from "../../../runtime/transport/channels.ts";
+import { count, decodeBody, encodeBody, parseBody, text } from "../../../runtime/transport/frames.ts";
+import { LinkError } from "../../../runtime/transport/link.ts";
+import type { ClientLinks } from "../rpc/client-links.ts";
+import { type Answer, type Ask, type Kind, QUESTIONS } from "./rpc-messages.ts";
 
 const CHANNEL = "move";
 /** How long a node that is asked waits for the newer state of the node that asks. */
@@ -25,7 +25,7 @@ const answerHead = z.object({ refusal: text.nullable() });
 export type Handlers = { readonly [K in Kind]: (ask: Ask<K>) => Promise<Answer<K>> };
 
 export interface CallsOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly self: string;
   readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<boolean> };
   readonly links: ClientLinks;
@@ -43,11 +43,11 @@ export class Calls {
 
   /** Rejects with Unavailable, whose message names the node. */
   async ask<K extends Kind>(node: string, kind: K, ask: Ask<K>, timeoutMs: number = PAGE_MS): Promise<Answer<K>> {
-    const { world, self, handlers } = this.#o;
+    const { env, self, handlers } = this.#o;
     const asked: Asked = { channel: null, isLate: false };
     let timer: Timer | undefined;
     const late = new Promise<never>((_, reject) => {
-      timer = world.timers.after(timeoutMs, () => {
+      timer = env.timers.after(timeoutMs, () => {
         asked.isLate = true;
         reject(new LinkError("no answer in time"));
         asked.channel?.close("no answer in time");
@@ -77,11 +77,11 @@ export class Calls {
   }
 
   async #take(channel: Channel, first: Message, from: string): Promise<void> {
-    const { world, plane, handlers } = this.#o;
+    const { env, plane, handlers } = this.#o;
     const { kind, version } = parseBody(questionHead, first.head);
     const isBehind = (): boolean => version > (plane.state?.version ?? 0);
     try {
-      if (isBehind()) await within(world, LEARN_MS, plane.learnFrom(from));
+      if (isBehind()) await within(env, LEARN_MS, plane.learnFrom(from));
       if (isBehind()) throw new Unavailable("move-waits", "it lacks the newest configuration");
       const ask = parseBody<unknown>(QUESTIONS[kind].ask, decodeBody(first.bytes ?? EMPTY_BYTES));
       const answer = await handlers[kind](ask as never);

@@ -1,8 +1,8 @@
 import { z } from "zod";
-import { decodePart, dotKey, encodePart, parseDotKey, VersionVector } from "../../../crdt/index.ts";
-import { bytes, count, text } from "../../peer/frames.ts";
-import type { Carried } from "../../replication/carrying/source.ts";
-import { encodeReceipt, readReceipt } from "../../replication/requests/receipts.ts";
+import { decodePart, dotKey, encodePart, parseDotKey, VersionVector } from "../../../../crdt/index.ts";
+import { encodeReceipt, readReceipt } from "../../../replica/idempotency/receipts.ts";
+import type { Carried } from "../../../replica/migration/source.ts";
+import { bytes, count, text } from "../../../runtime/transport/frames.ts";
 
 // What nodes ask each other about moves and stray records, and the answers.
 
@@ -16,7 +16,7 @@ const records = z.array(record);
 const place = z.object({ bucket: text, key });
 const holds = z.array(z.object({ hold: place, counter: place }));
 const nothing = z.null();
-/** The runs whose shares a node may sell in a shard (`Told` in ended-runs.ts). */
+/** The runs whose shares a node may sell in a shard (`Told` in retired-actors.ts). */
 const selling = z.object({ sinceMs: count, runs: z.array(text).readonly() }).nullish();
 /** The runs whose shares nobody may sell. Earlier versions name none. */
 const ended = z.array(text).optional();

@@ -1,16 +1,16 @@
-import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES, type RequestMark } from "../../../crdt/index.ts";
-import { concatBytes, EMPTY_BYTES, utf8 } from "../../kernel/bytes.ts";
-import { parseActorId } from "../../kernel/ids.ts";
-import { type PartitionSeen, Unavailable } from "../../replication/api.ts";
-import type { Carried } from "../../replication/carrying/source.ts";
-import type { Replica } from "../../replication/replica.ts";
-import { ignorePassing } from "../../replication/terms/passing.ts";
-import type { World } from "../../world/world.ts";
-import type { Handlers } from "./calls.ts";
+import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES, type RequestMark } from "../../../../crdt/index.ts";
+import { concatBytes, EMPTY_BYTES, utf8 } from "../../../core/kernel/bytes.ts";
+import { parseActorId } from "../../../core/kernel/ids.ts";
+import { type PartitionSeen, Unavailable } from "../../../replica/api.ts";
+import type { Carried } from "../../../replica/migration/source.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import { ignorePassing } from "../../../replica/types/transient-errors.ts";
+import type { Env } from "../../../runtime/env/env.ts";
 import { shardsNamed } from "./homes.ts";
-import { type Answer, type Ask, decodeVectors, encodeVectors, packed, unpacked, type Vectors } from "./questions.ts";
 import type { Here, Replicas } from "./replicas.ts";
-import { Stops } from "./stops.ts";
+import type { Handlers } from "./rpc-client.ts";
+import { type Answer, type Ask, decodeVectors, encodeVectors, packed, unpacked, type Vectors } from "./rpc-messages.ts";
+import { Stops } from "./watermarks.ts";
 
 /** What is pushed to this node anyway is here after this time. */
 const PUSHED_MS = 30;
@@ -26,14 +26,14 @@ interface Turns {
 
 /** What this node does for the coordinators of moves, and for nodes that have found stray records. */
 export class Answers {
-  readonly #world: World;
+  readonly #env: Env;
   readonly #replicas: Replicas;
   readonly #stops = new WeakMap<Replica, Stops>();
   readonly #turns = new WeakMap<Replica, Map<string, Turns>>();
   readonly #fetching = new WeakSet<Replica>();
 
-  constructor(world: World, replicas: Replicas) {
-    this.#world = world;
+  constructor(env: Env, replicas: Replicas) {
+    this.#env = env;
     this.#replicas = replicas;
   }
 
@@ -145,7 +145,7 @@ export class Answers {
   }
 
   #markOf({ body }: Carried): RequestMark {
-    const name = this.#world.sha256(concatBytes([utf8("stray record "), body ?? EMPTY_BYTES]));
+    const name = this.#env.sha256(concatBytes([utf8("stray record "), body ?? EMPTY_BYTES]));
     return {
       id: name.slice(0, REQUEST_ID_BYTES),
       body: name.slice(REQUEST_ID_BYTES, REQUEST_ID_BYTES + REQUEST_BODY_BYTES),

@@ -1,17 +1,17 @@
-import { decodeRow } from "../../../crdt/index.ts";
-import { EVERYWHERE_NAME, homeOf } from "../../control/homes.ts";
-import { hiddenIn } from "../../control/moves.ts";
-import type { ControlState } from "../../control/state.ts";
-import { type ActorId, type NodeId, nodeOfActor } from "../../kernel/ids.ts";
-import type { Carried } from "../../replication/carrying/source.ts";
-import { ignorePassing, isPassing } from "../../replication/terms/passing.ts";
-import { runsWithShares } from "../../replication/terms/sellers.ts";
-import { type Shard, shardOfKey } from "../map.ts";
+import { decodeRow } from "../../../../crdt/index.ts";
+import { type ActorId, type NodeId, nodeOfActor } from "../../../core/kernel/ids.ts";
+import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
+import { hiddenIn } from "../../../core/metadata/moves.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { Carried } from "../../../replica/migration/source.ts";
+import { runsWithShares } from "../../../replica/types/share-owners.ts";
+import { ignorePassing, isPassing } from "../../../replica/types/transient-errors.ts";
+import { type Shard, shardOfKey } from "../shard-map.ts";
 import { askAny, type Tools } from "./attempt.ts";
-import { allOf, SHORT_MS } from "./calls.ts";
-import { hasEnded, type Told } from "./ended-runs.ts";
-import { type Packed, packed } from "./questions.ts";
 import type { Here, Replicas } from "./replicas.ts";
+import { hasEnded, type Told } from "./retired-actors.ts";
+import { allOf, SHORT_MS } from "./rpc-client.ts";
+import { type Packed, packed } from "./rpc-messages.ts";
 
 const CONFIRM_MS = 2_000;
 const MAJORITY = { among: "owners", amount: "majority" } as const;
@@ -38,7 +38,7 @@ export class Strays {
   }
 
   async look(): Promise<void> {
-    const { self, isAlive, world } = this.#tools;
+    const { self, isAlive, env } = this.#tools;
     for (const here of this.#replicas.all) {
       const { owners, readiness } = here.replica;
       // Two holders that carry at once do no harm, so gossip may choose.
@@ -53,13 +53,13 @@ export class Strays {
             await this.#carryAll(here, bucket);
         } catch (error) {
           if (!isPassing(error)) throw error;
-          world.log.warn("strays.not-carried", { bucket, shard: here.shard.name, reason: error.message });
+          env.log.warn("strays.not-carried", { bucket, shard: here.shard.name, reason: error.message });
         }
     }
   }
 
   async #carryAll({ shard, replica }: Here, bucket: string): Promise<void> {
-    const { plane, world } = this.#tools;
+    const { plane, env } = this.#tools;
     // By an old state, a mover's copy would look like strays. So would an old home's copy whose deletion hasn't arrived yet.
     const state = await plane.read(CONFIRM_MS);
     const partitions = replica.written().map((_, partition) => partition);
@@ -81,7 +81,7 @@ export class Strays {
       const ended = [...verdicts.keys()].filter((run) => verdicts.get(run));
       await this.#send(state, bucket, strays, ended);
       await replica.carrying.removeStrays(bucket, strays);
-      world.log.warn("strays.carried", { bucket, shard: shard.name, records: strays.length });
+      env.log.warn("strays.carried", { bucket, shard: shard.name, records: strays.length });
     }
   }
 

@@ -1,18 +1,18 @@
-import type { ControlState } from "../../control/state.ts";
-import { fromBase64, toBase64 } from "../../kernel/bytes.ts";
-import { type Notebook, Unavailable } from "../../replication/api.ts";
-import type { Vectors } from "./questions.ts";
+import { fromBase64, toBase64 } from "../../../core/kernel/bytes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { type LocalState, Unavailable } from "../../../replica/api.ts";
+import type { Vectors } from "./rpc-messages.ts";
 
 const NOTE = "moves.stopped";
 
 /** Where all members stopped writing in one replica, for each move from there. Values above that were not carried: they are strays, and
  *  must outlive the deletion of the old copy. The note is on disk, because another coordinator may do the deleting. */
 export class Stops {
-  readonly #notebook: Notebook;
+  readonly #notebook: LocalState;
   /** The key is the move's `since`. */
   #all: ReadonlyMap<number, readonly string[]>;
 
-  constructor(notebook: Notebook) {
+  constructor(notebook: LocalState) {
     this.#notebook = notebook;
     this.#all = new Map(JSON.parse(notebook.remembered.get(NOTE) ?? "[]") as [number, string[]][]);
   }

@@ -1,15 +1,15 @@
-import { InputError } from "../../kernel/assert.ts";
-import { type Channel, ChannelRefused, Channels, type Message } from "../../peer/channels.ts";
-import { dial } from "../../peer/dial.ts";
-import type { PeerDoor } from "../../peer/door.ts";
-import { type Link, LinkError } from "../../peer/link.ts";
-import type { Address, Timer, World } from "../../world/world.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { Address, Env, Timer } from "../../../runtime/env/env.ts";
+import { type Channel, ChannelRefused, Channels, type Message } from "../../../runtime/transport/channels.ts";
+import { dial } from "../../../runtime/transport/dial.ts";
+import { type Link, LinkError } from "../../../runtime/transport/link.ts";
+import type { PeerDoor } from "../../../runtime/transport/listener.ts";
 
 /** A link without channels is closed after this time, or at most twice this time. */
 const IDLE_MS = 60_000;
 
 export interface ClientLinksOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly door: PeerDoor;
   readonly addressOf: (node: string) => Address | null;
   /** Called when a handler has thrown something that no other node causes. */
@@ -81,7 +81,7 @@ export class ClientLinks {
     const dialling = this.#connect(node)
       .catch((error: unknown) => {
         if (!(error instanceof LinkError || error instanceof InputError)) throw error;
-        this.#o.world.log.debug("client-link.not-opened", { peer: node, reason: error.message });
+        this.#o.env.log.debug("client-link.not-opened", { peer: node, reason: error.message });
         throw new ChannelRefused("unreachable");
       })
       .finally(() => this.#dialling.delete(node));
@@ -90,12 +90,12 @@ export class ClientLinks {
   }
 
   async #connect(node: string): Promise<Dialled> {
-    const { world, door, addressOf } = this.#o;
+    const { env, door, addressOf } = this.#o;
     const address = addressOf(node);
     if (!address) throw new LinkError("its peer address is not known");
     let channels: Channels | null = null;
     const { link } = await dial({
-      ...{ world, address, node },
+      ...{ env, address, node },
       hello: { ...door.mine, traffic: "client" },
       heartbeatMs: door.heartbeatMs,
       handlers: {
@@ -111,7 +111,7 @@ export class ClientLinks {
     channels = new Channels(link, null);
     const dialled = { link, channels, wasUsed: true };
     this.#up.set(node, dialled);
-    this.#timer ??= world.timers.after(IDLE_MS, () => this.#closeIdle());
+    this.#timer ??= env.timers.after(IDLE_MS, () => this.#closeIdle());
     return dialled;
   }
 
@@ -119,6 +119,6 @@ export class ClientLinks {
     for (const dialled of [...this.#up.values()])
       if (dialled.wasUsed || dialled.channels.size > 0) dialled.wasUsed = false;
       else dialled.link.close("it is not needed any more");
-    this.#timer = this.#up.size === 0 ? null : this.#o.world.timers.after(IDLE_MS, () => this.#closeIdle());
+    this.#timer = this.#up.size === 0 ? null : this.#o.env.timers.after(IDLE_MS, () => this.#closeIdle());
   }
 }

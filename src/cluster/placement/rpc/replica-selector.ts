@@ -1,11 +1,11 @@
-import type { Holders } from "../../control/homes.ts";
-import type { ControlState } from "../../control/state.ts";
-import { utf8 } from "../../kernel/bytes.ts";
-import { fnv1a } from "../../kernel/hashing.ts";
-import type { Replica } from "../../replication/replica.ts";
-import { Pauses } from "../../replication/terms/pauses.ts";
-import type { World } from "../../world/world.ts";
-import type { Shard } from "../map.ts";
+import { utf8 } from "../../../core/kernel/bytes.ts";
+import { fnv1a } from "../../../core/kernel/hashing.ts";
+import type { Holders } from "../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import { Pauses } from "../../../replica/types/backoff.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import type { Shard } from "../shard-map.ts";
 
 /** How long a node that has failed is asked last. */
 const PAUSE_MS = { firstMs: 500, maxMs: 8_000 };
@@ -18,7 +18,7 @@ const RTT_STEP_MS = 25;
 const UNKNOWN_RTT_MS = 1_000;
 
 export interface HolderOrderOptions {
-  readonly world: World;
+  readonly env: Env;
   /** Its links to all other nodes say how near and how well they are. */
   readonly everywhere: Replica;
   readonly reports: { of(node: string): { readonly shards: ReadonlyMap<number, Busy> } | undefined };
@@ -46,12 +46,12 @@ export class HolderOrder {
 
   constructor(options: HolderOrderOptions) {
     this.#o = options;
-    this.#pauses = new Pauses(options.world, PAUSE_MS);
+    this.#pauses = new Pauses(options.env, PAUSE_MS);
   }
 
   /** The other holders that are worth asking, the best first. */
   of(state: ControlState, shard: Shard, holders: Holders, isRead = false): readonly string[] {
-    const { clock, rng } = this.#o.world;
+    const { clock, rng } = this.#o.env;
     const nowMs = clock.monotonicMs();
     let order = this.#kept.get(holders);
     if (!order || order.untilMs <= nowMs) {

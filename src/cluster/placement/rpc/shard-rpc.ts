@@ -1,16 +1,16 @@
 import { z } from "zod";
-import type { ControlState } from "../../control/state.ts";
-import { type Channel, ChannelRefused, type Message } from "../../peer/channels.ts";
-import { count, parseBody, text } from "../../peer/frames.ts";
-import { LinkError } from "../../peer/link.ts";
-import { Unavailable } from "../../replication/api.ts";
-import { within } from "../../world/within.ts";
-import type { World } from "../../world/world.ts";
-import type { HeldShard } from "../holding/held-shard.ts";
-import type { Shards } from "../holding/shards.ts";
-import { holdersOf, type Shard } from "../map.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { within } from "../../../runtime/env/timeout.ts";
+import { type Channel, ChannelRefused, type Message } from "../../../runtime/transport/channels.ts";
+import { count, parseBody, text } from "../../../runtime/transport/frames.ts";
+import { LinkError } from "../../../runtime/transport/link.ts";
+import { holdersOf, type Shard } from "../shard-map.ts";
+import type { HeldShard } from "../shards/held-shard.ts";
+import type { Shards } from "../shards/shards.ts";
 import type { ClientLinks } from "./client-links.ts";
-import type { HolderOrder } from "./holder-order.ts";
+import type { HolderOrder } from "./replica-selector.ts";
 
 /** How long a request waits for a holder that is opening its shard, or for news of another holder. */
 const WAIT_MS = 3_000;
@@ -22,7 +22,7 @@ const KIND = "shard";
 const questionHead = z.object({
   kind: text,
   shard: count,
-  /** The versions of the asking node's table (control/homes.ts). */
+  /** The versions of the asking node's table (core/metadata/homes.ts). */
   version: count,
   mapVersion: count,
   needsReady: z.boolean(),
@@ -60,7 +60,7 @@ export class NoAnswer extends Error {
 }
 
 export interface SendingOptions {
-  readonly world: World;
+  readonly env: Env;
   readonly self: string;
   readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<boolean> };
   readonly shards: Pick<Shards, "find">;
@@ -85,9 +85,9 @@ export class SendingOn {
 
   /** Finds a holder that is ready, else one that serves. Rejects with Unavailable `no-holder`, with Moved, and with NoAnswer. */
   async ask(shard: Shard, question: Question): Promise<Reached> {
-    const { world, plane } = this.#o;
+    const { env, plane } = this.#o;
     const mapVersion = plane.state?.sharding?.mapVersion;
-    const untilMs = world.clock.monotonicMs() + WAIT_MS;
+    const untilMs = env.clock.monotonicMs() + WAIT_MS;
     for (;;) {
       const refusals = new Map<string, string>();
       for (const needsReady of question.node === undefined ? [true, false] : [false]) {
@@ -98,9 +98,9 @@ export class SendingOn {
       const isAway = (node: string): boolean =>
         node !== this.#o.self && (refusals.get(node) ?? "unreachable") === "unreachable";
       const isHopeless = question.node !== undefined || holds.every(isAway);
-      if (isHopeless || world.clock.monotonicMs() >= untilMs)
+      if (isHopeless || env.clock.monotonicMs() >= untilMs)
         throw noHolder(shard, question.node ? [question.node] : holds);
-      await new Promise<void>((resume) => void world.timers.after(AGAIN_MS, resume));
+      await new Promise<void>((resume) => void env.timers.after(AGAIN_MS, resume));
     }
   }
 
@@ -123,7 +123,7 @@ export class SendingOn {
   }
 
   async #askOne(node: string, shard: Shard, question: Question, round: Round): Promise<Reached | null> {
-    const { plane, links, order, world } = this.#o;
+    const { plane, links, order, env } = this.#o;
     const { version = 0, mapVersion = 0 } = plane.state?.sharding ?? {};
     const { kind, bytes, isLast } = question;
     const head = { kind, shard: shard.number, version, mapVersion, needsReady: round.needsReady, head: question.head };
@@ -136,7 +136,7 @@ export class SendingOn {
       if (!(error instanceof LinkError)) throw error;
       const why = error instanceof ChannelRefused ? error.message : "unreachable";
       round.refusals.set(node, why);
-      if (why === "moved") await within(world, LEARN_MS, plane.learnFrom(node));
+      if (why === "moved") await within(env, LEARN_MS, plane.learnFrom(node));
       else if (why !== "not-ready") order.failed(node, error.message);
       if (error instanceof ChannelRefused || question.mayRepeat) return null;
       throw new NoAnswer(`${node} holds shard ${shard.name}, and did not answer (${error.message})`);
@@ -144,9 +144,9 @@ export class SendingOn {
   }
 
   async #take(channel: Channel, first: Message, from: string): Promise<void> {
-    const { plane, shards, world } = this.#o;
+    const { plane, shards, env } = this.#o;
     const asked = parseBody(questionHead, first.head);
-    if (asked.version > (plane.state?.sharding?.version ?? 0)) await within(world, LEARN_MS, plane.learnFrom(from));
+    if (asked.version > (plane.state?.sharding?.version ?? 0)) await within(env, LEARN_MS, plane.learnFrom(from));
     const { version = 0, mapVersion = 0 } = plane.state?.sharding ?? {};
     const [held, handler] = [shards.find(asked.shard), this.#handlers.get(asked.kind)];
     const isFit = held && (asked.needsReady ? held.isReady : held.isServing) && asked.mapVersion === mapVersion;

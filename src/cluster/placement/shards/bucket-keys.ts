@@ -1,10 +1,10 @@
-import { homesOfKey } from "../../control/home-commands.ts";
-import { EVERYWHERE_NAME, homeOf, isInside, nodesOf } from "../../control/homes.ts";
-import type { BucketKey } from "../../control/schemas.ts";
-import type { ControlState } from "../../control/state.ts";
-import type { PlaneApi } from "../../plane/api.ts";
-import type { Agreement } from "../../replication/sealing/bucket-keys.ts";
-import type { Closer } from "../../storage/closing.ts";
+import { homesOfKey } from "../../../core/metadata/home-commands.ts";
+import { EVERYWHERE_NAME, homeOf, isInside, nodesOf } from "../../../core/metadata/homes.ts";
+import type { BucketKey } from "../../../core/metadata/schemas.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { Agreement } from "../../../replica/encryption/bucket-keys.ts";
+import type { Closer } from "../../../storage/close-all.ts";
+import type { PlaneApi } from "../../control-plane/api.ts";
 
 type Keys = ControlState["bucketKeys"];
 

@@ -1,7 +1,7 @@
-import type { Layout } from "../../../crdt/index.ts";
-import type { Config } from "../../config/types.ts";
-import type { World } from "../../world/world.ts";
-import type { Shard } from "../map.ts";
+import type { Layout } from "../../../../crdt/index.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import type { Shard } from "../shard-map.ts";
 
 // The folders of shards in a data directory. Each has the same files as the data directory itself.
 
@@ -35,7 +35,7 @@ export function markOf({ cluster }: Pick<Config, "cluster">, { name, number }: S
 /** The shard whose data a folder has; "empty" if the folder was made and never used; null if it has something else. */
 export async function shardInFolder(
   config: Pick<Config, "node" | "cluster">,
-  { disk }: Pick<World, "disk">,
+  { disk }: Pick<Env, "disk">,
   name: string,
 ): Promise<Shard | "empty" | null> {
   const [, home, index] = FOLDER.exec(name) ?? [];

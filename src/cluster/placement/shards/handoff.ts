@@ -1,4 +1,4 @@
-import type { Holders } from "../../control/homes.ts";
+import type { Holders } from "../../../core/metadata/homes.ts";
 import type { HeldShard } from "./held-shard.ts";
 
 /** What is due for a shard at this node. */

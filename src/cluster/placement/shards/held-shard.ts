@@ -1,31 +1,31 @@
-import type { Config } from "../../config/types.ts";
-import type { Policies } from "../../conflicts/policy.ts";
-import { type Holders, isInside, nodesOf } from "../../control/homes.ts";
-import { type ControlState, ttlsOf } from "../../control/state.ts";
-import type { Documents } from "../../documents/documents.ts";
-import type { Engines } from "../../documents/engines.ts";
-import type { Hub } from "../../gateways/editors/hub.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import type { PlaneApi } from "../../plane/api.ts";
-import { isSame, ownersAmong } from "../../plane/ownership.ts";
-import type { ReplicaOptions } from "../../replication/parts.ts";
-import { Replica } from "../../replication/replica.ts";
-import { LateRows } from "../../replication/rows/late-rows.ts";
-import { BucketKeys } from "../../replication/sealing/bucket-keys.ts";
-import { Settler } from "../../replication/settling/settler.ts";
-import { Owners } from "../../replication/terms/owners.ts";
-import { type Closer, closeAll } from "../../storage/closing.ts";
-import type { Store } from "../../storage/store.ts";
-import type { World } from "../../world/world.ts";
-import { holdersOf, type Shard } from "../map.ts";
-import { openEditing } from "./editing.ts";
-import { fenceOf } from "./fence.ts";
+import type { Policies } from "../../../core/conflicts/policy.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { NodeId } from "../../../core/kernel/ids.ts";
+import { type Holders, isInside, nodesOf } from "../../../core/metadata/homes.ts";
+import { type ControlState, ttlsOf } from "../../../core/metadata/state.ts";
+import type { Documents } from "../../../replica/documents/documents.ts";
+import type { Engines } from "../../../replica/documents/engines.ts";
+import type { Hub } from "../../../replica/documents/hub.ts";
+import { BucketKeys } from "../../../replica/encryption/bucket-keys.ts";
+import { Replica } from "../../../replica/replica.ts";
+import { Settler } from "../../../replica/resolver/resolver.ts";
+import { LateRows } from "../../../replica/rows/delta-rows.ts";
+import { ReplicaSet } from "../../../replica/types/replica-set.ts";
+import type { ReplicaOptions } from "../../../replica/wiring.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { type Closer, closeAll } from "../../../storage/close-all.ts";
+import type { Store } from "../../../storage/store.ts";
+import type { PlaneApi } from "../../control-plane/api.ts";
+import { isSame, ownersAmong } from "../../control-plane/ownership.ts";
+import { holdersOf, type Shard } from "../shard-map.ts";
+import { keysOf } from "./bucket-keys.ts";
 import { folderOf, layoutOfShard, markOf, SHARD_NOTE, WHOLE_NOTE } from "./folders.ts";
-import { keysOf } from "./keys.ts";
+import { openEditing } from "./open-documents.ts";
 import { OtherHolders } from "./other-holders.ts";
 import { ShardLoad } from "./shard-load.ts";
 import { SoleHolder, type SoleHolderOptions } from "./sole-holder.ts";
+import { fenceOf } from "./write-fence.ts";
 
 /** A node has many shards, so each compares less often. Pushes don't wait for comparisons. */
 const SYNC_SLOWER = 5;
@@ -34,7 +34,7 @@ const SYNC_SLOWER = 5;
 export interface ShardParts extends Pick<ReplicaOptions, "gossipedAddress" | "gossipedLoss" | "attribute" | "tuning"> {
   /** With the portions of one shard. */
   readonly config: Config;
-  readonly world: World;
+  readonly env: Env;
   readonly everywhere: Replica;
   readonly plane: Pick<PlaneApi, "state" | "onChange" | "propose" | "preview" | "read"> & SoleHolderOptions["plane"];
   readonly policies: Policies;
@@ -105,7 +105,7 @@ export class HeldShard {
   }
 
   private constructor(parts: ShardParts, shard: Shard, { config, store, replica, bucketKeys, closers }: Opened) {
-    const { world, plane, policies, engines } = parts;
+    const { env, plane, policies, engines } = parts;
     this.#parts = parts;
     this.shard = shard;
     this.config = config;
@@ -118,9 +118,9 @@ export class HeldShard {
     this.wasThere = replica.remembered.has(SHARD_NOTE);
     const sole = new SoleHolder({ plane, shard, owners: replica.owners, follow: (state) => this.follow(state) });
     if (this.wasThere) replica.owners.mayBeMore = () => sole.isInDoubt();
-    const settler = new Settler({ replica, policies, world });
+    const settler = new Settler({ replica, policies, env });
     closers.push(() => settler.stop());
-    ({ documents: this.documents, hub: this.hub } = openEditing({ config, world, replica, plane, engines }, closers));
+    ({ documents: this.documents, hub: this.hub } = openEditing({ config, env, replica, plane, engines }, closers));
   }
 
   async #mark(state: ControlState): Promise<void> {
@@ -168,13 +168,13 @@ export class HeldShard {
   follow(state: ControlState): void {
     if (state === this.#followed) return;
     const { owners, node } = this.replica;
-    const { world, config } = this.#parts;
+    const { env, config } = this.#parts;
     const holders = holdersOf(state, this.shard);
     if (state.buckets !== this.#followed?.buckets) owners.ttls = ttlsOf(state);
     this.#followed = state;
     if (this.role !== "left") this.role = roleIn(holders, node);
     owners.agree(state.featureLevel);
-    owners.fence = fenceOf(state, { sha256: world.sha256, salt: config.cluster.salt }, this.shard);
+    owners.fence = fenceOf(state, { sha256: env.sha256, salt: config.cluster.salt }, this.shard);
     // A former holder that starts with an old table still asks for what it lacks.
     owners.maySendTo = (other) => mayHaveData(state, this.shard, other);
     owners.isLeft = this.role === "left";
@@ -217,19 +217,19 @@ function noRoom({ name }: Shard): InputError {
 
 async function openReplica(parts: ShardParts, shard: Shard, state: ControlState, closers: Closer[]): Promise<Opened> {
   const { everywhere, tuning, policies, gossipedAddress, gossipedLoss, attribute } = parts;
-  const world = { ...parts.world, log: parts.world.log.child({ shard: shard.name }) };
+  const env = { ...parts.env, log: parts.env.log.child({ shard: shard.name }) };
   const { replication, cluster } = parts.config;
   const slower = { syncIntervalMs: { get: () => SYNC_SLOWER * replication.syncIntervalMs } };
   const config: Config = { ...parts.config, replication: Object.create(replication, slower) };
   const folder = folderOf(config, shard.name);
   const onFailure = (reason: string): void => parts.onFailure(`shard ${shard.name} in ${folder}: ${reason}`);
-  const owners = new Owners(config.node.id, ownersAmong(state, holdersOf(state, shard)?.holds ?? [], cluster));
+  const owners = new ReplicaSet(config.node.id, ownersAmong(state, holdersOf(state, shard)?.holds ?? [], cluster));
   owners.notServing = `this node is opening shard ${shard.name}`;
-  const store = new LateRows(await world.disk.openStore(folder, "shard"), owners);
+  const store = new LateRows(await env.disk.openStore(folder, "shard"), owners);
   closers.push(() => store.close());
-  const bucketKeys = new BucketKeys(world, onFailure);
+  const bucketKeys = new BucketKeys(env, onFailure);
   const replica = await Replica.open({
-    ...{ config, owners, policies, world, gossipedAddress, gossipedLoss, attribute, onFailure },
+    ...{ config, owners, policies, env, gossipedAddress, gossipedLoss, attribute, onFailure },
     store: bucketKeys.over(store),
     tuning: { ...tuning, layout: layoutOfShard(everywhere.layout) },
     shard: { number: shard.number, ofNode: everywhere.ofNode },

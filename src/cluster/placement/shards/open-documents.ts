@@ -1,12 +1,12 @@
-import type { Config } from "../../config/types.ts";
-import { type ControlState, needsLevel } from "../../control/state.ts";
-import { Documents } from "../../documents/documents.ts";
-import type { Engines } from "../../documents/engines.ts";
-import { Housekeeping } from "../../documents/housekeeping.ts";
-import { Hub } from "../../gateways/editors/hub.ts";
-import type { ReplicaApi } from "../../replication/api.ts";
-import type { Closer } from "../../storage/closing.ts";
-import type { World } from "../../world/world.ts";
+import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import type { ReplicaApi } from "../../../replica/api.ts";
+import { Housekeeping } from "../../../replica/documents/compaction.ts";
+import { Documents } from "../../../replica/documents/documents.ts";
+import type { Engines } from "../../../replica/documents/engines.ts";
+import { Hub } from "../../../replica/documents/hub.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import type { Closer } from "../../../storage/close-all.ts";
 
 /** The documents that are open in one replica, and the hub where their editors meet. */
 export interface Editing {
@@ -16,15 +16,15 @@ export interface Editing {
 
 export interface EditingParts {
   readonly config: Config;
-  readonly world: World;
+  readonly env: Env;
   readonly replica: ReplicaApi;
   readonly plane: { readonly state: ControlState | null };
   /** All replicas of a node share these. */
   readonly engines: Engines | undefined;
 }
 
-export function openEditing({ config, world, replica, plane, engines }: EditingParts, closers: Closer[]): Editing {
-  const { timers, clock, log } = world;
+export function openEditing({ config, env, replica, plane, engines }: EditingParts, closers: Closer[]): Editing {
+  const { timers, clock, log } = env;
   const { limits, replication } = config;
   const mayEdit = (): void => needsLevel(plane.state, 2, "documents");
   const documents = new Documents({ engines, replica, timers, limits, mayEdit });

@@ -1,7 +1,7 @@
-import type { NodeId } from "../../kernel/ids.ts";
-import { COPY_OFFER } from "../../replication/holders/former-holders.ts";
-import type { Replica } from "../../replication/replica.ts";
-import { ignorePassing } from "../../replication/terms/passing.ts";
+import type { NodeId } from "../../../core/kernel/ids.ts";
+import { COPY_OFFER } from "../../../replica/peers/former-holders.ts";
+import type { Replica } from "../../../replica/replica.ts";
+import { ignorePassing } from "../../../replica/types/transient-errors.ts";
 
 const QUESTION = "is-ready";
 const ASK_MS = 2_000;

@@ -1,19 +1,19 @@
-import type { Step } from "../../control/holder-commands.ts";
-import { isInside } from "../../control/homes.ts";
-import type { ControlState } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { NodeId } from "../../kernel/ids.ts";
-import { OutcomeUnknown, type Wish } from "../../plane/api.ts";
-import { Looks } from "../../plane/looks.ts";
-import type { ConflictChange } from "../../replication/api.ts";
-import { closeAll } from "../../storage/closing.ts";
-import { DiskFullError } from "../../storage/store.ts";
-import { allShards, EVERYWHERE, holdersOf, type Shard } from "../map.ts";
-import { fenceOf } from "./fence.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { NodeId } from "../../../core/kernel/ids.ts";
+import type { Step } from "../../../core/metadata/holder-commands.ts";
+import { isInside } from "../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { ConflictChange } from "../../../replica/api.ts";
+import { closeAll } from "../../../storage/close-all.ts";
+import { DiskFullError } from "../../../storage/store.ts";
+import { OutcomeUnknown, type Wish } from "../../control-plane/api.ts";
+import { Looks } from "../../control-plane/periodic-task.ts";
+import { allShards, EVERYWHERE, holdersOf, type Shard } from "../shard-map.ts";
 import { folderOf, shardInFolder, shardsFolder } from "./folders.ts";
+import { type Due, Tenure } from "./handoff.ts";
 import { HeldShard, roleIn, type ShardParts } from "./held-shard.ts";
-import type { Portions } from "./portions.ts";
-import { type Due, Tenure } from "./tenure.ts";
+import type { Portions } from "./memory-budget.ts";
+import { fenceOf } from "./write-fence.ts";
 
 /** How often the node looks at its shards while one of them waits for something, and otherwise. */
 const BUSY_LOOK_MS = 250;
@@ -45,7 +45,7 @@ export class Shards {
   constructor(parts: ShardParts, portions: Portions) {
     this.#parts = parts;
     this.#portions = portions;
-    this.#looks = new Looks(parts.world, () => {
+    this.#looks = new Looks(parts.env, () => {
       this.#looking = this.#lookOrFail();
       return this.#looking;
     });
@@ -116,12 +116,12 @@ export class Shards {
   }
 
   #follow(): void {
-    const { plane, everywhere, world, config } = this.#parts;
+    const { plane, everywhere, env, config } = this.#parts;
     const { state } = plane;
     if (!state?.sharding) return;
     everywhere.owners.homes.areKnown = true;
     everywhere.door.hasHomes = true;
-    everywhere.owners.fence = fenceOf(state, { sha256: world.sha256, salt: config.cluster.salt }, EVERYWHERE);
+    everywhere.owners.fence = fenceOf(state, { sha256: env.sha256, salt: config.cluster.salt }, EVERYWHERE);
     for (const { held } of this.#tenures.values()) held.follow(state);
     if (state.sharding.version !== this.#sharding?.version) this.#looks.within(0);
     this.#sharding = state.sharding;
@@ -164,13 +164,13 @@ export class Shards {
   }
 
   async #findFolders(): Promise<Map<number, Shard>> {
-    const { world, config } = this.#parts;
+    const { env, config } = this.#parts;
     const found = new Map<number, Shard>();
-    for (const name of await world.disk.listStores(shardsFolder(config))) {
-      const shard = await shardInFolder(config, world, name);
-      if (shard === "empty") await world.disk.removeStore(folderOf(config, name));
+    for (const name of await env.disk.listStores(shardsFolder(config))) {
+      const shard = await shardInFolder(config, env, name);
+      if (shard === "empty") await env.disk.removeStore(folderOf(config, name));
       else if (shard) found.set(shard.number, shard);
-      else world.log.warn("shard.foreign-folder", { folder: folderOf(config, name) });
+      else env.log.warn("shard.foreign-folder", { folder: folderOf(config, name) });
     }
     return found;
   }
@@ -208,7 +208,7 @@ export class Shards {
         if (event.kind === "conflict") for (const listener of this.#conflictListeners) listener(event.change);
       });
       for (const listener of this.#listeners) listener(held);
-      this.#parts.world.log.info("shard.opened", { shard: shard.name, role: held.role });
+      this.#parts.env.log.info("shard.opened", { shard: shard.name, role: held.role });
       return null;
     } catch (error) {
       if (error instanceof DiskFullError || (error instanceof InputError && NO_ROOM.has(error.slug)))
@@ -250,16 +250,16 @@ export class Shards {
 
   /** Erases only by a state that the leader confirms. By an old state, two former holders could hand over to each other, and both erase. */
   async #erase(tenures: readonly Tenure[]): Promise<void> {
-    const { plane, world, config } = this.#parts;
+    const { plane, env, config } = this.#parts;
     if (tenures.length === 0 || !(await plane.read(AGREE_TIMEOUT_MS).catch(withoutLeader))) return;
     for (const tenure of tenures) {
       const { held } = tenure;
       const isDue = (await this.#dueOf(tenure)).kind === "erase";
       if (!isDue || !plane.state || roleIn(holdersOf(plane.state, held.shard), config.node.id) !== "left") continue;
       await this.#close(held);
-      await world.disk.removeStore(folderOf(config, held.shard.name));
+      await env.disk.removeStore(folderOf(config, held.shard.name));
       this.waits.delete(held.shard.name);
-      world.log.info("shard.erased", { shard: held.shard.name });
+      env.log.info("shard.erased", { shard: held.shard.name });
     }
   }
 

@@ -1,16 +1,16 @@
-import { isInside } from "../../control/homes.ts";
-import type { ControlState } from "../../control/state.ts";
-import type { PlaneApi } from "../../plane/api.ts";
-import type { Owners } from "../../replication/terms/owners.ts";
-import { ignorePassing } from "../../replication/terms/passing.ts";
-import type { Shard } from "../map.ts";
+import { isInside } from "../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { ReplicaSet } from "../../../replica/types/replica-set.ts";
+import { ignorePassing } from "../../../replica/types/transient-errors.ts";
+import type { PlaneApi } from "../../control-plane/api.ts";
+import type { Shard } from "../shard-map.ts";
 
 const CONFIRM_MS = 2_000;
 
 export interface SoleHolderOptions {
   readonly plane: Pick<PlaneApi, "state" | "read"> & { learnFrom(node: string): Promise<boolean> };
   readonly shard: Shard;
-  readonly owners: Pick<Owners, "self" | "others">;
+  readonly owners: Pick<ReplicaSet, "self" | "others">;
   readonly follow: (state: ControlState) => void;
 }
 

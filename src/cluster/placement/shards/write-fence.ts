@@ -1,8 +1,8 @@
-import { homeOf } from "../../control/homes.ts";
-import { hiddenIn, type Move } from "../../control/moves.ts";
-import type { ControlState } from "../../control/state.ts";
-import { type CarriedWrite, Unavailable, type WriteRequest } from "../../replication/api.ts";
-import { type Hashing, type Shard, shardOfKey } from "../map.ts";
+import { homeOf } from "../../../core/metadata/homes.ts";
+import { hiddenIn, type Move } from "../../../core/metadata/moves.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { type CarriedWrite, Unavailable, type WriteRequest } from "../../../replica/api.ts";
+import { type Hashing, type Shard, shardOfKey } from "../shard-map.ts";
 
 /** Lets a replica refuse each write that belongs to another one, and each write to a bucket that is closed for its move. Requests are
  *  routed before they come here, so this catches the writes that were under way when a bucket got its home, and any way of writing that

@@ -1,25 +1,25 @@
-import type { Config } from "../../config/types.ts";
-import { homeOf, isInside } from "../../control/homes.ts";
-import { type ControlState, sorted } from "../../control/state.ts";
-import type { AgreedTable } from "../../control/tables.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { RuleRanges } from "../../kernel/key-ranges.ts";
-import { LinkError } from "../../peer/link.ts";
-import type { Placement } from "../../placement/placement.ts";
-import { within } from "../../world/within.ts";
-import type { World } from "../../world/world.ts";
+import type { Placement } from "../../../cluster/placement/placement.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { RuleRanges } from "../../../core/kernel/key-ranges.ts";
+import { homeOf, isInside } from "../../../core/metadata/homes.ts";
+import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import type { AgreedTable } from "../../../core/metadata/tables.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { within } from "../../../runtime/env/timeout.ts";
+import { LinkError } from "../../../runtime/transport/link.ts";
 import type { LiveQuery, QueriesApi, Query, QueryResult, Reads, TableStatus } from "../api.ts";
-import { LiveRoom } from "../live-room.ts";
-import type { KeptTable } from "../machine.ts";
+import type { KeptTable } from "../backend.ts";
+import { LiveRoom } from "../live-query-limits.ts";
 import { Queries, type QueriesParts } from "../queries.ts";
 import type { TableHomes } from "../tables.ts";
-import { followAt, keysSent, type NamedState, runAt, type SentStatement, serveStatements, statesAt } from "./asking.ts";
 import { Feeds } from "./feeds.ts";
 import { HomeTable } from "./home-table.ts";
-import { keepersOf, mayHaveMoved } from "./keepers.ts";
-import { type Followed, Lasting } from "./lasting.ts";
-import { mayPass, Search, type SearchParts } from "./search.ts";
+import { type Followed, Lasting } from "./live-failover.ts";
+import { mayPass, Search, type SearchParts } from "./owner-search.ts";
+import { followAt, keysSent, type NamedState, runAt, type SentStatement, serveStatements, statesAt } from "./rpc.ts";
 import { statusesIn } from "./statuses.ts";
+import { keepersOf, mayHaveMoved } from "./table-owners.ts";
 
 /** How long a list of tables waits for a keeper. */
 const STATES_MS = 2_000;
@@ -28,7 +28,7 @@ export interface ClusterQueriesParts extends Omit<QueriesParts, "homes"> {
   readonly replica: QueriesParts["replica"] & { readonly node: string; readonly region: string };
   readonly plane: QueriesParts["plane"] & SearchParts["plane"];
   readonly placement: Placement;
-  readonly world: World;
+  readonly env: Env;
   readonly config: Pick<Config, "cluster">;
 }
 
@@ -41,9 +41,9 @@ export class ClusterQueries implements QueriesApi {
   readonly #room = new LiveRoom();
 
   constructor(parts: ClusterQueriesParts) {
-    const { world, plane, replica, placement } = parts;
+    const { env, plane, replica, placement } = parts;
     this.#o = parts;
-    this.#search = { world, plane, self: replica.node, region: replica.region, order: placement.order };
+    this.#search = { env, plane, self: replica.node, region: replica.region, order: placement.order };
     this.#here = new Queries({ ...parts, homes: tableHomes(parts) });
     serveStatements(placement.links, this.#here, (bucket, node) =>
       this.#mayPass(bucket, this.#state?.members.get(node)?.region),
@@ -75,7 +75,7 @@ export class ClusterQueries implements QueriesApi {
     const find = (): Promise<Followed> =>
       new Search(this.#search, query.reads).run((node) => this.#followAt(node, query));
     try {
-      return new Lasting({ world: this.#o.world, find, onEnd }, await find());
+      return new Lasting({ env: this.#o.env, find, onEnd }, await find());
     } catch (error) {
       onEnd();
       throw error;
@@ -127,18 +127,18 @@ export class ClusterQueries implements QueriesApi {
         if (!(error instanceof LinkError || error instanceof InputError)) throw error;
       }
     };
-    await within(this.#o.world, STATES_MS, ask());
+    await within(this.#o.env, STATES_MS, ask());
     return states;
   }
 }
 
 function tableHomes(parts: ClusterQueriesParts): TableHomes {
-  const { world, policies, files, config, placement } = parts;
-  const hashing = { sha256: world.sha256, salt: config.cluster.salt };
+  const { env, policies, files, config, placement } = parts;
+  const hashing = { sha256: env.sha256, salt: config.cluster.salt };
   const { node: self, region } = parts.replica;
   const plane: Pick<QueriesParts["plane"], "onChange"> & SearchParts["plane"] = parts.plane;
   const hasLeft = (table: KeptTable): boolean => mayHaveMoved(plane.state, table);
-  const feeds = new Feeds({ world, policies, plane, placement, mayHaveMoved: hasLeft });
+  const feeds = new Feeds({ env, policies, plane, placement, mayHaveMoved: hasLeft });
   return {
     mayHaveMoved: hasLeft,
     place(table) {
@@ -152,7 +152,7 @@ function tableHomes(parts: ClusterQueriesParts): TableHomes {
     begin(table, onChange) {
       const home = [...(plane.state?.homes.values() ?? [])].find(({ first }) => first === table.firstShard);
       const { shards } = placement;
-      return new HomeTable({ world, self, plane, shards, feeds, hashing, files, onChange }, table, home);
+      return new HomeTable({ env, self, plane, shards, feeds, hashing, files, onChange }, table, home);
     },
   };
 }

@@ -1,9 +1,9 @@
 import { z } from "zod";
-import { EMPTY_BYTES } from "../../kernel/bytes.ts";
-import type { Channel, Message } from "../../peer/channels.ts";
-import { count, decodeBody, encodeBody, parseBody } from "../../peer/frames.ts";
+import { EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
+import type { Channel, Message } from "../../../runtime/transport/channels.ts";
+import { count, decodeBody, encodeBody, parseBody } from "../../../runtime/transport/frames.ts";
 import type { SqlValue } from "../api.ts";
-import { sizeOf } from "../moment.ts";
+import { sizeOf } from "../change-batch.ts";
 import type { TableRow } from "../rows.ts";
 
 // What a holder of a shard tells the keeper of a table, and how that travels on a channel.
@@ -26,7 +26,7 @@ const toldSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("torn") }),
   /** One transaction. */
   z.object({ kind: z.literal("rows"), rows: z.array(row).readonly(), gone: z.array(z.string()).readonly() }),
-  /** The rows show the shard as of this mark (marks.ts). */
+  /** The rows show the shard as of this mark (db/sql/watermarks.ts). */
   z.object({ kind: z.literal("mark"), mark: z.string() }),
   z.object({ kind: z.literal("state"), isReady: z.boolean(), ...progressShape }),
 ]);

@@ -1,16 +1,16 @@
-import type { HeldShard } from "../../placement/holding/held-shard.ts";
-import { Turns } from "../../storage/turns.ts";
-import { Keeper } from "../keeper.ts";
-import { type KeeperParts, stateOf, type TableKeeper } from "../keeping.ts";
-import type { KeptTable, Mark, TableSink } from "../machine.ts";
-import { markFrom, markText, seenOf } from "../marks.ts";
+import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
+import { Turns } from "../../../storage/mutex.ts";
+import type { KeptTable, Mark, TableSink } from "../backend.ts";
+import { Keeper } from "../materializer.ts";
 import type { TableRow } from "../rows.ts";
-import type { Resume, Told } from "./told.ts";
+import { type KeeperParts, stateOf, type TableKeeper } from "../table-state.ts";
+import { markFrom, markText, seenOf } from "../watermarks.ts";
+import type { Resume, Told } from "./feed-messages.ts";
 
 /** How long a holder waits for the changes up to a mark that another holder made. Without them it tells all rows anew. */
 const MARK_WAIT_MS = 2_000;
 
-export interface FeedParts extends Required<Pick<KeeperParts, "policies" | "world" | "mayHaveMoved">> {
+export interface FeedParts extends Required<Pick<KeeperParts, "policies" | "env" | "mayHaveMoved">> {
   readonly plane: { onChange(listener: () => void): () => void };
 }
 

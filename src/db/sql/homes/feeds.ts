@@ -1,15 +1,15 @@
-import { homeOf, isInside } from "../../control/homes.ts";
-import type { ControlState } from "../../control/state.ts";
-import { agreedTableSchema } from "../../control/tables.ts";
-import type { Channel, Message } from "../../peer/channels.ts";
-import { encodeBody, parseBody } from "../../peer/frames.ts";
-import type { HeldShard } from "../../placement/holding/held-shard.ts";
-import type { Shard } from "../../placement/map.ts";
-import type { Placement } from "../../placement/placement.ts";
-import type { KeptTable } from "../machine.ts";
-import { checkMark } from "../marks.ts";
+import type { Placement } from "../../../cluster/placement/placement.ts";
+import type { Shard } from "../../../cluster/placement/shard-map.ts";
+import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
+import { homeOf, isInside } from "../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { agreedTableSchema } from "../../../core/metadata/tables.ts";
+import type { Channel, Message } from "../../../runtime/transport/channels.ts";
+import { encodeBody, parseBody } from "../../../runtime/transport/frames.ts";
+import type { KeptTable } from "../backend.ts";
+import { checkMark } from "../watermarks.ts";
 import { Feed, type FeedParts, mayFeed, reasonOf } from "./feed.ts";
-import { bodyOf, nextTold, type Resume, resumeSchema, sendTold, type Told } from "./told.ts";
+import { bodyOf, nextTold, type Resume, resumeSchema, sendTold, type Told } from "./feed-messages.ts";
 
 const KIND = "table-rows";
 

@@ -1,9 +1,9 @@
-import type { Home } from "../../control/homes.ts";
-import { type Hashing, shardIn, shardsOf } from "../../placement/map.ts";
-import { within } from "../../world/within.ts";
-import type { World } from "../../world/world.ts";
-import type { OnChange, TableKeeper } from "../keeping.ts";
-import { type KeptTable, TableDamaged, type TableFiles } from "../machine.ts";
+import { type Hashing, shardIn, shardsOf } from "../../../cluster/placement/shard-map.ts";
+import type { Home } from "../../../core/metadata/homes.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { within } from "../../../runtime/env/timeout.ts";
+import { type KeptTable, TableDamaged, type TableFiles } from "../backend.ts";
+import type { OnChange, TableKeeper } from "../table-state.ts";
 import { reasonOf } from "./feed.ts";
 import { Progress } from "./progress.ts";
 import { ShardRows, type ShardRowsParts } from "./shard-rows.ts";
@@ -13,7 +13,7 @@ import { SharedFile } from "./shared-file.ts";
 const LOOK_MS = 1_000;
 
 export interface HomeTableParts extends Pick<ShardRowsParts, "self" | "plane" | "shards" | "feeds"> {
-  readonly world: Pick<World, "timers" | "log">;
+  readonly env: Pick<Env, "timers" | "log">;
   readonly hashing: Hashing;
   readonly files: TableFiles;
   readonly onChange: OnChange;
@@ -126,7 +126,7 @@ export class HomeTable implements TableKeeper {
     }
     const { problem } = this;
     if (problem !== null && this.#logged === null)
-      this.#o.world.log.warn("queries.table-waits", { table: this.table.table, problem });
+      this.#o.env.log.warn("queries.table-waits", { table: this.table.table, problem });
     this.#logged = problem;
     this.#o.onChange(this, keys);
   }
@@ -164,7 +164,7 @@ export class HomeTable implements TableKeeper {
     const woken = new Promise<void>((resolve) => {
       this.#wake = resolve;
     });
-    await within(this.#o.world, LOOK_MS, woken);
+    await within(this.#o.env, LOOK_MS, woken);
   }
 }
 

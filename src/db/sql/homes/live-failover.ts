@@ -1,9 +1,9 @@
-import { InputError } from "../../kernel/assert.ts";
-import { LinkError } from "../../peer/link.ts";
-import { within } from "../../world/within.ts";
-import type { World } from "../../world/world.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { within } from "../../../runtime/env/timeout.ts";
+import { LinkError } from "../../../runtime/transport/link.ts";
 import { type LiveEvent, type LiveQuery, TableMissing } from "../api.ts";
-import { isPassingRefusal } from "./search.ts";
+import { isPassingRefusal } from "./owner-search.ts";
 
 /** How long a live result stays as it was while no keeper can answer. Then its reader is told. */
 const KEEPER_WITHIN_MS = 4_000;
@@ -18,7 +18,7 @@ export interface Followed {
 }
 
 export interface LastingParts {
-  readonly world: Pick<World, "clock" | "timers">;
+  readonly env: Pick<Env, "clock" | "timers">;
   /** Begins the query anew at a node that can answer it. */
   readonly find: () => Promise<Followed>;
   readonly onEnd: () => void;
@@ -75,20 +75,20 @@ export class Lasting implements LiveQuery {
 
   /** Waits for a table that is being built however long that takes, as at a node without homes. Null if the query has ended. */
   async #find(): Promise<Followed | null> {
-    const { world, find } = this.#o;
-    let sinceMs = world.clock.monotonicMs();
+    const { env, find } = this.#o;
+    let sinceMs = env.clock.monotonicMs();
     while (!this.#isEnded) {
       try {
         return await find();
       } catch (error) {
         if (!(isPassingRefusal(error) || (error instanceof InputError && error.slug === "no-keeper"))) throw error;
-        if (error.slug === "table-building") sinceMs = world.clock.monotonicMs();
-        if (world.clock.monotonicMs() - sinceMs >= KEEPER_WITHIN_MS) throw error;
+        if (error.slug === "table-building") sinceMs = env.clock.monotonicMs();
+        if (env.clock.monotonicMs() - sinceMs >= KEEPER_WITHIN_MS) throw error;
       }
       const ended = new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
-      if (!this.#isEnded) await within(world, AGAIN_MS, ended);
+      if (!this.#isEnded) await within(env, AGAIN_MS, ended);
     }
     return null;
   }

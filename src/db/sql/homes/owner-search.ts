@@ -1,13 +1,13 @@
-import { type Home, homeOf, isInside } from "../../control/homes.ts";
-import type { ControlState } from "../../control/state.ts";
-import { InputError } from "../../kernel/assert.ts";
-import { LinkError } from "../../peer/link.ts";
-import { shardAt } from "../../placement/map.ts";
-import type { HolderOrder } from "../../placement/sending/holder-order.ts";
-import { within } from "../../world/within.ts";
-import type { World } from "../../world/world.ts";
+import type { HolderOrder } from "../../../cluster/placement/rpc/replica-selector.ts";
+import { shardAt } from "../../../cluster/placement/shard-map.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { type Home, homeOf, isInside } from "../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { within } from "../../../runtime/env/timeout.ts";
+import { LinkError } from "../../../runtime/transport/link.ts";
 import { LivesElsewhere, type Reads, sees, TableMissing } from "../api.ts";
-import { keepersOf } from "./keepers.ts";
+import { keepersOf } from "./table-owners.ts";
 
 /** How long a statement waits for the state of a node that doesn't keep what it should. */
 const LEARN_MS = 1_000;
@@ -24,7 +24,7 @@ export function mayPass(home: Readonly<Home> | null, region: string | undefined)
 }
 
 export interface SearchParts {
-  readonly world: Pick<World, "timers">;
+  readonly env: Pick<Env, "timers">;
   readonly self: string;
   readonly region: string;
   readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<boolean> };
@@ -62,7 +62,7 @@ export class Search {
 
   /** Throws the error if no other node would answer differently. */
   async #note(node: string, error: unknown): Promise<void> {
-    const { world, plane, order, self } = this.#o;
+    const { env, plane, order, self } = this.#o;
     if (error instanceof LinkError) {
       order.failed(node, error.message);
       this.#refusals.set(node, null);
@@ -75,7 +75,7 @@ export class Search {
     else if (!isNeeded) throw error;
     else {
       // If the node should keep the table, one of the two nodes has an old state.
-      if (node !== self && this.#keepers()?.includes(node)) await within(world, LEARN_MS, plane.learnFrom(node));
+      if (node !== self && this.#keepers()?.includes(node)) await within(env, LEARN_MS, plane.learnFrom(node));
       const message = `${table.table} is being built (${node} has not begun yet): try again`;
       this.#refusals.set(node, new InputError("table-building", message));
     }

@@ -1,6 +1,6 @@
-import type { Notes } from "../machine.ts";
-import { checkMark } from "../marks.ts";
-import type { Resume } from "./told.ts";
+import type { Notes } from "../backend.ts";
+import { checkMark } from "../watermarks.ts";
+import type { Resume } from "./feed-messages.ts";
 
 // Pure: how far a table has followed one shard.
 

@@ -1,13 +1,13 @@
 import { z } from "zod";
-import { columnSchema } from "../../control/tables.ts";
-import { InputError } from "../../kernel/assert.ts";
-import type { RuleRanges } from "../../kernel/key-ranges.ts";
-import type { Channel, Message } from "../../peer/channels.ts";
-import { count, encodeBody } from "../../peer/frames.ts";
-import type { ClientLinks } from "../../placement/sending/client-links.ts";
+import type { ClientLinks } from "../../../cluster/placement/rpc/client-links.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { RuleRanges } from "../../../core/kernel/key-ranges.ts";
+import { columnSchema } from "../../../core/metadata/tables.ts";
+import type { Channel, Message } from "../../../runtime/transport/channels.ts";
+import { count, encodeBody } from "../../../runtime/transport/frames.ts";
 import { type LiveQuery, type Query, type QueryResult, TableMissing, type TableState } from "../api.ts";
 import type { Queries } from "../queries.ts";
-import { bodyOf, progressShape, sqlValues } from "./told.ts";
+import { bodyOf, progressShape, sqlValues } from "./feed-messages.ts";
 
 // How one node lets another one run a statement. That node uses only its own tables, so a statement goes one hop.
 

@@ -1,16 +1,16 @@
-import type { ControlState } from "../../control/state.ts";
-import { assertNever } from "../../kernel/assert.ts";
-import type { Shards } from "../../placement/holding/shards.ts";
-import { holdersOf, type Shard } from "../../placement/map.ts";
-import { within } from "../../world/within.ts";
-import type { Timer, World } from "../../world/world.ts";
-import type { KeptTable } from "../machine.ts";
-import { markFrom, seenOf } from "../marks.ts";
+import { holdersOf, type Shard } from "../../../cluster/placement/shard-map.ts";
+import type { Shards } from "../../../cluster/placement/shards/shards.ts";
+import { assertNever } from "../../../core/kernel/assert.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { Env, Timer } from "../../../runtime/env/env.ts";
+import { within } from "../../../runtime/env/timeout.ts";
+import type { KeptTable } from "../backend.ts";
+import { markFrom, seenOf } from "../watermarks.ts";
 import { mayFeed, reasonOf } from "./feed.ts";
+import type { Told } from "./feed-messages.ts";
 import type { Feeds, Source } from "./feeds.ts";
 import type { Progress } from "./progress.ts";
 import type { SharedFile } from "./shared-file.ts";
-import type { Told } from "./told.ts";
 
 /** How long a table answers with the rows that it has, after it has lost the holder of a shard. */
 export const SILENCE_MS = 4_000;
@@ -18,7 +18,7 @@ export const SILENCE_MS = 4_000;
 const AGAIN_MS = 500;
 
 export interface ShardRowsParts {
-  readonly world: Pick<World, "timers">;
+  readonly env: Pick<Env, "timers">;
   readonly self: string;
   readonly plane: { readonly state: ControlState | null };
   readonly shards: Pick<Shards, "find">;
@@ -85,7 +85,7 @@ export class ShardRows {
   }
 
   async #follow(): Promise<void> {
-    const { world, feeds, table } = this.#o;
+    const { env, feeds, table } = this.#o;
     while (!this.#isStopped) {
       this.#expect();
       const begin = await feeds.find(table, this.#shard, this.#progress.resume()).catch(reasonOf);
@@ -100,12 +100,12 @@ export class ShardRows {
       const stopped = new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
-      await within(world, AGAIN_MS, stopped);
+      await within(env, AGAIN_MS, stopped);
     }
   }
 
   #expect(): void {
-    this.#silence ??= this.#o.world.timers.after(SILENCE_MS, () => {
+    this.#silence ??= this.#o.env.timers.after(SILENCE_MS, () => {
       this.#isSilent = true;
       this.#o.onChange();
     });

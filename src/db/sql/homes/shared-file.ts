@@ -1,5 +1,5 @@
-import { Turns } from "../../storage/turns.ts";
-import type { Notes, TableFile } from "../machine.ts";
+import { Turns } from "../../../storage/mutex.ts";
+import type { Notes, TableFile } from "../backend.ts";
 import type { TableRow } from "../rows.ts";
 
 /** Keys whose shards are computed in one turn of the event loop. */

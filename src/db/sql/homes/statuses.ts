@@ -1,10 +1,10 @@
-import { homeOf } from "../../control/homes.ts";
-import { type ControlState, sorted } from "../../control/state.ts";
-import type { AgreedTable } from "../../control/tables.ts";
+import { homeOf } from "../../../core/metadata/homes.ts";
+import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import type { AgreedTable } from "../../../core/metadata/tables.ts";
 import { type KeeperState, type Reads, sees, type TableStatus } from "../api.ts";
-import { stateOf } from "../keeping.ts";
-import type { NamedState } from "./asking.ts";
-import { keepersOf } from "./keepers.ts";
+import { stateOf } from "../table-state.ts";
+import type { NamedState } from "./rpc.ts";
+import { keepersOf } from "./table-owners.ts";
 
 const FURTHEST_FIRST: readonly KeeperState["state"][] = ["ready", "building", "failed", "unreachable"];
 

@@ -1,9 +1,9 @@
-import { type Home, homeOf } from "../../control/homes.ts";
-import type { Member } from "../../control/schemas.ts";
-import type { ControlState } from "../../control/state.ts";
-import { compareText, utf8 } from "../../kernel/bytes.ts";
-import { fnv1a } from "../../kernel/hashing.ts";
-import type { KeptTable } from "../machine.ts";
+import { compareText, utf8 } from "../../../core/kernel/bytes.ts";
+import { fnv1a } from "../../../core/kernel/hashing.ts";
+import { type Home, homeOf } from "../../../core/metadata/homes.ts";
+import type { Member } from "../../../core/metadata/schemas.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import type { KeptTable } from "../backend.ts";
 
 // Pure: which nodes keep the tables of a home.
 

@@ -1,9 +1,9 @@
-import type { World } from "../../world/world.ts";
-import type { QueryMachine } from "../machine.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import type { QueryMachine } from "../backend.ts";
 import { QueryProcess } from "./engine.ts";
 import { SqliteTables } from "./table-files.ts";
 
 /** The tables of a real node: they are stored beside its data, and queried in a process of their own. */
-export function sqliteQueries(dataDir: string, world: Pick<World, "timers" | "log">): QueryMachine {
-  return { files: new SqliteTables(dataDir, world.log), engine: new QueryProcess(dataDir, world) };
+export function sqliteQueries(dataDir: string, env: Pick<Env, "timers" | "log">): QueryMachine {
+  return { files: new SqliteTables(dataDir, env.log), engine: new QueryProcess(dataDir, env) };
 }

@@ -1,8 +1,8 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
-import type { World } from "../../world/world.ts";
-import type { Copied } from "../machine.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import type { Copied } from "../backend.ts";
 import type { Copying, CopyJob } from "./copies.worker.ts";
 
 // The worker lies beside this file: as a source, compiled, and in the package (bin/bundle.mjs).
@@ -22,11 +22,11 @@ export class Copier {
   #hasEnded = false;
 
   /** Starts a copier; null if enough of them run already. */
-  static begin(job: Omit<CopyJob, "after">, log: World["log"]): Copier | null {
+  static begin(job: Omit<CopyJob, "after">, log: Env["log"]): Copier | null {
     return running < RUNNING_MAX ? new Copier(job, log) : null;
   }
 
-  private constructor(job: Omit<CopyJob, "after">, log: World["log"]) {
+  private constructor(job: Omit<CopyJob, "after">, log: Env["log"]) {
     running += 1;
     this.#job = job;
     this.#child = fork(fileURLToPath(WORKER), {

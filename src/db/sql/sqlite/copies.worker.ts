@@ -1,8 +1,8 @@
 import { setPriority } from "node:os";
-import type { AgreedTable } from "../../control/tables.ts";
-import { Connection } from "../../storage/sqlite/connection.ts";
-import { scanKeys } from "../../storage/sqlite/reads.ts";
-import type { Copied } from "../machine.ts";
+import type { AgreedTable } from "../../../core/metadata/tables.ts";
+import { Connection } from "../../../storage/sqlite/connection.ts";
+import { scanKeys } from "../../../storage/sqlite/reads.ts";
+import type { Copied } from "../backend.ts";
 import { storedRow } from "../rows.ts";
 import { SqliteRows } from "./table-rows.ts";
 

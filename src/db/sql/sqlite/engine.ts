@@ -1,12 +1,12 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
-import { InputError } from "../../kernel/assert.ts";
-import type { Timer, World } from "../../world/world.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { Env, Timer } from "../../../runtime/env/env.ts";
 import type { QueryResult, SqlValue } from "../api.ts";
-import type { Ask, Engine, Followed } from "../machine.ts";
+import type { Ask, Engine, Followed } from "../backend.ts";
 import { readStatement } from "../statement.ts";
-import { fileOf } from "./places.ts";
+import { fileOf } from "./paths.ts";
 import type { Answer, Job, RunJob } from "./queries.worker.ts";
 import type { TableSource } from "./reader.ts";
 import { rowsTableOf } from "./schema.ts";
@@ -41,7 +41,7 @@ interface Call {
 /** Runs statements in a process of its own. The process starts with the first statement. */
 export class QueryProcess implements Engine {
   readonly #dataDir: string;
-  readonly #world: Pick<World, "timers" | "log">;
+  readonly #env: Pick<Env, "timers" | "log">;
   readonly #limits: EngineLimits;
   readonly #running = new Map<number, Call>();
   readonly #waiting: Call[] = [];
@@ -51,9 +51,9 @@ export class QueryProcess implements Engine {
   #stopped = false;
   onDamage: (table: string) => void = () => {};
 
-  constructor(dataDir: string, world: Pick<World, "timers" | "log">, limits: EngineLimits = LIMITS) {
+  constructor(dataDir: string, env: Pick<Env, "timers" | "log">, limits: EngineLimits = LIMITS) {
     this.#dataDir = dataDir;
-    this.#world = world;
+    this.#env = env;
     this.#limits = limits;
   }
 
@@ -148,9 +148,9 @@ export class QueryProcess implements Engine {
 
   #watch(call: Call): void {
     const { id } = call.job;
-    call.timer = this.#world.timers.after(this.#limits.runMs, () => {
+    call.timer = this.#env.timers.after(this.#limits.runMs, () => {
       this.#send({ do: "interrupt", id });
-      call.timer = this.#world.timers.after(GRACE_MS, () => this.#end(id));
+      call.timer = this.#env.timers.after(GRACE_MS, () => this.#end(id));
     });
   }
 
@@ -211,7 +211,7 @@ export class QueryProcess implements Engine {
     this.#kill();
     const calls = [...this.#running.values()];
     this.#running.clear();
-    if (!this.#stopped) this.#world.log.warn("queries.process-ended", { why });
+    if (!this.#stopped) this.#env.log.warn("queries.process-ended", { why });
     for (const { timer, reject } of calls) {
       timer?.cancel();
       if (this.#stopped) reject(new InputError("no-queries", why));

@@ -1,5 +1,5 @@
-import { toHex, utf8 } from "../../kernel/bytes.ts";
-import type { RuleRange } from "../../kernel/key-ranges.ts";
+import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
+import type { RuleRange } from "../../../core/kernel/key-ranges.ts";
 
 // A caller who may read only some rows of a table gets a copy of these rows, and the table's file is closed before the statement is read.
 // A view or a filter would not do: SQLite may evaluate the caller's conditions first, and an error in one tells of another row.

@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import type { KeptTable } from "../machine.ts";
+import type { KeptTable } from "../backend.ts";
 
 /** The folder with a file for each table and version. So a statement can open only the files of tables that it may read. */
 export function folderOf(dataDir: string): string {

@@ -1,9 +1,9 @@
 import { createHash } from "node:crypto";
 import { setPriority } from "node:os";
-import type { RuleRange } from "../../kernel/key-ranges.ts";
-import { NotPreparedError } from "../../storage/sqlite/engines.ts";
+import type { RuleRange } from "../../../core/kernel/key-ranges.ts";
+import { NotPreparedError } from "../../../storage/sqlite/engines.ts";
 import type { ResultColumn, RowChange, SqlValue } from "../api.ts";
-import { differences, nameRows, type ToldRow } from "../differences.ts";
+import { differences, nameRows, type ToldRow } from "../result-diff.ts";
 import type { BoundValue } from "../statement.ts";
 import { type Prepared, Reader, type TableSource } from "./reader.ts";
 

@@ -1,9 +1,9 @@
 import { existsSync } from "node:fs";
-import type { RuleRange } from "../../kernel/key-ranges.ts";
-import { type QueryFile, sqlEngine } from "../../storage/sqlite/engines.ts";
+import type { RuleRange } from "../../../core/kernel/key-ranges.ts";
+import { type QueryFile, sqlEngine } from "../../../storage/sqlite/engines.ts";
 import type { ResultColumn, SqlValue } from "../api.ts";
 import type { BoundValue } from "../statement.ts";
-import { copyOf, SOURCE } from "./own-rows.ts";
+import { copyOf, SOURCE } from "./filtered-copy.ts";
 import { typeFrom } from "./schema.ts";
 
 /** A statement whose columns are known. */

@@ -1,4 +1,4 @@
-import type { AgreedTable, Column } from "../../control/tables.ts";
+import type { AgreedTable, Column } from "../../../core/metadata/tables.ts";
 
 type Type = Column["type"];
 

@@ -1,14 +1,14 @@
 import { mkdir, readdir, readFile, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
-import type { Connection } from "../../storage/sqlite/connection.ts";
-import { Eraser, type EraserOptions } from "../../storage/sqlite/eraser.ts";
-import { Turns } from "../../storage/turns.ts";
-import type { World } from "../../world/world.ts";
-import type { Copied, KeptTable, Mark, Notes, TableFile, TableFiles } from "../machine.ts";
-import { markFrom, markText } from "../marks.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { Turns } from "../../../storage/mutex.ts";
+import type { Connection } from "../../../storage/sqlite/connection.ts";
+import { Eraser, type EraserOptions } from "../../../storage/sqlite/secure-delete.ts";
+import type { Copied, KeptTable, Mark, Notes, TableFile, TableFiles } from "../backend.ts";
 import type { TableRow } from "../rows.ts";
+import { markFrom, markText } from "../watermarks.ts";
 import { Copier } from "./copier.ts";
-import { dataFileOf, fileOf, folderOf } from "./places.ts";
+import { dataFileOf, fileOf, folderOf } from "./paths.ts";
 import { schemaOf } from "./schema.ts";
 import { SqliteRows } from "./table-rows.ts";
 
@@ -21,10 +21,10 @@ const NOTE = "note ";
 export class SqliteTables implements TableFiles {
   readonly copiesFrom = 5_000;
   readonly #dataDir: string;
-  readonly #log: World["log"];
+  readonly #log: Env["log"];
   readonly #eraseEveryMs: number | undefined;
 
-  constructor(dataDir: string, log: World["log"], eraseEveryMs?: number) {
+  constructor(dataDir: string, log: Env["log"], eraseEveryMs?: number) {
     this.#eraseEveryMs = eraseEveryMs;
     this.#dataDir = dataDir;
     this.#log = log;

@@ -1,6 +1,6 @@
-import type { AgreedTable } from "../../control/tables.ts";
-import { Connection, sqliteCode } from "../../storage/sqlite/connection.ts";
-import { TableDamaged } from "../machine.ts";
+import type { AgreedTable } from "../../../core/metadata/tables.ts";
+import { Connection, sqliteCode } from "../../../storage/sqlite/connection.ts";
+import { TableDamaged } from "../backend.ts";
 import type { TableRow } from "../rows.ts";
 import type { BoundValue } from "../statement.ts";
 import { columnsOf, indexesOf, nameOf } from "./schema.ts";

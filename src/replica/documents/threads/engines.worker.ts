@@ -1,8 +1,8 @@
 import { parentPort } from "node:worker_threads";
-import type { EngineName, OpenDocument, PastEdit } from "../documents/engine.ts";
-import { engineOf } from "../documents/engines.ts";
-import { InputError, present } from "../kernel/assert.ts";
-import { sha256 } from "../world/real/world.ts";
+import { InputError, present } from "../../../core/kernel/assert.ts";
+import { sha256 } from "../../../runtime/env/real/env.ts";
+import type { EngineName, OpenDocument, PastEdit } from "../engine.ts";
+import { engineOf } from "../engines.ts";
 
 // A thread in which the libraries run. It can be ended if a call never returns.
 

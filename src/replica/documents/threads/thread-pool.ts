@@ -1,7 +1,7 @@
-import type { Engine, EngineName, OpenDocument } from "../documents/engine.ts";
-import { type Engines, engineOf } from "../documents/engines.ts";
-import { withLargeWorkElsewhere } from "../documents/growing.ts";
-import type { World } from "../world/world.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import type { Engine, EngineName, OpenDocument } from "../engine.ts";
+import { type Engines, engineOf } from "../engines.ts";
+import { withLargeWorkElsewhere } from "../offload.ts";
 import type { Question } from "./engines.worker.ts";
 import { Thread, type ThreadLimits } from "./thread.ts";
 
@@ -16,13 +16,13 @@ const NOBODY = "";
  *  of its own from then on. */
 export class EngineThreads implements Engines {
   readonly #limits: ThreadLimits;
-  readonly #world: Pick<World, "clock" | "timers" | "log">;
+  readonly #env: Pick<Env, "clock" | "timers" | "log">;
   readonly #threads = new Map<string, Thread>();
   readonly #alone = new Set<string>();
   #lastDoc = 0;
 
-  constructor(world: Pick<World, "clock" | "timers" | "log">, limits: ThreadLimits = LIMITS) {
-    this.#world = world;
+  constructor(env: Pick<Env, "clock" | "timers" | "log">, limits: ThreadLimits = LIMITS) {
+    this.#env = env;
     this.#limits = limits;
   }
 
@@ -35,13 +35,13 @@ export class EngineThreads implements Engines {
     const place = key === NOBODY ? "looks" : this.#alone.has(key) ? `alone ${key}` : "open";
     const running = this.#threads.get(place);
     if (running && !running.hasEnded) return running;
-    const thread = new Thread(this.#world, this.#limits, (culprit) => this.#suspect(culprit));
+    const thread = new Thread(this.#env, this.#limits, (culprit) => this.#suspect(culprit));
     this.#threads.set(place, thread);
     return thread;
   }
 
   #suspect(key: string): void {
-    this.#world.log.warn("documents.engine-ended", { document: key === NOBODY ? "one that was looked at" : key });
+    this.#env.log.warn("documents.engine-ended", { document: key === NOBODY ? "one that was looked at" : key });
     if (key === NOBODY) return;
     this.#alone.add(key);
     const [oldest] = this.#alone;

@@ -1,8 +1,8 @@
 import { extname } from "node:path";
 import { Worker } from "node:worker_threads";
-import { InputError, InternalError } from "../kernel/assert.ts";
-import { Unavailable } from "../replication/api.ts";
-import type { Timer, World } from "../world/world.ts";
+import { InputError, InternalError } from "../../../core/kernel/assert.ts";
+import type { Env, Timer } from "../../../runtime/env/env.ts";
+import { Unavailable } from "../../api.ts";
 import type { Answer, Job } from "./engines.worker.ts";
 
 // The worker lies beside this file: as a source, compiled, and in the package (bin/bundle.mjs).
@@ -31,7 +31,7 @@ export class Thread {
   readonly #calls = new Map<number, Call>();
   readonly #listeners = new Set<(reason: string) => void>();
   readonly #onCulprit: (key: string) => void;
-  readonly #world: Pick<World, "clock" | "timers">;
+  readonly #env: Pick<Env, "clock" | "timers">;
   #lastId = 0;
   #timer: Timer | null = null;
   /** When the oldest call began, and the size of the process then or shortly before: measuring costs more than many calls. */
@@ -40,8 +40,8 @@ export class Thread {
   #ended: string | null = null;
 
   /** @param onCulprit gets the key of the document whose call ended the thread */
-  constructor(world: Pick<World, "clock" | "timers">, limits: ThreadLimits, onCulprit: (key: string) => void) {
-    this.#world = world;
+  constructor(env: Pick<Env, "clock" | "timers">, limits: ThreadLimits, onCulprit: (key: string) => void) {
+    this.#env = env;
     this.#limits = limits;
     this.#onCulprit = onCulprit;
     this.#worker.unref();
@@ -71,12 +71,12 @@ export class Thread {
     const id = ++this.#lastId;
     const answered = new Promise((resolve, reject) => this.#calls.set(id, { key, what, resolve, reject }));
     this.#worker.postMessage({ id, job });
-    this.#timer ??= this.#world.timers.after(LOOK_MS, () => this.#look());
+    this.#timer ??= this.#env.timers.after(LOOK_MS, () => this.#look());
     return answered;
   }
 
   #begin(): void {
-    const ms = this.#world.clock.monotonicMs();
+    const ms = this.#env.clock.monotonicMs();
     const isFresh = ms - this.#measuredMs < LOOK_MS;
     this.#began = { ms, bytes: isFresh ? this.#began.bytes : process.memoryUsage.rss() };
     if (!isFresh) this.#measuredMs = ms;
@@ -94,11 +94,11 @@ export class Thread {
   #look(): void {
     this.#timer = null;
     if (this.#calls.size === 0) return;
-    const ms = this.#world.clock.monotonicMs() - this.#began.ms;
+    const ms = this.#env.clock.monotonicMs() - this.#began.ms;
     const bytes = process.memoryUsage.rss() - this.#began.bytes;
     if (ms > this.#limits.callMs) this.#lose(`it took longer than ${this.#limits.callMs / 1_000} s`);
     else if (bytes > this.#limits.callBytes) this.#lose(`it took more than ${this.#limits.callBytes / 2 ** 20} MiB`);
-    else this.#timer = this.#world.timers.after(LOOK_MS, () => this.#look());
+    else this.#timer = this.#env.timers.after(LOOK_MS, () => this.#look());
   }
 
   #lose(reason: string): void {

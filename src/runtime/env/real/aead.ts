@@ -1,6 +1,6 @@
 import { type CipherGCMTypes, createCipheriv, createDecipheriv } from "node:crypto";
-import type { Aead } from "../../kernel/aead.ts";
-import { concatBytes } from "../../kernel/bytes.ts";
+import type { Aead } from "../../../core/kernel/aead.ts";
+import { concatBytes } from "../../../core/kernel/bytes.ts";
 
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;

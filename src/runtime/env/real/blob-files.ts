@@ -1,10 +1,10 @@
 import { mkdir, readdir, rm, stat, statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { assert } from "../../kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../kernel/bytes.ts";
-import { BLOB_NAME, BlobError, type BlobStore } from "../../storage/blobs/blob-store.ts";
-import { Turns } from "../../storage/turns.ts";
-import { directoryTarget, syncFolder } from "./archives/directory.ts";
+import { assert } from "../../../core/kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
+import { BLOB_NAME, BlobError, type BlobStore } from "../../../storage/blobs/blob-store.ts";
+import { Turns } from "../../../storage/mutex.ts";
+import { directoryTarget, syncFolder } from "./backup-targets/directory.ts";
 
 /** 4,096 folders: a terabyte has 250 files in each. A second level would cost each of the first 65,536 blobs a folder of its own. */
 const FOLDER_DIGITS = 3;

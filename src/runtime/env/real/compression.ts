@@ -1,7 +1,7 @@
 import { promisify } from "node:util";
 import { brotliCompress, brotliDecompress, constants, crc32, deflateRawSync } from "node:zlib";
-import { InputError } from "../../kernel/assert.ts";
-import type { Gzip, Packing } from "../world.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { Gzip, Packing } from "../env.ts";
 
 const compress = promisify(brotliCompress) as (bytes: Uint8Array, options: object) => Promise<Buffer>;
 const decompress = promisify(brotliDecompress) as (bytes: Uint8Array, options: object) => Promise<Buffer>;

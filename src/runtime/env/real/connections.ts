@@ -1,7 +1,7 @@
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
-import type { Connection } from "../world.ts";
-import { unmapped } from "./node.ts";
+import type { Connection } from "../env.ts";
+import { unmapped } from "./node-types.ts";
 import type { Certificates } from "./tls.ts";
 
 const known = new WeakMap<Socket, Connection>();

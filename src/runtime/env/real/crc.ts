@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
-import { concatBytes } from "../../kernel/bytes.ts";
-import { bigEndian } from "../../kernel/cursor.ts";
+import { bigEndian } from "../../../core/kernel/binary-cursor.ts";
+import { concatBytes } from "../../../core/kernel/bytes.ts";
 import type { Hasher } from "../cryptography.ts";
 
 // The checksums that S3's clients send. Node has only the first one.

@@ -2,9 +2,9 @@ import { createSocket, type Socket } from "node:dgram";
 import { type LookupOneOptions, lookup } from "node:dns";
 import { once } from "node:events";
 import { isIP } from "node:net";
-import { assert } from "../../kernel/assert.ts";
-import type { Address, DatagramSocket, Log } from "../world.ts";
-import { bindError, isPort, localAddress, plainBytes, unmapped } from "./node.ts";
+import { assert } from "../../../core/kernel/assert.ts";
+import type { Address, DatagramSocket, Log } from "../env.ts";
+import { bindError, isPort, localAddress, plainBytes, unmapped } from "./node-types.ts";
 
 /** Room for what arrives while the event loop is held up (docs/internals.md, Traps of gossip). Less: packets are lost in a stall and live
  *  members are suspected. More: kernel memory. The kernel grants at most net.core.rmem_max. */

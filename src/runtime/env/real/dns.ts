@@ -1,6 +1,6 @@
 import { lookup, Resolver } from "node:dns/promises";
 import { setMaxListeners } from "node:events";
-import { formatAddress, type LookupLimits, type ResolveLimits } from "../world.ts";
+import { formatAddress, type LookupLimits, type ResolveLimits } from "../env.ts";
 
 /** c-ares asks again after a third of the time, and waits for that twice as long. */
 const DNS_TRIES = 2;

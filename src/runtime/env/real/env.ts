@@ -2,19 +2,19 @@ import { hash, randomBytes } from "node:crypto";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { getHeapStatistics } from "node:v8";
-import { assert } from "../../kernel/assert.ts";
-import type { Rng } from "../../kernel/rng.ts";
-import { seededRng } from "../../kernel/rng.ts";
-import type { CertificateFiles, Clock, Disk, Log, StreamUse, Timer, Timers, World } from "../world.ts";
+import { assert } from "../../../core/kernel/assert.ts";
+import type { Rng } from "../../../core/kernel/rng.ts";
+import { seededRng } from "../../../core/kernel/rng.ts";
+import type { CertificateFiles, Clock, Disk, Env, Log, StreamUse, Timer, Timers } from "../env.ts";
 import { makeAead } from "./aead.ts";
-import { realArchives } from "./archives/archives.ts";
+import { realArchives } from "./backup-targets/targets.ts";
 import { blobFiles } from "./blob-files.ts";
+import { packing } from "./compression.ts";
 import { cryptography } from "./cryptography.ts";
 import { bindRealDatagrams } from "./datagrams.ts";
 import { resolveReal, resolveRealServices } from "./dns.ts";
-import { getReal } from "./get.ts";
 import { serveRealHttp } from "./http.ts";
-import { packing } from "./packing.ts";
+import { getReal } from "./http-get.ts";
 import { listenPostgres } from "./postgres.ts";
 import { listStores, removeStore } from "./store-folders.ts";
 import { connectReal, listenReal } from "./streams.ts";
@@ -28,8 +28,8 @@ export interface RealParts {
   readonly keySource?: KeySource | undefined;
 }
 
-/** The World of the machine we run on. Whatever else a node may use of Node.js is in the files beside this one and in storage/sqlite. */
-export function makeRealWorld(parts: RealParts): World {
+/** The Env of the machine we run on. Whatever else a node may use of Node.js is in the files beside this one and in storage/sqlite. */
+export function makeRealEnv(parts: RealParts): Env {
   const { log } = parts;
   const certificates = parts.tls && new Certificates(parts.tls, log);
   const between = (use: StreamUse | undefined): Certificates | undefined =>
@@ -120,18 +120,18 @@ const timers: Timers = {
 const disk: Disk = {
   // Loaded when needed: the CLI and tests of the network have no use for SQLite's native part.
   async openStore(dataDir: string, use?: "shard") {
-    const { openSqliteStore } = await import("../../storage/sqlite/store.ts");
+    const { openSqliteStore } = await import("../../../storage/sqlite/store.ts");
     return openSqliteStore({ dataDir, nowMs: clock.wallMs, isSmall: use === "shard" });
   },
   async peekSettings(dataDir: string) {
-    const { peekSettings } = await import("../../storage/sqlite/peek.ts");
+    const { peekSettings } = await import("../../../storage/sqlite/read-settings.ts");
     return peekSettings(dataDir);
   },
   listStores,
   removeStore,
   openBlobs: (dataDir) => blobFiles(join(dataDir, "chunks")),
   async openRaftStore(dataDir: string) {
-    const { openSqliteRaft } = await import("../../storage/sqlite/raft-store.ts");
+    const { openSqliteRaft } = await import("../../../storage/sqlite/raft-store.ts");
     return openSqliteRaft(dataDir);
   },
   async readText(path: string, bytesMax: number) {

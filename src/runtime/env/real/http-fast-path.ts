@@ -1,14 +1,14 @@
 import { STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
-import { InternalError } from "../../kernel/assert.ts";
-import type { Connection, HttpLimits, WholeAnswer, WholeHandler, WholeRequest } from "../world.ts";
+import { InternalError } from "../../../core/kernel/assert.ts";
+import type { BufferedHandler, BufferedRequest, BufferedResponse, Connection, HttpLimits } from "../env.ts";
 import { writeText } from "./direct-write.ts";
 import { WholeReader } from "./llhttp.ts";
-import { onOneBuffer } from "./one-buffer.ts";
+import { onOneBuffer } from "./shared-read-buffer.ts";
 
 /** What a WholeConnection needs from its server. */
 export interface WholeParts {
-  readonly handler: WholeHandler;
+  readonly handler: BufferedHandler;
   readonly limits: HttpLimits;
   /** How long a connection may be without requests. */
   readonly idleMs: () => number;
@@ -19,7 +19,7 @@ export interface WholeParts {
   /** While this is true, the server is closing, and the answers on their way are the last. */
   readonly isClosing: () => boolean;
   /** Makes the answer for a handler that failed. */
-  readonly failed: (error: unknown) => WholeAnswer;
+  readonly failed: (error: unknown) => BufferedResponse;
   readonly add: (socket: Socket) => Answering;
   readonly by: (socket: Socket) => Connection;
   /** Ends a connection whose first request didn't come in time, and tells the client why. */
@@ -35,7 +35,7 @@ export interface Answering {
 
 const reader = new WholeReader();
 
-/** Handles a connection as long as each request comes in one piece, after the answer to the one before, and is one for the WholeHandler.
+/** Handles a connection as long as each request comes in one piece, after the answer to the one before, and is one for the BufferedHandler.
  *  The first other request, and all after it, go to Node's server, which knows the whole of HTTP. HTTP in a worker thread or in a
  *  second process gains nothing, because on two processors each side waits for the other. */
 export class WholeConnection {
@@ -97,7 +97,7 @@ export class WholeConnection {
     } else socket.destroy();
   };
 
-  #answer(request: WholeRequest, chunk: Buffer): void {
+  #answer(request: BufferedRequest, chunk: Buffer): void {
     const { handler, by } = this.#parts;
     const answer = handler(request, by(this.#socket));
     if (answer) answer.then(this.#onAnswer, this.#onFailure);
@@ -107,7 +107,7 @@ export class WholeConnection {
     }
   }
 
-  readonly #onAnswer = (answer: WholeAnswer): void => {
+  readonly #onAnswer = (answer: BufferedResponse): void => {
     try {
       this.#send(answer);
     } catch (error) {
@@ -117,7 +117,7 @@ export class WholeConnection {
 
   readonly #onFailure = (error: unknown): void => this.#send(this.#parts.failed(error));
 
-  #send(answer: WholeAnswer): void {
+  #send(answer: BufferedResponse): void {
     const socket = this.#socket;
     const { isClosing } = this.#parts;
     const idleMs = this.#parts.idleMs();
@@ -201,7 +201,7 @@ function openingOf(status: number, connection: Kept): string {
 }
 
 /** The answer up to its body. Throws when a header holds a line break: it would begin another answer. */
-function headOf({ status, headers, body }: WholeAnswer, connection: Kept): string {
+function headOf({ status, headers, body }: BufferedResponse, connection: Kept): string {
   let head = openingOf(status, headers.connection === undefined ? connection : null);
   let place = 0;
   for (const name in headers) head += lineOf(place++, name, headers[name] as string);
@@ -211,7 +211,7 @@ function headOf({ status, headers, body }: WholeAnswer, connection: Kept): strin
 }
 
 /** False when the client hasn't read what it was sent before. */
-function write(socket: Socket, head: string, body: WholeAnswer["body"]): boolean {
+function write(socket: Socket, head: string, body: BufferedResponse["body"]): boolean {
   if (body === null) return writeText(socket, head, "latin1");
   // One write for a text, two for bytes: a fifth of a small read's time.
   if (typeof body === "string") return writeText(socket, head + body, "utf8");

@@ -1,6 +1,6 @@
 import { get as getPlain, type IncomingMessage, type RequestOptions } from "node:http";
 import { get as getSecure } from "node:https";
-import { formatAddress, type HttpAnswer, type HttpGet } from "../world.ts";
+import { formatAddress, type HttpAnswer, type HttpGet } from "../env.ts";
 
 /** For how much of a body that nobody wants, and for how long, its connection stays open. */
 const DROPPED_BYTES_MAX = 2 ** 16;

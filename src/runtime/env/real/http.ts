@@ -14,6 +14,8 @@ import type { Duplex } from "node:stream";
 import { getRequestListener, RequestError } from "@hono/node-server";
 import {
   type Address,
+  type BufferedHandler,
+  type BufferedResponse,
   type Connection,
   formatAddress,
   type HttpHandler,
@@ -21,16 +23,14 @@ import {
   type Listener,
   type Log,
   type SocketHandler,
-  type WholeAnswer,
-  type WholeHandler,
-} from "../world.ts";
+} from "../env.ts";
 import { connectionOf } from "./connections.ts";
-import { continueLate, partsOf } from "./http-parts.ts";
-import { type Answering, WholeConnection, type WholeParts } from "./http-whole.ts";
+import { continueLate, partsOf } from "./http-body-stream.ts";
+import { type Answering, WholeConnection, type WholeParts } from "./http-fast-path.ts";
 import { closing, isHttp2, isTooLarge, makeHttp2, PROTOCOLS, socketOf } from "./http2.ts";
 import { greetSecurely } from "./https.ts";
 import { DOT_SEGMENT } from "./llhttp.ts";
-import { bindError, localAddress } from "./node.ts";
+import { bindError, localAddress } from "./node-types.ts";
 import type { Certificates } from "./tls.ts";
 import { takeSockets } from "./web-sockets.ts";
 
@@ -49,7 +49,7 @@ const DROP_LOG_MS = 60_000;
 
 export interface Handlers {
   readonly handler: HttpHandler;
-  readonly whole: WholeHandler | undefined;
+  readonly whole: BufferedHandler | undefined;
   readonly sockets?: SocketHandler | undefined;
   /** If given, the server speaks HTTPS, and refuses plain HTTP unless the certificates allow it. */
   readonly certificates?: Certificates | undefined;
@@ -66,9 +66,9 @@ export async function serveRealHttp(
   const server: Server = setLimits(secure ?? createServer(optionsOf(limits)), limits);
   const connections = new Connections();
   const answerLater = makeGatherer();
-  const failed = (error: unknown): WholeAnswer => problemOf(error, log);
+  const failed = (error: unknown): BufferedResponse => problemOf(error, log);
   const by = (socket: Socket): Connection => connectionOf(socket, certificates);
-  // The first listener replaces the global Request and Response, so only the real World may load this.
+  // The first listener replaces the global Request and Response, so only the real Env may load this.
   const answerTo = (request: Request, incoming: IncomingMessage | Http2ServerRequest): Response | Promise<Response> => {
     const parts = limits.takesParts && !("stream" in incoming) ? partsOf(incoming) : undefined;
     const answer = handler(request, bodyOf(incoming), by(socketOf(incoming)), incoming.url, parts);
@@ -301,12 +301,12 @@ class Connections {
   }
 }
 
-function toResponse({ status, headers, body }: WholeAnswer): Response {
+function toResponse({ status, headers, body }: BufferedResponse): Response {
   return new Response(body, { status, headers });
 }
 
 /** The answer when there is no request to hand to the handler, or the handler failed. */
-function problemOf(error: unknown, log: Log): WholeAnswer {
+function problemOf(error: unknown, log: Log): BufferedResponse {
   const isClients = error instanceof RequestError;
   if (!isClients) log.error("http.handler-failed", { error: error instanceof Error ? error.stack : String(error) });
   const problem = isClients ? BAD_REQUEST : { status: 500, type: "internal", detail: "see the log of this node" };

@@ -9,8 +9,8 @@ import {
 } from "node:http2";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import type { HttpLimits } from "../world.ts";
-import type { Answering } from "./http-whole.ts";
+import type { HttpLimits } from "../env.ts";
+import type { Answering } from "./http-fast-path.ts";
 
 /** The protocols that TLS offers. With the first, browsers send all requests of a page over one connection; without it, they open six. */
 export const PROTOCOLS = ["h2", "http/1.1"];

@@ -1,7 +1,7 @@
 import { constants } from "node:fs";
 import { mkdir, open, readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
-import type { LineFiles } from "../world.ts";
+import type { LineFiles } from "../env.ts";
 
 const MADE_IF_NEED_BE = constants.O_RDWR | constants.O_CREAT;
 

@@ -1,8 +1,8 @@
 import llhttpWasm from "undici/lib/llhttp/llhttp-wasm.js";
-import { copyBytes } from "../../kernel/bytes.ts";
-import { remembering } from "../../kernel/remembering.ts";
-import type { HeaderView, WholeRequest } from "../world.ts";
-import { CHUNK_BYTES_MAX } from "./one-buffer.ts";
+import { copyBytes } from "../../../core/kernel/bytes.ts";
+import { remembering } from "../../../core/kernel/memoize-last.ts";
+import type { BufferedRequest, HeaderView } from "../env.ts";
+import { CHUNK_BYTES_MAX } from "./shared-read-buffer.ts";
 
 /** What undici's build of llhttp exports, as far as it is used here (llhttp's README, "API"). */
 interface Llhttp {
@@ -101,7 +101,7 @@ export class WholeReader {
 
   /** Reads the one request in these bytes. Returns null for anything else, and for a request that Node's server might understand
    *  differently: if two readers differ, a request can be smuggled past one of them. */
-  read(chunk: Buffer, headerBytesMax: number): WholeRequest | null {
+  read(chunk: Buffer, headerBytesMax: number): BufferedRequest | null {
     if (chunk.length > CHUNK_BYTES_MAX) return null;
     this.#memory.set(chunk);
     const isUnderstood = this.#llhttp.llhttp_execute(this.#parser, this.#at, chunk.length) === 0;

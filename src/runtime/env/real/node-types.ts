@@ -1,6 +1,6 @@
 import type { AddressInfo, Socket } from "node:net";
-import { InputError, InternalError } from "../../kernel/assert.ts";
-import { type Address, formatAddress } from "../world.ts";
+import { InputError, InternalError } from "../../../core/kernel/assert.ts";
+import { type Address, formatAddress } from "../env.ts";
 
 /** Returns the same bytes as a plain Uint8Array. A Buffer's `slice` shares memory instead of copying it, and code outside these files
  *  should not have to know that. */

@@ -1,6 +1,6 @@
 import { createServer, type Socket } from "node:net";
 import { createSecureContext, TLSSocket } from "node:tls";
-import type { Address, Listener, Log, Stream } from "../world.ts";
+import type { Address, Listener, Log, Stream } from "../env.ts";
 import { HANDSHAKE_MS, listenWith, RealStream, TCP } from "./streams.ts";
 import type { Certificates } from "./tls.ts";
 

@@ -1,8 +1,8 @@
 import { constants, open, readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { monitorEventLoopDelay } from "node:perf_hooks";
-import { Histogram } from "../../kernel/histogram.ts";
-import type { ProcessFigures } from "../world.ts";
+import { Histogram } from "../../../core/kernel/histogram.ts";
+import type { ProcessFigures } from "../env.ts";
 
 const LOOP_WINDOW_MS = 60_000;
 /** Each look wakes the process. At every 10 ms, the looks take a third of an idle node's processor time. */

@@ -1,10 +1,10 @@
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { connect as connectSecurely, createServer as createSecureServer, TLSSocket } from "node:tls";
-import { assert } from "../../kernel/assert.ts";
-import { type Address, formatAddress, type Listener, type Log, type Stream, type StreamHandlers } from "../world.ts";
+import { assert } from "../../../core/kernel/assert.ts";
+import { type Address, formatAddress, type Listener, type Log, type Stream, type StreamHandlers } from "../env.ts";
 import { greetSecurely } from "./https.ts";
-import { bindError, isPort, localAddress, plainBytes, remoteAddress } from "./node.ts";
+import { bindError, isPort, localAddress, plainBytes, remoteAddress } from "./node-types.ts";
 import { type Certificates, judgeOf, UNTRUSTED } from "./tls.ts";
 
 /** How long a closed stream may still hand over what was written before: the reason for a refusal, for example.

@@ -3,8 +3,8 @@ import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import type { Socket } from "node:net";
 import type { SecureContextOptions, Server, TLSSocket, TlsOptions } from "node:tls";
-import { InputError } from "../../kernel/assert.ts";
-import type { CertificateFiles, ClientCertificate, Log, OwnCertificates } from "../world.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { CertificateFiles, ClientCertificate, Log, OwnCertificates } from "../env.ts";
 
 /** Files are compared so often. They are small, and a look costs less than a connection. */
 const LOOK_MS = 2_000;

@@ -2,7 +2,7 @@ import { type IncomingMessage, type Server, STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { type RawData, WebSocket, WebSocketServer } from "ws";
-import type { HttpLimits, MessageSocket, SocketHandler, WholeAnswer, WholeRequest } from "../world.ts";
+import type { BufferedRequest, BufferedResponse, HttpLimits, MessageSocket, SocketHandler } from "../env.ts";
 
 const MESSAGE_BYTES = 2 ** 20;
 /** Proxies close what is quiet for a minute. Who doesn't answer one before the next is due is gone. */
@@ -25,14 +25,14 @@ class ClientSocket extends WebSocket {
   }
 }
 
-type Judge = (request: WholeRequest, socket: Socket) => ReturnType<SocketHandler>;
+type Judge = (request: BufferedRequest, socket: Socket) => ReturnType<SocketHandler>;
 
 /** Lets requests on this server become WebSockets. Returns a function that closes them all. */
 export function takeSockets(
   server: Server,
   judge: Judge,
   limits: HttpLimits,
-  failed: (error: unknown) => WholeAnswer,
+  failed: (error: unknown) => BufferedResponse,
 ): () => void {
   const open = new Set<WebSocket>();
   const sockets = new WebSocketServer({
@@ -69,7 +69,7 @@ export function takeSockets(
 async function answerTo(
   judge: Judge,
   request: IncomingMessage,
-  failed: (error: unknown) => WholeAnswer,
+  failed: (error: unknown) => BufferedResponse,
 ): Promise<Awaited<ReturnType<SocketHandler>>> {
   const { headers, method = "GET", url = "/" } = request;
   const get = (name: string): string | null => {
@@ -84,7 +84,7 @@ async function answerTo(
   }
 }
 
-function refuse(stream: Duplex, { status, headers, body }: WholeAnswer): void {
+function refuse(stream: Duplex, { status, headers, body }: BufferedResponse): void {
   const bytes = Buffer.from(body ?? "");
   const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
   stream.write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join("")}`);

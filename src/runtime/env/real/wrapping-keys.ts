@@ -2,8 +2,8 @@ import { execFile } from "node:child_process";
 import { constants } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { promisify } from "node:util";
-import { parseAesKey } from "../../kernel/aead.ts";
-import type { WrappingKeys } from "../world.ts";
+import { parseAesKey } from "../../../core/kernel/aead.ts";
+import type { WrappingKeys } from "../env.ts";
 
 /** The source of wrapping keys: a file with a line `BUCKET KEY` for each key, or a command that prints the keys of the bucket
  *  `$STARLING_BUCKET`. */

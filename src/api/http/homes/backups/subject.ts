@@ -1,10 +1,10 @@
-import { inTurns } from "../../../backup/archive/in-turns.ts";
-import { homeOf } from "../../../control/homes.ts";
-import { fromUtf8 } from "../../../kernel/bytes.ts";
-import { EVERYWHERE, type Shard, shardNumbered, shardsOf } from "../../../placement/map.ts";
-import { jsonResponse } from "../../api/api.ts";
-import { flagOf, parseQuery } from "../../call/call.ts";
-import { type Answer, wholeOf } from "../carried.ts";
+import { inTurns } from "../../../../cluster/backup/archive/map-concurrently.ts";
+import { EVERYWHERE, type Shard, shardNumbered, shardsOf } from "../../../../cluster/placement/shard-map.ts";
+import { fromUtf8 } from "../../../../core/kernel/bytes.ts";
+import { homeOf } from "../../../../core/metadata/homes.ts";
+import { jsonResponse } from "../../handler/api.ts";
+import { flagOf, parseQuery } from "../../request/request.ts";
+import { type Answer, bufferResponse } from "../carried.ts";
 import type { Subject, Way } from "../way.ts";
 
 // Changes from backups go to their shard. Calls about a bucket's key need no way, except the one that counts the bucket's records.
@@ -20,7 +20,8 @@ const destroyKey: Way = (calls, asked, state) => {
   const { call, named: bucket } = asked;
   const home = homeOf(state, bucket);
   if (!home || !flagOf(parseQuery(call.search), "dryRun")) return null;
-  const ask = async (shard: Shard) => wholeOf(await calls.ask(shard, asked, { mayRepeat: true, isAboutShard: true }));
+  const ask = async (shard: Shard) =>
+    bufferResponse(await calls.ask(shard, asked, { mayRepeat: true, isAboutShard: true }));
   return inTurns(shardsOf(home), ask).then((answers): Answer => {
     const refused = answers.find(({ status }) => status !== 200);
     if (refused) return refused;

@@ -1,10 +1,8 @@
-import { type Home, homeOf } from "../../../control/homes.ts";
-import { present } from "../../../kernel/assert.ts";
-import { holdersOf, type Shard, shardAt, shardsOf } from "../../../placement/map.ts";
-import { Moved } from "../../../placement/sending/sending-on.ts";
-import { isServedBy } from "../../api/bucket-home.ts";
-import type { Call } from "../../call/call.ts";
-import { ProblemError } from "../../call/problem.ts";
+import { Moved } from "../../../../cluster/placement/rpc/shard-rpc.ts";
+import { holdersOf, type Shard, shardAt, shardsOf } from "../../../../cluster/placement/shard-map.ts";
+import { present } from "../../../../core/kernel/assert.ts";
+import { type Home, homeOf } from "../../../../core/metadata/homes.ts";
+import { isServedBy } from "../../handler/bucket-home.ts";
 import { type ChangesAsked, changesAnswer, changesAsked, Readers } from "../../records/changes.ts";
 import { ANEW, LINES } from "../../records/feed-forms.ts";
 import {
@@ -16,6 +14,8 @@ import {
   type Scope,
 } from "../../records/feed-token.ts";
 import { formsOf, type Resumed, readPlaces, type Told, tellerMark } from "../../records/home-places.ts";
+import { ProblemError } from "../../request/problem.ts";
+import type { HttpRequest } from "../../request/request.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Subject } from "../way.ts";
 import { MergedFeed } from "./merged-feed.ts";
@@ -39,14 +39,14 @@ class HomeChanges {
     this.#feeds = new ShardFeeds(calls);
   }
 
-  async answer(call: Call, asked: ChangesAsked, home: Readonly<Home>): Promise<Response> {
+  async answer(call: HttpRequest, asked: ChangesAsked, home: Readonly<Home>): Promise<Response> {
     const { api } = this.#calls;
     const { scope, form } = asked;
     this.#calls.mustBeAllowed(home, call);
     const from = this.#startOf(asked, home);
     const leave = this.#admit(call, scope.bucket, home);
     const feed = new MergedFeed({
-      ...{ world: api.world, scope, form, shards: shardsOf(home) },
+      ...{ env: api.env, scope, form, shards: shardsOf(home) },
       open: (shard, resumed) => this.#open(asked, home, shard, resumed),
       tokenOf: (places) => this.#tokenOf(scope, home, places),
       onEnd: () => {
@@ -64,7 +64,7 @@ class HomeChanges {
     return changesAnswer(api, call, asked, feed);
   }
 
-  #admit(call: Call, bucket: string, { shards }: Readonly<Home>): () => void {
+  #admit(call: HttpRequest, bucket: string, { shards }: Readonly<Home>): () => void {
     if (this.#followed + shards > FOLLOWED_MAX)
       throw new ProblemError(
         "too-many-streams",

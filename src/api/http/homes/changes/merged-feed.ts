@@ -1,12 +1,12 @@
-import type { Shard } from "../../../placement/map.ts";
-import type { Timer, World } from "../../../world/world.ts";
-import { HEARTBEAT_MS } from "../../api/sse.ts";
-import { toJson } from "../../call/json.ts";
-import { problemOf } from "../../call/problem.ts";
+import type { Shard } from "../../../../cluster/placement/shard-map.ts";
+import type { Env, Timer } from "../../../../runtime/env/env.ts";
+import { HEARTBEAT_MS } from "../../handler/sse.ts";
 import type { Texts } from "../../records/changes.ts";
 import { ANEW, type Form } from "../../records/feed-forms.ts";
 import type { Scope } from "../../records/feed-token.ts";
 import { type Resumed, type Told, tellerMark } from "../../records/home-places.ts";
+import { toJson } from "../../request/json.ts";
+import { problemOf } from "../../request/problem.ts";
 import type { ShardFeed, ShardPiece } from "./shard-feeds.ts";
 
 /** While one shard is in the middle of a group, the others wait this long at most. More: a shard whose records never rest delays the
@@ -17,7 +17,7 @@ const AGAIN_MS = 250;
 const WITHOUT_HOLDER_MS = 30_000;
 
 export interface MergedOptions {
-  readonly world: Pick<World, "timers" | "clock">;
+  readonly env: Pick<Env, "timers" | "clock">;
   readonly scope: Scope;
   readonly form: Form;
   readonly shards: readonly Shard[];
@@ -119,7 +119,7 @@ export class MergedFeed implements Texts {
       this.#pass(() => true);
       this.#passToken();
     } else if (this.#ready.size > 0)
-      this.#patience ??= this.#o.world.timers.after(PATIENCE_MS, () => {
+      this.#patience ??= this.#o.env.timers.after(PATIENCE_MS, () => {
         this.#patience = "over";
         this.#rouse();
       });
@@ -217,7 +217,7 @@ export class MergedFeed implements Texts {
   }
 
   async #replace(part: Part): Promise<void> {
-    const { clock } = this.#o.world;
+    const { clock } = this.#o.env;
     const untilMs = clock.monotonicMs() + WITHOUT_HOLDER_MS;
     while (!part.isOver)
       try {
@@ -239,7 +239,7 @@ export class MergedFeed implements Texts {
   }
 
   #pause(): Promise<void> {
-    return new Promise((resume) => void this.#o.world.timers.after(AGAIN_MS, resume));
+    return new Promise((resume) => void this.#o.env.timers.after(AGAIN_MS, resume));
   }
 
   #stopWaiting(): void {
@@ -248,7 +248,7 @@ export class MergedFeed implements Texts {
   }
 
   #beat(): void {
-    this.#heartbeat = this.#o.world.timers.after(HEARTBEAT_MS, () => {
+    this.#heartbeat = this.#o.env.timers.after(HEARTBEAT_MS, () => {
       // A client that has left before the answer began never reads, and never ends the stream.
       if (!this.#wasRead) return this.end();
       this.#isBeatDue = true;

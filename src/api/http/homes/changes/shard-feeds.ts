@@ -1,14 +1,13 @@
 import { z } from "@hono/zod-openapi";
-import { EMPTY_BYTES, fromUtf8, utf8 } from "../../../kernel/bytes.ts";
-import type { Channel, Message } from "../../../peer/channels.ts";
-import { count, parseBody } from "../../../peer/frames.ts";
-import { LinkError } from "../../../peer/link.ts";
-import type { HeldShard } from "../../../placement/holding/held-shard.ts";
-import type { Shard } from "../../../placement/map.ts";
-import { Unavailable } from "../../../replication/api.ts";
-import { mustBeReadable } from "../../api/readable.ts";
-import { rangesSchema } from "../../call/covered-keys.ts";
-import { bytesAtHolder } from "../../door/stream-room.ts";
+import type { Shard } from "../../../../cluster/placement/shard-map.ts";
+import type { HeldShard } from "../../../../cluster/placement/shards/held-shard.ts";
+import { EMPTY_BYTES, fromUtf8, utf8 } from "../../../../core/kernel/bytes.ts";
+import { Unavailable } from "../../../../replica/api.ts";
+import type { Channel, Message } from "../../../../runtime/transport/channels.ts";
+import { count, parseBody } from "../../../../runtime/transport/frames.ts";
+import { LinkError } from "../../../../runtime/transport/link.ts";
+import { bytesAtHolder } from "../../auth/stream-budget.ts";
+import { mustBeReadable } from "../../handler/read-forwarding.ts";
 import { Feed, type FeedOptions, isEmpty, type Piece } from "../../records/feed.ts";
 import { EVENTS, LINES } from "../../records/feed-forms.ts";
 import {
@@ -20,6 +19,7 @@ import {
   shardPlaceOf,
   startSchema,
 } from "../../records/home-places.ts";
+import { rangesSchema } from "../../request/covered-keys.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import { withShown } from "./shown.ts";
 
@@ -130,7 +130,7 @@ export class ShardFeeds {
         const piece = await feed.next().catch((error: unknown) => this.#failed(held, feed, error));
         if (!piece) return null;
         if (isEmpty(piece)) continue;
-        const [before, after] = [piece.before, piece.after].map((one) => one && shardPlaceOf(api.world.sha256, one));
+        const [before, after] = [piece.before, piece.after].map((one) => one && shardPlaceOf(api.env.sha256, one));
         if (!scope.marks || !piece.after || !after) return { ...piece, before, after };
         const failed = (error: unknown): null => this.#failed(held, feed, error);
         const ofDevice = await withShown(api, scope, piece.after, after).catch(failed);
@@ -143,7 +143,7 @@ export class ShardFeeds {
   /** Another holder may be able to read what this one can't. */
   #failed(held: HeldShard, feed: Feed, error: unknown): null {
     feed.end();
-    const { log } = this.#calls.api.world;
+    const { log } = this.#calls.api.env;
     if (held.isServing && !(error instanceof Unavailable))
       log.error("changes.failed", { shard: held.shard.name, failure: error instanceof Error ? error.stack : "" });
     return null;
@@ -156,7 +156,7 @@ export class ShardFeeds {
       if (held.isServing) throw error;
       return null;
     });
-    return (seen && fromShort(this.#calls.api.world.sha256, start, seen)) ?? "snapshot";
+    return (seen && fromShort(this.#calls.api.env.sha256, start, seen)) ?? "snapshot";
   }
 
   /** The asking node answers each piece once it has passed it on. A channel's own window is too wide for a reader of many shards. */

@@ -1,9 +1,9 @@
-import { isInside } from "../../../control/homes.ts";
-import type { ControlState } from "../../../control/state.ts";
-import { allShards, EVERYWHERE, type Shard, shardsOfBucket } from "../../../placement/map.ts";
-import { Unavailable } from "../../../replication/api.ts";
-import type { View } from "../../call/json.ts";
-import { ProblemError } from "../../call/problem.ts";
+import { allShards, EVERYWHERE, type Shard, shardsOfBucket } from "../../../../cluster/placement/shard-map.ts";
+import { isInside } from "../../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../../core/metadata/state.ts";
+import { Unavailable } from "../../../../replica/api.ts";
+import type { View } from "../../request/json.ts";
+import { ProblemError } from "../../request/problem.ts";
 import type { Addressed } from "../carried.ts";
 import { jsonFrom } from "../json-calls.ts";
 import type { ShardCalls } from "../shard-calls.ts";

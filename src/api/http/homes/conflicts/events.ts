@@ -1,9 +1,9 @@
-import { fromUtf8 } from "../../../kernel/bytes.ts";
-import type { Shard } from "../../../placement/map.ts";
-import { isPassing } from "../../../replication/api.ts";
-import type { Push } from "../../api/event-queue.ts";
-import { RawJson } from "../../call/json.ts";
-import { linesOf, OF_NODE } from "../../call/lines.ts";
+import type { Shard } from "../../../../cluster/placement/shard-map.ts";
+import { fromUtf8 } from "../../../../core/kernel/bytes.ts";
+import { isPassing } from "../../../../replica/api.ts";
+import type { Push } from "../../handler/event-queue.ts";
+import { RawJson } from "../../request/json.ts";
+import { linesOf, OF_NODE } from "../../request/lines.ts";
 import { type Addressed, responseOf } from "../carried.ts";
 import { mustBeAnswered } from "../json-calls.ts";
 import type { ShardCalls } from "../shard-calls.ts";
@@ -62,7 +62,7 @@ export class MergedEvents {
       followed.open = null;
       if (followed.isFirstTry) this.#heard(followed);
       if (followed.isStopped) return;
-      await new Promise<void>((resume) => void this.#calls.api.world.timers.after(AGAIN_MS, resume));
+      await new Promise<void>((resume) => void this.#calls.api.env.timers.after(AGAIN_MS, resume));
     }
   }
 

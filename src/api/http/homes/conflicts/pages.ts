@@ -1,12 +1,12 @@
-import { compareBytes, compareText, utf8 } from "../../../kernel/bytes.ts";
-import type { Shard } from "../../../placement/map.ts";
-import type { OpeningPlace } from "../../../storage/store.ts";
-import type { Api } from "../../api/api.ts";
-import { mustBeReadable } from "../../api/readable.ts";
-import { type Call, parseQuery, type Query } from "../../call/call.ts";
-import { toJson } from "../../call/json.ts";
+import type { Shard } from "../../../../cluster/placement/shard-map.ts";
+import { compareBytes, compareText, utf8 } from "../../../../core/kernel/bytes.ts";
+import type { OpeningPlace } from "../../../../storage/store.ts";
 import { conflictsPage, pagingOf, summaryView } from "../../conflicts/conflicts.ts";
+import type { Api } from "../../handler/api.ts";
+import { mustBeReadable } from "../../handler/read-forwarding.ts";
 import { PAGE_BYTES } from "../../records/listing.ts";
+import { toJson } from "../../request/json.ts";
+import { type HttpRequest, parseQuery, type Query } from "../../request/request.ts";
 import { type Answer, callWith } from "../carried.ts";
 import { jsonAnswer, searchWith } from "../json-calls.ts";
 import type { ShardCalls } from "../shard-calls.ts";
@@ -29,7 +29,7 @@ interface ShardPage {
 }
 
 /** One replica's part of a page. */
-export async function pageOfShard(api: Api, call: Call): Promise<Answer> {
+export async function pageOfShard(api: Api, call: HttpRequest): Promise<Answer> {
   await mustBeReadable(api);
   const { rows, next } = await conflictsPage(api, call, parseQuery(call.search));
   const items = rows.map(({ row, facts, openedMs }) => {
@@ -46,7 +46,12 @@ export interface MergedPage {
 }
 
 /** One page of the conflicts of several replicas. A cursor is a place in the order of all of them, so each replica understands it. */
-export async function mergedPage(calls: ShardCalls, call: Call, query: Query, scope: Scope): Promise<MergedPage> {
+export async function mergedPage(
+  calls: ShardCalls,
+  call: HttpRequest,
+  query: Query,
+  scope: Scope,
+): Promise<MergedPage> {
   const { limit, order, cursorAt } = pagingOf(calls.api, query);
   const compare = order === "key" ? byKey : query.has("bucket") || call.caller.may("read", "") ? byAge : byBucketAndAge;
   const items: MergedPage["items"][number][] = [];

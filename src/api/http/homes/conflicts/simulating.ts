@@ -1,10 +1,10 @@
-import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
-import { EVERYWHERE, type Shard, shardsOfBucket } from "../../../placement/map.ts";
-import { baseHeaders } from "../../api/api.ts";
-import { readBody } from "../../call/body.ts";
-import { integerOf, parseQuery } from "../../call/call.ts";
-import { RawJson, type View } from "../../call/json.ts";
-import { linesOf, OF_NODE } from "../../call/lines.ts";
+import { EVERYWHERE, type Shard, shardsOfBucket } from "../../../../cluster/placement/shard-map.ts";
+import { fromUtf8, utf8 } from "../../../../core/kernel/bytes.ts";
+import { baseHeaders } from "../../handler/api.ts";
+import { readBody } from "../../request/body.ts";
+import { RawJson, type View } from "../../request/json.ts";
+import { linesOf, OF_NODE } from "../../request/lines.ts";
+import { integerOf, parseQuery } from "../../request/request.ts";
 import { type Addressed, type Answer, callWith, responseOf } from "../carried.ts";
 import { jsonAnswer, mustBeAnswered } from "../json-calls.ts";
 import type { ShardCalls } from "../shard-calls.ts";

@@ -1,17 +1,9 @@
-import type { ControlState } from "../../../control/state.ts";
-import { InputError } from "../../../kernel/assert.ts";
-import { compareText, EMPTY_BYTES, fromUtf8 } from "../../../kernel/bytes.ts";
-import { allShards, EVERYWHERE, holdersOf, type Shard } from "../../../placement/map.ts";
-import { Unavailable } from "../../../replication/api.ts";
-import type { OpeningCount } from "../../../storage/store.ts";
-import type { Api } from "../../api/api.ts";
-import { EventQueue } from "../../api/event-queue.ts";
-import { mustBeReadable } from "../../api/readable.ts";
-import { eventStream, MAX_STREAMS } from "../../api/sse.ts";
-import { type Call, checkParameters, parseQuery } from "../../call/call.ts";
-import { shardNameOf } from "../../call/conflict-ids.ts";
-import { RawJson, toJson } from "../../call/json.ts";
-import { ProblemError } from "../../call/problem.ts";
+import { allShards, EVERYWHERE, holdersOf, type Shard } from "../../../../cluster/placement/shard-map.ts";
+import { InputError } from "../../../../core/kernel/assert.ts";
+import { compareText, EMPTY_BYTES, fromUtf8 } from "../../../../core/kernel/bytes.ts";
+import type { ControlState } from "../../../../core/metadata/state.ts";
+import { Unavailable } from "../../../../replica/api.ts";
+import type { OpeningCount } from "../../../../storage/store.ts";
 import {
   CONFLICT_FILTERS,
   countOf,
@@ -22,7 +14,15 @@ import {
   tooManyStreams,
 } from "../../conflicts/conflicts.ts";
 import { findConflict, type OpenConflict } from "../../conflicts/open-conflict.ts";
-import { type Rule, ruleOf, settleByRule } from "../../conflicts/settling.ts";
+import { type Rule, ruleOf, settleByRule } from "../../conflicts/resolve.ts";
+import type { Api } from "../../handler/api.ts";
+import { EventQueue } from "../../handler/event-queue.ts";
+import { mustBeReadable } from "../../handler/read-forwarding.ts";
+import { eventStream, MAX_STREAMS } from "../../handler/sse.ts";
+import { shardNameOf } from "../../request/conflict-ids.ts";
+import { RawJson, toJson } from "../../request/json.ts";
+import { ProblemError } from "../../request/problem.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
 import { type Addressed, type Answer, callWith } from "../carried.ts";
 import { jsonAnswer, jsonFrom } from "../json-calls.ts";
 import { sendWhole } from "../keys.ts";
@@ -71,7 +71,7 @@ const summary = overScope(async (calls, { call }, scope) => {
   return jsonAnswer(calls.api, call, { ...view, complete, ...lackingView(scope, missing) });
 });
 
-async function countsOfShard(api: Api, call: Call): Promise<Answer> {
+async function countsOfShard(api: Api, call: HttpRequest): Promise<Answer> {
   await mustBeReadable(api);
   const groups = (await groupsOf(api, call.caller)).map((group) => ({ ...group }));
   return jsonAnswer(api, call, { open: await countOf(api, call.caller), groups });
@@ -87,7 +87,7 @@ function makeEvents(): Way {
     const { bucket } = filterOf(api, query);
     for (const shard of scope.shards) calls.mustBeAllowed(shard, asked.call);
     if (streams >= MAX_STREAMS) throw tooManyStreams();
-    const queue = new EventQueue(api.world.timers, (push) => {
+    const queue = new EventQueue(api.env.timers, (push) => {
       streams += 1;
       const merged = new MergedEvents(calls, asked, push);
       const follow = (): void => merged.follow(api.plane.state ? scopeOf(calls, api.plane.state, bucket).shards : []);
@@ -162,7 +162,7 @@ const settleAll = overScope(async (calls, { call }, scope) => {
   });
 });
 
-async function settleInShard(api: Api, call: Call): Promise<Answer> {
+async function settleInShard(api: Api, call: HttpRequest): Promise<Answer> {
   const { rule, ids }: { rule: Rule; ids: string[] } = JSON.parse(fromUtf8(call.body ?? EMPTY_BYTES));
   await mustBeReadable(api);
   const found: OpenConflict[] = [];

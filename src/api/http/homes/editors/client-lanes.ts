@@ -1,11 +1,11 @@
-import type { Lanes } from "../../../gateways/editors/lanes.ts";
-import { CLOSE, sendBounded, WAITING_BYTES_MAX } from "../../../gateways/editors/queue.ts";
-import { reasonOf } from "../../../gateways/editors/refusals.ts";
-import { EVERYWHERE, holdersOf, type Shard } from "../../../placement/map.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import type { MessageSocket } from "../../../world/world.ts";
-import { isServedBy } from "../../api/bucket-home.ts";
+import { EVERYWHERE, holdersOf, type Shard } from "../../../../cluster/placement/shard-map.ts";
+import type { MessageSocket } from "../../../../runtime/env/env.ts";
+import type { RowKey } from "../../../../storage/store.ts";
+import { CLOSE, sendBounded, WAITING_BYTES_MAX } from "../../../editors/queue.ts";
+import { reasonOf } from "../../../editors/refusals.ts";
+import type { ShardSockets } from "../../../editors/shard-sockets.ts";
 import { MOVED } from "../../documents/editors.ts";
+import { isServedBy } from "../../handler/bucket-home.ts";
 import type { LaneClient } from "./lane-sockets.ts";
 import type { Lane, LaneAsked, ShardLanes } from "./shard-lanes.ts";
 
@@ -21,7 +21,7 @@ interface Opened {
 
 /** The lanes of one client. If one of them ends, the client's socket is closed: the client connects again, and sends what the next holder
  *  lacks. */
-export class ClientLanes implements Lanes {
+export class ClientLanes implements ShardSockets {
   readonly #lanes: ShardLanes;
   readonly #asked: LaneAsked;
   readonly #socket: MessageSocket;
@@ -70,7 +70,7 @@ export class ClientLanes implements Lanes {
     const opened: Opened = { shard, lane: null, waiting: [] };
     this.#opened.set(shard.number, opened);
     this.#connect(opened).catch((error: unknown) => {
-      api.world.timers.after(REFUSAL_MS, () => this.#close(CLOSE.tryAgainLater, reasonOf(error)));
+      api.env.timers.after(REFUSAL_MS, () => this.#close(CLOSE.tryAgainLater, reasonOf(error)));
     });
     return opened;
   }

@@ -1,17 +1,19 @@
-import type { Home } from "../../../control/homes.ts";
-import { splitAutomergeRepo } from "../../../gateways/editors/automerge-repo.ts";
-import { splitHocuspocus } from "../../../gateways/editors/hocuspocus.ts";
-import { shardAt } from "../../../placement/map.ts";
-import type { MessageSocket } from "../../../world/world.ts";
-import type { Call } from "../../call/call.ts";
+import { shardAt } from "../../../../cluster/placement/shard-map.ts";
+import type { Home } from "../../../../core/metadata/homes.ts";
+import type { MessageSocket } from "../../../../runtime/env/env.ts";
+import { splitAutomergeRepo } from "../../../editors/automerge-repo.ts";
+import { splitHocuspocus } from "../../../editors/hocuspocus.ts";
 import { type Editors, untilMoved, whileOpen } from "../../documents/editors.ts";
+import type { HttpRequest } from "../../request/request.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import { ClientLanes } from "./client-lanes.ts";
 import { type LaneAsked, ShardLanes } from "./shard-lanes.ts";
 
 /** Finds the editors of buckets in homes. The node that takes a socket checks the client's rights, and gives each message to the lane of its
  *  document's shard. Rooms and presence are at the holders. The function that is returned throws 421 `lives-elsewhere`. */
-export function makeHomeEditors(calls: ShardCalls): (home: Readonly<Home>, bucket: string, call: Call) => Editors {
+export function makeHomeEditors(
+  calls: ShardCalls,
+): (home: Readonly<Home>, bucket: string, call: HttpRequest) => Editors {
   const shardLanes = new ShardLanes(calls);
   return (home, bucket, call) => {
     calls.mustBeAllowed(home, call);

@@ -1,10 +1,10 @@
 import { z } from "@hono/zod-openapi";
-import { CLOSE } from "../../../gateways/editors/queue.ts";
-import { EMPTY_BYTES } from "../../../kernel/bytes.ts";
-import type { Channel } from "../../../peer/channels.ts";
-import { parseBody } from "../../../peer/frames.ts";
-import { LinkError } from "../../../peer/link.ts";
-import type { MessageSocket } from "../../../world/world.ts";
+import { EMPTY_BYTES } from "../../../../core/kernel/bytes.ts";
+import type { MessageSocket } from "../../../../runtime/env/env.ts";
+import type { Channel } from "../../../../runtime/transport/channels.ts";
+import { parseBody } from "../../../../runtime/transport/frames.ts";
+import { LinkError } from "../../../../runtime/transport/link.ts";
+import { CLOSE } from "../../../editors/queue.ts";
 
 // The two ends of a lane. A holder sees a socket; the node that took the client's socket sees a `LaneEnd`.
 

@@ -1,16 +1,16 @@
 import { z } from "@hono/zod-openapi";
-import { serveAutomergeRepo } from "../../../gateways/editors/automerge-repo.ts";
-import { serveHocuspocusLane } from "../../../gateways/editors/hocuspocus.ts";
-import { callerSchema } from "../../../gateways/editors/lanes.ts";
-import { CLOSE } from "../../../gateways/editors/queue.ts";
-import { serveYWebsocket } from "../../../gateways/editors/y-websocket.ts";
-import { parseBody } from "../../../peer/frames.ts";
-import type { HeldShard } from "../../../placement/holding/held-shard.ts";
-import type { Shard } from "../../../placement/map.ts";
-import { Unavailable } from "../../../replication/api.ts";
-import type { MessageSocket } from "../../../world/world.ts";
-import { rangesSchema } from "../../call/covered-keys.ts";
+import type { Shard } from "../../../../cluster/placement/shard-map.ts";
+import type { HeldShard } from "../../../../cluster/placement/shards/held-shard.ts";
+import { Unavailable } from "../../../../replica/api.ts";
+import type { MessageSocket } from "../../../../runtime/env/env.ts";
+import { parseBody } from "../../../../runtime/transport/frames.ts";
+import { serveAutomergeRepo } from "../../../editors/automerge-repo.ts";
+import { serveHocuspocusLane } from "../../../editors/hocuspocus.ts";
+import { CLOSE } from "../../../editors/queue.ts";
+import { callerSchema } from "../../../editors/shard-sockets.ts";
+import { serveYWebsocket } from "../../../editors/y-websocket.ts";
 import { automergeKeyOf, hocuspocusKeyOf, untilMoved, whileOpen } from "../../documents/editors.ts";
+import { rangesSchema } from "../../request/covered-keys.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import { type LaneClient, type LaneEnd, laneHere, laneOn, serveLane } from "./lane-sockets.ts";
 

@@ -1,19 +1,19 @@
 import { z } from "@hono/zod-openapi";
-import { InputError, present } from "../../../kernel/assert.ts";
-import { EVERYWHERE, type Shard } from "../../../placement/map.ts";
-import { Moved } from "../../../placement/sending/sending-on.ts";
-import { type Api, addSession } from "../../api/api.ts";
-import { type BatchItem, batchSchema } from "../../api/schemas.ts";
-import { type Call, flagOf, parseQuery } from "../../call/call.ts";
-import { RawJson, toJson, type View } from "../../call/json.ts";
-import type { ProblemError } from "../../call/problem.ts";
-import { checkBucket, checkKey } from "../../call/target.ts";
-import { joinSeen } from "../../call/tokens.ts";
+import { Moved } from "../../../../cluster/placement/rpc/shard-rpc.ts";
+import { EVERYWHERE, type Shard } from "../../../../cluster/placement/shard-map.ts";
+import { InputError, present } from "../../../../core/kernel/assert.ts";
+import { type Api, addSession } from "../../handler/api.ts";
+import { type BatchItem, batchSchema } from "../../handler/schemas.ts";
 import { mustBeTogether } from "../../records/apart.ts";
 import { type Batch, batchHeaders, batchResponse, problemResult, readBatch, runBatch } from "../../records/batch.ts";
 import { notMetAt, spreadOf } from "../../records/durable.ts";
 import { answerAny, checkSeenBatch } from "../../records/seen-batch.ts";
 import { sessionOf } from "../../records/session.ts";
+import { RawJson, toJson, type View } from "../../request/json.ts";
+import type { ProblemError } from "../../request/problem.ts";
+import { flagOf, type HttpRequest, parseQuery } from "../../request/request.ts";
+import { checkBucket, checkKey } from "../../request/target.ts";
+import { joinSeen } from "../../request/tokens.ts";
 import { type Addressed, type Answer, callWith } from "../carried.ts";
 import { sendWhole } from "../keys.ts";
 import type { ShardCalls } from "../shard-calls.ts";
@@ -91,7 +91,7 @@ export async function batchInHomes(calls: ShardCalls, asked: Addressed): Promise
 }
 
 /** The items that each replica would refuse stay at this node. */
-function cut(calls: ShardCalls, call: Call, { items }: Batch, numbers: readonly number[]): Part[] {
+function cut(calls: ShardCalls, call: HttpRequest, { items }: Batch, numbers: readonly number[]): Part[] {
   const parts = new Map<number, Part>();
   for (const number of numbers) {
     const item = present(items[number], "the number is that of an item");
@@ -103,7 +103,7 @@ function cut(calls: ShardCalls, call: Call, { items }: Batch, numbers: readonly 
   return [...parts.values()];
 }
 
-function isSound({ config }: Api, { caller }: Call, { action, bucket, key }: BatchItem): boolean {
+function isSound({ config }: Api, { caller }: HttpRequest, { action, bucket, key }: BatchItem): boolean {
   try {
     checkKey(key, config.limits.keyBytes);
     return caller.mayRecord(action === "get" ? "read" : "write", checkBucket(bucket), key);
@@ -129,7 +129,7 @@ function sendAtomic(calls: ShardCalls, asked: Addressed, { items, terms }: Batch
 /** @param mayCutAgain true if items whose bucket has just moved may go to their new shards */
 async function sendParts(
   calls: ShardCalls,
-  call: Call,
+  call: HttpRequest,
   batch: Batch,
   parts: readonly Part[],
   mayCutAgain: boolean,
@@ -162,6 +162,6 @@ function lateIn(api: Api, answers: readonly Said[]): ProblemError | undefined {
   if (!level) return undefined;
   const same = waits.filter((one) => one.level.name === level.name);
   const wrote = joinSeen(same.flatMap((one) => seenFrom(one.wrote)));
-  const receipt = api.tokens.receipt(wrote, api.world.clock.wallMs());
+  const receipt = api.tokens.receipt(wrote, api.env.clock.wallMs());
   return notMetAt(api, level, joinSpreads(same.map(({ spread }) => spread)), receipt);
 }

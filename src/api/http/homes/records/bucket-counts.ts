@@ -1,17 +1,23 @@
 import { z } from "@hono/zod-openapi";
-import { homeOf } from "../../../control/homes.ts";
-import type { ControlState } from "../../../control/state.ts";
-import { present } from "../../../kernel/assert.ts";
-import { groupBy } from "../../../kernel/group-by.ts";
-import { parseBody } from "../../../peer/frames.ts";
-import { LinkError } from "../../../peer/link.ts";
-import { allShards, EVERYWHERE, holdersOf, type Shard, shardsOfBucket } from "../../../placement/map.ts";
-import type { Placement } from "../../../placement/placement.ts";
-import type { ReplicaApi } from "../../../replication/api.ts";
-import { type Api, jsonResponse } from "../../api/api.ts";
-import { mustBeReadable } from "../../api/readable.ts";
-import { type Call, checkParameters, parseQuery } from "../../call/call.ts";
-import { countWithin } from "../../call/covered-keys.ts";
+import type { Placement } from "../../../../cluster/placement/placement.ts";
+import {
+  allShards,
+  EVERYWHERE,
+  holdersOf,
+  type Shard,
+  shardsOfBucket,
+} from "../../../../cluster/placement/shard-map.ts";
+import { present } from "../../../../core/kernel/assert.ts";
+import { groupBy } from "../../../../core/kernel/group-by.ts";
+import { homeOf } from "../../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../../core/metadata/state.ts";
+import type { ReplicaApi } from "../../../../replica/api.ts";
+import { parseBody } from "../../../../runtime/transport/frames.ts";
+import { LinkError } from "../../../../runtime/transport/link.ts";
+import { type Api, jsonResponse } from "../../handler/api.ts";
+import { mustBeReadable } from "../../handler/read-forwarding.ts";
+import { countWithin } from "../../request/covered-keys.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import { askPart, asRefusal, homesLeftOut, noteMissing, type PartCall, type Refusal, whileUnmoved } from "./parts.ts";
 
@@ -107,7 +113,7 @@ async function countOne(api: Api, { sending }: Placement, shard: Shard): Promise
 /** The buckets that this caller may read at this node. A bucket that moves counts only in its present home. */
 export async function bucketsFor(
   calls: ShardCalls,
-  { caller }: Call,
+  { caller }: HttpRequest,
 ): Promise<BucketCounts & { readonly leftOut: readonly string[] }> {
   await mustBeReadable(calls.api);
   return whileUnmoved(calls, async (state) => {
@@ -133,7 +139,7 @@ export const RULED_COUNT: PartCall<string, number> = {
 };
 
 /** `bucketsFor`, and the buckets in which the caller has records by its rules on keys. Only those records count. */
-export async function withRuledBuckets(calls: ShardCalls, call: Call): ReturnType<typeof bucketsFor> {
+export async function withRuledBuckets(calls: ShardCalls, call: HttpRequest): ReturnType<typeof bucketsFor> {
   const whole = await bucketsFor(calls, call);
   const { ruledBuckets } = call.caller;
   if (ruledBuckets.length === 0) return whole;
@@ -157,7 +163,7 @@ export async function withRuledBuckets(calls: ShardCalls, call: Call): ReturnTyp
 }
 
 /** False if the caller can read no bucket of this home. The home's faults must not fail that caller's requests. */
-function mayReadSome(state: ControlState, home: string, caller: Call["caller"]): boolean {
+function mayReadSome(state: ControlState, home: string, caller: HttpRequest["caller"]): boolean {
   const granted = caller.grants
     ?.filter(({ verb, keyPattern }) => verb === "read" && keyPattern === undefined)
     .map(({ bucketPrefix }) => bucketPrefix);
@@ -167,7 +173,7 @@ function mayReadSome(state: ControlState, home: string, caller: Call["caller"]):
 }
 
 /** `GET /v1/kv` in a cluster with homes. */
-export async function listBucketsOfHomes(calls: ShardCalls, call: Call): Promise<Response> {
+export async function listBucketsOfHomes(calls: ShardCalls, call: HttpRequest): Promise<Response> {
   call.caller.mustAnyRecord("read");
   checkParameters(parseQuery(call.search), []);
   const { records, missing, leftOut } = await withRuledBuckets(calls, call);

@@ -1,14 +1,14 @@
 import { z } from "@hono/zod-openapi";
-import { present } from "../../../kernel/assert.ts";
-import { toHex } from "../../../kernel/bytes.ts";
-import { holdersOf, type Shard } from "../../../placement/map.ts";
-import { jsonResponse, noteAct } from "../../api/api.ts";
-import { type Deletion, type DeletionScope, REMEMBERED } from "../../api/deletions.ts";
-import { mustBeReadable } from "../../api/readable.ts";
-import { type Call, checkParameters, flagOf, parseQuery } from "../../call/call.ts";
-import { ProblemError } from "../../call/problem.ts";
-import { reasonOf } from "../../call/reason.ts";
+import { holdersOf, type Shard } from "../../../../cluster/placement/shard-map.ts";
+import { present } from "../../../../core/kernel/assert.ts";
+import { toHex } from "../../../../core/kernel/bytes.ts";
+import { jsonResponse, noteAct } from "../../handler/api.ts";
+import { type Deletion, type DeletionScope, REMEMBERED } from "../../handler/deletions.ts";
+import { mustBeReadable } from "../../handler/read-forwarding.ts";
 import { deletionView, mustDelete, scopeOf } from "../../records/deleting.ts";
+import { ProblemError } from "../../request/problem.ts";
+import { reasonOf } from "../../request/reason.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../request/request.ts";
 import type { Addressed } from "../carried.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import {
@@ -120,8 +120,8 @@ export class SpreadDeletions {
       ),
     );
     if (question) return jsonResponse(api, call, { ...asked, dryRun: true, records: sumOf(counts) });
-    const id = `delete-${toHex(api.world.secretBytes(8))}`;
-    const startedMs = api.world.clock.wallMs();
+    const id = `delete-${toHex(api.env.secretBytes(8))}`;
+    const startedMs = api.env.clock.wallMs();
     noteAct(api, call, "deletion", { bucket, ...prefixToNote(calls, [bucket], asked.prefix), operation: id });
     const shards = shardsOfPrefix(calls, bucket, asked.prefix);
     const parts = await Promise.all(shards.map((shard) => this.#start(shard, call, asked)));
@@ -130,7 +130,7 @@ export class SpreadDeletions {
     return jsonResponse(api, call, viewOf(spread), { status: 202, headers: { location: `/v1/operations/${id}` } });
   }
 
-  async #start(shard: Shard, call: Call, question: DeletionScope): Promise<Part> {
+  async #start(shard: Shard, call: HttpRequest, question: DeletionScope): Promise<Part> {
     const begun = await askPart(this.#calls, DELETION_START, { shard, call, question }).catch(asRefusal);
     if (!(begun instanceof Error)) return { shard, progress: begun, silentSinceMs: null };
     const why = begun.slug === "outcome-unknown" ? "its holder did not say whether it has begun" : begun.message;
@@ -138,7 +138,7 @@ export class SpreadDeletions {
   }
 
   #failed({ id, node, deleted }: Pick<Progress, "id" | "node" | "deleted">, why: string): Progress {
-    return { id, node, deleted, state: "failed", finishedMs: this.#calls.api.world.clock.wallMs(), problems: [why] };
+    return { id, node, deleted, state: "failed", finishedMs: this.#calls.api.env.clock.wallMs(), problems: [why] };
   }
 
   /** A deletion that nobody asks about seems to run for ever, so such a one may be forgotten too. */
@@ -172,7 +172,7 @@ export class SpreadDeletions {
   }
 
   /** A holder that has missed the cancelling gets it with the next question. */
-  async #ask({ parts, isCancelled: cancels }: Spread, call: Call): Promise<void> {
+  async #ask({ parts, isCancelled: cancels }: Spread, call: HttpRequest): Promise<void> {
     const ask = async (part: Part): Promise<void> => {
       const { id, node } = part.progress;
       const asked = { shard: part.shard, call, question: { id, cancels }, node, mayRepeat: true, isAboutShard: true };
@@ -192,7 +192,7 @@ export class SpreadDeletions {
 
   #noteSilence(part: Part): void {
     const { node } = part.progress;
-    const nowMs = this.#calls.api.world.clock.monotonicMs();
+    const nowMs = this.#calls.api.env.clock.monotonicMs();
     part.silentSinceMs ??= nowMs;
     if (!holdersOf(stateNow(this.#calls), part.shard)?.holds.includes(node))
       part.progress = this.#failed(part.progress, `${node} no longer holds it: ${AGAIN}`);

@@ -1,13 +1,13 @@
 import type { z } from "@hono/zod-openapi";
-import { utf8 } from "../../../kernel/bytes.ts";
-import type { Shard } from "../../../placement/map.ts";
-import { noteAct } from "../../api/api.ts";
-import { mustBeReadable } from "../../api/readable.ts";
-import { type Call, checkParameters, parseQuery } from "../../call/call.ts";
-import { scanning } from "../../call/covered-keys.ts";
-import { checkBucket } from "../../call/target.ts";
+import type { Shard } from "../../../../cluster/placement/shard-map.ts";
+import { utf8 } from "../../../../core/kernel/bytes.ts";
+import { noteAct } from "../../handler/api.ts";
+import { mustBeReadable } from "../../handler/read-forwarding.ts";
 import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../records/export.ts";
 import { mustLiveHere } from "../../records/listing.ts";
+import { scanning } from "../../request/covered-keys.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
+import { checkBucket } from "../../request/target.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Way } from "../way.ts";
 import { withRuledBuckets } from "./bucket-counts.ts";
@@ -64,7 +64,7 @@ export const exportOfHomes: Way = (calls, { call }) => {
   return exportOne(calls, call, checkBucket(named), prefix);
 };
 
-async function exportOne(calls: ShardCalls, call: Call, bucket: string, prefix: string): Promise<Response> {
+async function exportOne(calls: ShardCalls, call: HttpRequest, bucket: string, prefix: string): Promise<Response> {
   // Once the answer has begun, it can't name a missing shard any more.
   const question = { bucket, prefix, limit: 1, maxBytes: 1 };
   await whileUnmoved(calls, () =>
@@ -73,7 +73,7 @@ async function exportOne(calls: ShardCalls, call: Call, bucket: string, prefix: 
   return answer(calls, call, { buckets: [bucket], prefix, leftOut: [] });
 }
 
-async function exportAll(calls: ShardCalls, call: Call, prefix: string): Promise<Response> {
+async function exportAll(calls: ShardCalls, call: HttpRequest, prefix: string): Promise<Response> {
   const { records, missing, leftOut } = await withRuledBuckets(calls, call);
   if (missing.size > 0) throw shardsMissing(missing, ", or export the other buckets by name");
   const buckets = [...records.keys()].filter((bucket) => !calls.api.replica.owners.destroyed.has(bucket));
@@ -87,7 +87,7 @@ interface Exported {
   readonly leftOut: readonly string[];
 }
 
-function answer(calls: ShardCalls, call: Call, { buckets, prefix, leftOut }: Exported): Response {
+function answer(calls: ShardCalls, call: HttpRequest, { buckets, prefix, leftOut }: Exported): Response {
   noteAct(calls.api, call, "export", { buckets: buckets.slice(0, 100), ...prefixToNote(calls, buckets, prefix) });
   async function* pages(): AsyncGenerator<Uint8Array, undefined> {
     for (const bucket of buckets) yield* pagesOf(calls, call, bucket, prefix);
@@ -95,7 +95,12 @@ function answer(calls: ShardCalls, call: Call, { buckets, prefix, leftOut }: Exp
   return linesResponse(calls.api, call, pages(), leftOut.length > 0 ? { "starling-left-out": leftOut.join(", ") } : {});
 }
 
-async function* pagesOf(calls: ShardCalls, call: Call, bucket: string, prefix: string): AsyncGenerator<Uint8Array> {
+async function* pagesOf(
+  calls: ShardCalls,
+  call: HttpRequest,
+  bucket: string,
+  prefix: string,
+): AsyncGenerator<Uint8Array> {
   let after: string | null | undefined;
   // If the bucket moves, the export goes on after the same key in the new shards.
   while (after !== null) {

@@ -1,20 +1,14 @@
 import { z } from "@hono/zod-openapi";
-import type { ControlState } from "../../../control/state.ts";
-import { InputError, present } from "../../../kernel/assert.ts";
-import { EMPTY_BYTES, Reader, Writer } from "../../../kernel/bytes.ts";
-import { groupBy } from "../../../kernel/group-by.ts";
-import { UNREAD_BYTES_MAX } from "../../../peer/channels.ts";
-import { EVERYWHERE, type Shard } from "../../../placement/map.ts";
-import { Moved } from "../../../placement/sending/sending-on.ts";
-import { Unavailable } from "../../../replication/api.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import { type Api, jsonResponse } from "../../api/api.ts";
-import type { Call } from "../../call/call.ts";
-import { isObject, member } from "../../call/json.ts";
-import type { Line } from "../../call/lines.ts";
-import { Principal } from "../../call/principal.ts";
-import { ProblemError } from "../../call/problem.ts";
-import { reasonOf } from "../../call/reason.ts";
+import { Moved } from "../../../../cluster/placement/rpc/shard-rpc.ts";
+import { EVERYWHERE, type Shard } from "../../../../cluster/placement/shard-map.ts";
+import { InputError, present } from "../../../../core/kernel/assert.ts";
+import { EMPTY_BYTES, Reader, Writer } from "../../../../core/kernel/bytes.ts";
+import { groupBy } from "../../../../core/kernel/group-by.ts";
+import type { ControlState } from "../../../../core/metadata/state.ts";
+import { Unavailable } from "../../../../replica/api.ts";
+import { UNREAD_BYTES_MAX } from "../../../../runtime/transport/channels.ts";
+import type { RowKey } from "../../../../storage/store.ts";
+import { type Api, jsonResponse } from "../../handler/api.ts";
 import {
   checkImport,
   type Importer,
@@ -25,6 +19,12 @@ import {
   parseLine,
 } from "../../records/import.ts";
 import { Tally } from "../../records/import-tally.ts";
+import { isObject, member } from "../../request/json.ts";
+import type { Line } from "../../request/lines.ts";
+import { Principal } from "../../request/principal.ts";
+import { ProblemError } from "../../request/problem.ts";
+import { reasonOf } from "../../request/reason.ts";
+import type { HttpRequest } from "../../request/request.ts";
 import { callWith } from "../carried.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import { hasMoved, isWorthRepeating, saidIn, stateNow, unlessMoved } from "./parts.ts";
@@ -56,7 +56,7 @@ const outcomeSchema = z.object({
 });
 
 /** Writes the lines of one part. Each line has the number that the client counts, which names it in errors and in named requests. */
-export async function importPart(api: Api, call: Call): Promise<Response> {
+export async function importPart(api: Api, call: HttpRequest): Promise<Response> {
   mustHaveRoom(api);
   const moved: number[] = [];
   const run = new ImportRun(api, call, moved);
@@ -67,7 +67,7 @@ export async function importPart(api: Api, call: Call): Promise<Response> {
   return jsonResponse(api, call, { ...run.tally.summary(), moved, failure: run.failure?.message ?? null });
 }
 
-export function importInHomes(calls: ShardCalls, call: Call): Promise<Response> {
+export function importInHomes(calls: ShardCalls, call: HttpRequest): Promise<Response> {
   const linesBefore = checkImport(calls.api, call);
   reasonOf(call.headers.get("starling-reason"));
   return importWith(calls.api, call, new Gathering(calls, call), linesBefore);
@@ -92,13 +92,13 @@ class Gathering implements Importer {
   readonly tally = new Tally();
   failure: Error | null = null;
   readonly #calls: ShardCalls;
-  readonly #call: Call;
+  readonly #call: HttpRequest;
   readonly #lanes = new Map<number, Lane>();
   /** The state by which the lanes were chosen. */
   #state: ControlState;
   #heldBytes = 0;
 
-  constructor(calls: ShardCalls, call: Call) {
+  constructor(calls: ShardCalls, call: HttpRequest) {
     this.#calls = calls;
     this.#call = call;
     this.#state = stateNow(calls);
@@ -184,15 +184,15 @@ class Gathering implements Importer {
 
   /** Resolves when the lane's lines are under way. */
   async #send(lane: Lane): Promise<void> {
-    const { world } = this.#calls.api;
+    const { env } = this.#calls.api;
     const { lines, bytes } = lane;
     if (lines.length === 0) return;
     lane.lines = [];
     lane.bytes = 0;
     // An import is slowed down, not refused.
     const brought = { records: lines.length, bytes: bytes - lines.length * LINE_BYTES };
-    const waitMs = this.#call.caller.meter?.brought(brought, world.clock.monotonicMs()) ?? 0;
-    if (waitMs > 0) await new Promise<void>((resume) => void world.timers.after(waitMs, resume));
+    const waitMs = this.#call.caller.meter?.brought(brought, env.clock.monotonicMs()) ?? 0;
+    if (waitMs > 0) await new Promise<void>((resume) => void env.timers.after(waitMs, resume));
     await lane.sent;
     if (this.failure) return;
     lane.sent = this.#write(lines)

@@ -1,15 +1,15 @@
 import { z } from "@hono/zod-openapi";
-import type { Shard } from "../../../placement/map.ts";
-import type { PartitionSeen } from "../../../replication/api.ts";
-import type { WholeAnswer } from "../../../world/world.ts";
-import { baseHeaders } from "../../api/api.ts";
-import { mustBeReadable } from "../../api/readable.ts";
-import { type Call, parseQuery } from "../../call/call.ts";
-import { RawJson, toJson } from "../../call/json.ts";
-import { joinSeen } from "../../call/tokens.ts";
-import { JSON_TYPE } from "../../call/values.ts";
+import type { Shard } from "../../../../cluster/placement/shard-map.ts";
+import type { PartitionSeen } from "../../../../replica/api.ts";
+import type { BufferedResponse } from "../../../../runtime/env/env.ts";
+import { baseHeaders } from "../../handler/api.ts";
+import { mustBeReadable } from "../../handler/read-forwarding.ts";
 import { keyPageJson, type Listing, listingOf, PAGE_BYTES, readKeyPage } from "../../records/listing.ts";
 import { meetSession, sessionOf } from "../../records/session.ts";
+import { RawJson, toJson } from "../../request/json.ts";
+import { type HttpRequest, parseQuery } from "../../request/request.ts";
+import { joinSeen } from "../../request/tokens.ts";
+import { JSON_TYPE } from "../../request/values.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Way } from "../way.ts";
 import { type Entry, MergedScan, type Scan } from "./merged-scan.ts";
@@ -66,7 +66,7 @@ export const listKeysOfHome: Way = (calls, { call, named }) => {
   return whileUnmoved(calls, () => mergedPage(calls, call, listing));
 };
 
-async function mergedPage(calls: ShardCalls, call: Call, listing: Listing): Promise<WholeAnswer> {
+async function mergedPage(calls: ShardCalls, call: HttpRequest, listing: Listing): Promise<BufferedResponse> {
   const { api } = calls;
   const { bucket, prefix, delimiter, withValues, limit } = listing;
   const before = sessionOf(api, call);

@@ -1,19 +1,19 @@
 import { z } from "@hono/zod-openapi";
-import { homeOf, isInside } from "../../../control/homes.ts";
-import type { ControlState } from "../../../control/state.ts";
-import { InputError, present } from "../../../kernel/assert.ts";
-import { EMPTY_BYTES, fromBase64Url, fromUtf8, Reader, toBase64Url, Writer } from "../../../kernel/bytes.ts";
-import { parseBody } from "../../../peer/frames.ts";
-import { type Shard, shardsOfBucket } from "../../../placement/map.ts";
-import { Moved } from "../../../placement/sending/sending-on.ts";
-import { type PartitionSeen, Unavailable } from "../../../replication/api.ts";
-import type { WholeAnswer } from "../../../world/world.ts";
-import type { Api } from "../../api/api.ts";
-import type { Call } from "../../call/call.ts";
-import { ProblemError, problemOf } from "../../call/problem.ts";
-import { readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../../call/seen-bytes.ts";
-import { JSON_TYPE } from "../../call/values.ts";
-import { type Answer, callWith, wholeOf } from "../carried.ts";
+import { Moved } from "../../../../cluster/placement/rpc/shard-rpc.ts";
+import { type Shard, shardsOfBucket } from "../../../../cluster/placement/shard-map.ts";
+import { InputError, present } from "../../../../core/kernel/assert.ts";
+import { EMPTY_BYTES, fromBase64Url, fromUtf8, Reader, toBase64Url, Writer } from "../../../../core/kernel/bytes.ts";
+import { homeOf, isInside } from "../../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../../core/metadata/state.ts";
+import { type PartitionSeen, Unavailable } from "../../../../replica/api.ts";
+import type { BufferedResponse } from "../../../../runtime/env/env.ts";
+import { parseBody } from "../../../../runtime/transport/frames.ts";
+import type { Api } from "../../handler/api.ts";
+import { ProblemError, problemOf } from "../../request/problem.ts";
+import type { HttpRequest } from "../../request/request.ts";
+import { readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../../request/seen-bytes.ts";
+import { JSON_TYPE } from "../../request/values.ts";
+import { type Answer, bufferResponse, callWith } from "../carried.ts";
 import type { Asking, Handler, ShardCalls } from "../shard-calls.ts";
 
 // How a node asks each shard for its part of a call about many records.
@@ -24,7 +24,7 @@ export interface PartCall<Question, Said> {
   readonly question: z.ZodType<Question>;
   readonly answer: z.ZodType<Said>;
   /** @param call has the parameters, headers and rights of the client's call */
-  run(api: Api, call: Call, question: Question): Promise<Said>;
+  run(api: Api, call: HttpRequest, question: Question): Promise<Said>;
 }
 
 export function handlerOf<Question, Said>(api: Api, part: PartCall<Question, Said>): Record<string, Handler> {
@@ -37,7 +37,7 @@ export function handlerOf<Question, Said>(api: Api, part: PartCall<Question, Sai
 
 export interface PartAsked<Question> extends Asking {
   readonly shard: Shard;
-  readonly call: Call;
+  readonly call: HttpRequest;
   readonly question: Question;
 }
 
@@ -55,13 +55,13 @@ const problemSchema = z.looseObject({ type: z.string(), detail: z.string() });
 
 /** The JSON of a replica's answer. Throws the answer's problem, if it is one. */
 export async function saidIn<Said>(schema: z.ZodType<Said>, answer: Answer): Promise<Said> {
-  const { status, body } = await wholeOf(answer);
+  const { status, body } = await bufferResponse(answer);
   if (status < 400) return parseBody(schema, jsonOf(body));
   const { type, detail, title: _, status: __, instance: ___, ...members } = parseBody(problemSchema, jsonOf(body));
   throw new ProblemError(type, detail, { status, members });
 }
 
-function jsonOf(body: WholeAnswer["body"] | undefined): unknown {
+function jsonOf(body: BufferedResponse["body"] | undefined): unknown {
   return JSON.parse(typeof body === "string" ? body : fromUtf8(body ?? EMPTY_BYTES));
 }
 
@@ -125,7 +125,7 @@ export async function unlessMoved<Said>(
       const isAway = ["no-holder", "catching-up", "store-closed", "moved"].includes(asRefusal(error).slug);
       if (!isAway || attempt === RETRIES) throw error;
       if (hasMoved(calls, state)) break;
-      await new Promise<void>((resume) => void calls.api.world.timers.after(RETRY_MS * 2 ** attempt, resume));
+      await new Promise<void>((resume) => void calls.api.env.timers.after(RETRY_MS * 2 ** attempt, resume));
     }
   return null;
 }

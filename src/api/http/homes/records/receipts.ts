@@ -1,10 +1,10 @@
 import { z } from "@hono/zod-openapi";
-import { present } from "../../../kernel/assert.ts";
-import { EVERYWHERE, type Shard, shardNumbered } from "../../../placement/map.ts";
-import { jsonResponse, rfc3339 } from "../../api/api.ts";
-import { ProblemError } from "../../call/problem.ts";
-import { byShardNumber } from "../../call/seen-bytes.ts";
+import { EVERYWHERE, type Shard, shardNumbered } from "../../../../cluster/placement/shard-map.ts";
+import { present } from "../../../../core/kernel/assert.ts";
+import { jsonResponse, rfc3339 } from "../../handler/api.ts";
 import type { Spread } from "../../records/durable.ts";
+import { ProblemError } from "../../request/problem.ts";
+import { byShardNumber } from "../../request/seen-bytes.ts";
 import type { Way } from "../way.ts";
 import { fromEach, saidIn } from "./parts.ts";
 

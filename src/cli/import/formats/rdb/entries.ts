@@ -1,5 +1,5 @@
-import { CliError, EXIT } from "../../../exit.ts";
-import { preview } from "../../../output.ts";
+import { CliError, EXIT } from "../../../framework/exit.ts";
+import { preview } from "../../../output/output.ts";
 import { Crc64 } from "./crc64.ts";
 import { ENTRY_BYTES_MAX, Input, NeedsMore, Unreadable } from "./input.ts";
 import { readValue, skipModule, type Value } from "./values.ts";

@@ -2,10 +2,10 @@ import { randomUUID } from "node:crypto";
 import type { Dirent } from "node:fs";
 import { mkdir, open, readdir, readFile, rename, rm, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { assert } from "../../../kernel/assert.ts";
-import { type Target, TargetError } from "../../archives.ts";
+import { assert } from "../../../../core/kernel/assert.ts";
+import { type Target, TargetError } from "../../backup-target.ts";
 
-/** What a file is called until it is whole. Retention removes those that were left (src/backup/archive/archive.ts). */
+/** What a file is called until it is whole. Retention removes those that were left (src/cluster/backup/archive/archive.ts). */
 const UNFINISHED = ".unfinished-";
 
 /** A directory of this machine, or one that it has mounted. Only the user that runs this process can read it. */

@@ -1,4 +1,4 @@
-import { InputError } from "../../../kernel/assert.ts";
+import { InputError } from "../../../../core/kernel/assert.ts";
 
 export function badPlace(place: string, advice: string): InputError {
   return new InputError("bad-backup-place", `${JSON.stringify(place)} is no place for backups: ${advice}`);

@@ -1,4 +1,4 @@
-import type { TargetFile } from "../../archives.ts";
+import type { TargetFile } from "../../backup-target.ts";
 
 // Reads the XML with which a server of S3 answers.
 

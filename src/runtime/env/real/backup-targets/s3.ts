@@ -2,12 +2,12 @@ import { readFileSync } from "node:fs";
 import { request as plain } from "node:http";
 import { request as secure } from "node:https";
 import { setTimeout as pause } from "node:timers/promises";
-import { InputError } from "../../../kernel/assert.ts";
-import { concatBytes } from "../../../kernel/bytes.ts";
-import { type Target, TargetError } from "../../archives.ts";
+import { InputError } from "../../../../core/kernel/assert.ts";
+import { concatBytes } from "../../../../core/kernel/bytes.ts";
+import { type Target, TargetError } from "../../backup-target.ts";
 import { type AwsSettings, awsSettingsOf, type Environment, RoleError } from "./aws-settings.ts";
-import { badPlace } from "./places.ts";
-import { elementIn, readList } from "./s3-answers.ts";
+import { badPlace } from "./errors.ts";
+import { elementIn, readList } from "./s3-responses.ts";
 import { digestsOf, type S3Request, signS3 } from "./s3-signature.ts";
 
 /** A folder in a bucket of S3, or of a server that speaks the same protocol. */

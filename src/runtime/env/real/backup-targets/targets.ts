@@ -2,9 +2,9 @@ import { isAbsolute, resolve, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { constants, gunzip, gzip } from "node:zlib";
-import type { Archives, Target } from "../../archives.ts";
+import type { Archives, Target } from "../../backup-target.ts";
 import { directoryTarget } from "./directory.ts";
-import { badPlace } from "./places.ts";
+import { badPlace } from "./errors.ts";
 import { s3PlaceOf, s3Target } from "./s3.ts";
 
 const [zip, unzip] = [promisify(gzip), promisify(gunzip)];

@@ -1,0 +1,80 @@
+import { importsOf, type Source } from "./tree.ts";
+
+/** The layers of the product, the lowest first. A file belongs to the longest name that it is or lies under. It may import its own layer
+ *  and those before it. */
+export const LAYERS: readonly string[] = [
+  "src/package.ts",
+  "src/core/kernel",
+  "crdt",
+  "gossip",
+  "src/core",
+  "src/storage",
+  "src/runtime",
+  "gossip/drivers",
+  "src/replica",
+  "src/cluster",
+  "src/security",
+  "src/db",
+  "src/client",
+  "src/api",
+  "src/node",
+  "src/cli",
+  "src/main.ts",
+];
+
+/** Code that touches the machine, or stands in for it, and who may import it. All others get it handed in, so that the simulator can run
+ *  them. */
+const DRIVERS: Readonly<Record<string, readonly string[]>> = {
+  "src/storage/sqlite": ["src/runtime/env/real", "src/db/sql/sqlite", "src/main.ts"],
+  "src/storage/memory": [],
+  "src/runtime/env/real": [
+    "gossip/drivers/pool.ts",
+    "src/replica/documents/threads",
+    "src/db/sql/sqlite",
+    "src/cli",
+    "src/main.ts",
+  ],
+  "src/replica/documents/threads": ["src/main.ts"],
+  "src/db/sql/sqlite": ["src/api/postgres", "src/main.ts"],
+  "src/node/node.ts": ["src/main.ts"],
+};
+
+const isUnder = (path: string, name: string): boolean => path === name || path.startsWith(`${name}/`);
+
+/** The index in LAYERS; -1 for a file that is in none. */
+export function layerOf(path: string): number {
+  const [longest = ""] = LAYERS.filter((name) => isUnder(path, name)).sort((a, b) => b.length - a.length);
+  return LAYERS.indexOf(longest);
+}
+
+/** May a file of the product import this other file of the repository? */
+export function mayImport(from: string, to: string): boolean {
+  if (layerOf(to) < 0 || layerOf(to) > layerOf(from)) return false;
+  // The client library is bundled alone, for browsers.
+  if (isUnder(from, "src/client")) return isUnder(to, "src/client");
+  return Object.entries(DRIVERS).every(
+    ([driver, users]) => !isUnder(to, driver) || [driver, ...users].some((user) => isUnder(from, user)),
+  );
+}
+
+/** The imports of these files that break the order of layers, as `from → to`. */
+export function wrongImports(files: readonly Source[]): string[] {
+  return files.flatMap((file) =>
+    importsOf(file)
+      .filter(({ target }) => /\.tsx?$/.test(target) && !mayImport(file.path, target))
+      .map(({ target }) => `${file.path} → ${target}`),
+  );
+}
+
+/** Files that lead back to themselves through their imports, types included, and those that lie between two such cycles. */
+export function inCycles(files: readonly Source[]): string[] {
+  const left = new Map(files.map((file) => [file.path, new Set(importsOf(file).map(({ target }) => target))]));
+  // A file that none imports, or that imports none, is in no cycle.
+  for (let size = -1; size !== left.size; ) {
+    size = left.size;
+    const imported = new Set([...left.values()].flatMap((targets) => [...targets]));
+    for (const [path, targets] of left)
+      if (!imported.has(path) || ![...targets].some((target) => left.has(target))) left.delete(path);
+  }
+  return [...left.keys()].sort();
+}
