@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
 import { homeToken, openHomeToken } from "../../src/api/http/records/feed-token.ts";
 import { formsOf, fromShort, readPlaces, shardPlaceOf, type Told } from "../../src/api/http/records/home-places.ts";
-import { Tokens } from "../../src/api/http/request/tokens.ts";
+import { Tokens } from "../../src/db/consistency/tokens.ts";
 import { allShards } from "../../src/cluster/placement/shard-map.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { parseActorId } from "../../src/core/kernel/ids.ts";

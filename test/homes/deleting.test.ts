@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { REMEMBERED } from "../../src/api/http/handler/deletions.ts";
+import { REMEMBERED } from "../../src/db/ranges/deletions.ts";
 import { SILENT_MS_MAX } from "../../src/api/http/homes/records/deleting.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { settled } from "../sim/homes.ts";

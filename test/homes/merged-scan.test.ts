@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type Entry, MergedScan, ROUNDS_MAX, type Scan } from "../../src/api/http/homes/records/merged-scan.ts";
+import { type Entry, MergedScan, ROUNDS_MAX, type Scan } from "../../src/db/router/merged-scan.ts";
 import { fnv1a } from "../../src/core/kernel/hashing.ts";
 import { numbered } from "./records-kit.ts";
 

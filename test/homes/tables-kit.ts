@@ -1,4 +1,4 @@
-import { covers } from "../../src/api/http/request/covered-keys.ts";
+import { covers } from "../../src/security/auth/covered-keys.ts";
 import { InputError, present } from "../../src/core/kernel/assert.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { homeOf } from "../../src/core/metadata/homes.ts";

@@ -1,7 +1,7 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { opsSchema } from "../../src/api/http/handler/ops.ts";
-import { check } from "../../src/api/http/request/check.ts";
-import { hasLongList } from "../../src/api/http/request/json.ts";
+import { check } from "../../src/db/values/validate.ts";
+import { hasLongList } from "../../src/db/values/json.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { entriesReply } from "../../src/replica/sync/messages.ts";
 import { parseBody } from "../../src/runtime/transport/frames.ts";

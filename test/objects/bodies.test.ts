@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { problemOf } from "../../src/api/http/request/problem.ts";
+import { problemOf } from "../../src/db/problems.ts";
 import { openCall } from "../../src/api/http/request/request.ts";
 import { Payload } from "../../src/api/s3/operations/payload.ts";
 import { readForm } from "../../src/api/s3/wire/form-data.ts";

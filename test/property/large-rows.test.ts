@@ -20,8 +20,8 @@ import {
   rowDigest,
   VersionVector,
 } from "../../crdt/index.ts";
-import { answerOf } from "../../src/api/http/request/respond.ts";
-import { SetTexts } from "../../src/api/http/request/set-texts.ts";
+import { answerOf } from "../../src/db/values/representation.ts";
+import { SetTexts } from "../../src/db/values/set-json-cache.ts";
 import { conflictsOf } from "../../src/core/conflicts/conflict.ts";
 import { staysCalm } from "../../src/core/conflicts/conflict-free-cache.ts";
 import { project, typeShown } from "../../src/core/conflicts/projection.ts";

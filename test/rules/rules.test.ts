@@ -1,8 +1,8 @@
 import * as Automerge from "@automerge/automerge";
 import { decode, encode } from "cbor-x";
 import { describe, expect, test } from "vitest";
-import { callerFrom, grantsText, Principal } from "../../src/api/http/request/principal.ts";
-import { fillIn, RULES_OF_PATTERN_MAX } from "../../src/api/http/request/rules.ts";
+import { callerFrom, grantsText, Principal } from "../../src/security/auth/principal.ts";
+import { fillIn, RULES_OF_PATTERN_MAX } from "../../src/security/auth/key-rules.ts";
 import type { Claims } from "../../src/core/kernel/jwt-claims.ts";
 import type { Json } from "../http/harness.ts";
 import { automergeMessages } from "./rows.ts";

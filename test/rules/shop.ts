@@ -1,6 +1,6 @@
 import * as Automerge from "@automerge/automerge";
 import { expect } from "vitest";
-import type { Grant } from "../../src/api/http/request/rules.ts";
+import type { Grant } from "../../src/security/auth/key-rules.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { exchange, type Json, makeNode, type Node } from "../http/harness.ts";
 import { makeTestEnv } from "../http/test-world.ts";

@@ -1,6 +1,6 @@
 import { openSight } from "../../src/api/http/records/feed-token.ts";
 import { fromFull, readPlaces } from "../../src/api/http/records/home-places.ts";
-import { Tokens } from "../../src/api/http/request/tokens.ts";
+import { Tokens } from "../../src/db/consistency/tokens.ts";
 import type { Offline } from "../../src/client/offline/types.ts";
 import { MARK_KEYS } from "../../src/core/kernel/device-mark-keys.ts";
 import { type Rng, shuffle } from "../../src/core/kernel/rng.ts";

@@ -1,4 +1,4 @@
-import type { Grant } from "../../src/api/http/request/principal.ts";
+import type { Grant } from "../../src/security/auth/principal.ts";
 import { TRIAL_AUDIENCE, TrialIssuer } from "../../src/cli/demo/trial-issuer.ts";
 import type { Wish } from "../../src/cluster/control-plane/api.ts";
 import type { Node } from "../http/harness.ts";

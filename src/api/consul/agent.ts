@@ -6,7 +6,7 @@ import type { GatewayParts } from "../gateway/gateway.ts";
 import { type Change, REMOVE_ALL, type Writer } from "../gateway/records.ts";
 import { clientAddressOf } from "../http/handler/control.ts";
 import { mustBeReadable } from "../http/handler/read-forwarding.ts";
-import { ProblemError } from "../http/request/problem.ts";
+import { ProblemError } from "../../db/problems.ts";
 import type { Directory } from "./catalog-sync.ts";
 import {
   addressOf,

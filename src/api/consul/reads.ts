@@ -4,7 +4,7 @@ import { splitHostPort } from "../../core/kernel/host-port.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
-import { ProblemError } from "../http/request/problem.ts";
+import { ProblemError } from "../../db/problems.ts";
 import type { HttpRequest } from "../http/request/request.ts";
 import { type Judged, judged, withTags } from "./catalog.ts";
 import type { Directory, Subject } from "./catalog-sync.ts";

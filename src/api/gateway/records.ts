@@ -12,11 +12,11 @@ import type { Slots } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { type Api, livesHere } from "../http/handler/api.ts";
 import { notMet, waitsFor } from "../http/records/durable.ts";
-import { readLevel, type WriteLevel, writeLevel } from "../http/records/levels.ts";
-import { ProblemError } from "../http/request/problem.ts";
+import { readLevel, type WriteLevel, writeLevel } from "../../db/consistency/levels.ts";
+import { ProblemError } from "../../db/problems.ts";
 import type { HttpRequest } from "../http/request/request.ts";
-import { joinSeen } from "../http/request/tokens.ts";
-import { wroteOf } from "../http/request/wrote.ts";
+import { joinSeen } from "../../db/consistency/tokens.ts";
+import { wroteOf } from "../../db/consistency/write-position.ts";
 
 /** One write of a gateway. Without `seen` it replaces what this node shows. */
 export type Change = Pick<WriteRequest, "bucket" | "key" | "ops" | "guard" | "life" | "reason" | "settles"> &

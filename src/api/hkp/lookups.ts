@@ -3,7 +3,7 @@ import { concatBytes } from "../../core/kernel/bytes.ts";
 import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
 import { Slots } from "../../storage/mutex.ts";
 import { PLAIN_HEADERS, textAnswer } from "../gateway/listener.ts";
-import { ProblemError } from "../http/request/problem.ts";
+import { ProblemError } from "../../db/problems.ts";
 import { type HttpRequest, parseQuery, percentDecode } from "../http/request/request.ts";
 import { armoring } from "./armor.ts";
 import { encodeCertificate, PRIMARY } from "./certificate.ts";

@@ -4,7 +4,7 @@ import { Unavailable } from "../../replica/api.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import { textAnswer } from "../gateway/listener.ts";
-import { ProblemError, problemOf } from "../http/request/problem.ts";
+import { ProblemError, problemOf } from "../../db/problems.ts";
 import type { HttpRequest } from "../http/request/request.ts";
 import { certificatesIn, packetBytesIn, UPLOAD } from "./bodies.ts";
 import type { Keyring } from "./keyring.ts";

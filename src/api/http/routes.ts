@@ -34,7 +34,7 @@ import { getReceipt } from "./records/receipts.ts";
 import { batch } from "./records/seen-batch.ts";
 import { VALUE_PARAMETERS, WRITE_PARAMETERS } from "./records/writes.ts";
 import type { HttpRequest } from "./request/request.ts";
-import { MAX_TOKEN_CHARS } from "./request/tokens.ts";
+import { MAX_TOKEN_CHARS } from "../../db/consistency/tokens.ts";
 import { changeGossipKeys, listGossipKeys } from "./security/gossip-keys.ts";
 import { accessRoutes } from "./security/routes.ts";
 import { serviceRoutes } from "./services/routes.ts";

@@ -33,7 +33,7 @@ export class Lives {
   /** The present time (wall ms), as the cluster's clocks have it. */
   readonly nowMs: () => number;
   readonly #owners: Pick<ReplicaSet, "ttls">;
-  /** Rows are read far more often than written, and facts are kept by row (src/api/http/request/facts.ts). */
+  /** Rows are read far more often than written, and facts are kept by row (src/db/values/record-view.ts). */
   readonly #known = new WeakMap<Row, Life | null>();
 
   /** True once a record got an end in this process. */

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { Grant } from "../../../src/api/http/request/principal.ts";
+import type { Grant } from "../../../src/security/auth/principal.ts";
 import { connect, type Options } from "../../../src/client/index.ts";
 import { CUSTOMER, withPersons } from "../../users/persons.ts";
 import { deviceKit } from "./kit.ts";

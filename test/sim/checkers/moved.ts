@@ -1,5 +1,5 @@
 import { dotKey } from "../../../crdt/index.ts";
-import { SHARD_PARTITIONS } from "../../../src/api/http/request/seen-bytes.ts";
+import { SHARD_PARTITIONS } from "../../../src/db/consistency/vector-codec.ts";
 import type { ActorId } from "../../../src/core/kernel/ids.ts";
 import type { RowKey } from "../../../src/storage/store.ts";
 import { NaiveTwin } from "../../property/twin.ts";

@@ -1,4 +1,4 @@
-import { renumbered, SHARD_PARTITIONS } from "../../../src/api/http/request/seen-bytes.ts";
+import { renumbered, SHARD_PARTITIONS } from "../../../src/db/consistency/vector-codec.ts";
 import type { Shard } from "../../../src/cluster/placement/shard-map.ts";
 import type { PartitionSeen } from "../../../src/replica/api.ts";
 import type { RowKey } from "../../../src/storage/store.ts";

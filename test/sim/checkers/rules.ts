@@ -1,4 +1,4 @@
-import type { Grant } from "../../../src/api/http/request/rules.ts";
+import type { Grant } from "../../../src/security/auth/key-rules.ts";
 import { PROMISED } from "../customer.ts";
 
 // A naive judge of rules on keys. Each set of rules is written twice: as grants for the cluster, and as a plain function for the judge.

@@ -3,7 +3,7 @@ import type { Answer, Question } from "../../../cluster/bootstrap/messages.ts";
 import { QUESTION_BYTES_MAX } from "../../../cluster/bootstrap/shared-secret.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { readBody } from "../request/body.ts";
-import { ProblemError } from "../request/problem.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
 
 const SMALL = { bytes: QUESTION_BYTES_MAX, slug: "body-too-large", setting: "of this call" } as const;

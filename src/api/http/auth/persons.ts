@@ -7,8 +7,8 @@ import type { IssuerKeys } from "../../../security/oidc/jwks.ts";
 import { endOf, issuerOf, JwtRefused, readJwt } from "../../../security/oidc/jwt.ts";
 import { nameOf, rolesOf, whyNoRole } from "../../../security/oidc/person.ts";
 import type { HttpDeps } from "../deps.ts";
-import { Principal } from "../request/principal.ts";
-import { fillIn } from "../request/rules.ts";
+import { Principal } from "../../../security/auth/principal.ts";
+import { fillIn } from "../../../security/auth/key-rules.ts";
 import type { Meters } from "./rate-limiters.ts";
 
 /** The JWTs whose signatures needn't be checked again: some 20,000 usual tokens. The least used are forgotten. */

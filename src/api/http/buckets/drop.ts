@@ -4,9 +4,9 @@ import { bucketName } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel, sorted } from "../../../core/metadata/state.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, stateOf, timeoutOf, wishOf } from "../handler/control.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { RULES_LEVEL } from "./settings.ts";
 

@@ -6,8 +6,8 @@ import { bucketName } from "../../../core/metadata/schemas.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { stateOf } from "../handler/control.ts";
 import { mustBeReadable } from "../handler/read-forwarding.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { settingsView } from "./settings.ts";
 

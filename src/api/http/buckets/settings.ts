@@ -16,9 +16,9 @@ import {
   versionTag,
 } from "../handler/control.ts";
 import { mayEnd, parseTtlMs, TTL_MS_MAX } from "../records/ttl.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { settingsRequest } from "./schemas.ts";
 

@@ -3,7 +3,7 @@ import { toBase64 } from "../../../core/kernel/bytes.ts";
 import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
 import { stateOf } from "../handler/control.ts";
 import { checkType, readBody } from "../request/body.ts";
-import { ProblemError } from "../request/problem.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 export const OFFER_TYPE = "application/octet-stream";

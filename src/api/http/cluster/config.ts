@@ -13,7 +13,7 @@ import {
   timeoutOf,
   versionTag,
 } from "../handler/control.ts";
-import { check } from "../request/check.ts";
+import { check } from "../../../db/values/validate.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `GET /v1/config`: the agreed configuration as this node knows it. With `?consistent` it includes everything that any node had

@@ -2,9 +2,9 @@ import { name as nodeName } from "../../../core/metadata/schemas.ts";
 import { formatAddress } from "../../../runtime/env/env.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, clientAddressOf, elsewhere } from "../handler/control.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `GET /cluster/leader`: the leader that this node knows. */

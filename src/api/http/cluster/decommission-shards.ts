@@ -4,7 +4,7 @@ import { nodesOf } from "../../../core/metadata/homes.ts";
 import { mayLoseQuorumWrites } from "../../../core/metadata/quorum-overlap.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Api } from "../handler/api.ts";
-import type { View } from "../request/json.ts";
+import type { View } from "../../../db/values/json.ts";
 import { reportsAt } from "./shards.ts";
 import { outlook, transferView } from "./transfers.ts";
 

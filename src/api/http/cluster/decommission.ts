@@ -14,9 +14,9 @@ import {
 } from "../handler/control.ts";
 import { leaveSchema, ofClusterSchema, removeSchema } from "../handler/schemas.ts";
 import { deletionView } from "../records/deleting.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { lastCopiesAt, quorumLossAt, shardsOfDrain } from "./decommission-shards.ts";
 

@@ -15,8 +15,8 @@ import {
   urlOf,
 } from "../handler/control.ts";
 import { joinRequestSchema } from "../handler/schemas.ts";
-import { check } from "../request/check.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
 import { lastCopiesAt } from "./decommission-shards.ts";
 

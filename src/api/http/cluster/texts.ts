@@ -22,9 +22,9 @@ import {
 } from "../handler/control.ts";
 import { eventStream, eventText } from "../handler/sse.ts";
 import { checkType, readBody } from "../request/body.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
 import { AgreedStream, withId } from "./config-stream.ts";
 import { sinceOf } from "./config-watch.ts";

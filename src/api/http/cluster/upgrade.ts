@@ -2,8 +2,8 @@ import { behind, type ControlState, levelsOf, sorted } from "../../../core/metad
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { type Ask, agree, elsewhere, mustBeCluster, readSmallJsonIfAny, stateOf, wishOf } from "../handler/control.ts";
 import { finalizeSchema } from "../handler/schemas.ts";
-import { check } from "../request/check.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { nodeViews } from "./cluster.ts";
 

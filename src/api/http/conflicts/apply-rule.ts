@@ -6,8 +6,8 @@ import { nodeOfActor } from "../../../core/kernel/ids.ts";
 import type { Api } from "../handler/api.ts";
 import type { ResolveBody } from "../handler/schemas.ts";
 import { lineageOf } from "../records/lineage.ts";
-import type { RecordView } from "../request/facts.ts";
-import { ProblemError } from "../request/problem.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import type { OpenConflict } from "./open-conflict.ts";
 
 export type Take = NonNullable<ResolveBody["take"]>;

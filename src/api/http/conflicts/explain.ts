@@ -7,11 +7,11 @@ import type { JournalRecord, RowKey } from "../../../storage/store.ts";
 import { type Api, jsonResponse, rfc3339, vectorView } from "../handler/api.ts";
 import { cellView } from "../records/typed-values.ts";
 import { dotView, policyView } from "../records/views.ts";
-import { idIn } from "../request/conflict-ids.ts";
-import type { View } from "../request/json.ts";
+import { idIn } from "../../../db/conflicts/ids.ts";
+import type { View } from "../../../db/values/json.ts";
 import { checkParameters, type HttpRequest } from "../request/request.ts";
 import { keyOf } from "../request/target.ts";
-import { shownView } from "../request/values.ts";
+import { shownView } from "../../../db/values/values.ts";
 
 export const EXPLAIN = "/v1/explain";
 const JOURNAL_RECORDS = 20;

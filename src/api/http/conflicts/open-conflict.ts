@@ -3,9 +3,9 @@ import { conflictId, conflictsOf, keyHashOfConflict, type Settling } from "../..
 import type { ReadResult, WriteRequest } from "../../../replica/api.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, livesHere } from "../handler/api.ts";
-import { bareId, idIn } from "../request/conflict-ids.ts";
-import type { RecordView } from "../request/facts.ts";
-import { ProblemError } from "../request/problem.ts";
+import { bareId, idIn } from "../../../db/conflicts/ids.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
 
 export interface OpenConflict {

@@ -10,10 +10,10 @@ import { type ControlState, placeOfPolicy, sorted } from "../../../core/metadata
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { agree, elsewhere, isUnchanged, notModified, readSmallJson, stateOf, versionTag } from "../handler/control.ts";
 import { setPolicySchema } from "../handler/schemas.ts";
-import { levelToKeep } from "../records/levels.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { levelToKeep } from "../../../db/consistency/levels.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** The policy of a bucket that has none of its own. */

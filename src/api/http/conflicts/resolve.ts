@@ -6,12 +6,12 @@ import { type ResolveBody, resolveAllSchema, resolveSchema } from "../handler/sc
 import { shownIn, tryWrites } from "../records/trial.ts";
 import { refuseIdempotencyKey, writeHeaders } from "../records/writes.ts";
 import { checkType, readJson } from "../request/body.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
-import { problemOf } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
+import { problemOf } from "../../../db/problems.ts";
 import { checkReason, reasonOf } from "../request/reason.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery, type Query } from "../request/request.ts";
-import { contentFrom, shownView } from "../request/values.ts";
+import { contentFrom, shownView } from "../../../db/values/values.ts";
 import { choiceTaken, type Take } from "./apply-rule.ts";
 import { CONFLICT_FILTERS, conflictsPage } from "./conflicts.ts";
 import { changed, findConflict, type OpenConflict, settlingRequest } from "./open-conflict.ts";

@@ -10,8 +10,8 @@ import type { JournalRecord, OpeningPlace, RowKey } from "../../../storage/store
 import { type Api, hashOf, rfc3339 } from "../handler/api.ts";
 import { PAGE_BYTES } from "../records/listing.ts";
 import { besideShown } from "../records/records.ts";
-import { toJson, type View } from "../request/json.ts";
-import { shownView } from "../request/values.ts";
+import { toJson, type View } from "../../../db/values/json.ts";
+import { shownView } from "../../../db/values/values.ts";
 
 // Tries a policy before it is set: finds what open conflicts would show, and what earlier ones would have shown.
 

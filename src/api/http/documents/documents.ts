@@ -15,7 +15,7 @@ import { type Api, baseHeaders, type HeaderMap } from "../handler/api.ts";
 import { whenDurable } from "../records/durable.ts";
 import { absent, addFacts, addSeen, placeOf } from "../records/kv-read.ts";
 import { writeMadeHere } from "../records/named.ts";
-import { meetSession } from "../records/session.ts";
+import { meetSession } from "../../../db/consistency/session.ts";
 import {
   refuseClaim,
   requestOf,
@@ -25,12 +25,12 @@ import {
   writeTerms,
 } from "../records/writes.ts";
 import { type BodyLimit, checkType, readBody } from "../request/body.ts";
-import { etag, matchesView, parseTags } from "../request/etag.ts";
-import type { RecordView } from "../request/facts.ts";
-import { ProblemError } from "../request/problem.ts";
+import { etag, matchesView, parseTags } from "../../../db/values/etag.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, type Query } from "../request/request.ts";
-import { lookNow } from "../request/whole.ts";
-import { wroteOf } from "../request/wrote.ts";
+import { lookNow } from "../../../db/documents/document-loader.ts";
+import { wroteOf } from "../../../db/consistency/write-position.ts";
 import {
   bodyOf,
   engineOfType,

@@ -8,7 +8,7 @@ import { type HocuspocusOptions, serveHocuspocus } from "../../editors/hocuspocu
 import { CLOSE } from "../../editors/queue.ts";
 import { serveYWebsocket } from "../../editors/y-websocket.ts";
 import type { Api } from "../handler/api.ts";
-import { onLeaving } from "../handler/bucket-home.ts";
+import { onLeaving } from "../../../db/router/bucket-home.ts";
 import { checkKey } from "../request/target.ts";
 
 /** Serves the sockets of one bucket's editors, once they are admitted. */

@@ -19,13 +19,13 @@ import { type Api, baseHeaders, rfc3339 } from "../handler/api.ts";
 import { undoSchema } from "../handler/schemas.ts";
 import { WRITE_PARAMETERS } from "../records/writes.ts";
 import { checkType, readJson } from "../request/body.ts";
-import { check } from "../request/check.ts";
-import { RawJson, toJson, type View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import { RawJson, toJson, type View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkReason } from "../request/reason.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../request/request.ts";
-import { JSON_TYPE } from "../request/values.ts";
-import { documentJson } from "../request/whole.ts";
+import { JSON_TYPE } from "../../../db/values/values.ts";
+import { documentJson } from "../../../db/documents/document-loader.ts";
 import { editorOf, termsOf, written } from "./documents.ts";
 import { momentOf, type StoredDocument, storedDocument } from "./stored-document.ts";
 

@@ -6,7 +6,7 @@ import type { Method, Route } from "../handler/route.ts";
 import { undoSchema } from "../handler/schemas.ts";
 import { deleteKey } from "../records/kv-write.ts";
 import { WRITE_PARAMETERS } from "../records/writes.ts";
-import { ProblemError } from "../request/problem.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest, Query } from "../request/request.ts";
 import { cutDocumentPath, DOCUMENT_PARTS, DOCUMENTS, type DocumentPart, keyOf } from "../request/target.ts";
 import { DOCUMENT_PARAMETERS, getDocument, postUpdate, putDocument } from "./documents.ts";

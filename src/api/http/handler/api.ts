@@ -12,19 +12,19 @@ import { LoadWatch } from "../../metrics/load-sampler.ts";
 import { RequestFigures } from "../../metrics/request-stats.ts";
 import { Access } from "../auth/access.ts";
 import type { HttpDeps } from "../deps.ts";
-import { makeRecordViews, type RecordView, type ViewOf } from "../request/facts.ts";
-import { Idempotency } from "../request/idempotency.ts";
-import { toJson, type View } from "../request/json.ts";
-import { STRANGER } from "../request/principal.ts";
-import { INTERNAL, PROBLEM_TYPE, type Problem, problemOf } from "../request/problem.ts";
+import { makeRecordViews, type RecordView, type ViewOf } from "../../../db/values/record-view.ts";
+import { Idempotency } from "../../../db/records/idempotency.ts";
+import { toJson, type View } from "../../../db/values/json.ts";
+import { STRANGER } from "../../../security/auth/principal.ts";
+import { INTERNAL, PROBLEM_TYPE, type Problem, problemOf } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
-import { sessionList } from "../request/session-list.ts";
-import { joinSeen, Tokens } from "../request/tokens.ts";
-import { boundsText } from "../request/values.ts";
-import { type LoadDocuments, makeDocumentLoader } from "../request/whole.ts";
-import { Deletions } from "./deletions.ts";
+import { sessionList } from "../../../db/consistency/session-list.ts";
+import { joinSeen, Tokens } from "../../../db/consistency/tokens.ts";
+import { boundsText } from "../../../db/values/values.ts";
+import { type LoadDocuments, makeDocumentLoader } from "../../../db/documents/document-loader.ts";
+import { Deletions } from "../../../db/ranges/deletions.ts";
 
-export { rfc3339 } from "../request/time.ts";
+export { rfc3339 } from "../../../db/values/rfc3339.ts";
 
 export type HeaderMap = Record<string, string>;
 

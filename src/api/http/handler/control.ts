@@ -3,9 +3,9 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { type Address, formatAddress, parseAddress } from "../../../runtime/env/env.ts";
 import { checkType, mediaType, readBody } from "../request/body.ts";
-import { parseTags, whyTooWeak } from "../request/etag.ts";
-import { parseJson } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { parseTags, whyTooWeak } from "../../../db/values/etag.ts";
+import { parseJson } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { reasonOf } from "../request/reason.ts";
 import { checkParameters, type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
 import { type Api, baseHeaders } from "./api.ts";
@@ -14,7 +14,7 @@ import { type Api, baseHeaders } from "./api.ts";
 
 /** Longer than two elections at the usual settings. */
 const TIMEOUT_MS = 5_000;
-/** The same as for data (api/http/records/levels.ts). */
+/** The same as for data (db/consistency/levels.ts). */
 const TIMEOUT_MS_MAX = 30_000;
 /** Every body of these calls is small. */
 const SMALL = { bytes: 4_096, slug: "body-too-large", setting: "of this call" } as const;

@@ -2,7 +2,7 @@ import { z } from "@hono/zod-openapi";
 import type { Op, SlotOp } from "../../../../crdt/index.ts";
 import { encodeElement, MAX_ADDS, MAX_DEPTH } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
-import { contentFrom, elementFrom, integerFrom } from "../request/values.ts";
+import { contentFrom, elementFrom, integerFrom } from "../../../db/values/values.ts";
 
 // The operations in request bodies: their schemas, and how they become operations of the CRDTs.
 

@@ -1,6 +1,6 @@
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import { GRANTS_HEADER, grantsText } from "../request/principal.ts";
-import { ProblemError } from "../request/problem.ts";
+import { GRANTS_HEADER, grantsText } from "../../../security/auth/principal.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
 import { type Api, toResponse } from "./api.ts";
 import { clientAddressOf, urlOf } from "./control.ts";

@@ -1,4 +1,4 @@
-import { toJson, type View } from "../request/json.ts";
+import { toJson, type View } from "../../../db/values/json.ts";
 import type { HttpRequest } from "../request/request.ts";
 import { type Api, baseHeaders } from "./api.ts";
 

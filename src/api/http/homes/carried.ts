@@ -4,7 +4,7 @@ import type { BufferedResponse, HeaderView } from "../../../runtime/env/env.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { parseBody } from "../../../runtime/transport/frames.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";
-import { callerFrom, grantsText } from "../request/principal.ts";
+import { callerFrom, grantsText } from "../../../security/auth/principal.ts";
 import type { HttpRequest } from "../request/request.ts";
 
 // How a call and its answer travel on a channel between two nodes.

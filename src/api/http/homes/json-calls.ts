@@ -1,10 +1,10 @@
 import type { Shard } from "../../../cluster/placement/shard-map.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
-import { toJson, type View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { toJson, type View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
-import { JSON_TYPE } from "../request/values.ts";
+import { JSON_TYPE } from "../../../db/values/values.ts";
 import { type Addressed, type Answer, bufferResponse } from "./carried.ts";
 import type { Asking, ShardCalls } from "./shard-calls.ts";
 

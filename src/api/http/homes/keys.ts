@@ -1,7 +1,7 @@
 import { Moved } from "../../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
 import { documentKeyOf } from "../documents/routes.ts";
-import { onLeaving } from "../handler/bucket-home.ts";
+import { onLeaving } from "../../../db/router/bucket-home.ts";
 import { keyOf } from "../request/target.ts";
 import { type Addressed, type Answer, isStream, untilEnd } from "./carried.ts";
 import { type ShardCalls, withBody } from "./shard-calls.ts";

@@ -10,7 +10,7 @@ import { LinkError } from "../../../runtime/transport/link.ts";
 import { type Api, apiOfShard, problemAnswer } from "../handler/api.ts";
 import { clientAddressOf, urlOf } from "../handler/control.ts";
 import { bodyIncomplete, readBody } from "../request/body.ts";
-import { ProblemError } from "../request/problem.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
 import {
   type Addressed,
@@ -23,7 +23,7 @@ import {
   sendStream,
   untilEnd,
 } from "./carried.ts";
-import { LongSessions } from "./long-sessions.ts";
+import { LongSessions } from "../../../db/router/long-sessions.ts";
 
 const KIND = "http";
 /** A body up to this size is read before it is sent on, so that the next holder can get it too. A larger one goes on as a stream. */

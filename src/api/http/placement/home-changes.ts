@@ -30,8 +30,8 @@ import {
   versionTag,
   wishOf,
 } from "../handler/control.ts";
-import { check } from "../request/check.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { mustHaveKeysFor } from "../security/bucket-keys.ts";
 import { mustBeFreeOfGateways } from "./gateway-buckets.ts";

@@ -4,9 +4,9 @@ import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { adviceAt, reportsAt } from "../cluster/shards.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { stateOf, versionTag } from "../handler/control.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `GET /cluster/homes`: who holds what. Sizes and digests are what the holders reported last, some seconds ago. */

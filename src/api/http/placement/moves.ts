@@ -18,9 +18,9 @@ import {
   wishOf,
 } from "../handler/control.ts";
 import { change, get, type Route } from "../handler/route.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { mustBeFreeOfGateways } from "./gateway-buckets.ts";
 

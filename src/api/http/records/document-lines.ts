@@ -7,11 +7,11 @@ import type { Editor } from "../../../replica/documents/edits.ts";
 import { lookAt } from "../../../replica/documents/inspect.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { Api } from "../handler/api.ts";
-import type { RecordView } from "../request/facts.ts";
-import { isObject, type JsonObject, member, RawJson, toJson } from "../request/json.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
+import { isObject, type JsonObject, member, RawJson, toJson } from "../../../db/values/json.ts";
 import { checkBucket, checkKey } from "../request/target.ts";
-import { fromBase64, toBase64 } from "../request/values.ts";
-import { documentJson } from "../request/whole.ts";
+import { fromBase64, toBase64 } from "../../../db/values/values.ts";
+import { documentJson } from "../../../db/documents/document-loader.ts";
 import type { Expiry } from "./records.ts";
 
 // The lines of import and export that hold documents:

@@ -3,7 +3,7 @@ import type { ReadResult } from "../../../replica/api.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, baseHeaders, type HeaderMap, noteAct } from "../handler/api.ts";
 import { mustBeReadable } from "../handler/read-forwarding.ts";
-import { scanning } from "../request/covered-keys.ts";
+import { scanning } from "../../../security/auth/covered-keys.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { checkBucket } from "../request/target.ts";
 import { documentLine } from "./document-lines.ts";

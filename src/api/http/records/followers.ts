@@ -4,7 +4,7 @@ import { under } from "../../../core/kernel/key-ranges.ts";
 import type { ReplicaApi, ReplicaEvent } from "../../../replica/api.ts";
 import { Pace } from "../../../runtime/env/pace.ts";
 import type { Api } from "../handler/api.ts";
-import { isServedBy } from "../handler/bucket-home.ts";
+import { isServedBy } from "../../../db/router/bucket-home.ts";
 import { Backlog } from "./backlog.ts";
 import type { Scope } from "./feed-token.ts";
 

@@ -1,5 +1,5 @@
 import type { InputError } from "../../../core/kernel/assert.ts";
-import { ProblemError } from "../request/problem.ts";
+import { ProblemError } from "../../../db/problems.ts";
 
 const ERRORS_KEPT = 100;
 

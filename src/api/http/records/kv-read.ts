@@ -15,13 +15,13 @@ import {
   rfc3339,
   setSession,
 } from "../handler/api.ts";
-import { etag, matchesView, parseTags, type ViewName } from "../request/etag.ts";
-import type { RecordView } from "../request/facts.ts";
-import { toJson, type View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { etag, matchesView, parseTags, type ViewName } from "../../../db/values/etag.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
+import { toJson, type View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, type Query } from "../request/request.ts";
-import { hasLargeInteger, JSON_TYPE, shownView } from "../request/values.ts";
-import { isPlain, meetSession } from "./session.ts";
+import { hasLargeInteger, JSON_TYPE, shownView } from "../../../db/values/values.ts";
+import { isPlain, meetSession } from "../../../db/consistency/session.ts";
 import { recordSiblings, recordView } from "./views.ts";
 
 export const SIBLINGS_TYPE = "application/vnd.starling.siblings+json";

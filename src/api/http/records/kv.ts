@@ -1,8 +1,8 @@
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { type Api, partitionOfKey } from "../handler/api.ts";
 import { answerElsewhere, isReadable } from "../handler/read-forwarding.ts";
-import type { Principal, Verb } from "../request/principal.ts";
-import { ProblemError } from "../request/problem.ts";
+import type { Principal, Verb } from "../../../security/auth/principal.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
 import { checkKey, keyOf, type Target, targetOf } from "../request/target.ts";
 import { deleteKeys } from "./deleting.ts";

@@ -3,14 +3,14 @@ import { type Page, type PartitionSeen, Unavailable } from "../../../replica/api
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, addSession, baseHeaders, livesHere } from "../handler/api.ts";
-import { countWithin, type RuleRanges, scanning } from "../request/covered-keys.ts";
-import type { RecordView } from "../request/facts.ts";
-import { toJson, type View } from "../request/json.ts";
+import { countWithin, type RuleRanges, scanning } from "../../../security/auth/covered-keys.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
+import { toJson, type View } from "../../../db/values/json.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../request/request.ts";
-import { JSON_TYPE, shownView, sizeBytes } from "../request/values.ts";
+import { JSON_TYPE, shownView, sizeBytes } from "../../../db/values/values.ts";
 import { type FolderPage, scanFolder } from "./folders.ts";
 import { besideShown } from "./records.ts";
-import { meetSession } from "./session.ts";
+import { meetSession } from "../../../db/consistency/session.ts";
 import { factsPage, wholePage } from "./whole-page.ts";
 
 /** A page also ends at this size, whatever its limit, because it is built in memory. */

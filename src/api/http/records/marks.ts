@@ -8,7 +8,7 @@ import type { WriteRequest } from "../../../replica/api.ts";
 import type { Api } from "../handler/api.ts";
 import { DEVICE } from "../handler/schemas.ts";
 import type { HttpRequest } from "../request/request.ts";
-import { elementFrom } from "../request/values.ts";
+import { elementFrom } from "../../../db/values/values.ts";
 import { SEEN_LEVEL } from "./seen.ts";
 
 // The mark of a device names its last batch. It is written with that batch and told with its changes, so it says what counted long after

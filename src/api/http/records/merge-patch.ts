@@ -8,9 +8,9 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import { utf8 } from "../../../core/kernel/bytes.ts";
 import { isJsonType } from "../../../core/kernel/content-types.ts";
 import { deeper } from "../handler/ops.ts";
-import { isObject, type JsonObject, member, parseToStore } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
-import { contentFrom, JSON_TYPE } from "../request/values.ts";
+import { isObject, type JsonObject, member, parseToStore } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
+import { contentFrom, JSON_TYPE } from "../../../db/values/values.ts";
 
 /** The operations that apply an RFC 7386 patch to a record. In a map each member of the patch is one field (null removes it, an
  *  object is merged into a map there). A JSON register is read, patched and assigned. An absent key becomes a map. Other types

@@ -3,7 +3,7 @@ import type { WriteRequest, WriteResult } from "../../../replica/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Api } from "../handler/api.ts";
 import type { HttpRequest } from "../request/request.ts";
-import { wroteOf } from "../request/wrote.ts";
+import { wroteOf } from "../../../db/consistency/write-position.ts";
 import { whenDurable } from "./durable.ts";
 import type { WriteTerms } from "./writes.ts";
 

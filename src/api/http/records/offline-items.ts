@@ -8,8 +8,8 @@ import { fnv1a } from "../../../core/kernel/hashing.ts";
 import type { WriteRequest, WriteResult } from "../../../replica/api.ts";
 import type { Api } from "../handler/api.ts";
 import type { OfflineTerms } from "../handler/schemas.ts";
-import type { RecordView } from "../request/facts.ts";
-import { ProblemError } from "../request/problem.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { type Doubt, hasSeen, notHere, type Seen } from "./seen.ts";
 
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.

@@ -1,7 +1,7 @@
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { spreadOf } from "./durable.ts";
-import { timeoutOf } from "./levels.ts";
+import { timeoutOf } from "../../../db/consistency/levels.ts";
 
 /** How long to wait for owners. Those that can be reached answer sooner. */
 const ASK_MS = 1_000;

@@ -5,10 +5,10 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import type { WriteRequest } from "../../../replica/api.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { deeper } from "../handler/ops.ts";
-import type { RecordView } from "../request/facts.ts";
-import { isObject, type JsonObject, member, toJson, type View } from "../request/json.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
+import { isObject, type JsonObject, member, toJson, type View } from "../../../db/values/json.ts";
 import { checkBucket } from "../request/target.ts";
-import { exactValue } from "../request/values.ts";
+import { exactValue } from "../../../db/values/values.ts";
 import { parseExpiresMs, parseTtlMs } from "./ttl.ts";
 import { assignFrom, typedView, typeOf, writeTyped } from "./typed-values.ts";
 

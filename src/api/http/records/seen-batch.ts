@@ -4,11 +4,11 @@ import { RefusedItem } from "../../../replica/api.ts";
 import { type Api, addSession, baseHeaders, type HeaderMap } from "../handler/api.ts";
 import { mustBeReadable } from "../handler/read-forwarding.ts";
 import type { SeenTerms } from "../handler/schemas.ts";
-import type { View } from "../request/json.ts";
+import type { View } from "../../../db/values/json.ts";
 import { reasonOf } from "../request/reason.ts";
 import { flagOf, type HttpRequest } from "../request/request.ts";
-import { JSON_TYPE } from "../request/values.ts";
-import { wroteOf } from "../request/wrote.ts";
+import { JSON_TYPE } from "../../../db/values/values.ts";
+import { wroteOf } from "../../../db/consistency/write-position.ts";
 import {
   answerBatch,
   awaitedBy,
@@ -23,7 +23,7 @@ import { durableText, notMet } from "./durable.ts";
 import { HasCounted, markRequest, marksOf } from "./marks.ts";
 import { byRevision, knownAfter, type OfflineItem, offlineRequest } from "./offline-items.ts";
 import { type Met, meetClaim, ownDots, type Seen, vectorOf, withoutUndone } from "./seen.ts";
-import { sessionOf } from "./session.ts";
+import { sessionOf } from "../../../db/consistency/session.ts";
 
 // `POST /v1/batch?atomic` with `seen`: the edits of a device, which follows changes. So the answer shows no values.
 

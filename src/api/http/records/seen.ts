@@ -8,11 +8,11 @@ import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, partitionOfKey } from "../handler/api.ts";
 import type { OfflineTerms } from "../handler/schemas.ts";
-import { covers, rangesMark } from "../request/covered-keys.ts";
-import type { Principal } from "../request/principal.ts";
-import { ProblemError } from "../request/problem.ts";
-import { readSeen } from "../request/seen-bytes.ts";
-import { joinSeen } from "../request/tokens.ts";
+import { covers, rangesMark } from "../../../security/auth/covered-keys.ts";
+import type { Principal } from "../../../security/auth/principal.ts";
+import { ProblemError } from "../../../db/problems.ts";
+import { readSeen } from "../../../db/consistency/vector-codec.ts";
+import { joinSeen } from "../../../db/consistency/tokens.ts";
 import { isUnder, openSight, type Sight, scopeFor } from "./feed-token.ts";
 import { fromFull, fromShort, readPlaces } from "./home-places.ts";
 

@@ -4,10 +4,10 @@ import { project } from "../../../core/conflicts/projection.ts";
 import type { ReadResult, WriteRequest } from "../../../replica/api.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { Api } from "../handler/api.ts";
-import { type DocumentsJson, withJson } from "../request/facts.ts";
-import type { View } from "../request/json.ts";
-import { ANONYMOUS } from "../request/principal.ts";
-import { shownView } from "../request/values.ts";
+import { type DocumentsJson, withJson } from "../../../db/values/record-view.ts";
+import type { View } from "../../../db/values/json.ts";
+import { ANONYMOUS } from "../../../security/auth/principal.ts";
+import { shownView } from "../../../db/values/values.ts";
 
 /** The record as these writes would leave it. They are applied to a copy. */
 export function tryWrites(

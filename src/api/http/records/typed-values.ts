@@ -4,7 +4,7 @@ import type { Shown } from "../../../core/conflicts/projection.ts";
 import { assertNever, InputError, InternalError } from "../../../core/kernel/assert.ts";
 import { isHoldType } from "../../../replica/escrow/hold.ts";
 import { boundsFrom, deeper } from "../handler/ops.ts";
-import { isObject, type JsonObject, member, RawJson, type View } from "../request/json.ts";
+import { isObject, type JsonObject, member, RawJson, type View } from "../../../db/values/json.ts";
 import {
   boundsView,
   contentFrom,
@@ -14,7 +14,7 @@ import {
   exactValue,
   integerFrom,
   JSON_TYPE,
-} from "../request/values.ts";
+} from "../../../db/values/values.ts";
 
 // Reads and writes values in JSON that names their type.
 

@@ -5,9 +5,9 @@ import { nameOfType, placeOf, project, type Shown } from "../../../core/conflict
 import { nodeOfActor } from "../../../core/kernel/ids.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, rfc3339 } from "../handler/api.ts";
-import { type RecordView, withJson } from "../request/facts.ts";
-import type { View } from "../request/json.ts";
-import { boundsView, contentView, shownView } from "../request/values.ts";
+import { type RecordView, withJson } from "../../../db/values/record-view.ts";
+import type { View } from "../../../db/values/json.ts";
+import { boundsView, contentView, shownView } from "../../../db/values/values.ts";
 
 /** Who wrote a dot, where and when. */
 export function dotView(api: Api, dot: Dot, stamp: Stamp): { readonly [name: string]: View | undefined } {

@@ -3,7 +3,7 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import type { Page, ReadResult } from "../../../replica/api.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { Api } from "../handler/api.ts";
-import type { RecordView } from "../request/facts.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
 
 /** Documents are put together one by one, in memory. So a page ends early if its documents are large. */
 const DOCUMENTS_BYTES = 2 ** 20;

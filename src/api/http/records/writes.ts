@@ -4,14 +4,14 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/api.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, addContext, addSession, addShown, baseHeaders, type HeaderMap, hashOf } from "../handler/api.ts";
-import { etag, matchesRecord, parseTags, type TagList, tagOfRow, whyTooWeak } from "../request/etag.ts";
-import type { RecordView } from "../request/facts.ts";
+import { etag, matchesRecord, parseTags, type TagList, tagOfRow, whyTooWeak } from "../../../db/values/etag.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
 import { reasonOf } from "../request/reason.ts";
 import type { HttpRequest, Query } from "../request/request.ts";
 import { durableAtOnce } from "./durable.ts";
-import { type WriteLevel, writeLevel } from "./levels.ts";
+import { type WriteLevel, writeLevel } from "../../../db/consistency/levels.ts";
 import { claimIn, meetClaim } from "./seen.ts";
-import { sessionOf } from "./session.ts";
+import { sessionOf } from "../../../db/consistency/session.ts";
 import { lifeFrom } from "./ttl.ts";
 
 export const WRITE_PARAMETERS = ["key64", "w", "timeoutMs"];

@@ -15,9 +15,9 @@ import {
   wishOf,
 } from "../handler/control.ts";
 import { apiTokenRequestSchema, loginSchema, renewSchema } from "../handler/schemas.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { BUILT_IN, grantView } from "./roles.ts";
 import { s3SecretOf } from "./s3-secret.ts";

@@ -4,8 +4,8 @@ import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
 import type { KeyStateOf } from "../../../replica/encryption/bucket-keys.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, elsewhere, stateOf, timeoutOf } from "../handler/control.ts";
-import { check } from "../request/check.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** The first feature level at which buckets can have keys. */

@@ -6,9 +6,9 @@ import type { GossipKeyReport } from "../deps.ts";
 import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
 import { gossipKeySchema } from "../handler/schemas.ts";
 import { checkType, readJson } from "../request/body.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 const FINGERPRINT_BYTES = 8;

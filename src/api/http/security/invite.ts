@@ -4,7 +4,7 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import { answerInvited } from "../auth/invitation.ts";
 import { heardAtMs } from "../cluster/join.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
-import { Principal } from "../request/principal.ts";
+import { Principal } from "../../../security/auth/principal.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { makeJoinToken } from "./join-tokens.ts";
 

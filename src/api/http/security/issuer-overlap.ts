@@ -1,6 +1,6 @@
 import { newlyShared, type Rights } from "../../../core/metadata/issuer-overlap.ts";
 import { REFUSALS } from "../../../core/metadata/refusals.ts";
-import { ProblemError } from "../request/problem.ts";
+import { ProblemError } from "../../../db/problems.ts";
 
 const SLUG = "issuers-share-records";
 

@@ -4,8 +4,8 @@ import { sorted } from "../../../core/metadata/state.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, isSecure, readSmallJson, stateOf } from "../handler/control.ts";
 import { joinTokenRequestSchema } from "../handler/schemas.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 const ID_BYTES = 8;

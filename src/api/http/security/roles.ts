@@ -15,11 +15,11 @@ import {
   versionTag,
   wishOf,
 } from "../handler/control.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
-import { type Grant, grantText, type Verb } from "../request/rules.ts";
+import { type Grant, grantText, type Verb } from "../../../security/auth/key-rules.ts";
 import { mustStayApart } from "./issuer-overlap.ts";
 import { casesSchema, tryCases } from "./rule-tests.ts";
 

@@ -20,9 +20,9 @@ import {
   stateOf,
 } from "../handler/control.ts";
 import { ofClusterSchema, rotateSchema } from "../handler/schemas.ts";
-import { check } from "../request/check.ts";
-import type { View } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import type { View } from "../../../db/values/json.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** How many digits of a key are shown: as many as wherever gossip keys are named. */

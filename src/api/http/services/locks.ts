@@ -8,14 +8,14 @@ import type { RowKey } from "../../../storage/store.ts";
 import { type Api, livesHere, partitionOfKey, rfc3339 } from "../handler/api.ts";
 import { mustBeReadable } from "../handler/read-forwarding.ts";
 import { notMet, waitsFor } from "../records/durable.ts";
-import { writeLevel } from "../records/levels.ts";
-import { meetSession } from "../records/session.ts";
+import { writeLevel } from "../../../db/consistency/levels.ts";
+import { meetSession } from "../../../db/consistency/session.ts";
 import { checkType, readJson } from "../request/body.ts";
-import { check } from "../request/check.ts";
-import { ProblemError } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery, type Query } from "../request/request.ts";
 import { checkKey } from "../request/target.ts";
-import { wroteOf } from "../request/wrote.ts";
+import { wroteOf } from "../../../db/consistency/write-position.ts";
 
 // A lock is a map of claims. A client writes its claim to a quorum, then reads a quorum, and has the lock if it finds no other claim.
 // Of two clients, at least one reads after the other has written, so at most one succeeds. No leader is needed (I10).

@@ -7,11 +7,11 @@ import { type Api, baseHeaders } from "../handler/api.ts";
 import { readSmallJson } from "../handler/control.ts";
 import { mustBeReadable } from "../handler/read-forwarding.ts";
 import { eventStream, eventText, HEARTBEAT_MS } from "../handler/sse.ts";
-import { check } from "../request/check.ts";
-import { toJson, type View } from "../request/json.ts";
-import { problemOf } from "../request/problem.ts";
+import { check } from "../../../db/values/validate.ts";
+import { toJson, type View } from "../../../db/values/json.ts";
+import { problemOf } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
-import { toBase64 } from "../request/values.ts";
+import { toBase64 } from "../../../db/values/values.ts";
 
 const BODY_BYTES = 2 ** 20;
 const PART_ROWS = 500;

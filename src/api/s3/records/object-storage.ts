@@ -6,8 +6,8 @@ import type { RowKey } from "../../../storage/store.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
 import type { Change, Records, Writer } from "../../gateway/records.ts";
 import { mustBeReadable } from "../../http/handler/read-forwarding.ts";
-import { joinSeen } from "../../http/request/tokens.ts";
-import { wroteOf } from "../../http/request/wrote.ts";
+import { joinSeen } from "../../../db/consistency/tokens.ts";
+import { wroteOf } from "../../../db/consistency/write-position.ts";
 import { s3Error } from "../wire/errors.ts";
 import { Versions } from "./versions.ts";
 

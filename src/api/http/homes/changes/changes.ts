@@ -2,7 +2,7 @@ import { Moved } from "../../../../cluster/placement/rpc/shard-rpc.ts";
 import { holdersOf, type Shard, shardAt, shardsOf } from "../../../../cluster/placement/shard-map.ts";
 import { present } from "../../../../core/kernel/assert.ts";
 import { type Home, homeOf } from "../../../../core/metadata/homes.ts";
-import { isServedBy } from "../../handler/bucket-home.ts";
+import { isServedBy } from "../../../../db/router/bucket-home.ts";
 import { type ChangesAsked, changesAnswer, changesAsked, Readers } from "../../records/changes.ts";
 import { ANEW, LINES } from "../../records/feed-forms.ts";
 import {
@@ -14,7 +14,7 @@ import {
   type Scope,
 } from "../../records/feed-token.ts";
 import { formsOf, type Resumed, readPlaces, type Told, tellerMark } from "../../records/home-places.ts";
-import { ProblemError } from "../../request/problem.ts";
+import { ProblemError } from "../../../../db/problems.ts";
 import type { HttpRequest } from "../../request/request.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Subject } from "../way.ts";

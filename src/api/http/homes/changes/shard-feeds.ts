@@ -19,7 +19,7 @@ import {
   shardPlaceOf,
   startSchema,
 } from "../../records/home-places.ts";
-import { rangesSchema } from "../../request/covered-keys.ts";
+import { rangesSchema } from "../../../../security/auth/covered-keys.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import { withShown } from "./shown.ts";
 

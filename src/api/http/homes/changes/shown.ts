@@ -3,8 +3,8 @@ import type { Api } from "../../handler/api.ts";
 import type { FeedPlace, Scope } from "../../records/feed-token.ts";
 import { isTooLong, type ShardPlace, seenBytes } from "../../records/home-places.ts";
 import { vectorOf } from "../../records/seen.ts";
-import { scanning } from "../../request/covered-keys.ts";
-import { joinSeen } from "../../request/tokens.ts";
+import { scanning } from "../../../../security/auth/covered-keys.ts";
+import { joinSeen } from "../../../../db/consistency/tokens.ts";
 
 /** The records of one shard that are read for a device's token. More: larger copies keep what they saw for longer than the log does;
  *  each token takes more work. */

@@ -2,8 +2,8 @@ import { allShards, EVERYWHERE, type Shard, shardsOfBucket } from "../../../../c
 import { isInside } from "../../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../../core/metadata/state.ts";
 import { Unavailable } from "../../../../replica/api.ts";
-import type { View } from "../../request/json.ts";
-import { ProblemError } from "../../request/problem.ts";
+import type { View } from "../../../../db/values/json.ts";
+import { ProblemError } from "../../../../db/problems.ts";
 import type { Addressed } from "../carried.ts";
 import { jsonFrom } from "../json-calls.ts";
 import type { ShardCalls } from "../shard-calls.ts";

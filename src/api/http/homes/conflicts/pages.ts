@@ -5,7 +5,7 @@ import { conflictsPage, pagingOf, summaryView } from "../../conflicts/conflicts.
 import type { Api } from "../../handler/api.ts";
 import { mustBeReadable } from "../../handler/read-forwarding.ts";
 import { PAGE_BYTES } from "../../records/listing.ts";
-import { toJson } from "../../request/json.ts";
+import { toJson } from "../../../../db/values/json.ts";
 import { type HttpRequest, parseQuery, type Query } from "../../request/request.ts";
 import { type Answer, callWith } from "../carried.ts";
 import { jsonAnswer, searchWith } from "../json-calls.ts";

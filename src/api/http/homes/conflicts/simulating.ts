@@ -2,7 +2,7 @@ import { EVERYWHERE, type Shard, shardsOfBucket } from "../../../../cluster/plac
 import { fromUtf8, utf8 } from "../../../../core/kernel/bytes.ts";
 import { baseHeaders } from "../../handler/api.ts";
 import { readBody } from "../../request/body.ts";
-import { RawJson, type View } from "../../request/json.ts";
+import { RawJson, type View } from "../../../../db/values/json.ts";
 import { linesOf, OF_NODE } from "../../request/lines.ts";
 import { integerOf, parseQuery } from "../../request/request.ts";
 import { type Addressed, type Answer, callWith, responseOf } from "../carried.ts";

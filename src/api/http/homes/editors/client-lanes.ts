@@ -5,7 +5,7 @@ import { CLOSE, sendBounded, WAITING_BYTES_MAX } from "../../../editors/queue.ts
 import { reasonOf } from "../../../editors/refusals.ts";
 import type { ShardSockets } from "../../../editors/shard-sockets.ts";
 import { MOVED } from "../../documents/editors.ts";
-import { isServedBy } from "../../handler/bucket-home.ts";
+import { isServedBy } from "../../../../db/router/bucket-home.ts";
 import type { LaneClient } from "./lane-sockets.ts";
 import type { Lane, LaneAsked, ShardLanes } from "./shard-lanes.ts";
 

@@ -10,7 +10,7 @@ import { CLOSE } from "../../../editors/queue.ts";
 import { callerSchema } from "../../../editors/shard-sockets.ts";
 import { serveYWebsocket } from "../../../editors/y-websocket.ts";
 import { automergeKeyOf, hocuspocusKeyOf, untilMoved, whileOpen } from "../../documents/editors.ts";
-import { rangesSchema } from "../../request/covered-keys.ts";
+import { rangesSchema } from "../../../../security/auth/covered-keys.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import { type LaneClient, type LaneEnd, laneHere, laneOn, serveLane } from "./lane-sockets.ts";
 

@@ -8,16 +8,16 @@ import { mustBeTogether } from "../../records/apart.ts";
 import { type Batch, batchHeaders, batchResponse, problemResult, readBatch, runBatch } from "../../records/batch.ts";
 import { notMetAt, spreadOf } from "../../records/durable.ts";
 import { answerAny, checkSeenBatch } from "../../records/seen-batch.ts";
-import { sessionOf } from "../../records/session.ts";
-import { RawJson, toJson, type View } from "../../request/json.ts";
-import type { ProblemError } from "../../request/problem.ts";
+import { sessionOf } from "../../../../db/consistency/session.ts";
+import { RawJson, toJson, type View } from "../../../../db/values/json.ts";
+import type { ProblemError } from "../../../../db/problems.ts";
 import { flagOf, type HttpRequest, parseQuery } from "../../request/request.ts";
 import { checkBucket, checkKey } from "../../request/target.ts";
-import { joinSeen } from "../../request/tokens.ts";
+import { joinSeen } from "../../../../db/consistency/tokens.ts";
 import { type Addressed, type Answer, callWith } from "../carried.ts";
 import { sendWhole } from "../keys.ts";
 import type { ShardCalls } from "../shard-calls.ts";
-import { askPart, asRefusal, isWorthRepeating, type PartCall, type Refusal, seenFrom, unsettledText } from "./parts.ts";
+import { askPart, asRefusal, isWorthRepeating, type PartCall, type Refusal, seenFrom, unsettledText } from "../../../../db/router/fan-out.ts";
 import { joinSpreads, spreadSchema } from "./receipts.ts";
 
 // `POST /v1/batch` in a cluster with homes: each replica gets its items.

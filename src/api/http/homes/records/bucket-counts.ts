@@ -16,10 +16,10 @@ import { parseBody } from "../../../../runtime/transport/frames.ts";
 import { LinkError } from "../../../../runtime/transport/link.ts";
 import { type Api, jsonResponse } from "../../handler/api.ts";
 import { mustBeReadable } from "../../handler/read-forwarding.ts";
-import { countWithin } from "../../request/covered-keys.ts";
+import { countWithin } from "../../../../security/auth/covered-keys.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
 import type { ShardCalls } from "../shard-calls.ts";
-import { askPart, asRefusal, homesLeftOut, noteMissing, type PartCall, type Refusal, whileUnmoved } from "./parts.ts";
+import { askPart, asRefusal, homesLeftOut, noteMissing, type PartCall, type Refusal, whileUnmoved } from "../../../../db/router/fan-out.ts";
 
 // How many records each bucket has, summed over shards.
 

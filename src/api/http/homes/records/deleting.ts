@@ -3,10 +3,10 @@ import { holdersOf, type Shard } from "../../../../cluster/placement/shard-map.t
 import { present } from "../../../../core/kernel/assert.ts";
 import { toHex } from "../../../../core/kernel/bytes.ts";
 import { jsonResponse, noteAct } from "../../handler/api.ts";
-import { type Deletion, type DeletionScope, REMEMBERED } from "../../handler/deletions.ts";
+import { type Deletion, type DeletionScope, REMEMBERED } from "../../../../db/ranges/deletions.ts";
 import { mustBeReadable } from "../../handler/read-forwarding.ts";
 import { deletionView, mustDelete, scopeOf } from "../../records/deleting.ts";
-import { ProblemError } from "../../request/problem.ts";
+import { ProblemError } from "../../../../db/problems.ts";
 import { reasonOf } from "../../request/reason.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../request/request.ts";
 import type { Addressed } from "../carried.ts";
@@ -20,7 +20,7 @@ import {
   shardsOfPrefix,
   stateNow,
   whileUnmoved,
-} from "./parts.ts";
+} from "../../../../db/router/fan-out.ts";
 
 // `DELETE /v1/kv/{bucket}` for a bucket in a home: one holder of each shard runs a deletion. The node that took the call remembers
 // where they run, and asks them when its client asks.

@@ -5,14 +5,14 @@ import { noteAct } from "../../handler/api.ts";
 import { mustBeReadable } from "../../handler/read-forwarding.ts";
 import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../records/export.ts";
 import { mustLiveHere } from "../../records/listing.ts";
-import { scanning } from "../../request/covered-keys.ts";
+import { scanning } from "../../../../security/auth/covered-keys.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
 import { checkBucket } from "../../request/target.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Way } from "../way.ts";
 import { withRuledBuckets } from "./bucket-counts.ts";
 import { rangeSchema, stretchSchema } from "./listing.ts";
-import { type Entry, MergedScan, type Scan, type Stretch } from "./merged-scan.ts";
+import { type Entry, MergedScan, type Scan, type Stretch } from "../../../../db/router/merged-scan.ts";
 import {
   askPart,
   fromEach,
@@ -24,7 +24,7 @@ import {
   stateNow,
   unlessMoved,
   whileUnmoved,
-} from "./parts.ts";
+} from "../../../../db/router/fan-out.ts";
 
 // `GET /v1/export` in a cluster with homes. Each page is a question of its own, so any holder can answer the next one.
 

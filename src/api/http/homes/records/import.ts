@@ -19,15 +19,15 @@ import {
   parseLine,
 } from "../../records/import.ts";
 import { Tally } from "../../records/import-tally.ts";
-import { isObject, member } from "../../request/json.ts";
+import { isObject, member } from "../../../../db/values/json.ts";
 import type { Line } from "../../request/lines.ts";
-import { Principal } from "../../request/principal.ts";
-import { ProblemError } from "../../request/problem.ts";
+import { Principal } from "../../../../security/auth/principal.ts";
+import { ProblemError } from "../../../../db/problems.ts";
 import { reasonOf } from "../../request/reason.ts";
 import type { HttpRequest } from "../../request/request.ts";
 import { callWith } from "../carried.ts";
 import type { ShardCalls } from "../shard-calls.ts";
-import { hasMoved, isWorthRepeating, saidIn, stateNow, unlessMoved } from "./parts.ts";
+import { hasMoved, isWorthRepeating, saidIn, stateNow, unlessMoved } from "../../../../db/router/fan-out.ts";
 
 // `POST /v1/import` in a cluster with homes: lines are gathered by replica, and sent in parts.
 

@@ -5,14 +5,14 @@ import type { BufferedResponse } from "../../../../runtime/env/env.ts";
 import { baseHeaders } from "../../handler/api.ts";
 import { mustBeReadable } from "../../handler/read-forwarding.ts";
 import { keyPageJson, type Listing, listingOf, PAGE_BYTES, readKeyPage } from "../../records/listing.ts";
-import { meetSession, sessionOf } from "../../records/session.ts";
-import { RawJson, toJson } from "../../request/json.ts";
+import { meetSession, sessionOf } from "../../../../db/consistency/session.ts";
+import { RawJson, toJson } from "../../../../db/values/json.ts";
 import { type HttpRequest, parseQuery } from "../../request/request.ts";
-import { joinSeen } from "../../request/tokens.ts";
-import { JSON_TYPE } from "../../request/values.ts";
+import { joinSeen } from "../../../../db/consistency/tokens.ts";
+import { JSON_TYPE } from "../../../../db/values/values.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Way } from "../way.ts";
-import { type Entry, MergedScan, type Scan } from "./merged-scan.ts";
+import { type Entry, MergedScan, type Scan } from "../../../../db/router/merged-scan.ts";
 import {
   askPart,
   noteMissing,
@@ -23,7 +23,7 @@ import {
   shardsOfPrefix,
   unsettledText,
   whileUnmoved,
-} from "./parts.ts";
+} from "../../../../db/router/fan-out.ts";
 
 // `GET /v1/kv/{bucket}` for a bucket in a home. A cursor names a key, as for any bucket, so it is valid at each node and after a move.
 

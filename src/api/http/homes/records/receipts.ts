@@ -3,10 +3,10 @@ import { EVERYWHERE, type Shard, shardNumbered } from "../../../../cluster/place
 import { present } from "../../../../core/kernel/assert.ts";
 import { jsonResponse, rfc3339 } from "../../handler/api.ts";
 import type { Spread } from "../../records/durable.ts";
-import { ProblemError } from "../../request/problem.ts";
-import { byShardNumber } from "../../request/seen-bytes.ts";
+import { ProblemError } from "../../../../db/problems.ts";
+import { byShardNumber } from "../../../../db/consistency/vector-codec.ts";
 import type { Way } from "../way.ts";
-import { fromEach, saidIn } from "./parts.ts";
+import { fromEach, saidIn } from "../../../../db/router/fan-out.ts";
 
 export const spreadSchema: z.ZodType<Spread> = z.object({
   durable: z.record(z.string(), z.int()),

@@ -1,9 +1,9 @@
-import { VersionVector } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import type { Reader, Writer } from "../../../core/kernel/bytes.ts";
-import { groupBy } from "../../../core/kernel/group-by.ts";
-import { type ActorId, parseActorId } from "../../../core/kernel/ids.ts";
-import type { PartitionSeen } from "../../../replica/api.ts";
+import { VersionVector } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Reader, Writer } from "../../core/kernel/bytes.ts";
+import { groupBy } from "../../core/kernel/group-by.ts";
+import { type ActorId, parseActorId } from "../../core/kernel/ids.ts";
+import type { PartitionSeen } from "../../replica/api.ts";
 
 // How tokens hold the version vectors of partitions.
 

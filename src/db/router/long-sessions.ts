@@ -1,18 +1,18 @@
-import { VersionVector } from "../../../../crdt/index.ts";
-import type { Placement } from "../../../cluster/placement/placement.ts";
-import { EVERYWHERE, type Shard, shardNumbered } from "../../../cluster/placement/shard-map.ts";
-import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
-import { InputError, present } from "../../../core/kernel/assert.ts";
-import { EMPTY_BYTES, Reader, Writer } from "../../../core/kernel/bytes.ts";
-import { LruMap } from "../../../core/kernel/lru-map.ts";
-import { levelOf, type PartitionSeen, Unavailable } from "../../../replica/api.ts";
-import { within } from "../../../runtime/env/timeout.ts";
-import { LinkError } from "../../../runtime/transport/link.ts";
-import { type Api, addSession, type HeaderMap, sessionText, setSession } from "../handler/api.ts";
-import type { HttpRequest } from "../request/request.ts";
-import { byShardNumber, readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../request/seen-bytes.ts";
-import { joinSeen } from "../request/tokens.ts";
-import { callWith } from "./carried.ts";
+import { VersionVector } from "../../../crdt/index.ts";
+import type { Placement } from "../../cluster/placement/placement.ts";
+import { EVERYWHERE, type Shard, shardNumbered } from "../../cluster/placement/shard-map.ts";
+import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { EMPTY_BYTES, Reader, Writer } from "../../core/kernel/bytes.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import { levelOf, type PartitionSeen, Unavailable } from "../../replica/api.ts";
+import { within } from "../../runtime/env/timeout.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
+import { type Api, addSession, type HeaderMap, sessionText, setSession } from "../../api/http/handler/api.ts";
+import type { HttpRequest } from "../../api/http/request/request.ts";
+import { byShardNumber, readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../consistency/vector-codec.ts";
+import { joinSeen } from "../consistency/tokens.ts";
+import { callWith } from "../../api/http/homes/carried.ts";
 
 // A session need not name writes that are *settled*: every holder of their shard has them. Only a holder knows which these are, and a
 // session that wanders over many shards seldom comes back to one. So the node that takes a request asks the holders.

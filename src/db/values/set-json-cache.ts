@@ -1,11 +1,11 @@
-import type { Cell, LargeCells, Row } from "../../../../crdt/index.ts";
-import { Blocks, compareDots, decodeElement, largeCells } from "../../../../crdt/index.ts";
-import { typeShown } from "../../../core/conflicts/projection.ts";
-import { compareBytes, EMPTY_BYTES, equalBytes, utf8 } from "../../../core/kernel/bytes.ts";
-import { LruMap } from "../../../core/kernel/lru-map.ts";
-import type { RowKey } from "../../../storage/store.ts";
+import type { Cell, LargeCells, Row } from "../../../crdt/index.ts";
+import { Blocks, compareDots, decodeElement, largeCells } from "../../../crdt/index.ts";
+import { typeShown } from "../../core/conflicts/projection.ts";
+import { compareBytes, EMPTY_BYTES, equalBytes, utf8 } from "../../core/kernel/bytes.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import type { RowKey } from "../../storage/store.ts";
 import { toJson } from "./json.ts";
-import type { Answer } from "./respond.ts";
+import type { Answer } from "./representation.ts";
 import { elementView, JSON_TYPE } from "./values.ts";
 
 /** The cells of a set, sorted by element. Concurrent writes may have added an element several times. */

@@ -1,9 +1,9 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { COUNTING_LEVELS, PLAIN_LEVELS } from "../../../core/kernel/consistency-levels.ts";
-import { type Level, levelName, levelOf } from "../../../replica/api.ts";
-import type { Api } from "../handler/api.ts";
-import { ProblemError } from "../request/problem.ts";
-import { integerOf, type Query } from "../request/request.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { COUNTING_LEVELS, PLAIN_LEVELS } from "../../core/kernel/consistency-levels.ts";
+import { type Level, levelName, levelOf } from "../../replica/api.ts";
+import type { Api } from "../../api/http/handler/api.ts";
+import { ProblemError } from "../problems.ts";
+import { integerOf, type Query } from "../../api/http/request/request.ts";
 
 /** The durability that a write must reach before it is answered. */
 export interface WriteLevel {

@@ -1,5 +1,5 @@
-import { VersionVector } from "../../../../crdt/index.ts";
-import type { PartitionSeen, WriteResult } from "../../../replica/api.ts";
+import { VersionVector } from "../../../crdt/index.ts";
+import type { PartitionSeen, WriteResult } from "../../replica/api.ts";
 
 /** What an owner must have before it counts as having a write. */
 export interface Wrote extends PartitionSeen {

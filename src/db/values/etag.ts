@@ -1,8 +1,8 @@
-import { DIGEST_BYTES, type Digest, digestOfDots, type Row, rowDigest } from "../../../../crdt/index.ts";
-import type { Policy } from "../../../core/conflicts/policy.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { utf8 } from "../../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../../core/kernel/hashing.ts";
+import { DIGEST_BYTES, type Digest, digestOfDots, type Row, rowDigest } from "../../../crdt/index.ts";
+import type { Policy } from "../../core/conflicts/policy.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { utf8 } from "../../core/kernel/bytes.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { revisionOf } from "./revision.ts";
 
 /** The form in which a record is sent. It is part of the ETag, because each form has another body. */

@@ -1,15 +1,15 @@
-import type { RequestMark } from "../../../../crdt/index.ts";
-import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { toBase64Url, toHex, utf8, Writer } from "../../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../../core/kernel/hashing.ts";
-import { LruMap } from "../../../core/kernel/lru-map.ts";
-import type { WriteRequest } from "../../../replica/api.ts";
-import { otherBody } from "../../../replica/idempotency/deduplication.ts";
-import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import { ProblemError } from "./problem.ts";
-import type { HttpRequest } from "./request.ts";
-import type { Wrote } from "./wrote.ts";
+import type { RequestMark } from "../../../crdt/index.ts";
+import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { toBase64Url, toHex, utf8, Writer } from "../../core/kernel/bytes.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import type { WriteRequest } from "../../replica/api.ts";
+import { otherBody } from "../../replica/idempotency/deduplication.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
+import { ProblemError } from "../problems.ts";
+import type { HttpRequest } from "../../api/http/request/request.ts";
+import type { Wrote } from "../consistency/write-position.ts";
 
 const NAME_CHARS_MAX = 128;
 /** Memory for answers that are repeated word for word. If an answer is no longer kept, or another node gave it, the record's

@@ -1,9 +1,9 @@
 import { z } from "@hono/zod-openapi";
-import { utf8 } from "../../../core/kernel/bytes.ts";
-import { fnv1a } from "../../../core/kernel/hashing.ts";
-import { isIn, type RuleRange, type RuleRanges, under } from "../../../core/kernel/key-ranges.ts";
-import type { Page, ReplicaApi } from "../../../replica/api.ts";
-import { compareUtf8 } from "../../../storage/key-order.ts";
+import { utf8 } from "../../core/kernel/bytes.ts";
+import { fnv1a } from "../../core/kernel/hashing.ts";
+import { isIn, type RuleRange, type RuleRanges, under } from "../../core/kernel/key-ranges.ts";
+import type { Page, ReplicaApi } from "../../replica/api.ts";
+import { compareUtf8 } from "../../storage/key-order.ts";
 
 // The keys of one bucket that a caller's rules cover, and scans that look at no other key.
 

@@ -1,11 +1,11 @@
-import type { VersionVector } from "../../../../crdt/index.ts";
-import { toHex } from "../../../core/kernel/bytes.ts";
-import type { ReplicaApi, WriteRequest } from "../../../replica/api.ts";
-import { StoreFailedError, Unavailable } from "../../../replica/api.ts";
-import { HoldsPlaces } from "../../../replica/escrow/hold.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import type { HttpDeps } from "../deps.ts";
-import { ProblemError } from "../request/problem.ts";
+import type { VersionVector } from "../../../crdt/index.ts";
+import { toHex } from "../../core/kernel/bytes.ts";
+import type { ReplicaApi, WriteRequest } from "../../replica/api.ts";
+import { StoreFailedError, Unavailable } from "../../replica/api.ts";
+import { HoldsPlaces } from "../../replica/escrow/hold.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { HttpDeps } from "../../api/http/deps.ts";
+import { ProblemError } from "../problems.ts";
 
 /** The records to delete: all keys of a bucket that begin with the prefix. */
 export interface DeletionScope {

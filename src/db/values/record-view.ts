@@ -1,17 +1,17 @@
-import type { Digest, DocumentContent, Row } from "../../../../crdt/index.ts";
-import { rowDigest } from "../../../../crdt/index.ts";
-import { type Conflict, conflictId, conflictsOf } from "../../../core/conflicts/conflict.ts";
-import type { Policies, Policy } from "../../../core/conflicts/policy.ts";
-import { project, type Shown, typeShown } from "../../../core/conflicts/projection.ts";
-import { present } from "../../../core/kernel/assert.ts";
-import type { Sha256 } from "../../../core/kernel/hashing.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import { idIn } from "./conflict-ids.ts";
+import type { Digest, DocumentContent, Row } from "../../../crdt/index.ts";
+import { rowDigest } from "../../../crdt/index.ts";
+import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
+import type { Policies, Policy } from "../../core/conflicts/policy.ts";
+import { project, type Shown, typeShown } from "../../core/conflicts/projection.ts";
+import { present } from "../../core/kernel/assert.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { idIn } from "../conflicts/ids.ts";
 import { etag, recordTag, rowMark, withRevision } from "./etag.ts";
-import { type Answer, answerOf } from "./respond.ts";
-import { SetTexts } from "./set-texts.ts";
-import { rfc3339 } from "./time.ts";
-import type { Tokens } from "./tokens.ts";
+import { type Answer, answerOf } from "./representation.ts";
+import { SetTexts } from "./set-json-cache.ts";
+import { rfc3339 } from "./rfc3339.ts";
+import type { Tokens } from "../consistency/tokens.ts";
 
 /** 64 bits guard against chance, and a device stores them with each record. */
 const REVISION_CHARS = 16;
@@ -62,7 +62,7 @@ export class RecordView {
 
   /** When the record expires; undefined if it never does. */
   readonly expires: string | undefined;
-  /** The documents among the record's values, if they were read (whole.ts). */
+  /** The documents among the record's values, if they were read (db/documents/document-loader.ts). */
   readonly documents: DocumentsJson | undefined;
 
   constructor(parts: RecordViewParts, key: RowKey, found: Found, seen: Seen, documents?: DocumentsJson) {

@@ -1,5 +1,5 @@
-import { LAST_CHARACTER } from "../../../../core/kernel/max-character.ts";
-import { compareUtf8 } from "../../../../storage/key-order.ts";
+import { LAST_CHARACTER } from "../../core/kernel/max-character.ts";
+import { compareUtf8 } from "../../storage/key-order.ts";
 
 // Pure: makes one sorted scan of the sorted scans of many shards.
 

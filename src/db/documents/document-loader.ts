@@ -1,15 +1,15 @@
-import { ENGINES, isDocument } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { LruMap } from "../../../core/kernel/lru-map.ts";
-import type { ReadResult } from "../../../replica/api.ts";
-import type { EngineName, OpenDocument } from "../../../replica/documents/engine.ts";
-import { lookAt } from "../../../replica/documents/inspect.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import type { HttpDeps } from "../deps.ts";
-import type { RecordView } from "./facts.ts";
-import { MAX_JSON_DEPTH, toJson, type View } from "./json.ts";
-import { ProblemError } from "./problem.ts";
-import { toBase64 } from "./values.ts";
+import { ENGINES, isDocument } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import type { ReadResult } from "../../replica/api.ts";
+import type { EngineName, OpenDocument } from "../../replica/documents/engine.ts";
+import { lookAt } from "../../replica/documents/inspect.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { HttpDeps } from "../../api/http/deps.ts";
+import type { RecordView } from "../values/record-view.ts";
+import { MAX_JSON_DEPTH, toJson, type View } from "../values/json.ts";
+import { ProblemError } from "../problems.ts";
+import { toBase64 } from "../values/values.ts";
 
 // A row knows only who edited a document, not its content. The functions here add the content to answers.
 

@@ -1,4 +1,4 @@
-import type { Cell, Content, Dot, Row } from "../../../../crdt/index.ts";
+import type { Cell, Content, Dot, Row } from "../../../crdt/index.ts";
 import {
   clientsPartOf,
   compareHlc,
@@ -8,9 +8,9 @@ import {
   PAST_LEVEL,
   writeContent,
   writeDots,
-} from "../../../../crdt/index.ts";
-import { latest, originOf } from "../../../core/conflicts/orderings.ts";
-import { compareText, Writer } from "../../../core/kernel/bytes.ts";
+} from "../../../crdt/index.ts";
+import { latest, originOf } from "../../core/conflicts/orderings.ts";
+import { compareText, Writer } from "../../core/kernel/bytes.ts";
 
 // The revision of a record says what clients wrote there. Its dots don't: nodes write them anew when they pass on shares of a counter
 // with bounds, and when they move a bucket. So a revision is made of what these writes keep: stamps, origins, and sums by run.

@@ -1,4 +1,4 @@
-import type { Dot, Row } from "../../../../crdt/index.ts";
+import type { Dot, Row } from "../../../crdt/index.ts";
 import {
   digestOfDots,
   hashKey,
@@ -7,14 +7,14 @@ import {
   VersionVector,
   writeDots,
   writeLiveDots,
-} from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { EMPTY_BYTES, fromBase64Url, Reader, utf8, Writer } from "../../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../../core/kernel/hashing.ts";
-import { equalMacs, MAC_BYTES, Mac } from "../../../core/kernel/mac.ts";
-import { EndedRuns, type PartitionSeen, type RunsBefore } from "../../../replica/api.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import { rowMark } from "./etag.ts";
+} from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { EMPTY_BYTES, fromBase64Url, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
+import { EndedRuns, type PartitionSeen, type RunsBefore } from "../../replica/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { rowMark } from "../values/etag.ts";
 import {
   BAD_SESSION,
   type Entries,
@@ -23,7 +23,7 @@ import {
   SHARD_PARTITIONS,
   writeOneSeen,
   writeSeen,
-} from "./seen-bytes.ts";
+} from "./vector-codec.ts";
 
 /** The longest context or session token, in characters of base64url. A higher limit would fit more conflicts and partitions, but
  *  proxies drop requests with large headers. */

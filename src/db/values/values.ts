@@ -1,10 +1,10 @@
-import type { ElementValue } from "../../../../crdt/index.ts";
-import type { Shown } from "../../../core/conflicts/projection.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromUtf8, isWellFormed, utf8 } from "../../../core/kernel/bytes.ts";
-import { isJsonType, isTextType } from "../../../core/kernel/content-types.ts";
-import { remembering } from "../../../core/kernel/memoize-last.ts";
-import { isHoldType } from "../../../replica/escrow/hold.ts";
+import type { ElementValue } from "../../../crdt/index.ts";
+import type { Shown } from "../../core/conflicts/projection.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { fromUtf8, isWellFormed, utf8 } from "../../core/kernel/bytes.ts";
+import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
+import { remembering } from "../../core/kernel/memoize-last.ts";
+import { isHoldType } from "../../replica/escrow/hold.ts";
 import type { JsonObject, View } from "./json.ts";
 import { isObject, isSafe, member, parseJson, RawJson, toJson } from "./json.ts";
 

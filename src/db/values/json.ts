@@ -1,5 +1,5 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { fromUtf8 } from "../../core/kernel/bytes.ts";
 
 /** The deepest nesting that JSON may have. Deeper JSON is refused before it is parsed, so that recursive code can't run out of
  *  stack later. */

@@ -1,9 +1,9 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { levelName, type PartitionSeen, Unavailable } from "../../../replica/api.ts";
-import { type Api, livesHere, vectorView } from "../handler/api.ts";
-import { toJson } from "../request/json.ts";
-import { ProblemError } from "../request/problem.ts";
-import type { HttpRequest, Query } from "../request/request.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { levelName, type PartitionSeen, Unavailable } from "../../replica/api.ts";
+import { type Api, livesHere, vectorView } from "../../api/http/handler/api.ts";
+import { toJson } from "../values/json.ts";
+import { ProblemError } from "../problems.ts";
+import type { HttpRequest, Query } from "../../api/http/request/request.ts";
 import { readLevel, timeoutOf, usualLevel } from "./levels.ts";
 
 const NOTHING: readonly PartitionSeen[] = [];

@@ -1,8 +1,8 @@
-import { HasBounds, OutOfBounds } from "../../../../crdt/index.ts";
-import { OutcomeUnknown, RaftRefusal } from "../../../cluster/control-plane/api.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { StoreFailedError, Unavailable } from "../../../replica/api.ts";
-import { isSafe } from "./json.ts";
+import { HasBounds, OutOfBounds } from "../../crdt/index.ts";
+import { OutcomeUnknown, RaftRefusal } from "../cluster/control-plane/api.ts";
+import { InputError } from "../core/kernel/assert.ts";
+import { StoreFailedError, Unavailable } from "../replica/api.ts";
+import { isSafe } from "./values/json.ts";
 
 /** An InputError with more to send than its slug and message: members of the problem, and headers. */
 export class ProblemError extends InputError {

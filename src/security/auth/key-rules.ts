@@ -1,8 +1,8 @@
 import type { z } from "@hono/zod-openapi";
-import { isWellFormed } from "../../../core/kernel/bytes.ts";
-import { type Claims, claimOf, elementsOf } from "../../../core/kernel/jwt-claims.ts";
-import { partsOfPattern } from "../../../core/metadata/key-patterns.ts";
-import type { grantSchema } from "../../../core/metadata/schemas.ts";
+import { isWellFormed } from "../../core/kernel/bytes.ts";
+import { type Claims, claimOf, elementsOf } from "../../core/kernel/jwt-claims.ts";
+import { partsOfPattern } from "../../core/metadata/key-patterns.ts";
+import type { grantSchema } from "../../core/metadata/schemas.ts";
 
 // Pure: fills a caller's claims into the key patterns of its roles.
 

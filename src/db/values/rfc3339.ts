@@ -1,4 +1,4 @@
-import { InternalError } from "../../../core/kernel/assert.ts";
+import { InternalError } from "../../core/kernel/assert.ts";
 
 export function rfc3339(wallMs: number): string {
   // Only here the built-in Date is used, to turn a number into text. The time itself comes from the Env.

@@ -1,20 +1,20 @@
 import { z } from "@hono/zod-openapi";
-import { Moved } from "../../../../cluster/placement/rpc/shard-rpc.ts";
-import { type Shard, shardsOfBucket } from "../../../../cluster/placement/shard-map.ts";
-import { InputError, present } from "../../../../core/kernel/assert.ts";
-import { EMPTY_BYTES, fromBase64Url, fromUtf8, Reader, toBase64Url, Writer } from "../../../../core/kernel/bytes.ts";
-import { homeOf, isInside } from "../../../../core/metadata/homes.ts";
-import type { ControlState } from "../../../../core/metadata/state.ts";
-import { type PartitionSeen, Unavailable } from "../../../../replica/api.ts";
-import type { BufferedResponse } from "../../../../runtime/env/env.ts";
-import { parseBody } from "../../../../runtime/transport/frames.ts";
-import type { Api } from "../../handler/api.ts";
-import { ProblemError, problemOf } from "../../request/problem.ts";
-import type { HttpRequest } from "../../request/request.ts";
-import { readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../../request/seen-bytes.ts";
-import { JSON_TYPE } from "../../request/values.ts";
-import { type Answer, bufferResponse, callWith } from "../carried.ts";
-import type { Asking, Handler, ShardCalls } from "../shard-calls.ts";
+import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
+import { type Shard, shardsOfBucket } from "../../cluster/placement/shard-map.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { EMPTY_BYTES, fromBase64Url, fromUtf8, Reader, toBase64Url, Writer } from "../../core/kernel/bytes.ts";
+import { homeOf, isInside } from "../../core/metadata/homes.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import { type PartitionSeen, Unavailable } from "../../replica/api.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import type { Api } from "../../api/http/handler/api.ts";
+import { ProblemError, problemOf } from "../problems.ts";
+import type { HttpRequest } from "../../api/http/request/request.ts";
+import { readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../consistency/vector-codec.ts";
+import { JSON_TYPE } from "../values/values.ts";
+import { type Answer, bufferResponse, callWith } from "../../api/http/homes/carried.ts";
+import type { Asking, Handler, ShardCalls } from "../../api/http/homes/shard-calls.ts";
 
 // How a node asks each shard for its part of a call about many records.
 

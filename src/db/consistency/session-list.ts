@@ -1,4 +1,4 @@
-import type { PartitionSeen } from "../../../replica/api.ts";
+import type { PartitionSeen } from "../../replica/api.ts";
 import type { Tokens } from "./tokens.ts";
 
 /** Tokens in one answer. More would cover larger batches, but proxies have some 4 KiB for all headers of an answer. */
