@@ -1,26 +1,9 @@
 import { HasBounds, OutOfBounds } from "../../crdt/index.ts";
 import { OutcomeUnknown, RaftRefusal } from "../cluster/control-plane/api.ts";
 import { InputError } from "../core/kernel/assert.ts";
+import { ProblemError } from "../core/kernel/problem-error.ts";
 import { StoreFailedError, Unavailable } from "../replica/api.ts";
 import { isSafe } from "./values/json.ts";
-
-/** An InputError with more to send than its slug and message: members of the problem, and headers. */
-export class ProblemError extends InputError {
-  readonly members: Readonly<Record<string, unknown>>;
-  readonly headers: Readonly<Record<string, string>>;
-  /** The status, if the refusal has its own; else null, and the table below gives it. */
-  readonly status: number | null;
-  constructor(
-    slug: string,
-    message: string,
-    more: { members?: Record<string, unknown>; headers?: Record<string, string>; status?: number } = {},
-  ) {
-    super(slug, message);
-    this.members = more.members ?? {};
-    this.headers = more.headers ?? {};
-    this.status = more.status ?? null;
-  }
-}
 
 /** The status of every slug that is not a plain 400. Only this table chooses them, except for refused commands, which have their
  *  own status (src/core/metadata/refusals.ts). */

@@ -1,10 +1,10 @@
-import { covers } from "../../src/security/auth/covered-keys.ts";
 import { InputError, present } from "../../src/core/kernel/assert.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { homeOf } from "../../src/core/metadata/homes.ts";
 import type { Ask, Engine } from "../../src/db/sql/backend.ts";
 import { keepersOf } from "../../src/db/sql/homes/table-owners.ts";
 import { differences, type NamedRow, nameRows } from "../../src/db/sql/result-diff.ts";
+import { covers } from "../../src/security/auth/covered-keys.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import type { KeyRange, RowRead } from "../../src/storage/store.ts";
 import { inCluster } from "../plane/clusters.ts";

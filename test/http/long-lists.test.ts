@@ -1,8 +1,8 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { opsSchema } from "../../src/api/http/handler/ops.ts";
-import { check } from "../../src/db/values/validate.ts";
-import { hasLongList } from "../../src/db/values/json.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { hasLongList } from "../../src/db/values/json.ts";
+import { check } from "../../src/db/values/validate.ts";
 import { entriesReply } from "../../src/replica/sync/messages.ts";
 import { parseBody } from "../../src/runtime/transport/frames.ts";
 import { type Json, makeNode, slugOf } from "./harness.ts";

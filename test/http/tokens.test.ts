@@ -2,11 +2,11 @@ import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type Dot, dotKey, hashKey, type Row, rowDigest, VersionVector, writeDots } from "../../crdt/index.ts";
-import { rowMark } from "../../src/db/values/etag.ts";
-import { MAX_TOKEN_CHARS, Tokens } from "../../src/db/consistency/tokens.ts";
 import { toBase64Url, Writer } from "../../src/core/kernel/bytes.ts";
 import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
 import { equalMacs, Mac } from "../../src/core/kernel/mac.ts";
+import { MAX_TOKEN_CHARS, Tokens } from "../../src/db/consistency/tokens.ts";
+import { rowMark } from "../../src/db/values/etag.ts";
 import { makeNode, slugOf } from "./harness.ts";
 import { makeTestEnv } from "./test-world.ts";
 

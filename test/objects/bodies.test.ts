@@ -1,10 +1,10 @@
 import { expect, it } from "vitest";
-import { problemOf } from "../../src/db/problems.ts";
 import { openCall } from "../../src/api/http/request/request.ts";
 import { Payload } from "../../src/api/s3/operations/payload.ts";
 import { readForm } from "../../src/api/s3/wire/form-data.ts";
 import { requestOf } from "../../src/api/s3/wire/request.ts";
 import { claimOf } from "../../src/api/s3/wire/sigv4.ts";
+import { problemOf } from "../../src/db/problems.ts";
 import { cryptography } from "../../src/runtime/env/real/cryptography.ts";
 
 // The request, its made-up keys and its signatures are AWS's example of a chunked upload with trailing headers.

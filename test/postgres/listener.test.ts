@@ -2,9 +2,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Client, type ClientConfig } from "pg";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Principal } from "../../src/security/auth/principal.ts";
 import { Session } from "../../src/api/postgres/session.ts";
 import { InputError } from "../../src/core/kernel/assert.ts";
+import { Principal } from "../../src/security/auth/principal.ts";
 import { type Authority, issue, makeAuthority, makeKeyPair } from "../../src/security/pki/authority.ts";
 import { Shop, WHOLE } from "./shop.ts";
 

@@ -20,13 +20,13 @@ import {
   rowDigest,
   VersionVector,
 } from "../../crdt/index.ts";
-import { answerOf } from "../../src/db/values/representation.ts";
-import { SetTexts } from "../../src/db/values/set-json-cache.ts";
 import { conflictsOf } from "../../src/core/conflicts/conflict.ts";
 import { staysCalm } from "../../src/core/conflicts/conflict-free-cache.ts";
 import { project, typeShown } from "../../src/core/conflicts/projection.ts";
 import { InputError } from "../../src/core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
+import { answerOf } from "../../src/db/values/representation.ts";
+import { SetTexts } from "../../src/db/values/set-json-cache.ts";
 import { ACTORS, actor, cell, law, literal, same, stamp } from "./arbitraries.ts";
 import { RUNS, sha256 } from "./law-subjects.ts";
 

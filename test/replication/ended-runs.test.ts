@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { Tokens } from "../../src/db/consistency/tokens.ts";
 import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { Tokens } from "../../src/db/consistency/tokens.ts";
 import { sumOfRuns } from "../../src/replica/types/actor-digest.ts";
 import { type AgreedRuns, EndedRuns } from "../../src/replica/types/retired-actors.ts";
 import { makeTestEnv } from "../http/test-world.ts";

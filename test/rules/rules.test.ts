@@ -1,9 +1,9 @@
 import * as Automerge from "@automerge/automerge";
 import { decode, encode } from "cbor-x";
 import { describe, expect, test } from "vitest";
-import { callerFrom, grantsText, Principal } from "../../src/security/auth/principal.ts";
-import { fillIn, RULES_OF_PATTERN_MAX } from "../../src/security/auth/key-rules.ts";
 import type { Claims } from "../../src/core/kernel/jwt-claims.ts";
+import { fillIn, RULES_OF_PATTERN_MAX } from "../../src/security/auth/key-rules.ts";
+import { callerFrom, grantsText, Principal } from "../../src/security/auth/principal.ts";
 import type { Json } from "../http/harness.ts";
 import { automergeMessages } from "./rows.ts";
 import { grantsOf, readUntil, Shop } from "./shop.ts";

@@ -1,7 +1,7 @@
 import * as Automerge from "@automerge/automerge";
 import { expect } from "vitest";
-import type { Grant } from "../../src/security/auth/key-rules.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
+import type { Grant } from "../../src/security/auth/key-rules.ts";
 import { exchange, type Json, makeNode, type Node } from "../http/harness.ts";
 import { makeTestEnv } from "../http/test-world.ts";
 import { bearer, withPersons } from "../users/persons.ts";

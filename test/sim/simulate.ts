@@ -1,9 +1,9 @@
 import { PROFILES } from "../../gossip/index.ts";
 // Loaded before virtual time begins: nodes load it when they first need it.
 import "../../src/replica/documents/yjs.ts";
-import { Tokens } from "../../src/db/consistency/tokens.ts";
 import type { ControlPlane } from "../../src/cluster/control-plane/control-plane.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
+import { Tokens } from "../../src/db/consistency/tokens.ts";
 import { BACKUPS } from "./backups.ts";
 import type { History, Violation } from "./checkers/history.ts";
 import { Violations } from "./checkers/history.ts";

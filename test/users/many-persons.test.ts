@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { StreamRoom } from "../../src/api/http/auth/stream-budget.ts";
 import { TOLD_AT_ONCE } from "../../src/api/http/records/followers.ts";
-import { MAX_FEED_CHARS, MAX_SESSIONS, MAX_TOKEN_CHARS } from "../../src/db/consistency/tokens.ts";
 import { LruMap } from "../../src/core/kernel/lru-map.ts";
+import { MAX_FEED_CHARS, MAX_SESSIONS, MAX_TOKEN_CHARS } from "../../src/db/consistency/tokens.ts";
 import { ChangedKeys } from "../../src/replica/read/changed-keys.ts";
 import { JWT_CHARS_MAX } from "../../src/security/oidc/jwt.ts";
 import { settingsOf } from "../config/settings-of.ts";

@@ -1,6 +1,6 @@
-import type { Grant } from "../../src/security/auth/principal.ts";
 import { TRIAL_AUDIENCE, TrialIssuer } from "../../src/cli/demo/trial-issuer.ts";
 import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import type { Grant } from "../../src/security/auth/principal.ts";
 import type { Node } from "../http/harness.ts";
 import type { SimKernel } from "../sim/world.ts";
 

@@ -1,12 +1,13 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { fromUtf8 } from "../../core/kernel/bytes.ts";
 import { isLoopbackHost } from "../../core/kernel/host-port.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { problemOf } from "../../db/problems.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
+import { Principal } from "../../security/auth/principal.ts";
 import { textAnswer } from "../gateway/listener.ts";
 import type { Writer } from "../gateway/records.ts";
 import type { Elsewhere } from "../gateway/rpc.ts";
-import { Principal } from "../../security/auth/principal.ts";
-import { ProblemError, problemOf } from "../../db/problems.ts";
 import type { HttpRequest } from "../http/request/request.ts";
 import type { Agent } from "./agent.ts";
 import type { Directory } from "./catalog-sync.ts";

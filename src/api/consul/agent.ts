@@ -1,12 +1,12 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { compareText } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { clientAddressOf } from "../../db/addresses.ts";
 import { Slots, Turns } from "../../storage/mutex.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import { type Change, REMOVE_ALL, type Writer } from "../gateway/records.ts";
-import { clientAddressOf } from "../http/handler/control.ts";
 import { mustBeReadable } from "../http/handler/read-forwarding.ts";
-import { ProblemError } from "../../db/problems.ts";
 import type { Directory } from "./catalog-sync.ts";
 import {
   addressOf,

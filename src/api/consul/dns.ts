@@ -1,12 +1,12 @@
 import { bigEndian, Cursor } from "../../core/kernel/binary-cursor.ts";
 import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import { clientAddressOf } from "../../db/addresses.ts";
 import { isPassing } from "../../replica/api.ts";
 import { isIn } from "../../runtime/config/networks.ts";
 import { type Address, type DatagramSocket, formatAddress, type Stream } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
-import { clientAddressOf } from "../http/handler/control.ts";
 import type { Directory } from "./catalog-sync.ts";
 import { replyTo, type Zone } from "./dns-names.ts";
 import {

@@ -1,13 +1,13 @@
 import { z } from "zod";
 import { InputError } from "../../core/kernel/assert.ts";
+import type { Problem } from "../../db/problems.ts";
+import { parseToStore } from "../../db/values/json.ts";
+import { check } from "../../db/values/validate.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import { type Protocol, textAnswer } from "../gateway/listener.ts";
 import { readBody } from "../http/request/body.ts";
-import { check } from "../../db/values/validate.ts";
-import { parseToStore } from "../../db/values/json.ts";
-import type { Problem } from "../../db/problems.ts";
 import { type HttpRequest, percentDecode } from "../http/request/request.ts";
 import type { Agent } from "./agent.ts";
 import { hostOf, type Order, type Orders } from "./agent-routing.ts";

@@ -1,10 +1,10 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { splitHostPort } from "../../core/kernel/host-port.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
-import { ProblemError } from "../../db/problems.ts";
 import type { HttpRequest } from "../http/request/request.ts";
 import { type Judged, judged, withTags } from "./catalog.ts";
 import type { Directory, Subject } from "./catalog-sync.ts";

@@ -1,4 +1,5 @@
 import { fromUtf8 } from "../../core/kernel/bytes.ts";
+import type { Problem } from "../../db/problems.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import {
   type Address,
@@ -13,7 +14,6 @@ import { Origins } from "../http/auth/cors.ts";
 import { makeGuard } from "../http/auth/host-guard.ts";
 import { type Api, problemAnswer, toResponse } from "../http/handler/api.ts";
 import { clientLimits } from "../http/listener.ts";
-import type { Problem } from "../../db/problems.ts";
 import { wayOf } from "../http/request/proxies.ts";
 import { cutTarget, type HttpRequest, openCall } from "../http/request/request.ts";
 

@@ -1,5 +1,10 @@
 import type { Cell, Row } from "../../../crdt/index.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
+import { readLevel, type WriteLevel, writeLevel } from "../../db/consistency/levels.ts";
+import { joinSeen } from "../../db/consistency/tokens.ts";
+import { wroteOf } from "../../db/consistency/write-position.ts";
+import { livesHere } from "../../db/local-shard.ts";
 import {
   type Level,
   levelName,
@@ -10,13 +15,9 @@ import {
 } from "../../replica/api.ts";
 import type { Slots } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type Api, livesHere } from "../http/handler/api.ts";
+import { type Api } from "../http/handler/api.ts";
 import { notMet, waitsFor } from "../http/records/durable.ts";
-import { readLevel, type WriteLevel, writeLevel } from "../../db/consistency/levels.ts";
-import { ProblemError } from "../../db/problems.ts";
 import type { HttpRequest } from "../http/request/request.ts";
-import { joinSeen } from "../../db/consistency/tokens.ts";
-import { wroteOf } from "../../db/consistency/write-position.ts";
 
 /** One write of a gateway. Without `seen` it replaces what this node shows. */
 export type Change = Pick<WriteRequest, "bucket" | "key" | "ops" | "guard" | "life" | "reason" | "settles"> &
@@ -31,7 +32,6 @@ const PAGE = { limit: 500, maxBytes: 2 ** 20 };
 const LEVEL_MS = 3_000;
 /** Entries of the log that are read at a time. */
 const ENTRIES_AT_ONCE = 64;
-const NO_PARAMETERS: ReadonlyMap<string, string> = new Map();
 
 /** The ordinary records of this node, as gateways read and write them. Callers check rights, and call `meetReadLevel` once
  *  before the reads that answer a client. */
@@ -73,7 +73,7 @@ export class Records {
    *  @param bucket "" for a read that is about no one bucket, which has the node's level
    *  @param keys null if any record may be read */
   async meetReadLevel(bucket: string, keys: readonly string[] | null = null): Promise<void> {
-    const { level, name } = readLevel(this.#api, NO_PARAMETERS, bucket);
+    const { level, name } = readLevel(this.#api, {}, bucket);
     // The clients of gateways have no session.
     if (level === "node" || level === "session") return;
     const missing = await this.join(level, keys?.map((key) => ({ bucket, key })) ?? null, LEVEL_MS);
@@ -158,7 +158,7 @@ export class Records {
 
   /** The default level of a bucket's writes. Throws if the present owners can't meet it. */
   levelOf(bucket: string): WriteLevel {
-    return writeLevel(this.#api, NO_PARAMETERS, bucket);
+    return writeLevel(this.#api, {}, bucket);
   }
 
   /** Like `write`, but waits for this node's disk only. */

@@ -1,8 +1,8 @@
 import type { Op, Row } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes, utf8 } from "../../core/kernel/bytes.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { type Change, REMOVE_ALL, type Records, seenIn, type Writer } from "../gateway/records.ts";
-import { ProblemError } from "../../db/problems.ts";
 import { addTo, CERTIFICATE_BYTES_MAX, type Certificate, PRIMARY, sizeOf } from "./certificate.ts";
 import { readKey } from "./keys.ts";
 import { BUCKET, certificateIn, ENABLE, opsToStore } from "./layout.ts";

@@ -1,9 +1,9 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes } from "../../core/kernel/bytes.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
 import { Slots } from "../../storage/mutex.ts";
 import { PLAIN_HEADERS, textAnswer } from "../gateway/listener.ts";
-import { ProblemError } from "../../db/problems.ts";
 import { type HttpRequest, parseQuery, percentDecode } from "../http/request/request.ts";
 import { armoring } from "./armor.ts";
 import { encodeCertificate, PRIMARY } from "./certificate.ts";

@@ -1,10 +1,11 @@
 import { isLoopbackHost } from "../../core/kernel/host-port.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { problemOf } from "../../db/problems.ts";
 import { Unavailable } from "../../replica/api.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import { textAnswer } from "../gateway/listener.ts";
-import { ProblemError, problemOf } from "../../db/problems.ts";
 import type { HttpRequest } from "../http/request/request.ts";
 import { certificatesIn, packetBytesIn, UPLOAD } from "./bodies.ts";
 import type { Keyring } from "./keyring.ts";

@@ -1,4 +1,6 @@
 import { OpenAPIHono, z } from "@hono/zod-openapi";
+import { PROBLEM_TYPE } from "../../db/problems.ts";
+import { JSON_TYPE } from "../../db/values/values.ts";
 import { CALLS } from "../../runtime/config/aliases.ts";
 import type { Api } from "./handler/api.ts";
 import type { Route } from "./handler/route.ts";
@@ -6,8 +8,6 @@ import { problemSchema } from "./handler/schemas.ts";
 import { SIBLINGS_TYPE } from "./records/kv-read.ts";
 import * as data from "./records/schemas.ts";
 import { ANSWER_HEADERS, type AnswerHeader, parametersOf, QUERY, REQUEST_HEADERS } from "./request/parameters.ts";
-import { PROBLEM_TYPE } from "../../db/problems.ts";
-import { JSON_TYPE } from "../../db/values/values.ts";
 import { type Described, OPERATIONS } from "./response-schemas.ts";
 
 /** Describes all routes in OpenAPI 3.1, with the same schemas that check requests. The text is made once, at the first request

@@ -1,9 +1,9 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { COUNTING_LEVELS, PLAIN_LEVELS } from "../../core/kernel/consistency-levels.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { type Level, levelName, levelOf } from "../../replica/api.ts";
-import type { Api } from "../../api/http/handler/api.ts";
-import { ProblemError } from "../problems.ts";
-import { integerOf, type Query } from "../../api/http/request/request.ts";
+import { type Context } from "../context.ts";
+import { type LocalShard } from "../local-shard.ts";
 
 /** The durability that a write must reach before it is answered. */
 export interface WriteLevel {
@@ -18,22 +18,26 @@ export interface WriteLevel {
 const LEVEL_MS = 3_000;
 const AUTO: WriteLevel = { level: "auto", name: "auto", timeoutMs: LEVEL_MS };
 
-/** The level from `w=`, else from the bucket's policy, else from this node's settings. Errors refuse the write before it is made: `bad-level`,
+/** The level that the context names, else from the bucket's policy, else from this node's settings. Errors refuse the write before it is made: `bad-level`,
  *  `level-not-offered`, `level-impossible`; Unavailable while too many requests wait. */
-export function writeLevel(api: Api, query: Query, bucket: string): WriteLevel {
-  const asked = query.get("w");
-  const timeoutMs = timeoutOf(query, LEVEL_MS);
-  const name = asked ?? usualLevel(api, "w", bucket);
+export function writeLevel(
+  local: LocalShard,
+  context: Pick<Context, "readLevel" | "writeLevel" | "timeoutMs">,
+  bucket: string,
+): WriteLevel {
+  const asked = context.writeLevel;
+  const timeoutMs = context.timeoutMs ?? LEVEL_MS;
+  const name = asked ?? usualLevel(local, "w", bucket);
   if (asked === undefined && name === "auto") return AUTO;
   const known = levelName(name);
   if (known === "auto" || known === "node") return { level: known, name, timeoutMs };
-  return { level: countingLevel(api, "w", name, whoseIs(asked, bucket)), name, timeoutMs };
+  return { level: countingLevel(local, "w", name, whoseIs(asked, bucket)), name, timeoutMs };
 }
 
 /** The level of requests that name none: that of the bucket's policy, else that of this node's settings. */
-export function usualLevel(api: Api, parameter: "r" | "w", bucket: string): string {
-  const own = api.plane.state?.policies.get(bucket)?.policy?.[parameter];
-  return own ?? api.config.settings[parameter === "w" ? "consistency.write" : "consistency.read"];
+export function usualLevel(local: LocalShard, parameter: "r" | "w", bucket: string): string {
+  const own = local.plane.state?.policies.get(bucket)?.policy?.[parameter];
+  return own ?? local.config.settings[parameter === "w" ? "consistency.write" : "consistency.read"];
 }
 
 function whoseIs(asked: string | undefined, bucket: string): string {
@@ -47,23 +51,27 @@ export interface ReadLevel {
   readonly name: string;
 }
 
-/** The level from `r=`, else the default of the bucket. Throws the same errors as `writeLevel`. */
-export function readLevel(api: Api, query: Query, bucket: string): ReadLevel {
-  const asked = query.get("r");
-  const name = asked ?? usualLevel(api, "r", bucket);
+/** The level that the context names, else the default of the bucket. Throws the same errors as `writeLevel`. */
+export function readLevel(
+  local: LocalShard,
+  context: Pick<Context, "readLevel" | "writeLevel" | "timeoutMs">,
+  bucket: string,
+): ReadLevel {
+  const asked = context.readLevel;
+  const name = asked ?? usualLevel(local, "r", bucket);
   const known = levelName(name);
   if (known === "node" || known === "session") return { level: known, name };
-  return { level: countingLevel(api, "r", name, whoseIs(asked, bucket)), name };
+  return { level: countingLevel(local, "r", name, whoseIs(asked, bucket)), name };
 }
 
 /** Checks a level and returns the spelling that a policy stores. Throws the same errors as `writeLevel`. */
-export function levelToKeep(api: Api, parameter: "r" | "w", name: string): string {
+export function levelToKeep(local: LocalShard, parameter: "r" | "w", name: string): string {
   const known = levelName(name);
-  if (!PLAIN_LEVELS[parameter].includes(known)) countingLevel(api, parameter, name, "");
+  if (!PLAIN_LEVELS[parameter].includes(known)) countingLevel(local, parameter, name, "");
   return known;
 }
 
-function countingLevel(api: Api, parameter: "r" | "w", name: string, whose: string): Level {
+function countingLevel(local: LocalShard, parameter: "r" | "w", name: string, whose: string): Level {
   const said = `${parameter}=${name.slice(0, 40)}`;
   const known = levelName(name);
   if (/^(?:strong|linearizable|(?:local-)?serial)$/.test(known))
@@ -78,18 +86,13 @@ function countingLevel(api: Api, parameter: "r" | "w", name: string, whose: stri
       "bad-level",
       `${said} is no level; there are ${PLAIN_LEVELS[parameter].join(", ")}, ${COUNTING_LEVELS}`,
     );
-  if (!api.replica.durability.isPossible(level))
-    throw new InputError("level-impossible", `${said}${whose} can't be met: ${ownersText(api)}`);
+  if (!local.replica.durability.isPossible(level))
+    throw new InputError("level-impossible", `${said}${whose} can't be met: ${ownersText(local)}`);
   return level;
 }
 
-function ownersText({ replica }: Api): string {
+function ownersText({ replica }: LocalShard): string {
   const { all, regionNames } = replica.owners;
   const regions = regionNames.map((name) => `${name} ${all.filter(({ region }) => region === name).length}`);
   return `there are ${all.length} owners of the data (${regions.join(", ")}), and this node is in ${replica.region}`;
-}
-
-/** How long a request waits for other nodes. */
-export function timeoutOf(query: Query, otherwise: number): number {
-  return integerOf(query, "timeoutMs", { min: 0, max: 30_000, otherwise });
 }

@@ -1,23 +1,22 @@
 import { InputError } from "../../core/kernel/assert.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { levelName, type PartitionSeen, Unavailable } from "../../replica/api.ts";
-import { type Api, livesHere, vectorView } from "../../api/http/handler/api.ts";
+import { type Context } from "../context.ts";
+import { type LocalShard, livesHere, vectorView } from "../local-shard.ts";
 import { toJson } from "../values/json.ts";
-import { ProblemError } from "../problems.ts";
-import type { HttpRequest, Query } from "../../api/http/request/request.ts";
-import { readLevel, timeoutOf, usualLevel } from "./levels.ts";
+import { readLevel, usualLevel } from "./levels.ts";
+import { sessionList } from "./session-list.ts";
 
 const NOTHING: readonly PartitionSeen[] = [];
 
-/** True if a read has no session and no parameters, and its bucket has no default level that waits. Most requests are like this, and
- *  need not wait an extra turn of the event loop. */
-export function isPlain(api: Api, { headers }: HttpRequest, query: Query, bucket: string): boolean {
-  return query.size === 0 && headers.get("starling-session") === null && usualLevel(api, "r", bucket) === "node";
+/** True if a read has no session and waits for nothing. Most reads are like this, and need not wait an extra turn of the event loop. */
+export function isPlain(local: LocalShard, { session, readLevel }: Context, bucket: string): boolean {
+  return session === undefined && (readLevel ?? usualLevel(local, "r", bucket)) === "node";
 }
 
-/** What the request's `Starling-Session` tokens have seen. Throws InputError `bad-session`. */
-export function sessionOf(api: Api, { headers }: HttpRequest): readonly PartitionSeen[] {
-  const tokens = headers.get("starling-session");
-  return tokens === null ? NOTHING : api.tokens.openSessions(tokens);
+/** What the context's session has seen. Throws InputError `bad-session`. */
+export function sessionOf({ tokens }: LocalShard, { session }: Pick<Context, "session">): readonly PartitionSeen[] {
+  return session === undefined ? NOTHING : tokens.openSessions(session);
 }
 
 /** How long a read with `r=session` waits: nobody should wait longer for one node to catch up. */
@@ -35,28 +34,27 @@ interface Asked {
  *  session has seen; with a level of several owners it must have what they have. Only changes in `partition` count, or all without
  *  it. Throws 504 `session-not-met` with what is missing, or `level-not-met` with the missing nodes. */
 export async function meetSession(
-  api: Api,
-  call: HttpRequest,
-  query: Query,
+  local: LocalShard,
+  context: Context,
   { bucket, partition }: Asked,
 ): Promise<readonly PartitionSeen[]> {
-  const { level, name } = readLevel(api, query, bucket);
-  const timeoutMs = timeoutOf(query, level === "session" ? SESSION_MS : LEVEL_MS);
-  const seen = sessionOf(api, call);
+  const { level, name } = readLevel(local, context, bucket);
+  const timeoutMs = context.timeoutMs ?? (level === "session" ? SESSION_MS : LEVEL_MS);
+  const seen = sessionOf(local, context);
   if (level === "node") return seen;
   const isAsked = level !== "session" || seen.length > 0;
-  if (isAsked && api.plane.state?.moves.has(bucket)) await mustBeBeforeSwitch(api, bucket, timeoutMs);
+  if (isAsked && local.plane.state?.moves.has(bucket)) await mustBeBeforeSwitch(local, bucket, timeoutMs);
   if (level !== "session") {
     const partitions = partition
       ? [partition()]
-      : Array.from({ length: 2 ** api.replica.layout.partitionBits }, (_, i) => i);
-    const missing = await api.replica.durability.join(partitions, level, timeoutMs);
+      : Array.from({ length: 2 ** local.replica.layout.partitionBits }, (_, i) => i);
+    const missing = await local.replica.durability.join(partitions, level, timeoutMs);
     if (missing.length === 0) return seen;
-    api.requests.noteNotMet("read", levelName(name));
+    local.noteNotMet("read", levelName(name));
     throw notJoined(name, missing, timeoutMs);
   }
-  if (!call.headers.has("starling-session")) {
-    if (!query.has("r")) return seen; // a default level is also for clients without a session
+  if (context.session === undefined) {
+    if (context.readLevel === undefined) return seen; // a default level is also for clients without a session
     throw new ProblemError(
       "no-session",
       "r=session reads what a session has seen, and needs its token: send Starling-Session as the answers before gave it, or leave r=session out",
@@ -64,8 +62,8 @@ export async function meetSession(
   }
   const only = partition?.();
   const wanted = only === undefined ? seen : seen.filter((one) => one.partition === only);
-  const missing = wanted.length === 0 ? [] : await api.replica.waitFor(wanted, timeoutMs);
-  mustHaveEnded(api);
+  const missing = wanted.length === 0 ? [] : await local.replica.waitFor(wanted, timeoutMs);
+  mustHaveEnded(local);
   if (missing.length === 0) return seen;
   throw new ProblemError(
     "session-not-met",
@@ -82,18 +80,18 @@ export async function meetSession(
 }
 
 /** A node for which the bucket is closed may have missed the switch, and with it writes in the new home. Throws Unavailable. */
-async function mustBeBeforeSwitch(api: Api, bucket: string, timeoutMs: number): Promise<void> {
-  if (api.plane.state?.moves.get(bucket)?.phase === "closing")
-    await api.plane.read(timeoutMs).catch((error: unknown) => {
+async function mustBeBeforeSwitch(local: LocalShard, bucket: string, timeoutMs: number): Promise<void> {
+  if (local.plane.state?.moves.get(bucket)?.phase === "closing")
+    await local.plane.read(timeoutMs).catch((error: unknown) => {
       if (!(error instanceof InputError || error instanceof Unavailable)) throw error;
       throw new Unavailable("bucket-closed", `bucket ${bucket} is moving, and this node can't ask how far: try again`);
     });
-  if (!livesHere(api, bucket)) throw new Unavailable("moved", `bucket ${bucket} has just moved: try again`);
+  if (!livesHere(local, bucket)) throw new Unavailable("moved", `bucket ${bucket} has just moved: try again`);
 }
 
 /** Session tokens leave out what every owner had. If a node's disk went back to an older state, the node may lack it all the
  *  same. */
-function mustHaveEnded({ replica }: Api): void {
+function mustHaveEnded({ replica }: LocalShard): void {
   const { endedRuns } = replica.owners;
   if (endedRuns.isLacking) endedRuns.look();
   if (endedRuns.isLacking)
@@ -110,4 +108,9 @@ function notJoined(level: string, missing: readonly string[], timeoutMs: number)
     `r=${level} was not met within ${timeoutMs} ms: ${missing.join(", ")} did not answer, started lately and can't reach most of the others, or have what did not come here. Ask again, wait longer (timeoutMs), or leave r= out to read what this node has`,
     { members: { missing } },
   );
+}
+
+/** One token; in a cluster with homes, a list of tokens if one is too small. Null if even that is too long. */
+export function sessionText({ tokens, plane }: LocalShard, seen: readonly PartitionSeen[]): string | null {
+  return tokens.session(seen) ?? (plane.state?.homes.size ? sessionList(tokens, seen) : null);
 }

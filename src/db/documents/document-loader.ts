@@ -1,14 +1,14 @@
 import { ENGINES, isDocument } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ReadResult } from "../../replica/api.ts";
 import type { EngineName, OpenDocument } from "../../replica/documents/engine.ts";
 import { lookAt } from "../../replica/documents/inspect.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { HttpDeps } from "../../api/http/deps.ts";
-import type { RecordView } from "../values/record-view.ts";
+import { type DatabaseDeps } from "../deps.ts";
 import { MAX_JSON_DEPTH, toJson, type View } from "../values/json.ts";
-import { ProblemError } from "../problems.ts";
+import type { RecordView } from "../values/record-view.ts";
 import { toBase64 } from "../values/values.ts";
 
 // A row knows only who edited a document, not its content. The functions here add the content to answers.
@@ -28,7 +28,7 @@ export type LoadDocuments = (
   seen: { readonly read: ReadResult; readonly facts: RecordView },
 ) => Promise<Whole>;
 
-export function makeDocumentLoader(deps: HttpDeps): LoadDocuments {
+export function makeDocumentLoader(deps: DatabaseDeps): LoadDocuments {
   // The cache's key is the record's tag, which names its key and its live edits.
   const known = new LruMap<string, string>(KNOWN_BYTES);
   return async (key, { read, facts }) => {
@@ -53,7 +53,7 @@ export function makeDocumentLoader(deps: HttpDeps): LoadDocuments {
  *  document together takes longer with each edit. The document is never older than the row, so the row's tag names nothing newer
  *  than the answer, and the session vector covers the document. Null if it was deleted meanwhile. */
 export async function lookNow<T>(
-  { replica, documents }: Pick<HttpDeps, "replica" | "documents">,
+  { replica, documents }: Pick<DatabaseDeps, "replica" | "documents">,
   key: RowKey,
   { read, engine }: { readonly read: ReadResult; readonly engine: EngineName },
   see: (doc: OpenDocument) => Promise<T>,

@@ -1,11 +1,11 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ReplicaApi, WriteRequest } from "../../replica/api.ts";
 import { StoreFailedError, Unavailable } from "../../replica/api.ts";
 import { HoldsPlaces } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { HttpDeps } from "../../api/http/deps.ts";
-import { ProblemError } from "../problems.ts";
+import { type DatabaseDeps } from "../deps.ts";
 
 /** The records to delete: all keys of a bucket that begin with the prefix. */
 export interface DeletionScope {
@@ -36,10 +36,10 @@ const RETRY_MS = 100;
  *  when the deletion began: whatever is written meanwhile, here or elsewhere, stays. */
 export class Deletions {
   readonly #replica: ReplicaApi;
-  readonly #env: HttpDeps["env"];
+  readonly #env: DatabaseDeps["env"];
   readonly #known = new Map<string, Deletion>();
 
-  constructor({ replica, env }: Pick<HttpDeps, "replica" | "env">) {
+  constructor({ replica, env }: Pick<DatabaseDeps, "replica" | "env">) {
     this.#replica = replica;
     this.#env = env;
   }

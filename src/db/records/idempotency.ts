@@ -4,12 +4,12 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { toBase64Url, toHex, utf8, Writer } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { WriteRequest } from "../../replica/api.ts";
 import { otherBody } from "../../replica/idempotency/deduplication.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
-import { ProblemError } from "../problems.ts";
-import type { HttpRequest } from "../../api/http/request/request.ts";
 import type { Wrote } from "../consistency/write-position.ts";
+import { type Context } from "../context.ts";
 
 const NAME_CHARS_MAX = 128;
 /** Memory for answers that are repeated word for word. If an answer is no longer kept, or another node gave it, the record's
@@ -57,23 +57,22 @@ export class Idempotency {
 
   /** The mark of one write of a request; undefined if the request has no name. `part` is the write's number in the request.
    *  Throws `bad-idempotency-key`. */
-  markOf(call: HttpRequest, author: string, write: Write, part = 0): RequestMark | undefined {
-    const name = this.#nameOf(call);
+  markOf(context: Context, author: string, write: Write, part = 0): RequestMark | undefined {
+    const name = this.#nameOf(context);
     return name === null ? undefined : this.#mark(author, name, part, this.#bodyOf(asked(write)));
   }
 
   /** The marks of writes that count only together. Each write has its own id, but all share one hash, which covers all of the
    *  writes. */
-  marksOf(call: HttpRequest, author: string, writes: readonly Write[]): readonly RequestMark[] | null {
-    const name = this.#nameOf(call);
+  marksOf(context: Context, author: string, writes: readonly Write[]): readonly RequestMark[] | null {
+    const name = this.#nameOf(context);
     if (name === null) return null;
     const body = this.#bodyOf([author, name, writes.map(asked)]);
     return writes.map((_, part) => this.#mark(author, name, part, body));
   }
 
-  #nameOf({ headers }: HttpRequest): string | null {
-    const name = headers.get("idempotency-key");
-    if (name === null) return null;
+  #nameOf({ idempotencyKey: name }: Context): string | null {
+    if (name === undefined) return null;
     this.#mayMark();
     if (name === "" || name.length > NAME_CHARS_MAX)
       throw new InputError("bad-idempotency-key", `an Idempotency-Key has 1 to ${NAME_CHARS_MAX} characters`);

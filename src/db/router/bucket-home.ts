@@ -1,21 +1,25 @@
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { homeOf, isInside } from "../../core/metadata/homes.ts";
-import type { Api } from "../../api/http/handler/api.ts";
+import { type LocalShard } from "../local-shard.ts";
 
 // What a lasting stream must know of its bucket's home: the bucket may move while the stream goes on. The old home deletes its copy only
 // after each member has saved the switch, so a stream that ends at the switch passes on none of those deletions.
 
 /** False once the bucket lives in another home than this shard's, or if its home lets no values pass through this node any more. */
-export function isServedBy({ plane, replica }: Pick<Api, "plane" | "replica">, bucket: string, shard: Shard): boolean {
+export function isServedBy(
+  { plane, replica }: Pick<LocalShard, "plane" | "replica">,
+  bucket: string,
+  shard: Shard,
+): boolean {
   const home = plane.state && homeOf(plane.state, bucket);
   if (!home) return shard.number === EVERYWHERE.number;
   return home.first === shard.number - shard.index && (home.outside !== "refuse" || isInside(home, replica.region));
 }
 
 /** Calls `listener` when `isServedBy` turns false, or at once if it is. Returns the function that ends the watch. */
-export function onLeaving(api: Api, bucket: string, shard: Shard, listener: () => void): () => void {
-  const look = (): void => void (isServedBy(api, bucket, shard) || listener());
-  const stop = api.plane.onChange(look);
+export function onLeaving(local: LocalShard, bucket: string, shard: Shard, listener: () => void): () => void {
+  const look = (): void => void (isServedBy(local, bucket, shard) || listener());
+  const stop = local.plane.onChange(look);
   look();
   return stop;
 }

@@ -1,69 +1,17 @@
-import { z } from "@hono/zod-openapi";
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
-import { type Shard, shardsOfBucket } from "../../cluster/placement/shard-map.ts";
+import { EVERYWHERE, type Shard, shardsOfBucket } from "../../cluster/placement/shard-map.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
-import { EMPTY_BYTES, fromBase64Url, fromUtf8, Reader, toBase64Url, Writer } from "../../core/kernel/bytes.ts";
+import { fromBase64Url, Reader, toBase64Url, Writer } from "../../core/kernel/bytes.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { homeOf, isInside } from "../../core/metadata/homes.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { type PartitionSeen, Unavailable } from "../../replica/api.ts";
-import type { BufferedResponse } from "../../runtime/env/env.ts";
-import { parseBody } from "../../runtime/transport/frames.ts";
-import type { Api } from "../../api/http/handler/api.ts";
-import { ProblemError, problemOf } from "../problems.ts";
-import type { HttpRequest } from "../../api/http/request/request.ts";
 import { readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../consistency/vector-codec.ts";
-import { JSON_TYPE } from "../values/values.ts";
-import { type Answer, bufferResponse, callWith } from "../../api/http/homes/carried.ts";
-import type { Asking, Handler, ShardCalls } from "../../api/http/homes/shard-calls.ts";
+import { type LocalShard } from "../local-shard.ts";
+import { problemOf } from "../problems.ts";
+import { type Router } from "./router.ts";
 
-// How a node asks each shard for its part of a call about many records.
-
-/** A call that only nodes make of a replica. The question and the answer are JSON. */
-export interface PartCall<Question, Said> {
-  readonly name: string;
-  readonly question: z.ZodType<Question>;
-  readonly answer: z.ZodType<Said>;
-  /** @param call has the parameters, headers and rights of the client's call */
-  run(api: Api, call: HttpRequest, question: Question): Promise<Said>;
-}
-
-export function handlerOf<Question, Said>(api: Api, part: PartCall<Question, Said>): Record<string, Handler> {
-  const handler: Handler = async (call) => {
-    const said = await part.run(api, call, parseBody(part.question, jsonOf(call.body)));
-    return { status: 200, headers: { "content-type": JSON_TYPE }, body: JSON.stringify(said) };
-  };
-  return { [part.name]: handler };
-}
-
-export interface PartAsked<Question> extends Asking {
-  readonly shard: Shard;
-  readonly call: HttpRequest;
-  readonly question: Question;
-}
-
-/** Rejects with the problem that the replica has answered, and with the errors of `ShardCalls.ask`. */
-export async function askPart<Question, Said>(
-  calls: ShardCalls,
-  part: PartCall<Question, Said>,
-  { shard, call, question, ...asking }: PartAsked<Question>,
-): Promise<Said> {
-  const own = callWith(call, { body: JSON.stringify(question) });
-  return saidIn(part.answer, await calls.ask(shard, { call: own, route: part.name, named: "" }, asking));
-}
-
-const problemSchema = z.looseObject({ type: z.string(), detail: z.string() });
-
-/** The JSON of a replica's answer. Throws the answer's problem, if it is one. */
-export async function saidIn<Said>(schema: z.ZodType<Said>, answer: Answer): Promise<Said> {
-  const { status, body } = await bufferResponse(answer);
-  if (status < 400) return parseBody(schema, jsonOf(body));
-  const { type, detail, title: _, status: __, instance: ___, ...members } = parseBody(problemSchema, jsonOf(body));
-  throw new ProblemError(type, detail, { status, members });
-}
-
-function jsonOf(body: BufferedResponse["body"] | undefined): unknown {
-  return JSON.parse(typeof body === "string" ? body : fromUtf8(body ?? EMPTY_BYTES));
-}
+// Scatter-gather: which shards a call about many keys needs, and what it does if one is missing or its bucket moves.
 
 /** An error that clients may see. */
 export type Refusal = InputError | Unavailable;
@@ -71,7 +19,9 @@ export type Refusal = InputError | Unavailable;
 /** For `catch`: returns a refusal, and throws any other error again. */
 export function asRefusal(error: unknown): Refusal {
   if (error instanceof InputError || error instanceof Unavailable) return error;
-  throw error;
+  const { type, detail, status } = problemOf(error)?.problem ?? {};
+  if (type === undefined || detail === undefined || status === undefined) throw error;
+  return new ProblemError(type, detail, { status });
 }
 
 /** True if the same call may succeed a moment later. */
@@ -114,70 +64,71 @@ const RETRY_MS = 100;
 /** Asks patiently, for calls that have done much already and can't cheaply begin again. Resolves with null, having done nothing, once
  *  buckets have other homes than in the state by which the shard was chosen. */
 export async function unlessMoved<Said>(
-  calls: ShardCalls,
+  router: Router,
   state: ControlState,
   ask: () => Promise<Said>,
 ): Promise<Said | null> {
-  for (let attempt = 0; !hasMoved(calls, state); attempt++)
+  for (let attempt = 0; !hasMoved(router, state); attempt++)
     try {
       return await ask();
     } catch (error) {
       const isAway = ["no-holder", "catching-up", "store-closed", "moved"].includes(asRefusal(error).slug);
       if (!isAway || attempt === RETRIES) throw error;
-      if (hasMoved(calls, state)) break;
-      await new Promise<void>((resume) => void calls.api.env.timers.after(RETRY_MS * 2 ** attempt, resume));
+      if (hasMoved(router, state)) break;
+      await new Promise<void>((resume) => void router.everywhere.env.timers.after(RETRY_MS * 2 ** attempt, resume));
     }
   return null;
 }
 
 // ---- which shards
 
-export function stateNow({ api }: ShardCalls): ControlState {
-  return present(api.plane.state, "a node that knows of homes has the agreed state");
+export function stateNow({ everywhere: local }: Router): ControlState {
+  return present(local.plane.state, "a node that knows of homes has the agreed state");
 }
 
 /** True if some bucket has another home now than it had in this state. */
-export function hasMoved(calls: ShardCalls, state: ControlState): boolean {
-  return stateNow(calls).sharding?.mapVersion !== state.sharding?.mapVersion;
+export function hasMoved(router: Router, state: ControlState): boolean {
+  return stateNow(router).sharding?.mapVersion !== state.sharding?.mapVersion;
 }
 
 /** Runs a read, and runs it once more if buckets have moved meanwhile: the old home may have deleted its copy. */
-export async function whileUnmoved<T>(calls: ShardCalls, read: (state: ControlState) => Promise<T>): Promise<T> {
+export async function whileUnmoved<T>(router: Router, read: (state: ControlState) => Promise<T>): Promise<T> {
   const once = async (): Promise<T> => {
-    const state = stateNow(calls);
+    const state = stateNow(router);
     const result = await read(state);
-    if (hasMoved(calls, state)) throw new Moved();
+    if (hasMoved(router, state)) throw new Moved();
     return result;
   };
   return once().catch((error: unknown) => (error instanceof Moved ? once() : Promise.reject(error)));
 }
 
 /** The shards that can have keys with this prefix: only one, if the prefix contains the home's `together`. */
-export function shardsOfPrefix(calls: ShardCalls, bucket: string, prefix: string): Shard[] {
-  const state = stateNow(calls);
+export function shardsOfPrefix(router: Router, bucket: string, prefix: string): Shard[] {
+  const { state } = router.everywhere.plane;
+  if (!state) return [EVERYWHERE];
   const together = homeOf(state, bucket)?.together ?? null;
   const isOne = together !== null && prefix.includes(together);
-  return isOne ? [calls.placement.shardOf({ bucket, key: prefix })] : shardsOfBucket(state, bucket);
+  return isOne ? [router.shardOf({ bucket, key: prefix })] : shardsOfBucket(state, bucket);
 }
 
 /** The homes that this node must not serve, because it is outside their regions. */
-export function homesLeftOut({ api }: ShardCalls, { homes }: ControlState): string[] {
+export function homesLeftOut({ everywhere: local }: Router, { homes }: ControlState): string[] {
   const refusing = [...homes.values()].filter(
-    (home) => home.outside === "refuse" && !isInside(home, api.replica.region),
+    (home) => home.outside === "refuse" && !isInside(home, local.replica.region),
   );
   return refusing.map(({ home }) => home).sort();
 }
 
 /** A prefix is a part of keys, so the audit log of a node outside the bucket's home doesn't get it. */
-export function prefixToNote(calls: ShardCalls, buckets: readonly string[], prefix: string): { prefix?: string } {
-  const homes = buckets.map((bucket) => homeOf(stateNow(calls), bucket));
-  return homes.every((home) => !home || isInside(home, calls.api.replica.region)) ? { prefix } : {};
+export function prefixToNote(router: Router, buckets: readonly string[], prefix: string): { prefix?: string } {
+  const homes = buckets.map((bucket) => homeOf(stateNow(router), bucket));
+  return homes.every((home) => !home || isInside(home, router.everywhere.replica.region)) ? { prefix } : {};
 }
 
 // ---- what a part has seen or written
 
 /** Leaves out what every holder has, since nobody need wait for that, and gives the partitions the numbers that they have in tokens. */
-export function unsettledText({ replica, shard }: Api, seen: readonly PartitionSeen[]): string {
+export function unsettledText({ replica, shard }: LocalShard, seen: readonly PartitionSeen[]): string {
   return seenText(renumbered(replica.notEverywhere(seen), shard.number * SHARD_PARTITIONS));
 }
 

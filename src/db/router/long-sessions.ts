@@ -1,5 +1,4 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import type { Placement } from "../../cluster/placement/placement.ts";
 import { EVERYWHERE, type Shard, shardNumbered } from "../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
@@ -8,17 +7,15 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import { levelOf, type PartitionSeen, Unavailable } from "../../replica/api.ts";
 import { within } from "../../runtime/env/timeout.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
-import { type Api, addSession, type HeaderMap, sessionText, setSession } from "../../api/http/handler/api.ts";
-import type { HttpRequest } from "../../api/http/request/request.ts";
-import { byShardNumber, readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../consistency/vector-codec.ts";
+import { sessionText } from "../consistency/session.ts";
 import { joinSeen } from "../consistency/tokens.ts";
-import { callWith } from "../../api/http/homes/carried.ts";
+import { byShardNumber, readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../consistency/vector-codec.ts";
+import { type LocalShard } from "../local-shard.ts";
 
 // A session need not name writes that are *settled*: every holder of their shard has them. Only a holder knows which these are, and a
 // session that wanders over many shards seldom comes back to one. So the node that takes a request asks the holders.
 
 const KIND = "settled";
-const HEADER = "starling-session";
 /** A session up to this length costs nothing. For a longer one the holders are asked, and the next request gains by their answers. */
 export const SHORT_CHARS = 300;
 /** The answer to a longer session might not fit one token. Its request waits until the holders have answered. */
@@ -42,60 +39,58 @@ interface Unsettled {
 }
 
 export class LongSessions {
-  readonly #api: Api;
-  readonly #placement: Placement;
+  readonly #local: LocalShard;
   /** By the number that a partition has in tokens. */
   readonly #settled = new LruMap<number, VersionVector>(KNOWN_ENTRIES);
   /** By a shard's number: the time before which the shard is not asked (monotonic). */
   readonly #pausedUntilMs = new Map<number, number>();
 
-  constructor(api: Api, placement: Placement) {
-    this.#api = api;
-    this.#placement = placement;
-    placement.sending.serve(KIND, async (held, channel, { head, bytes }) => {
+  constructor(local: LocalShard) {
+    this.#local = local;
+    local.placement?.sending.serve(KIND, async (held, channel, { head, bytes }) => {
       const { left, isStuck } = await unsettledAt(held, seenIn(bytes), head === true);
       channel.send({ head: isStuck, bytes: bytesOf(left), isLast: true });
     });
   }
 
-  /** The same call without the settled part of its session. Null if the session is short, or is none. */
-  shortened(call: HttpRequest): Promise<HttpRequest> | null {
-    const header = call.headers.get(HEADER);
-    if (header === null || header.length <= SHORT_CHARS) return null;
+  /** The same session without its settled part. Null if the session is short, or is none. */
+  shortened(session: string | undefined): Promise<string> | null {
+    if (session === undefined || session.length <= SHORT_CHARS || !this.#local.plane.state?.homes.size) return null;
     try {
-      const seen = this.#api.tokens.openSessions(header);
-      return this.#shorten(seen).then((text) => callWith(call, { headers: { [HEADER]: text ?? header } }));
+      return this.#shorten(this.#local.tokens.openSessions(session)).then((text) => text ?? session);
     } catch (error) {
-      if (error instanceof InputError) return null; // the route refuses it
+      if (error instanceof InputError) return null; // the operation refuses it
       throw error;
     }
   }
 
-  /** Like `addSession`, for an answer from many shards. If the session would be left out, waits a moment until its writes have spread. */
-  async add(headers: HeaderMap, before: readonly PartitionSeen[], now: readonly PartitionSeen[]): Promise<void> {
-    addSession(this.#api, headers, before, now);
-    if (HEADER in headers) return;
+  /** The session after an answer from many shards. If it would be too long, waits a moment until its writes have spread. Null if it is
+   *  too long even then. */
+  async after(before: readonly PartitionSeen[], now: readonly PartitionSeen[]): Promise<string | null> {
+    const { tokens, replica } = this.#local;
+    const textOf = (seen: readonly PartitionSeen[]): string | null =>
+      tokens.session(seen) ?? sessionText(this.#local, replica.notEverywhere(seen));
     const seen = joinSeen([...before, ...now]);
+    const text = textOf(seen);
+    if (text !== null) return text;
     await this.#ask(this.#unknown(seen), true);
-    const left = this.#unknown(seen);
-    delete headers["starling-session-omitted"];
-    setSession(this.#api, headers, left, this.#api.tokens.session(left));
+    return textOf(this.#unknown(seen));
   }
 
   async #shorten(seen: readonly PartitionSeen[]): Promise<string | null> {
     const left = this.#unknown(seen);
-    const text = sessionText(this.#api, left);
+    const text = sessionText(this.#local, left);
     const chars = text?.length ?? Number.POSITIVE_INFINITY;
     if (chars <= SHORT_CHARS) return text;
     const asked = this.#ask(left, chars > FULL_CHARS);
     if (chars <= LONG_CHARS) return text;
     await asked;
-    return sessionText(this.#api, this.#unknown(left));
+    return sessionText(this.#local, this.#unknown(left));
   }
 
   /** Leaves out what is known to be settled, and the shards of homes that were removed. */
   #unknown(seen: readonly PartitionSeen[]): PartitionSeen[] {
-    const { plane, replica } = this.#api;
+    const { plane, replica } = this.#local;
     const isGone = (number: number): boolean =>
       plane.state !== null && number <= (plane.state.sharding?.made ?? 0) && !shardNumbered(plane.state, number);
     return replica.notEverywhere(seen).flatMap(({ partition, vector }) => {
@@ -108,7 +103,7 @@ export class LongSessions {
 
   /** Resolves when the holders have answered, or after WAIT_MS. Later answers still count for later requests. Never rejects. */
   async #ask(seen: readonly PartitionSeen[], waits: boolean): Promise<void> {
-    const { env, plane } = this.#api;
+    const { env, plane } = this.#local;
     const open = new Set<number>();
     const asking = [...byShardNumber(seen)].map(async ([number, own]) => {
       const shard = plane.state && shardNumbered(plane.state, number);
@@ -130,12 +125,15 @@ export class LongSessions {
   }
 
   #pause(number: number): void {
-    this.#pausedUntilMs.set(number, this.#api.env.clock.monotonicMs() + PAUSE_MS);
+    this.#pausedUntilMs.set(number, this.#local.env.clock.monotonicMs() + PAUSE_MS);
   }
 
   async #askHolder(shard: Shard, seen: readonly PartitionSeen[], waits: boolean): Promise<Unsettled> {
     const question = { kind: KIND, head: waits, bytes: bytesOf(seen), isLast: true, mayRepeat: true };
-    const reached = await this.#placement.sending.ask(shard, question);
+    const reached = await present(this.#local.placement, "a node with homes has a placement").sending.ask(
+      shard,
+      question,
+    );
     if (reached.here) return unsettledAt(reached.here, seen, waits);
     return { left: seenIn(reached.first.bytes), isStuck: reached.first.head === true };
   }

@@ -7,11 +7,11 @@ import { present } from "../../core/kernel/assert.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { idIn } from "../conflicts/ids.ts";
+import type { Tokens } from "../consistency/tokens.ts";
 import { etag, recordTag, rowMark, withRevision } from "./etag.ts";
 import { type Answer, answerOf } from "./representation.ts";
-import { SetTexts } from "./set-json-cache.ts";
 import { rfc3339 } from "./rfc3339.ts";
-import type { Tokens } from "../consistency/tokens.ts";
+import { SetTexts } from "./set-json-cache.ts";
 
 /** 64 bits guard against chance, and a device stores them with each record. */
 const REVISION_CHARS = 16;

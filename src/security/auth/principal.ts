@@ -1,9 +1,9 @@
 import { InputError } from "../../core/kernel/assert.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { grantSchema } from "../../core/metadata/schemas.ts";
 import { covers, disjoint, type RuleRange, type RuleRanges, rangeOf, under } from "./covered-keys.ts";
-import type { Meter } from "./rate-limiter.ts";
-import { ProblemError } from "../../db/problems.ts";
 import { type Grant, includesVerb, type Shortfall, type Verb } from "./key-rules.ts";
+import type { Meter } from "./rate-limiter.ts";
 
 export type { Grant, Verb };
 

@@ -1,6 +1,6 @@
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { Limits } from "../../core/metadata/schemas.ts";
 import type { Connection } from "../../runtime/env/env.ts";
-import { ProblemError } from "../../db/problems.ts";
 
 /** The parts of a request that count towards limits. */
 interface Asked {

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import type { Grant } from "../../../src/security/auth/principal.ts";
 import { connect, type Options } from "../../../src/client/index.ts";
+import type { Grant } from "../../../src/security/auth/principal.ts";
 import { CUSTOMER, withPersons } from "../../users/persons.ts";
 import { deviceKit } from "./kit.ts";
 

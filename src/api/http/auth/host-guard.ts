@@ -1,8 +1,8 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { isLoopbackHost } from "../../../core/kernel/host-port.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import { mediaType } from "../request/body.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
 import type { Origins } from "./cors.ts";
 

@@ -2,8 +2,8 @@ import type { Invitations } from "../../../cluster/bootstrap/invitations.ts";
 import type { Answer, Question } from "../../../cluster/bootstrap/messages.ts";
 import { QUESTION_BYTES_MAX } from "../../../cluster/bootstrap/shared-secret.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { readBody } from "../request/body.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
 
 const SMALL = { bytes: QUESTION_BYTES_MAX, slug: "body-too-large", setting: "of this call" } as const;

@@ -1,8 +1,8 @@
 import type { OpenQuestion } from "../../../cluster/bootstrap/wait.ts";
+import { INTERNAL, PROBLEM_TYPE, problemOf } from "../../../db/problems.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { HttpHandler } from "../../../runtime/env/env.ts";
-import { INTERNAL, PROBLEM_TYPE, problemOf } from "../../../db/problems.ts";
 import { wayOf } from "../request/proxies.ts";
 import { type HttpRequest, openCall } from "../request/request.ts";
 import { Origins } from "./cors.ts";

@@ -2,13 +2,13 @@ import { ownText } from "../../../core/kernel/bytes.ts";
 import { LruMap } from "../../../core/kernel/lru-map.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { Pace } from "../../../runtime/env/pace.ts";
+import { fillIn } from "../../../security/auth/key-rules.ts";
+import { Principal } from "../../../security/auth/principal.ts";
 import type { Verified } from "../../../security/oidc/issuers.ts";
 import type { IssuerKeys } from "../../../security/oidc/jwks.ts";
 import { endOf, issuerOf, JwtRefused, readJwt } from "../../../security/oidc/jwt.ts";
 import { nameOf, rolesOf, whyNoRole } from "../../../security/oidc/person.ts";
 import type { HttpDeps } from "../deps.ts";
-import { Principal } from "../../../security/auth/principal.ts";
-import { fillIn } from "../../../security/auth/key-rules.ts";
 import type { Meters } from "./rate-limiters.ts";
 
 /** The JWTs whose signatures needn't be checked again: some 20,000 usual tokens. The least used are forgotten. */

@@ -1,12 +1,12 @@
 import type { Survey } from "../../../cluster/placement/buckets/drops.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Drop, dropOf, type EndedDrop } from "../../../core/metadata/drops.ts";
 import { bucketName } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel, sorted } from "../../../core/metadata/state.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, stateOf, timeoutOf, wishOf } from "../handler/control.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { RULES_LEVEL } from "./settings.ts";
 

@@ -1,7 +1,10 @@
 import type { z } from "@hono/zod-openapi";
 import { InputError } from "../../../core/kernel/assert.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Bucket, bucketName } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "../../../runtime/config/units.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import {
@@ -16,9 +19,6 @@ import {
   versionTag,
 } from "../handler/control.ts";
 import { mayEnd, parseTtlMs, TTL_MS_MAX } from "../records/ttl.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { settingsRequest } from "./schemas.ts";
 

@@ -1,6 +1,6 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { mergedText } from "../../metrics/merge-expositions.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { askNode, memberIds, type NodeAnswer } from "./fan-out.ts";
 

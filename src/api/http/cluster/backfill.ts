@@ -1,9 +1,9 @@
 import { decodeLog } from "../../../cluster/backup/archive/contents.ts";
 import { toBase64 } from "../../../core/kernel/bytes.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
 import { stateOf } from "../handler/control.ts";
 import { checkType, readBody } from "../request/body.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 export const OFFER_TYPE = "application/octet-stream";

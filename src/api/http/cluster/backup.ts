@@ -1,13 +1,13 @@
 import type { OwnerThen } from "../../../cluster/backup/archive/manifest.ts";
 import type { BackupRun, ShardsRun } from "../../../cluster/backup/create/runner.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import { formatDuration } from "../../../runtime/config/units.ts";
 import type { HttpDeps } from "../deps.ts";
 import { type Api, jsonResponse, noteAct, rfc3339 } from "../handler/api.ts";
 import { readSmallJsonIfAny } from "../handler/control.ts";
 import { backupSchema } from "../handler/schemas.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `POST /v1/backup`: begins a backup of this node's data and of all shards, or joins the one that runs. `GET /v1/backup` shows its progress. */

@@ -1,10 +1,10 @@
 import { type RaftStatus, seatIn } from "../../../cluster/control-plane/api.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Member } from "../../../core/metadata/schemas.ts";
+import type { View } from "../../../db/values/json.ts";
 import type { CatchUpStatus, PeerSync, ReplicaStatus, Told, Waiting } from "../../../replica/api.ts";
 import type { MemberView } from "../deps.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { agreementOf, agreementView } from "./convergence.ts";
 import { departureOf } from "./decommission.ts";

@@ -1,5 +1,6 @@
 import { autopilotSchema } from "../../../core/metadata/schemas.ts";
 import { viewOf } from "../../../core/metadata/view.ts";
+import { check } from "../../../db/values/validate.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import {
   agree,
@@ -13,7 +14,6 @@ import {
   timeoutOf,
   versionTag,
 } from "../handler/control.ts";
-import { check } from "../../../db/values/validate.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `GET /v1/config`: the agreed configuration as this node knows it. With `?consistent` it includes everything that any node had

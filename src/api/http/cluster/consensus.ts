@@ -1,10 +1,11 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { name as nodeName } from "../../../core/metadata/schemas.ts";
+import { clientAddressOf } from "../../../db/addresses.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import { formatAddress } from "../../../runtime/env/env.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
-import { agree, checkWrite, clientAddressOf, elsewhere } from "../handler/control.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
+import { agree, checkWrite, elsewhere } from "../handler/control.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `GET /cluster/leader`: the leader that this node knows. */

@@ -1,6 +1,6 @@
+import type { View } from "../../../db/values/json.ts";
 import type { PeerSync, ReplicaStatus } from "../../../replica/api.ts";
 import { type Api, rfc3339 } from "../handler/api.ts";
-import type { View } from "../../../db/values/json.ts";
 
 /** Whether all owners have the same data, as far as this node has heard. */
 export interface Agreement {

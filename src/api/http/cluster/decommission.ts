@@ -1,5 +1,8 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Going, Obstacle } from "../../../core/metadata/removal-checks.ts";
 import { name as nodeName } from "../../../core/metadata/schemas.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   type Ask,
@@ -14,9 +17,6 @@ import {
 } from "../handler/control.ts";
 import { leaveSchema, ofClusterSchema, removeSchema } from "../handler/schemas.ts";
 import { deletionView } from "../records/deleting.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { lastCopiesAt, quorumLossAt, shardsOfDrain } from "./decommission-shards.ts";
 

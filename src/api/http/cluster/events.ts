@@ -1,10 +1,10 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { View } from "../../../db/values/json.ts";
 import type { ConflictChange, ReplicaEvent } from "../../../replica/api.ts";
 import type { MemberChange, MemberView } from "../deps.ts";
 import { type Api, rfc3339 } from "../handler/api.ts";
 import { EventQueue, type Push } from "../handler/event-queue.ts";
 import { eventStream, MAX_STREAMS } from "../handler/sse.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { nodeViews } from "./cluster.ts";
 

@@ -1,5 +1,5 @@
-import type { Api } from "../handler/api.ts";
 import { GRANTS_HEADER, grantsText } from "../../../security/auth/principal.ts";
+import type { Api } from "../handler/api.ts";
 import type { HttpRequest } from "../request/request.ts";
 
 /** What a node says about itself, or why it doesn't. */

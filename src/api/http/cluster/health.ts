@@ -1,10 +1,10 @@
 import { InputError } from "../../../core/kernel/assert.ts";
+import type { View } from "../../../db/values/json.ts";
 import type { Condition, Load, ReplicaStatus } from "../../../replica/api.ts";
 import type { Owner } from "../../../replica/types/replica-set.ts";
 import { differingVoters } from "../../../runtime/config/election.ts";
 import type { HttpDeps, MemberView } from "../deps.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
-import type { View } from "../../../db/values/json.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { backupFinding } from "./backup.ts";
 import { certificateFinding } from "./certificate.ts";

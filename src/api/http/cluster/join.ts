@@ -1,22 +1,14 @@
 import { OutcomeUnknown } from "../../../cluster/control-plane/api.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { addressesSchema, type NewMember } from "../../../core/metadata/schemas.ts";
 import { type ControlState, LEVEL_KNOWN } from "../../../core/metadata/state.ts";
-import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
-import {
-  agree,
-  checkWrite,
-  clientAddressOf,
-  elsewhere,
-  mustBeCluster,
-  readSmallJson,
-  stateOf,
-  urlOf,
-} from "../handler/control.ts";
-import { joinRequestSchema } from "../handler/schemas.ts";
+import { clientAddressOf, urlOf } from "../../../db/addresses.ts";
 import { check } from "../../../db/values/validate.ts";
-import { ProblemError } from "../../../db/problems.ts";
+import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
+import { agree, checkWrite, elsewhere, mustBeCluster, readSmallJson, stateOf } from "../handler/control.ts";
+import { joinRequestSchema } from "../handler/schemas.ts";
 import type { HttpRequest } from "../request/request.ts";
 import { lastCopiesAt } from "./decommission-shards.ts";
 

@@ -1,12 +1,13 @@
 import { InputError, present } from "../../../core/kernel/assert.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { vectorView } from "../../../db/local-shard.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import type { PartitionStatus, RepairProgress, ReplicaStatus } from "../../../replica/api.ts";
-import { type Api, jsonResponse, rfc3339, vectorView } from "../handler/api.ts";
+import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { networkSchema } from "../handler/schemas.ts";
 import { deletionView } from "../records/deleting.ts";
 import { checkType, readJson } from "../request/body.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { operationOf } from "./decommission.ts";
 import { replicasOf } from "./shards.ts";

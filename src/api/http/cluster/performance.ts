@@ -1,6 +1,6 @@
+import type { View } from "../../../db/values/json.ts";
 import type { Load } from "../../../replica/api.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
-import type { View } from "../../../db/values/json.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { memberIds } from "./fan-out.ts";
 

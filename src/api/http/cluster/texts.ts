@@ -1,4 +1,5 @@
 import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import {
   type AgreedContent,
@@ -8,6 +9,8 @@ import {
   textName,
   textSchema,
 } from "../../../core/metadata/texts.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   agree,
@@ -22,9 +25,6 @@ import {
 } from "../handler/control.ts";
 import { eventStream, eventText } from "../handler/sse.ts";
 import { checkType, readBody } from "../request/body.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
 import { AgreedStream, withId } from "./config-stream.ts";
 import { sinceOf } from "./config-watch.ts";

@@ -1,8 +1,8 @@
 import { type Plan, plan } from "../../../cluster/placement/balancer/planner.ts";
 import { type Moving, type Progress, progressOf } from "../../../cluster/placement/balancer/progress.ts";
+import type { View } from "../../../db/values/json.ts";
 import type { Api } from "../handler/api.ts";
 import { stateOf } from "../handler/control.ts";
-import type { View } from "../../../db/values/json.ts";
 
 // The shards that move between nodes, as rebalances and drains show them.
 

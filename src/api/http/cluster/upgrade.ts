@@ -1,9 +1,9 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { behind, type ControlState, levelsOf, sorted } from "../../../core/metadata/state.ts";
+import { check } from "../../../db/values/validate.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { type Ask, agree, elsewhere, mustBeCluster, readSmallJsonIfAny, stateOf, wishOf } from "../handler/control.ts";
 import { finalizeSchema } from "../handler/schemas.ts";
-import { check } from "../../../db/values/validate.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { nodeViews } from "./cluster.ts";
 

@@ -3,11 +3,11 @@ import type { Choice, Conflict } from "../../../core/conflicts/conflict.ts";
 import { latest } from "../../../core/conflicts/orderings.ts";
 import { showRegister } from "../../../core/conflicts/resolution-rules.ts";
 import { nodeOfActor } from "../../../core/kernel/ids.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
 import type { Api } from "../handler/api.ts";
 import type { ResolveBody } from "../handler/schemas.ts";
 import { lineageOf } from "../records/lineage.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import type { OpenConflict } from "./open-conflict.ts";
 
 export type Take = NonNullable<ResolveBody["take"]>;

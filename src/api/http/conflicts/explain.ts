@@ -2,16 +2,17 @@ import type { Cell, Row } from "../../../../crdt/index.ts";
 import { boundedIn, dotKey, typesAt } from "../../../../crdt/index.ts";
 import { explainRow } from "../../../core/conflicts/explain.ts";
 import { toHex } from "../../../core/kernel/bytes.ts";
+import { idIn } from "../../../db/conflicts/ids.ts";
+import { vectorView } from "../../../db/local-shard.ts";
+import type { View } from "../../../db/values/json.ts";
+import { shownView } from "../../../db/values/values.ts";
 import { readJournalRecord } from "../../../replica/api.ts";
 import type { JournalRecord, RowKey } from "../../../storage/store.ts";
-import { type Api, jsonResponse, rfc3339, vectorView } from "../handler/api.ts";
+import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { cellView } from "../records/typed-values.ts";
 import { dotView, policyView } from "../records/views.ts";
-import { idIn } from "../../../db/conflicts/ids.ts";
-import type { View } from "../../../db/values/json.ts";
 import { checkParameters, type HttpRequest } from "../request/request.ts";
 import { keyOf } from "../request/target.ts";
-import { shownView } from "../../../db/values/values.ts";
 
 export const EXPLAIN = "/v1/explain";
 const JOURNAL_RECORDS = 20;
@@ -26,7 +27,7 @@ export async function explainKey(api: Api, call: HttpRequest): Promise<Response>
   checkParameters(query, ["key64"]);
   let read = await api.replica.read(key);
   let facts = api.factsOf(key, read);
-  if (facts?.lacksDocument) ({ read, facts } = await api.wholeOf(key, { read, facts }));
+  if (facts?.lacksDocument) ({ read, facts } = await api.loadDocuments(key, { read, facts }));
   const policy = facts?.policy ?? api.policies.of(key.bucket, key.key);
   const dots = explainRow(read.row, policy);
   const writes = await api.replica.writes(

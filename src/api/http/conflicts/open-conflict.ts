@@ -1,11 +1,12 @@
 import type { Row } from "../../../../crdt/index.ts";
 import { conflictId, conflictsOf, keyHashOfConflict, type Settling } from "../../../core/conflicts/conflict.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { bareId, idIn } from "../../../db/conflicts/ids.ts";
+import { livesHere } from "../../../db/local-shard.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
 import type { ReadResult, WriteRequest } from "../../../replica/api.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import { type Api, livesHere } from "../handler/api.ts";
-import { bareId, idIn } from "../../../db/conflicts/ids.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import { ProblemError } from "../../../db/problems.ts";
+import { type Api } from "../handler/api.ts";
 import type { HttpRequest } from "../request/request.ts";
 
 export interface OpenConflict {
@@ -21,7 +22,7 @@ export async function findConflict(api: Api, { caller }: HttpRequest, id: string
   const found = await api.replica.findByHash(keyHashOfConflict(bareId(id)));
   const row = found && caller.mayRecord("read", found.bucket, found.key) ? found : undefined;
   let facts = row ? api.factsOf(row, row) : null;
-  if (row && facts?.lacksDocument) ({ facts } = await api.wholeOf(row, { read: row, facts }));
+  if (row && facts?.lacksDocument) ({ facts } = await api.loadDocuments(row, { read: row, facts }));
   if (!row || !facts || !livesHere(api, row.bucket))
     throw new ProblemError("unknown", "no record here has this conflict's key: it never had, or it was deleted");
   if (facts.conflict === null)

@@ -1,4 +1,5 @@
 import { InputError } from "../../../core/kernel/assert.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import {
   type Policy,
   type PolicyPlace,
@@ -7,13 +8,12 @@ import {
   type SetPolicy,
 } from "../../../core/metadata/schemas.ts";
 import { type ControlState, placeOfPolicy, sorted } from "../../../core/metadata/state.ts";
+import { levelToKeep } from "../../../db/consistency/levels.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { agree, elsewhere, isUnchanged, notModified, readSmallJson, stateOf, versionTag } from "../handler/control.ts";
 import { setPolicySchema } from "../handler/schemas.ts";
-import { levelToKeep } from "../../../db/consistency/levels.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** The policy of a bucket that has none of its own. */

@@ -1,17 +1,17 @@
 import { type Choice, conflictsOf, type Settling, settle } from "../../../core/conflicts/conflict.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
+import { problemOf } from "../../../db/problems.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
+import { contentFrom, shownView } from "../../../db/values/values.ts";
 import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
 import { mustBeReadable } from "../handler/read-forwarding.ts";
 import { type ResolveBody, resolveAllSchema, resolveSchema } from "../handler/schemas.ts";
 import { shownIn, tryWrites } from "../records/trial.ts";
 import { refuseIdempotencyKey, writeHeaders } from "../records/writes.ts";
 import { checkType, readJson } from "../request/body.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { problemOf } from "../../../db/problems.ts";
 import { checkReason, reasonOf } from "../request/reason.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery, type Query } from "../request/request.ts";
-import { contentFrom, shownView } from "../../../db/values/values.ts";
 import { choiceTaken, type Take } from "./apply-rule.ts";
 import { CONFLICT_FILTERS, conflictsPage } from "./conflicts.ts";
 import { changed, findConflict, type OpenConflict, settlingRequest } from "./open-conflict.ts";
@@ -34,7 +34,7 @@ export async function resolveConflict(api: Api, call: HttpRequest, id: string): 
   const result = await api.replica.write(settlingRequest(api, call, found, settling, reason));
   noteAct(api, call, "conflict.settled", { conflicts: [{ id, bucket, key }] });
   let facts = api.writtenFactsOf(found.row, result);
-  if (facts?.lacksDocument) ({ facts } = await api.wholeOf(found.row, { read: found.row, facts }));
+  if (facts?.lacksDocument) ({ facts } = await api.loadDocuments(found.row, { read: found.row, facts }));
   const view: View = {
     bucket,
     key,

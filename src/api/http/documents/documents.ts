@@ -2,6 +2,12 @@ import type { Row } from "../../../../crdt/index.ts";
 import { dotKey, ENGINES, isDocument, rowDigest } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { fromUtf8, toBase64Url } from "../../../core/kernel/bytes.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { meetSession } from "../../../db/consistency/session.ts";
+import { wroteOf } from "../../../db/consistency/write-position.ts";
+import { lookNow } from "../../../db/documents/document-loader.ts";
+import { etag, matchesView, parseTags } from "../../../db/values/etag.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
 import type { PartitionSeen, ReadResult, WriteResult } from "../../../replica/api.ts";
 import type { Editor } from "../../../replica/documents/edits.ts";
 import type { EngineName } from "../../../replica/documents/engine.ts";
@@ -15,7 +21,6 @@ import { type Api, baseHeaders, type HeaderMap } from "../handler/api.ts";
 import { whenDurable } from "../records/durable.ts";
 import { absent, addFacts, addSeen, placeOf } from "../records/kv-read.ts";
 import { writeMadeHere } from "../records/named.ts";
-import { meetSession } from "../../../db/consistency/session.ts";
 import {
   refuseClaim,
   requestOf,
@@ -25,12 +30,8 @@ import {
   writeTerms,
 } from "../records/writes.ts";
 import { type BodyLimit, checkType, readBody } from "../request/body.ts";
-import { etag, matchesView, parseTags } from "../../../db/values/etag.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import { ProblemError } from "../../../db/problems.ts";
+import { contextOf } from "../request/context.ts";
 import { checkParameters, type HttpRequest, type Query } from "../request/request.ts";
-import { lookNow } from "../../../db/documents/document-loader.ts";
-import { wroteOf } from "../../../db/consistency/write-position.ts";
 import {
   bodyOf,
   engineOfType,
@@ -51,7 +52,7 @@ export const DOCUMENT_PARAMETERS = ["field", "since", "at", "key64", "r", "timeo
 export async function getDocument(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
   checkParameters(query, DOCUMENT_PARAMETERS);
   const atMs = momentOf(query, "at");
-  const before = await meetSession(api, call, query, placeOf(api, key));
+  const before = await meetSession(api, contextOf(call, query), placeOf(api, key));
   if (atMs !== null) return getPast(api, call, { key, atMs, query }, before);
   const read = await api.replica.read(key);
   const facts = api.factsOf(key, read);
@@ -67,7 +68,7 @@ export async function getDocument(api: Api, call: HttpRequest, key: RowKey, quer
     return { status: 304, headers, body: null };
   }
   if (form === "json") {
-    const whole = await api.wholeOf(key, { read, facts });
+    const whole = await api.loadDocuments(key, { read, facts });
     if (!whole.facts) return absent(api, call, key, whole.read, before);
     return send(
       api,

@@ -1,10 +1,10 @@
 import { nodeOfActor } from "../../../core/kernel/ids.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { onLeaving } from "../../../db/router/bucket-home.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, baseHeaders, rfc3339 } from "../handler/api.ts";
-import { onLeaving } from "../../../db/router/bucket-home.ts";
 import { EventQueue, type Push } from "../handler/event-queue.ts";
 import { MAX_STREAMS } from "../handler/sse.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, type Query } from "../request/request.ts";
 
 /** `GET …/events`: a document's edits, as soon as they are on this node's disk (SSE). The stream ends when the bucket gets

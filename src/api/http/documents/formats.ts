@@ -1,11 +1,11 @@
 import { ENGINES } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
-import type { EngineName, OpenDocument } from "../../../replica/documents/engine.ts";
-import type { ViewName } from "../../../db/values/etag.ts";
-import { ProblemError } from "../../../db/problems.ts";
-import type { HttpRequest, Query } from "../request/request.ts";
-import { fromBase64, JSON_TYPE } from "../../../db/values/values.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { documentJson } from "../../../db/documents/document-loader.ts";
+import type { ViewName } from "../../../db/values/etag.ts";
+import { fromBase64, JSON_TYPE } from "../../../db/values/values.ts";
+import type { EngineName, OpenDocument } from "../../../replica/documents/engine.ts";
+import type { HttpRequest, Query } from "../request/request.ts";
 
 /** The content type of each library's updates. */
 export const UPDATE_TYPES: Readonly<Record<EngineName, string>> = {

@@ -3,6 +3,11 @@ import { compareDots, compareHlc, dotKey, parseDotKey } from "../../../../crdt/i
 import { InputError, present } from "../../../core/kernel/assert.ts";
 import { nodeOfActor } from "../../../core/kernel/ids.ts";
 import { parseMomentMs } from "../../../core/kernel/parse-time.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { documentJson } from "../../../db/documents/document-loader.ts";
+import { RawJson, toJson, type View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
+import { JSON_TYPE } from "../../../db/values/values.ts";
 import {
   isMixed,
   newestFirst,
@@ -19,13 +24,8 @@ import { type Api, baseHeaders, rfc3339 } from "../handler/api.ts";
 import { undoSchema } from "../handler/schemas.ts";
 import { WRITE_PARAMETERS } from "../records/writes.ts";
 import { checkType, readJson } from "../request/body.ts";
-import { check } from "../../../db/values/validate.ts";
-import { RawJson, toJson, type View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkReason } from "../request/reason.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../request/request.ts";
-import { JSON_TYPE } from "../../../db/values/values.ts";
-import { documentJson } from "../../../db/documents/document-loader.ts";
 import { editorOf, termsOf, written } from "./documents.ts";
 import { momentOf, type StoredDocument, storedDocument } from "./stored-document.ts";
 

@@ -1,4 +1,5 @@
 import { z } from "@hono/zod-openapi";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, toResponse } from "../handler/api.ts";
 import { mustBeReadable, readOr } from "../handler/read-forwarding.ts";
@@ -6,7 +7,6 @@ import type { Method, Route } from "../handler/route.ts";
 import { undoSchema } from "../handler/schemas.ts";
 import { deleteKey } from "../records/kv-write.ts";
 import { WRITE_PARAMETERS } from "../records/writes.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest, Query } from "../request/request.ts";
 import { cutDocumentPath, DOCUMENT_PARTS, DOCUMENTS, type DocumentPart, keyOf } from "../request/target.ts";
 import { DOCUMENT_PARAMETERS, getDocument, postUpdate, putDocument } from "./documents.ts";

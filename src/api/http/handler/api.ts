@@ -1,119 +1,55 @@
-import { hashKey, partitionOf, slotOf, type VersionVector } from "../../../../crdt/index.ts";
-import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
-import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
-import { Policies } from "../../../core/conflicts/policy.ts";
 import { homeOf, isInside } from "../../../core/metadata/homes.ts";
-import { needsLevel } from "../../../core/metadata/state.ts";
+import { sessionText } from "../../../db/consistency/session.ts";
+import { joinSeen } from "../../../db/consistency/tokens.ts";
+import { type Database, openDatabase } from "../../../db/database.ts";
+import { type LocalShard } from "../../../db/local-shard.ts";
+import { INTERNAL, PROBLEM_TYPE, type Problem, problemOf } from "../../../db/problems.ts";
+import { toJson, type View } from "../../../db/values/json.ts";
+import { type RecordView } from "../../../db/values/record-view.ts";
+import { boundsText } from "../../../db/values/values.ts";
 import type { PartitionSeen } from "../../../replica/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { AuditEvent } from "../../../security/audit/line.ts";
-import type { RowKey } from "../../../storage/store.ts";
+import { STRANGER } from "../../../security/auth/principal.ts";
 import { LoadWatch } from "../../metrics/load-sampler.ts";
 import { RequestFigures } from "../../metrics/request-stats.ts";
 import { Access } from "../auth/access.ts";
 import type { HttpDeps } from "../deps.ts";
-import { makeRecordViews, type RecordView, type ViewOf } from "../../../db/values/record-view.ts";
-import { Idempotency } from "../../../db/records/idempotency.ts";
-import { toJson, type View } from "../../../db/values/json.ts";
-import { STRANGER } from "../../../security/auth/principal.ts";
-import { INTERNAL, PROBLEM_TYPE, type Problem, problemOf } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
-import { sessionList } from "../../../db/consistency/session-list.ts";
-import { joinSeen, Tokens } from "../../../db/consistency/tokens.ts";
-import { boundsText } from "../../../db/values/values.ts";
-import { type LoadDocuments, makeDocumentLoader } from "../../../db/documents/document-loader.ts";
-import { Deletions } from "../../../db/ranges/deletions.ts";
 
 export { rfc3339 } from "../../../db/values/rfc3339.ts";
 
 export type HeaderMap = Record<string, string>;
 
-/** The parts that all routes share. */
-export interface Api extends HttpDeps {
-  /** Which replica `replica` is. */
-  readonly shard: Shard;
+/** The parts that all routes share. As a shard it is the data without a home, or the shard to which a request was sent on whole. */
+export interface Api extends HttpDeps, Omit<LocalShard, keyof HttpDeps> {
+  readonly db: Database;
   readonly access: Access;
-  readonly tokens: Tokens;
-  readonly idempotency: Idempotency;
-  readonly deletions: Deletions;
   readonly requests: RequestFigures;
   readonly load: LoadWatch;
   /** When this node began to listen (wall ms). */
   readonly startedMs: number;
-  readonly policies: Policies;
-  /** The facts of a row that was read. */
-  readonly factsOf: ViewOf;
-  /** The facts of a row that was just written. */
-  readonly writtenFactsOf: ViewOf;
-  readonly wholeOf: LoadDocuments;
-  /** The value of the `Starling-Staleness` header. */
-  staleness(): string;
 }
 
 export function makeApi(deps: HttpDeps): Api {
   const { config, env } = deps;
-  const policies = new Policies(() => deps.plane.state);
   const requests = new RequestFigures();
+  const db = openDatabase({ ...deps, noteNotMet: (kind, level) => requests.noteNotMet(kind, level) });
   return {
+    ...db.router.everywhere,
     ...deps,
+    db,
     access: new Access(config, deps),
-    idempotency: new Idempotency(env.sha256, () => needsLevel(deps.plane.state, 2, "requests with an Idempotency-Key")),
     requests,
     load: new LoadWatch(requests, deps.replica, env.clock, deps.placement?.shards),
     startedMs: env.clock.wallMs(),
-    policies,
-    ...ofReplica(deps, policies, EVERYWHERE),
   };
 }
 
-/** The same API over one shard of this node. The node that sends a call here has chosen this holder, so no read is passed on again. */
-export function apiOfShard(api: Api, { shard, replica, documents, hub, bucketKeys }: HeldShard): Api {
-  const others = { ...api.others, read: async () => null };
-  const over = { ...api, replica, documents, hub, bucketKeys, others, idempotency: api.idempotency.of(shard.number) };
-  return { ...over, ...ofReplica(over, api.policies, shard) };
-}
-
-type OfReplica = "shard" | "tokens" | "deletions" | "factsOf" | "writtenFactsOf" | "wholeOf" | "staleness";
-
-function ofReplica(deps: HttpDeps, policies: Policies, shard: Shard): Pick<Api, OfReplica> {
-  const { sha256 } = deps.env;
-  const { salt, id: clusterId } = deps.config.cluster;
-  const tokens = new Tokens({ sha256, salt, clusterId, endedRuns: deps.replica.owners.endedRuns, shard });
-  const facts = makeRecordViews({ sha256, salt, tokens, shard }, policies);
-  return {
-    shard,
-    tokens,
-    deletions: new Deletions(deps),
-    factsOf: facts.read,
-    writtenFactsOf: facts.written,
-    wholeOf: makeDocumentLoader(deps),
-    staleness: makeStaleness(deps),
-  };
-}
-
-/** How long a figure is used again: every read asks for it, and `replica.status()` is not free. */
-const STALENESS_KEPT_MS = 100;
-
-/** Returns how old this node's view of any key can be: the time since it last had all changes of the other owner that it is
- *  furthest behind. */
-function makeStaleness({ replica, env }: HttpDeps): () => string {
-  const levelledMs = new Map<string, number>();
-  let text = "unknown";
-  let askedMs = Number.NEGATIVE_INFINITY;
-  return () => {
-    const nowMs = env.clock.monotonicMs();
-    if (nowMs - askedMs < STALENESS_KEPT_MS) return text;
-    askedMs = nowMs;
-    // A comparison of vectors alone doesn't mean that this node has caught up: after a long partition many changes are still to
-    // come.
-    for (const { node, lastSyncMs, behindEntries } of replica.status().peers)
-      if (lastSyncMs !== null && behindEntries === 0) levelledMs.set(node, lastSyncMs);
-    const wallMs = env.clock.wallMs();
-    const { others } = replica.owners;
-    const oldestMs = Math.min(wallMs, ...others.map(({ id }) => levelledMs.get(id) ?? Number.NEGATIVE_INFINITY));
-    text = oldestMs === Number.NEGATIVE_INFINITY ? "unknown" : `${Math.round(wallMs - oldestMs)}ms`;
-    return text;
-  };
+/** The same API over one shard of this node. The node that sends a request here has chosen this holder, so no read is passed on again. */
+export function apiOfShard(api: Api, shard: LocalShard): Api {
+  const { env, members, others } = api;
+  return { ...api, ...shard, env, members, others: { ...others, read: async () => null } };
 }
 
 export function baseHeaders(api: Api, call: HttpRequest): HeaderMap {
@@ -188,20 +124,7 @@ export function toResponse({ status, headers, body }: BufferedResponse): Respons
   return new Response(body, { status, headers });
 }
 
-/** False for a bucket of which this replica has only a copy: the bucket is moving here, or has moved away. */
-export function livesHere({ plane, shard }: Pick<Api, "plane" | "shard">, bucket: string): boolean {
-  return ((plane.state && homeOf(plane.state, bucket))?.home ?? EVERYWHERE.home) === shard.home;
-}
-
 // ---- sessions
-
-export function hashOf(api: Api, { bucket, key }: RowKey): Uint8Array {
-  return hashKey(api.env.sha256, api.config.cluster.salt, bucket, key);
-}
-
-export function partitionOfKey(api: Api, key: RowKey): number {
-  return partitionOf(slotOf(hashOf(api, key)), api.replica.layout);
-}
 
 /** Adds the `Starling-Session` header, or one that says why it is missing. */
 export function addSession(
@@ -220,14 +143,23 @@ export function addSession(
 /** @param whole the token for all that was seen. Null if it is too long, as each run of each node adds to it: then the header
  *  leaves out what every owner has, because nobody need wait for that. */
 export function setSession(api: Api, headers: HeaderMap, seen: readonly PartitionSeen[], whole: string | null): void {
-  const token = whole ?? sessionText(api, api.replica.notEverywhere(seen));
-  if (token === null) headers["starling-session-omitted"] = "too-large";
-  else headers["starling-session"] = token;
+  sendSession(headers, whole ?? sessionText(api, api.replica.notEverywhere(seen)));
 }
 
-/** One token; in a cluster with homes, a list of tokens if one is too small. Null if even that is too long. */
-export function sessionText({ tokens, plane }: Api, seen: readonly PartitionSeen[]): string | null {
-  return tokens.session(seen) ?? (plane.state?.homes.size ? sessionList(tokens, seen) : null);
+/** Like `addSession`, for an answer from many shards. */
+export async function addSessionOfShards(
+  api: Api,
+  headers: HeaderMap,
+  before: readonly PartitionSeen[],
+  now: readonly PartitionSeen[],
+): Promise<void> {
+  if (before.length > 0) headers["cache-control"] = "no-store";
+  sendSession(headers, await api.db.router.sessions.after(before, now));
+}
+
+export function sendSession(headers: HeaderMap, token: string | null): void {
+  if (token === null) headers["starling-session-omitted"] = "too-large";
+  else headers["starling-session"] = token;
 }
 
 export function addContext(headers: HeaderMap, context: string | null): void {
@@ -242,8 +174,4 @@ export function addShown(headers: HeaderMap, facts: RecordView): void {
   if (bounds !== null) headers["starling-bounds"] = bounds;
   if (expires !== undefined) headers["starling-expires"] = expires;
   if (conflict !== null) headers["starling-conflict"] = conflict;
-}
-
-export function vectorView(vector: VersionVector): View {
-  return new Map(vector.entries());
 }

@@ -1,11 +1,11 @@
 import type { Wish } from "../../../cluster/control-plane/api.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
-import { type Address, formatAddress, parseAddress } from "../../../runtime/env/env.ts";
-import { checkType, mediaType, readBody } from "../request/body.ts";
+import { clientAddressOf, urlOf } from "../../../db/addresses.ts";
 import { parseTags, whyTooWeak } from "../../../db/values/etag.ts";
 import { parseJson } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
+import { checkType, mediaType, readBody } from "../request/body.ts";
 import { reasonOf } from "../request/reason.ts";
 import { checkParameters, type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
 import { type Api, baseHeaders } from "./api.ts";
@@ -129,31 +129,4 @@ export function elsewhere(api: Api, call: HttpRequest): Response | null {
   const query = call.search === "" ? "" : `?${call.search}`;
   const location = `${urlOf(api, address, call)}${call.path}${query}`;
   return new Response(null, { status: 307, headers: { ...baseHeaders(api, call), location } });
-}
-
-/** True if all nodes speak TLS. While a cluster changes over to certificates, plain HTTP is all that every node understands. */
-export function isSecure({ config, env }: Api): boolean {
-  return config.tls !== undefined && !env.certificates?.takesPlain;
-}
-
-/** The URL of a node's client port.
- *  @param call the call whose client gets the URL: a client that reached a proxy by HTTPS keeps using HTTPS */
-export function urlOf(api: Api, address: Address, call?: Pick<HttpRequest, "isSecure">): string {
-  return `${call?.isSecure || isSecure(api) ? "https" : "http"}://${formatAddress(address)}`;
-}
-
-/** The address at which clients reach a node, as gossip tells it. Null if gossip tells none, or something that is no address. */
-export function clientAddressOf(api: Api, node: string): Address | null {
-  const told = api
-    .members()
-    .find(({ id }) => id === node)
-    ?.meta.get("client");
-  if (told === undefined) return null;
-  try {
-    const address = parseAddress(told);
-    return address.port === 0 ? null : address;
-  } catch (error) {
-    if (error instanceof InputError) return null;
-    throw error;
-  }
 }

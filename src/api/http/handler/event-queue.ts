@@ -1,6 +1,6 @@
 import { utf8 } from "../../../core/kernel/bytes.ts";
-import type { Timer, Timers } from "../../../runtime/env/env.ts";
 import type { View } from "../../../db/values/json.ts";
+import type { Timer, Timers } from "../../../runtime/env/env.ts";
 import { eventText, HEARTBEAT_MS } from "./sse.ts";
 
 /** Events that wait for a slow reader. Beyond this limit the oldest are dropped, and the stream says how many. */

@@ -1,9 +1,9 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { clientAddressOf, urlOf } from "../../../db/addresses.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { GRANTS_HEADER, grantsText } from "../../../security/auth/principal.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
 import { type Api, toResponse } from "./api.ts";
-import { clientAddressOf, urlOf } from "./control.ts";
 import type { Route } from "./route.ts";
 
 // A node that starts with old data lacks the latest writes of the others. Until it has caught up, it passes reads to a node that

@@ -1,9 +1,17 @@
-import { z } from "@hono/zod-openapi";
 import { EMPTY_BYTES, utf8 } from "../../../core/kernel/bytes.ts";
+import {
+  type OnEnd,
+  type RequestHead,
+  replyOn,
+  requestHead,
+  sendStream,
+  streamOf,
+  untilEnd as streamUntilEnd,
+  WITHOUT_BODY,
+} from "../../../db/router/wire.ts";
 import type { BufferedResponse, HeaderView } from "../../../runtime/env/env.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { parseBody } from "../../../runtime/transport/frames.ts";
-import { LinkError } from "../../../runtime/transport/link.ts";
 import { callerFrom, grantsText } from "../../../security/auth/principal.ts";
 import type { HttpRequest } from "../request/request.ts";
 
@@ -18,26 +26,6 @@ export const CARRIED_HEADERS: readonly string[] = [
   ...["last-event-id", "prefer", "starling-context", "starling-reason", "starling-seen", "starling-session"],
 ];
 
-const callHead = z.object({
-  /** Which handler answers: a route as `get /v1/kv/{bucket}`, or the name of a call that only nodes make. */
-  route: z.string(),
-  named: z.string(),
-  method: z.string(),
-  path: z.string(),
-  search: z.string(),
-  headers: z.record(z.string(), z.string()),
-  id: z.string(),
-  from: z.string(),
-  caller: z.string(),
-  grants: z.string().nullable(),
-});
-/** Only what HTTP allows: the asking node writes these headers to its client as they are. */
-const answerHead = z.object({
-  status: z.int().min(200).max(599),
-  headers: z.record(z.string().regex(/^[\w!#$%&'*+.^`|~-]+$/), z.string().regex(/^[\t -~\x80-\xff]*$/)),
-});
-const WITHOUT_BODY: ReadonlySet<number> = new Set([204, 205, 304]);
-
 /** A call and the handler that is to answer it. */
 export interface Addressed {
   readonly call: HttpRequest;
@@ -46,7 +34,7 @@ export interface Addressed {
   readonly named: string;
 }
 
-export function headOf({ call, route, named }: Addressed): z.infer<typeof callHead> {
+export function headOf({ call, route, named }: Addressed): RequestHead {
   const { method, path, search, id, from, caller } = call;
   const headers: Record<string, string> = {};
   for (const name of CARRIED_HEADERS) {
@@ -58,7 +46,7 @@ export function headOf({ call, route, named }: Addressed): z.infer<typeof callHe
 
 /** The call that a channel's first message begins. The other node has admitted the client, so only the client's rights limit the call. */
 export function callOn(channel: Channel, first: Message): Addressed {
-  const { route, named, headers, caller, grants, ...rest } = parseBody(callHead, first.head);
+  const { route, named, headers, caller, grants, ...rest } = parseBody(requestHead, first.head);
   // A handler that gives up a body still answers, and that answer ends the channel.
   const stream = { method: "POST", body: first.isLast ? null : streamOf(channel, () => {}), duplex: "half" } as const;
   const call: HttpRequest = {
@@ -128,89 +116,14 @@ export async function sendAnswer(channel: Channel, answer: Answer): Promise<void
   });
 }
 
-/** Sends a body as fast as the other side reads it. If the body breaks off, the channel is closed. Never rejects.
- *  @param onBreak is called if the body breaks off while the channel is open */
-export async function sendStream(
-  channel: Channel,
-  body: ReadableStream<Uint8Array>,
-  onBreak: () => void = () => {},
-): Promise<void> {
-  const reader = body.getReader();
-  const cancel = (): void => void reader.cancel().catch(() => {}); // the stream had ended by itself
-  channel.onEnd = cancel;
-  try {
-    for (;;) {
-      await channel.room();
-      const { done, value } = await reader.read();
-      channel.send({ bytes: value, isLast: done });
-      if (done) return;
-    }
-  } catch (error) {
-    if (!channel.isEnded) onBreak();
-    cancel();
-    channel.close(error instanceof Error ? error.message : "the body broke off");
-  }
-}
-
 /** The answer that this message begins. Throws LinkError if it begins none: the holder may have done what was asked. */
-export function answerOn(channel: Channel, { head, bytes = EMPTY_BYTES, isLast }: Message): Answer {
-  const { data } = answerHead.safeParse(head);
-  if (!data || (!isLast && WITHOUT_BODY.has(data.status))) {
-    channel.close("the answer is malformed");
-    throw new LinkError("the holder's answer is malformed");
-  }
-  const { status, headers } = data;
-  const leave = (): void => channel.close("the reader has left");
-  if (!isLast) return new Response(streamOf(channel, leave), { status, headers });
-  return { status, headers, body: WITHOUT_BODY.has(status) ? null : bytes };
-}
-
-function streamOf(channel: Channel, cancel: () => void): ReadableStream<Uint8Array> {
-  return new ReadableStream<Uint8Array>(
-    {
-      async pull(controller) {
-        for (;;) {
-          const { bytes = EMPTY_BYTES, isLast } = await channel.next();
-          if (bytes.length > 0) controller.enqueue(bytes);
-          if (isLast) controller.close();
-          if (isLast || bytes.length > 0) return;
-        }
-      },
-      cancel,
-    },
-    { highWaterMark: 0 },
-  );
+export function answerOn(channel: Channel, first: Message): Answer {
+  const { status, headers, body } = replyOn(channel, first);
+  if (!(body instanceof Uint8Array)) return new Response(body, { status, headers });
+  return { status, headers, body: WITHOUT_BODY.has(status) ? null : body };
 }
 
 /** Lets a streamed answer break off as soon as `onEnd` calls back. */
 export function untilEnd(answer: Response & { readonly body: ReadableStream<Uint8Array> }, onEnd: OnEnd): Response {
-  const reader = answer.body.getReader();
-  let stop: (() => void) | null = null;
-  let isCut = false;
-  const body = new ReadableStream<Uint8Array>(
-    {
-      async pull(controller) {
-        stop ??= onEnd(() => {
-          isCut = true;
-          void reader.cancel().catch(() => {}); // the stream had ended by itself
-        });
-        const { done, value } = await reader.read().catch((error: unknown) => {
-          stop?.();
-          throw error;
-        });
-        if (!done) return controller.enqueue(value);
-        stop();
-        if (isCut) throw new LinkError("the node no longer holds this shard");
-        controller.close();
-      },
-      cancel(reason) {
-        stop?.();
-        return reader.cancel(reason);
-      },
-    },
-    { highWaterMark: 0 },
-  );
-  return new Response(body, answer);
+  return new Response(streamUntilEnd(answer.body, onEnd), answer);
 }
-
-type OnEnd = (listener: () => void) => () => void;

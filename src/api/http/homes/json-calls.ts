@@ -1,17 +1,23 @@
 import type { Shard } from "../../../cluster/placement/shard-map.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
-import { type Api, baseHeaders } from "../handler/api.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { RouteOptions } from "../../../db/router/router.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
-import type { HttpRequest } from "../request/request.ts";
 import { JSON_TYPE } from "../../../db/values/values.ts";
+import { type Api, baseHeaders } from "../handler/api.ts";
+import type { HttpRequest } from "../request/request.ts";
 import { type Addressed, type Answer, bufferResponse } from "./carried.ts";
-import type { Asking, ShardCalls } from "./shard-calls.ts";
+import type { ShardCalls } from "./shard-calls.ts";
 
 // Calls whose answer is made from the JSON answers of shards.
 
 /** The JSON that one replica answers. Throws the replica's problem as if it were this node's. */
-export async function jsonFrom<T>(calls: ShardCalls, shard: Shard, asked: Addressed, asking?: Asking): Promise<T> {
+export async function jsonFrom<T>(
+  calls: ShardCalls,
+  shard: Shard,
+  asked: Addressed,
+  asking?: RouteOptions,
+): Promise<T> {
   const answer = await calls.ask(shard, asked, asking);
   await mustBeAnswered(answer);
   return JSON.parse(await textOf(answer)) as T;

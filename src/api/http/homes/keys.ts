@@ -1,7 +1,7 @@
 import { Moved } from "../../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
-import { documentKeyOf } from "../documents/routes.ts";
 import { onLeaving } from "../../../db/router/bucket-home.ts";
+import { documentKeyOf } from "../documents/routes.ts";
 import { keyOf } from "../request/target.ts";
 import { type Addressed, type Answer, isStream, untilEnd } from "./carried.ts";
 import { type ShardCalls, withBody } from "./shard-calls.ts";
@@ -14,7 +14,7 @@ export async function sendWhole(calls: ShardCalls, asked: Addressed, find: () =>
   const shard = find();
   const isHere = calls.placement.shards.find(shard.number)?.isReady;
   // A body that was read can't be read again from its request.
-  if (!isHere) calls.mustBeAllowed(shard, asked.call);
+  if (!isHere) calls.router.mustBeAllowed(shard, asked.call);
   const kept = isHere || asked.call.body ? asked : { ...asked, call: await withBody(asked.call) };
   try {
     return await calls.ask(find(), kept);

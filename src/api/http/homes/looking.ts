@@ -1,10 +1,10 @@
 import { allShards, type Shard } from "../../../cluster/placement/shard-map.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { View } from "../../../db/values/json.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { loadView } from "../cluster/performance.ts";
 import { reportsAt, standingsAt } from "../cluster/shards.ts";
 import type { Api } from "../handler/api.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { type HttpRequest, parseQuery } from "../request/request.ts";
 import { type Answer, callWith } from "./carried.ts";
 import { jsonAnswer, jsonFrom, searchWith } from "./json-calls.ts";

@@ -5,7 +5,7 @@ import type { Subject, Way } from "./way.ts";
 /** Statements find their keepers below the HTTP API (src/db/sql/homes). This way adds the addresses of the nodes inside to a 421. */
 const query: Way = (calls, { call }) =>
   postQuery(calls.api, call).catch((error: unknown) => {
-    if (error instanceof LivesElsewhere) calls.mustBeAllowed(error, call);
+    if (error instanceof LivesElsewhere) calls.router.mustBeAllowed(error, call);
     throw error;
   });
 

@@ -7,7 +7,7 @@ import type { Route } from "../handler/route.ts";
 import { KV, kv, mustReach, OPS, ops } from "../records/kv.ts";
 import type { HttpRequest } from "../request/request.ts";
 import { checkKey, targetOf } from "../request/target.ts";
-import { type Addressed, bufferResponse, responseOf } from "./carried.ts";
+import { type Addressed, bufferResponse, callWith, responseOf } from "./carried.ts";
 import { sendWhole } from "./keys.ts";
 import { type Handler, ShardCalls } from "./shard-calls.ts";
 import { SUBJECTS } from "./subjects.ts";
@@ -43,6 +43,12 @@ export class Routing {
     return state !== null && state.homes.size > 0 ? state : null;
   }
 
+  /** The same request without the settled part of its session; null if its session is short. */
+  #shortened(call: HttpRequest): Promise<HttpRequest> | null {
+    const short = this.#api.db.router.sessions.shortened(call.headers.get("starling-session") ?? undefined);
+    return short?.then((session) => callWith(call, { headers: { "starling-session": session } })) ?? null;
+  }
+
   #withWay(route: Route): Route {
     const name = nameOf(route);
     const way = this.#ways.get(name);
@@ -53,14 +59,14 @@ export class Routing {
       return answer ? answer.then(responseOf) : route.handle(call, named);
     };
     const withSession: Route["handle"] = (call, named) =>
-      (this.#state && this.calls.sessions.shortened(call))?.then((short) => go(short, named)) ?? go(call, named);
+      (this.#state && this.#shortened(call))?.then((short) => go(short, named)) ?? go(call, named);
     return { ...route, handle: route.headers?.includes("Starling-Session") ? withSession : go };
   }
 
   /** The answer to a call under `/v1/kv` or `/v1/ops`; null if only the data that every node holds is asked for. */
   onKeys(call: HttpRequest, isOps: boolean): Promise<BufferedResponse> | null {
     if (!this.#state) return null;
-    const shortened = this.calls.sessions.shortened(call);
+    const shortened = this.#shortened(call);
     if (!shortened) return this.#onKeys(call, isOps);
     return shortened.then((short) => this.#onKeys(short, isOps) ?? (isOps ? ops : kv)(this.#api, short));
   }

@@ -1,31 +1,16 @@
 import type { Placement } from "../../../cluster/placement/placement.ts";
-import { NoAnswer } from "../../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
-import { isInside } from "../../../core/metadata/homes.ts";
+import { asUnknownOutcome, type RouteOptions, type Router } from "../../../db/router/router.ts";
+import { KIND, sendStream } from "../../../db/router/wire.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
-import { LinkError } from "../../../runtime/transport/link.ts";
 import { type Api, apiOfShard, problemAnswer } from "../handler/api.ts";
-import { clientAddressOf, urlOf } from "../handler/control.ts";
 import { bodyIncomplete, readBody } from "../request/body.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
-import {
-  type Addressed,
-  type Answer,
-  answerOn,
-  callOn,
-  headOf,
-  isStream,
-  sendAnswer,
-  sendStream,
-  untilEnd,
-} from "./carried.ts";
-import { LongSessions } from "../../../db/router/long-sessions.ts";
+import { type Addressed, type Answer, answerOn, callOn, headOf, isStream, sendAnswer, untilEnd } from "./carried.ts";
 
-const KIND = "http";
 /** A body up to this size is read before it is sent on, so that the next holder can get it too. A larger one goes on as a stream. */
 const KEPT_BODY = { bytes: 2 ** 20, slug: "body-too-large", setting: "of a request that is sent on" } as const;
 /** Tells the asking node that this holder takes the call, and waits for its body. */
@@ -34,15 +19,6 @@ const SEND_BODY = "send-body";
 export type Handler = (call: HttpRequest, named: string) => Answer | Promise<Answer>;
 /** The handlers of one replica, by route. */
 export type HandlersOf = (api: Api) => ReadonlyMap<string, Handler>;
-
-export interface Asking {
-  /** True if the call may go to the next holder when a link breaks. By default reads may, and writes with an Idempotency-Key. */
-  readonly mayRepeat?: boolean;
-  /** Asks this holder, and no other. */
-  readonly node?: string;
-  /** True if no key and no value travels, so that `outside: refuse` doesn't apply. */
-  readonly isAboutShard?: boolean;
-}
 
 interface Site {
   readonly api: Api;
@@ -55,7 +31,7 @@ export class ShardCalls {
   /** The API over the data that every node holds. */
   readonly api: Api;
   readonly placement: Placement;
-  readonly sessions: LongSessions;
+  readonly router: Router;
   readonly #handlersOf: HandlersOf;
   readonly #sites = new WeakMap<HeldShard, Site>();
   readonly #everywhere: () => ReadonlyMap<string, Handler>;
@@ -64,10 +40,10 @@ export class ShardCalls {
   constructor(api: Api, placement: Placement, handlersOf: HandlersOf, everywhere: () => ReadonlyMap<string, Handler>) {
     this.api = api;
     this.placement = placement;
-    this.sessions = new LongSessions(api, placement);
+    this.router = api.db.router;
     this.#handlersOf = handlersOf;
     this.#everywhere = everywhere;
-    placement.sending.serve(KIND, (held, channel, first) => this.#take(held, channel, first));
+    this.router.serveForwarded((held, channel, first) => this.#take(held, channel, first));
   }
 
   /** The API over a shard of this node. */
@@ -77,41 +53,19 @@ export class ShardCalls {
 
   /** Resolves with the replica's answer, which may be a problem. Rejects if no holder gave one: 421 `lives-elsewhere`, 503 `no-holder`,
    *  Moved, 504 `outcome-unknown`. A streamed answer breaks off if its holder is lost. */
-  async ask(shard: Shard, asked: Addressed, asking: Asking = {}): Promise<Answer> {
+  async ask(shard: Shard, asked: Addressed, asking: RouteOptions = {}): Promise<Answer> {
     if (shard.number === EVERYWHERE.number) return answerAt({ api: this.api, handlers: this.#everywhere() }, asked);
     const held = this.placement.shards.find(shard.number);
     if (held?.isReady && asking.node === undefined) return this.#answerHere(held, asked);
-    if (!asking.isAboutShard) this.mustBeAllowed(shard, asked.call);
+    if (!asking.isAboutShard) this.router.mustBeAllowed(shard, asked.call);
     try {
       return await this.#sendOn(shard, { ...asked, call: await withBody(asked.call) }, asking);
     } catch (error) {
-      if (!(error instanceof NoAnswer || error instanceof LinkError)) throw error;
-      const advice =
-        "the write may have been made or not. Send it again with an Idempotency-Key, so that it counts once";
-      throw new ProblemError("outcome-unknown", `${error.message}: ${advice}`, { status: 504 });
+      throw asUnknownOutcome(error);
     }
   }
 
-  /** Throws 421 `lives-elsewhere` if no value of the shard's home may pass through this node. */
-  mustBeAllowed(shard: Pick<Shard, "home">, call: Pick<HttpRequest, "isSecure">): void {
-    const { api } = this;
-    const { homes, members } = api.plane.state ?? {};
-    const home = homes?.get(shard.home);
-    if (home?.outside !== "refuse" || isInside(home, api.replica.region)) return;
-    const inside = [...(members?.values() ?? [])].filter(
-      ({ region, state }) => state === "active" && isInside(home, region),
-    );
-    const addresses = inside.flatMap(({ id }) => clientAddressOf(api, id) ?? []).map((one) => urlOf(api, one, call));
-    const regions = home.regions.map(({ region }) => region);
-    const [first] = addresses.sort();
-    throw new ProblemError(
-      "lives-elsewhere",
-      `this bucket lives in home ${home.home}, and only nodes in ${regions.join(", ")} serve it: ask one of those${first ? `, such as ${first}` : ""}`,
-      { status: 421, members: { home: home.home, regions, addresses } },
-    );
-  }
-
-  async #sendOn(shard: Shard, asked: Addressed, { node, ...asking }: Asking): Promise<Answer> {
+  async #sendOn(shard: Shard, asked: Addressed, { node, ...asking }: RouteOptions): Promise<Answer> {
     const { method, headers, body, source } = asked.call;
     const stream = body === undefined ? source?.body : null;
     // A holder gets a streamed body only after its first message.
@@ -156,7 +110,7 @@ export class ShardCalls {
   #siteOf(held: HeldShard): Site {
     let site = this.#sites.get(held);
     if (!site) {
-      const api = apiOfShard(this.api, held);
+      const api = apiOfShard(this.api, this.router.localShard(held));
       site = { api, handlers: this.#handlersOf(api) };
       this.#sites.set(held, site);
     }

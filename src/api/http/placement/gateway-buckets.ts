@@ -1,7 +1,7 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { GATEWAY_BUCKETS, type Gateway } from "../../../core/metadata/gateway-buckets.ts";
 import { BUCKET_KEY } from "../../../replica/chunks/manifest.ts";
 import type { Api } from "../handler/api.ts";
-import { ProblemError } from "../../../db/problems.ts";
 
 /** Throws 409 if a gateway needs this bucket, which lives everywhere now, to stay there.
  *  @param advice continues the sentence of the refusal */

@@ -3,6 +3,7 @@ import { firstHolders } from "../../../cluster/placement/balancer/initial-placem
 import { regionChangesOfHomes, sharedBackupWarnings } from "../../../cluster/placement/balancer/residency.ts";
 import type { Counted } from "../../../cluster/placement/load/bucket-census.ts";
 import { compareText } from "../../../core/kernel/bytes.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Result } from "../../../core/metadata/apply.ts";
 import { gatewayBucketsTaken } from "../../../core/metadata/gateway-buckets.ts";
 import { withKeysFollowing } from "../../../core/metadata/home-commands.ts";
@@ -19,6 +20,7 @@ import {
 } from "../../../core/metadata/homes.ts";
 import { name } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import { check } from "../../../db/values/validate.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import {
   type Ask,
@@ -30,8 +32,6 @@ import {
   versionTag,
   wishOf,
 } from "../handler/control.ts";
-import { check } from "../../../db/values/validate.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { mustHaveKeysFor } from "../security/bucket-keys.ts";
 import { mustBeFreeOfGateways } from "./gateway-buckets.ts";

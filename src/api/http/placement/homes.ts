@@ -1,12 +1,12 @@
 import { type Standing, standingsOf } from "../../../cluster/placement/load/shard-health.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Home, homeName } from "../../../core/metadata/homes.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import { adviceAt, reportsAt } from "../cluster/shards.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { stateOf, versionTag } from "../handler/control.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `GET /cluster/homes`: who holds what. Sizes and digests are what the holders reported last, some seconds ago. */

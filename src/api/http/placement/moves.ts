@@ -1,10 +1,13 @@
 import { z } from "@hono/zod-openapi";
 import { regionChangesOfMove } from "../../../cluster/placement/balancer/residency.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { GATEWAY_BUCKETS } from "../../../core/metadata/gateway-buckets.ts";
 import { EVERYWHERE_NAME, homeOf, isInside } from "../../../core/metadata/homes.ts";
 import type { EndedMove, Move } from "../../../core/metadata/moves.ts";
 import { bucketName, name } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel, sorted } from "../../../core/metadata/state.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import { keptOf } from "../buckets/drop.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
@@ -18,9 +21,6 @@ import {
   wishOf,
 } from "../handler/control.ts";
 import { change, get, type Route } from "../handler/route.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { mustBeFreeOfGateways } from "./gateway-buckets.ts";
 

@@ -1,9 +1,9 @@
 import { z } from "@hono/zod-openapi";
 import { READS_BY } from "../../../core/metadata/homes.ts";
 import { needsLevel } from "../../../core/metadata/state.ts";
+import { check } from "../../../db/values/validate.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../handler/control.ts";
-import { check } from "../../../db/values/validate.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 export const routingRequest = z.strictObject({ reads: z.enum(READS_BY) });

@@ -1,6 +1,6 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { Api } from "../handler/api.ts";
-import { ProblemError } from "../../../db/problems.ts";
 
 /** Shards for which the error names a key. */
 const NAMED_MAX = 8;

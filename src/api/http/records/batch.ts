@@ -1,7 +1,20 @@
 import type { Op } from "../../../../crdt/index.ts";
 import type { Shown } from "../../../core/conflicts/projection.ts";
 import { InputError, present } from "../../../core/kernel/assert.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { needsLevel } from "../../../core/metadata/state.ts";
+import { readLevel, usualLevel, type WriteLevel, writeLevel } from "../../../db/consistency/levels.ts";
+import { meetSession, sessionOf } from "../../../db/consistency/session.ts";
+import { joinSeen } from "../../../db/consistency/tokens.ts";
+import type { Wrote } from "../../../db/consistency/write-position.ts";
+import { wroteOf } from "../../../db/consistency/write-position.ts";
+import type { Context } from "../../../db/context.ts";
+import { PROBLEM_TYPE, problemOf } from "../../../db/problems.ts";
+import { etag } from "../../../db/values/etag.ts";
+import { RawJson, toJson, type View } from "../../../db/values/json.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
+import { check } from "../../../db/values/validate.ts";
+import { contentFrom, JSON_TYPE, shownView, sizeBytes } from "../../../db/values/values.ts";
 import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/api.ts";
 import { RefusedItem, Unavailable } from "../../../replica/api.ts";
 import type { RowKey } from "../../../storage/store.ts";
@@ -10,24 +23,14 @@ import { opsFrom } from "../handler/ops.ts";
 import { isReadable, mustBeReadable } from "../handler/read-forwarding.ts";
 import { type BatchItem, batchSchema, type SeenTerms } from "../handler/schemas.ts";
 import { checkType, readList } from "../request/body.ts";
-import { check } from "../../../db/values/validate.ts";
-import { etag } from "../../../db/values/etag.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import { RawJson, toJson, type View } from "../../../db/values/json.ts";
+import { contextOf } from "../request/context.ts";
 import { MINIMAL, wantsMinimal } from "../request/prefer.ts";
-import { PROBLEM_TYPE, ProblemError, problemOf } from "../../../db/problems.ts";
 import { checkReason, reasonOf } from "../request/reason.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery, type Query } from "../request/request.ts";
 import { checkBucket, checkKey } from "../request/target.ts";
-import { joinSeen } from "../../../db/consistency/tokens.ts";
-import { contentFrom, JSON_TYPE, shownView, sizeBytes } from "../../../db/values/values.ts";
-import type { Wrote } from "../../../db/consistency/write-position.ts";
-import { wroteOf } from "../../../db/consistency/write-position.ts";
 import { durableText, notMet, waitsFor } from "./durable.ts";
-import { readLevel, usualLevel, type WriteLevel, writeLevel } from "../../../db/consistency/levels.ts";
 import { PAGE_BYTES } from "./listing.ts";
 import { withoutUndone } from "./seen.ts";
-import { meetSession, sessionOf } from "../../../db/consistency/session.ts";
 import { lifeFrom } from "./ttl.ts";
 import { guardOf, refuseClaim, tokensOfWriter } from "./writes.ts";
 
@@ -76,14 +79,14 @@ export interface Wait {
 
 export async function runBatch(api: Api, call: HttpRequest, asked: Batch): Promise<BatchOutcome> {
   const { query, items } = asked;
-  if (query.has("r")) readLevel(api, query, "");
-  const awaited = awaitedBy(api, query, items);
+  if (query.has("r")) readLevel(api, contextOf(call, query), "");
+  const awaited = awaitedBy(api, contextOf(call, query), items);
   const reason = reasonOf(call.headers.get("starling-reason"));
   const gets = getsOf(items);
   const isRead = gets.length > 0;
   if (isRead || items.some((item) => "ifMatch" in item || "ifNoneMatch" in item))
     await mustBeReadable(api, gets.length > 1);
-  const before = isRead ? await meetAll(api, call, query, items) : sessionOf(api, call);
+  const before = isRead ? await meetAll(api, call, query, items) : sessionOf(api, contextOf(call));
   const requests = items.map((item) => tryRequest(api, call, item, reason));
   const write = flagOf(query, "atomic") ? writeTogether : writeEach;
   const outcomes = await write(api, call, asked, requests);
@@ -139,16 +142,16 @@ async function meetAll(
   const read = items.filter(({ action }) => action === "get").map(({ bucket }) => bucket);
   const oneOfLevel = new Map(read.map((bucket) => [query.get("r") ?? usualLevel(api, "r", bucket), bucket]));
   let seen: readonly PartitionSeen[] = [];
-  for (const bucket of oneOfLevel.values()) seen = await meetSession(api, call, query, { bucket });
+  for (const bucket of oneOfLevel.values()) seen = await meetSession(api, contextOf(call, query), { bucket });
   return seen;
 }
 
 /** The durability to wait for, by the bucket that is written to. */
-export function awaitedBy(api: Api, query: Query, items: readonly BatchItem[]): ReadonlyMap<string, WriteLevel> {
+export function awaitedBy(api: Api, context: Context, items: readonly BatchItem[]): ReadonlyMap<string, WriteLevel> {
   const written = new Set(items.filter(({ action }) => action !== "get").map(({ bucket }) => bucket));
   // The parameter is checked even if nothing is written.
-  if (written.size === 0 && query.has("w")) writeLevel(api, query, "");
-  return new Map([...written].map((bucket) => [bucket, writeLevel(api, query, bucket)]));
+  if (written.size === 0 && context.writeLevel !== undefined) writeLevel(api, context, "");
+  return new Map([...written].map((bucket) => [bucket, writeLevel(api, context, bucket)]));
 }
 
 /** Waits until all writes are as durable as the request asks, or until its time is over. */
@@ -186,7 +189,8 @@ type Outcome = WriteResult | Error | null;
 async function writeEach(api: Api, call: HttpRequest, { numbers }: Batch, tried: readonly Tried[]): Promise<Outcome[]> {
   // If the request has an Idempotency-Key, each item counts once.
   const requests = tried.map((request, at) => {
-    const mark = isRequest(request) && api.idempotency.markOf(call, call.caller.name, request, numbers?.[at] ?? at);
+    const mark =
+      isRequest(request) && api.idempotency.markOf(contextOf(call), call.caller.name, request, numbers?.[at] ?? at);
     return mark ? { ...request, mark } : request;
   });
   const written = (await api.replica.writeAll(requests.filter(isRequest))).values();
@@ -202,7 +206,7 @@ async function writeTogether(
   needsLevel(api.plane.state, 2, "atomic batches");
   for (const [at, request] of tried.entries()) if (request instanceof Error) throw refusedWhole(items, at, request);
   const requests = tried.filter(isRequest);
-  const marks = api.idempotency.marksOf(call, call.caller.name, requests);
+  const marks = api.idempotency.marksOf(contextOf(call), call.caller.name, requests);
   const marked = marks ? requests.map((one, i) => ({ ...one, mark: present(marks[i], "each has one") })) : requests;
   const results = await api.replica.writeAll(marked, true);
   const [first] = results;
@@ -357,7 +361,7 @@ class Answers {
       throw new InputError("answer-too-large", "the values before this one filled the answer: ask for it by itself");
     let read = await this.#api.replica.read(item);
     let facts = this.#api.factsOf(item, read);
-    if (facts?.lacksDocument) ({ read, facts } = await this.#api.wholeOf(item, { read, facts }));
+    if (facts?.lacksDocument) ({ read, facts } = await this.#api.loadDocuments(item, { read, facts }));
     this.seen.push({ partition: read.partition, vector: read.sessionVector });
     if (!facts) throw new InputError("unknown", `there is no record ${item.bucket}/${item.key} at this node`);
     const { shown } = facts;

@@ -1,10 +1,10 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { utf8 } from "../../../core/kernel/bytes.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { toJson } from "../../../db/values/json.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { mustBeReadable } from "../handler/read-forwarding.ts";
 import { eventStream } from "../handler/sse.ts";
-import { toJson } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { checkBucket } from "../request/target.ts";
 import { Feed, type FeedOptions, isEmpty, type Piece } from "./feed.ts";

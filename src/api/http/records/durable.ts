@@ -1,11 +1,11 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { WriteLevel } from "../../../db/consistency/levels.ts";
+import type { Wrote } from "../../../db/consistency/write-position.ts";
+import { wroteOf } from "../../../db/consistency/write-position.ts";
 import { levelName, type PartitionSeen, type WriteResult } from "../../../replica/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { type Api, type HeaderMap, problemAnswer } from "../handler/api.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
-import type { Wrote } from "../../../db/consistency/write-position.ts";
-import { wroteOf } from "../../../db/consistency/write-position.ts";
-import type { WriteLevel } from "../../../db/consistency/levels.ts";
 
 /** The number of owners that have a write, for every region with owners: `eu=2, us=0`. */
 export function durableText(api: Api, wrote: readonly PartitionSeen[]): string {

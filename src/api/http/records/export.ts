@@ -1,9 +1,9 @@
 import { utf8 } from "../../../core/kernel/bytes.ts";
 import type { ReadResult } from "../../../replica/api.ts";
+import { scanning } from "../../../security/auth/covered-keys.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, baseHeaders, type HeaderMap, noteAct } from "../handler/api.ts";
 import { mustBeReadable } from "../handler/read-forwarding.ts";
-import { scanning } from "../../../security/auth/covered-keys.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { checkBucket } from "../request/target.ts";
 import { documentLine } from "./document-lines.ts";

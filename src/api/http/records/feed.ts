@@ -1,13 +1,13 @@
 import { isMarkKey } from "../../../core/kernel/device-mark-keys.ts";
+import { isServedBy } from "../../../db/router/bucket-home.ts";
+import { toJson } from "../../../db/values/json.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
 import type { ChangedKeys, Reached, ReadResult } from "../../../replica/api.ts";
 import type { Timer } from "../../../runtime/env/env.ts";
+import { covers, scanning } from "../../../security/auth/covered-keys.ts";
 import type { OpeningPlace, RowKey } from "../../../storage/store.ts";
 import type { Api } from "../handler/api.ts";
-import { isServedBy } from "../../../db/router/bucket-home.ts";
 import { HEARTBEAT_MS } from "../handler/sse.ts";
-import { covers, scanning } from "../../../security/auth/covered-keys.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import { toJson } from "../../../db/values/json.ts";
 import type { Form } from "./feed-forms.ts";
 import { type FeedPlace, policyMark, type Scope } from "./feed-token.ts";
 import { type Following, followScope } from "./followers.ts";

@@ -1,10 +1,10 @@
 import { isMarkKey } from "../../../core/kernel/device-mark-keys.ts";
 import { KeyIndex } from "../../../core/kernel/key-index.ts";
 import { under } from "../../../core/kernel/key-ranges.ts";
+import { isServedBy } from "../../../db/router/bucket-home.ts";
 import type { ReplicaApi, ReplicaEvent } from "../../../replica/api.ts";
 import { Pace } from "../../../runtime/env/pace.ts";
 import type { Api } from "../handler/api.ts";
-import { isServedBy } from "../../../db/router/bucket-home.ts";
 import { Backlog } from "./backlog.ts";
 import type { Scope } from "./feed-token.ts";
 

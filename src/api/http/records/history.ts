@@ -1,8 +1,8 @@
 import type { Entry } from "../../../../crdt/index.ts";
 import { addedCells, dotKey } from "../../../../crdt/index.ts";
 import { historyOf } from "../../../core/conflicts/ancestry.ts";
-import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import type { View } from "../../../db/values/json.ts";
+import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, integerOf } from "../request/request.ts";
 import { keyOf } from "../request/target.ts";
 import { walk } from "./lineage.ts";

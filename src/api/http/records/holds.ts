@@ -3,6 +3,9 @@ import { COPIES_LEVEL, dotKey, hasCounterOf } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { toHex } from "../../../core/kernel/bytes.ts";
 import { needsLevel } from "../../../core/metadata/state.ts";
+import { wroteOf } from "../../../db/consistency/write-position.ts";
+import { check } from "../../../db/values/validate.ts";
+import { integerFrom } from "../../../db/values/values.ts";
 import {
   type ReadResult,
   RefusedItem,
@@ -17,11 +20,9 @@ import type { Api } from "../handler/api.ts";
 import { isReadable, mustBeReadable } from "../handler/read-forwarding.ts";
 import { type HoldJson, holdSchema } from "../handler/schemas.ts";
 import { checkType, readJson } from "../request/body.ts";
-import { check } from "../../../db/values/validate.ts";
+import { contextOf } from "../request/context.ts";
 import { checkParameters, type HttpRequest } from "../request/request.ts";
 import { checkBucket, checkKey, keyOf } from "../request/target.ts";
-import { integerFrom } from "../../../db/values/values.ts";
-import { wroteOf } from "../../../db/consistency/write-position.ts";
 import { mustBeTogether } from "./apart.ts";
 import { whenDurable } from "./durable.ts";
 import { sendValue } from "./kv-read.ts";
@@ -61,7 +62,7 @@ async function take(api: Api, call: HttpRequest, place: RowKey, { asked, terms }
   const { life } = terms;
   if (!life || life === "kept" || !("ttlMs" in life))
     throw new InputError("bad-ttl", "a hold has an end: say when, as in ?ttl=10m");
-  const marks = api.idempotency.marksOf(call, terms.author, [
+  const marks = api.idempotency.marksOf(contextOf(call), terms.author, [
     { ...place, ops: asked, life },
     { ...counter, ops: asked, life },
   ]);

@@ -11,9 +11,9 @@ import {
 import { conflictsOf } from "../../../core/conflicts/conflict.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { ActorId } from "../../../core/kernel/ids.ts";
+import { isObject, member } from "../../../db/values/json.ts";
 import type { ReplicaApi, WriteRequest, WriteResult } from "../../../replica/api.ts";
 import type { Limits } from "../../../runtime/config/types.ts";
-import { isObject, member } from "../../../db/values/json.ts";
 import type { ImportedRecord } from "./records.ts";
 import { hasTypedMembers } from "./typed-values.ts";
 

@@ -1,12 +1,13 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { NOT_UTF8 } from "../../../core/kernel/text-encoding.ts";
+import { isObject, type JsonObject, member, parseToStore } from "../../../db/values/json.ts";
 import { Unavailable, type WriteRequest } from "../../../replica/api.ts";
+import type { Principal } from "../../../security/auth/principal.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { checkEncoding, checkType } from "../request/body.ts";
-import { isObject, type JsonObject, member, parseToStore } from "../../../db/values/json.ts";
+import { contextOf } from "../request/context.ts";
 import { type Line, linesOf } from "../request/lines.ts";
-import type { Principal } from "../../../security/auth/principal.ts";
 import { reasonOf } from "../request/reason.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
 import { documentFrom, importDocument, isDocumentLine } from "./document-lines.ts";
@@ -48,7 +49,7 @@ export function checkImport(api: Api, call: HttpRequest): number {
   checkParameters(query, ["firstLine", "dryRun"]);
   const firstLine = integerOf(query, "firstLine", { min: 1, max: 2 ** 32, otherwise: 1 });
   // A key that can't be accepted refuses the whole import.
-  api.idempotency.markOf(call, call.caller.name, { bucket: "", key: "", ops: [] });
+  api.idempotency.markOf(contextOf(call), call.caller.name, { bucket: "", key: "", ops: [] });
   checkType(call, NDJSON_TYPES);
   checkEncoding(call);
   return firstLine - 1;
@@ -267,7 +268,7 @@ export class ImportRun implements Importer {
   #named({ line }: Held, writes: readonly WriteRequest[]): readonly WriteRequest[] {
     if (this.#call.headers.get("idempotency-key") === null) return writes;
     return writes.map((write, i) => {
-      const mark = this.#api.idempotency.markOf(this.#call, write.author, write, line * WRITES_OF_LINE + i);
+      const mark = this.#api.idempotency.markOf(contextOf(this.#call), write.author, write, line * WRITES_OF_LINE + i);
       return mark ? { ...write, mark } : write;
     });
   }

@@ -1,5 +1,12 @@
 import { lastSeq } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { isPlain, meetSession } from "../../../db/consistency/session.ts";
+import { partitionOfKey } from "../../../db/local-shard.ts";
+import { etag, matchesView, parseTags, type ViewName } from "../../../db/values/etag.ts";
+import { toJson, type View } from "../../../db/values/json.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
+import { hasLargeInteger, JSON_TYPE, shownView } from "../../../db/values/values.ts";
 import type { PartitionSeen, ReadResult } from "../../../replica/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
@@ -10,18 +17,12 @@ import {
   addShown,
   baseHeaders,
   type HeaderMap,
-  partitionOfKey,
   problemAnswer,
   rfc3339,
   setSession,
 } from "../handler/api.ts";
-import { etag, matchesView, parseTags, type ViewName } from "../../../db/values/etag.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import { toJson, type View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
+import { contextOf } from "../request/context.ts";
 import { checkParameters, flagOf, type HttpRequest, type Query } from "../request/request.ts";
-import { hasLargeInteger, JSON_TYPE, shownView } from "../../../db/values/values.ts";
-import { isPlain, meetSession } from "../../../db/consistency/session.ts";
 import { recordSiblings, recordView } from "./views.ts";
 
 export const SIBLINGS_TYPE = "application/vnd.starling.siblings+json";
@@ -30,10 +31,12 @@ const READ_PARAMETERS = ["view", "siblings", "int", "key64", "r", "timeoutMs"];
 /** `GET /v1/kv/{bucket}/{key}`, also as HEAD. */
 export async function getKey(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
   const view = viewOf(query);
-  const before = isPlain(api, call, query, key.bucket) ? [] : await meetSession(api, call, query, placeOf(api, key));
+  const before = isPlain(api, contextOf(call, query), key.bucket)
+    ? []
+    : await meetSession(api, contextOf(call, query), placeOf(api, key));
   let read = await api.replica.read(key);
   let facts = api.factsOf(key, read);
-  if (facts?.lacksDocument) ({ read, facts } = await api.wholeOf(key, { read, facts }));
+  if (facts?.lacksDocument) ({ read, facts } = await api.loadDocuments(key, { read, facts }));
   if (facts === null) return absent(api, call, key, read, before);
   const headers = baseHeaders(api, call);
   headers.etag = view === "value" ? facts.etag : etag(facts.revisedTag, view);

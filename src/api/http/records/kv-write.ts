@@ -1,6 +1,9 @@
 import type { DotKey, Op, Row } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { failedWith, type Span } from "../../../core/kernel/span.ts";
+import { wroteOf } from "../../../db/consistency/write-position.ts";
+import { check } from "../../../db/values/validate.ts";
+import { BYTES_TYPE, checkContentType } from "../../../db/values/values.ts";
 import type { WriteRequest, WriteResult } from "../../../replica/api.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
@@ -9,11 +12,9 @@ import type { Api } from "../handler/api.ts";
 import { opsFrom, opsSchema, tooManyOps } from "../handler/ops.ts";
 import { mustBeReadable } from "../handler/read-forwarding.ts";
 import { bodyAtHand, checkType, readBody, readJson, readList } from "../request/body.ts";
-import { check } from "../../../db/values/validate.ts";
+import { contextOf } from "../request/context.ts";
 import { MINIMAL, wantsMinimal } from "../request/prefer.ts";
 import { checkParameters, type HttpRequest, type Query } from "../request/request.ts";
-import { BYTES_TYPE, checkContentType } from "../../../db/values/values.ts";
-import { wroteOf } from "../../../db/consistency/write-position.ts";
 import { isDurableAtOnce, whenDurable } from "./durable.ts";
 import { sendValue } from "./kv-read.ts";
 import { mergePatchOps } from "./merge-patch.ts";
@@ -86,7 +87,7 @@ async function once(
   // A repeated answer may hold a value, so this node must be allowed to serve the bucket.
   api.replica.owners.mustServe(key.bucket);
   const request = requestOf(key, ops, terms);
-  const mark = api.idempotency.markOf(call, terms.author, request);
+  const mark = api.idempotency.markOf(contextOf(call), terms.author, request);
   if (!mark) {
     // The short way, which most writes take: each promise more costs a hundredth of a write.
     if (call.span) return traced(api, call, call.span, request, terms, answer);

@@ -1,8 +1,9 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { partitionOfKey } from "../../../db/local-shard.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import { type Api, partitionOfKey } from "../handler/api.ts";
-import { answerElsewhere, isReadable } from "../handler/read-forwarding.ts";
 import type { Principal, Verb } from "../../../security/auth/principal.ts";
-import { ProblemError } from "../../../db/problems.ts";
+import { type Api } from "../handler/api.ts";
+import { answerElsewhere, isReadable } from "../handler/read-forwarding.ts";
 import type { HttpRequest } from "../request/request.ts";
 import { checkKey, keyOf, type Target, targetOf } from "../request/target.ts";
 import { deleteKeys } from "./deleting.ts";

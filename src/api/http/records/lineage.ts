@@ -7,9 +7,9 @@ import { type Json, propose, sameJson } from "../../../core/conflicts/three-way-
 import { InputError } from "../../../core/kernel/assert.ts";
 import { equalBytes, utf8 } from "../../../core/kernel/bytes.ts";
 import { isJsonType } from "../../../core/kernel/content-types.ts";
-import type { Api } from "../handler/api.ts";
 import { isObject, parseToStore, toJson, type View } from "../../../db/values/json.ts";
 import { type Content, contentView, JSON_TYPE } from "../../../db/values/values.ts";
+import type { Api } from "../handler/api.ts";
 import { cellView } from "./typed-values.ts";
 import { dotView } from "./views.ts";
 

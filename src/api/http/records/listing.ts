@@ -1,16 +1,18 @@
 import { compareText } from "../../../core/kernel/bytes.ts";
+import { meetSession } from "../../../db/consistency/session.ts";
+import { livesHere } from "../../../db/local-shard.ts";
+import { toJson, type View } from "../../../db/values/json.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
+import { JSON_TYPE, shownView, sizeBytes } from "../../../db/values/values.ts";
 import { type Page, type PartitionSeen, Unavailable } from "../../../replica/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import { type Api, addSession, baseHeaders, livesHere } from "../handler/api.ts";
 import { countWithin, type RuleRanges, scanning } from "../../../security/auth/covered-keys.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import { toJson, type View } from "../../../db/values/json.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, addSession, baseHeaders } from "../handler/api.ts";
+import { contextOf } from "../request/context.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../request/request.ts";
-import { JSON_TYPE, shownView, sizeBytes } from "../../../db/values/values.ts";
 import { type FolderPage, scanFolder } from "./folders.ts";
 import { besideShown } from "./records.ts";
-import { meetSession } from "../../../db/consistency/session.ts";
 import { factsPage, wholePage } from "./whole-page.ts";
 
 /** A page also ends at this size, whatever its limit, because it is built in memory. */
@@ -118,7 +120,7 @@ export function keyPageJson(
 /** `GET /v1/kv/{bucket}`: keys in the order of their UTF-8 bytes. */
 export async function listKeys(api: Api, call: HttpRequest, bucket: string, query: Query): Promise<BufferedResponse> {
   const listing = listingOf(api, bucket, query);
-  const before = await meetSession(api, call, query, { bucket });
+  const before = await meetSession(api, contextOf(call, query), { bucket });
   const page = await readKeyPage(api, listing, call.caller.keyRanges("read", bucket), PAGE_BYTES);
   const headers = { ...baseHeaders(api, call), "content-type": JSON_TYPE, "starling-staleness": api.staleness() };
   addSession(api, headers, before, page.seen);

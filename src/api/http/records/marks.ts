@@ -4,11 +4,11 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import { toBase64Url } from "../../../core/kernel/bytes.ts";
 import { markKey, marksOfDevice } from "../../../core/kernel/device-mark-keys.ts";
 import { needsLevel } from "../../../core/metadata/state.ts";
+import { elementFrom } from "../../../db/values/values.ts";
 import type { WriteRequest } from "../../../replica/api.ts";
 import type { Api } from "../handler/api.ts";
 import { DEVICE } from "../handler/schemas.ts";
 import type { HttpRequest } from "../request/request.ts";
-import { elementFrom } from "../../../db/values/values.ts";
 import { SEEN_LEVEL } from "./seen.ts";
 
 // The mark of a device names its last batch. It is written with that batch and told with its changes, so it says what counted long after

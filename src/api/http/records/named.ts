@@ -1,9 +1,10 @@
 import { InputError } from "../../../core/kernel/assert.ts";
+import { wroteOf } from "../../../db/consistency/write-position.ts";
 import type { WriteRequest, WriteResult } from "../../../replica/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Api } from "../handler/api.ts";
+import { contextOf } from "../request/context.ts";
 import type { HttpRequest } from "../request/request.ts";
-import { wroteOf } from "../../../db/consistency/write-position.ts";
 import { whenDurable } from "./durable.ts";
 import type { WriteTerms } from "./writes.ts";
 
@@ -30,7 +31,7 @@ export async function writeMadeHere(
   owners.mustServe(bucket);
   // Nodes of feature levels below 3 would take back one of two copies, and with it what others wrote into that copy.
   const mark = owners.mayNoteCopies
-    ? api.idempotency.markOf(call, terms.author, { bucket, key, ops: asked })
+    ? api.idempotency.markOf(contextOf(call), terms.author, { bucket, key, ops: asked })
     : undefined;
   const outcome = await api.idempotency.once(mark, async () => {
     const counted = mark && (await countedBefore(api, { bucket, key, seen: "blind", author: terms.author, mark }));

@@ -5,11 +5,11 @@ import type { Policy } from "../../../core/conflicts/policy.ts";
 import { isSettled, outlives } from "../../../core/conflicts/settled.ts";
 import { equalBytes, utf8 } from "../../../core/kernel/bytes.ts";
 import { fnv1a } from "../../../core/kernel/hashing.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
 import type { WriteRequest, WriteResult } from "../../../replica/api.ts";
 import type { Api } from "../handler/api.ts";
 import type { OfflineTerms } from "../handler/schemas.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { type Doubt, hasSeen, notHere, type Seen } from "./seen.ts";
 
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.

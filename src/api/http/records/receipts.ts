@@ -1,7 +1,7 @@
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
+import { contextOf } from "../request/context.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { spreadOf } from "./durable.ts";
-import { timeoutOf } from "../../../db/consistency/levels.ts";
 
 /** How long to wait for owners. Those that can be reached answer sooner. */
 const ASK_MS = 1_000;
@@ -10,7 +10,7 @@ const ASK_MS = 1_000;
 export async function getReceipt(api: Api, call: HttpRequest, id: string): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, ["timeoutMs"]);
-  const timeoutMs = timeoutOf(query, ASK_MS);
+  const timeoutMs = contextOf(call, query).timeoutMs ?? ASK_MS;
   const { wrote, atMs } = api.tokens.openReceipt(id);
   const { durability, owners } = api.replica;
   owners.mustServe();

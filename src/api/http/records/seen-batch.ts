@@ -1,14 +1,16 @@
 import { InputError, present } from "../../../core/kernel/assert.ts";
+import { sessionOf } from "../../../db/consistency/session.ts";
+import { wroteOf } from "../../../db/consistency/write-position.ts";
+import type { View } from "../../../db/values/json.ts";
+import { JSON_TYPE } from "../../../db/values/values.ts";
 import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/api.ts";
 import { RefusedItem } from "../../../replica/api.ts";
 import { type Api, addSession, baseHeaders, type HeaderMap } from "../handler/api.ts";
 import { mustBeReadable } from "../handler/read-forwarding.ts";
 import type { SeenTerms } from "../handler/schemas.ts";
-import type { View } from "../../../db/values/json.ts";
+import { contextOf } from "../request/context.ts";
 import { reasonOf } from "../request/reason.ts";
 import { flagOf, type HttpRequest } from "../request/request.ts";
-import { JSON_TYPE } from "../../../db/values/values.ts";
-import { wroteOf } from "../../../db/consistency/write-position.ts";
 import {
   answerBatch,
   awaitedBy,
@@ -23,7 +25,6 @@ import { durableText, notMet } from "./durable.ts";
 import { HasCounted, markRequest, marksOf } from "./marks.ts";
 import { byRevision, knownAfter, type OfflineItem, offlineRequest } from "./offline-items.ts";
 import { type Met, meetClaim, ownDots, type Seen, vectorOf, withoutUndone } from "./seen.ts";
-import { sessionOf } from "../../../db/consistency/session.ts";
 
 // `POST /v1/batch?atomic` with `seen`: the edits of a device, which follows changes. So the answer shows no values.
 
@@ -52,8 +53,8 @@ async function answerSeenBatch(api: Api, call: HttpRequest, asked: Batch, terms:
   checkSeenBatch(asked, terms);
   const arrivalMs = api.env.clock.wallMs();
   const { query, items } = asked;
-  const awaited = awaitedBy(api, query, items);
-  const before = sessionOf(api, call);
+  const awaited = awaitedBy(api, contextOf(call, query), items);
+  const before = sessionOf(api, contextOf(call));
   const blind = requestsOf(api, call, asked);
   const { bucket } = present(items[0], "the batch has an item");
   const marks = terms.mark && marksOf(api, call, terms.mark.device);
@@ -147,7 +148,11 @@ async function write(
       `a batch and its mark are at most ${queuedWrites} writes (limits.queued_writes)`,
     );
   // A repetition is the same request, also if a move has brought it to another shard.
-  const names = api.idempotency.marksOf(call, call.caller.name, mark ? [{ ...mark, key: marks }, ...requests] : all);
+  const names = api.idempotency.marksOf(
+    contextOf(call),
+    call.caller.name,
+    mark ? [{ ...mark, key: marks }, ...requests] : all,
+  );
   const named = names ? all.map((one, at) => ({ ...one, mark: present(names[at], "each has one") })) : all;
   const outcomes = await api.replica.writeAll(named, true);
   const [first] = outcomes;

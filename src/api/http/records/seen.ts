@@ -2,17 +2,18 @@ import { type BackOp, type Dot, dotKey, type Op, VersionVector } from "../../../
 import { isSettled } from "../../../core/conflicts/settled.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { Reader } from "../../../core/kernel/bytes.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { ENDED_MOVES_MAX, type EndedMove } from "../../../core/metadata/moves.ts";
 import { needsLevel } from "../../../core/metadata/state.ts";
+import { joinSeen } from "../../../db/consistency/tokens.ts";
+import { readSeen } from "../../../db/consistency/vector-codec.ts";
+import { partitionOfKey } from "../../../db/local-shard.ts";
 import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/api.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import { type Api, partitionOfKey } from "../handler/api.ts";
-import type { OfflineTerms } from "../handler/schemas.ts";
 import { covers, rangesMark } from "../../../security/auth/covered-keys.ts";
 import type { Principal } from "../../../security/auth/principal.ts";
-import { ProblemError } from "../../../db/problems.ts";
-import { readSeen } from "../../../db/consistency/vector-codec.ts";
-import { joinSeen } from "../../../db/consistency/tokens.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api } from "../handler/api.ts";
+import type { OfflineTerms } from "../handler/schemas.ts";
 import { isUnder, openSight, type Sight, scopeFor } from "./feed-token.ts";
 import { fromFull, fromShort, readPlaces } from "./home-places.ts";
 

@@ -1,13 +1,13 @@
 import type { Dot, Row } from "../../../../crdt/index.ts";
 import { applyEntry, emptyPartition, openRow, planWrite } from "../../../../crdt/index.ts";
 import { project } from "../../../core/conflicts/projection.ts";
+import type { View } from "../../../db/values/json.ts";
+import { type DocumentsJson, withJson } from "../../../db/values/record-view.ts";
+import { shownView } from "../../../db/values/values.ts";
 import type { ReadResult, WriteRequest } from "../../../replica/api.ts";
+import { ANONYMOUS } from "../../../security/auth/principal.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { Api } from "../handler/api.ts";
-import { type DocumentsJson, withJson } from "../../../db/values/record-view.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ANONYMOUS } from "../../../security/auth/principal.ts";
-import { shownView } from "../../../db/values/values.ts";
 
 /** The record as these writes would leave it. They are applied to a copy. */
 export function tryWrites(

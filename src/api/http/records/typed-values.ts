@@ -2,8 +2,6 @@ import type { Cell, LineType, Op, RunSums, SlotOp, SlotType } from "../../../../
 import { decodeElement, encodeElement, LINE_TYPES, MAX_ADDS, MAX_STEP, slotTypeOf } from "../../../../crdt/index.ts";
 import type { Shown } from "../../../core/conflicts/projection.ts";
 import { assertNever, InputError, InternalError } from "../../../core/kernel/assert.ts";
-import { isHoldType } from "../../../replica/escrow/hold.ts";
-import { boundsFrom, deeper } from "../handler/ops.ts";
 import { isObject, type JsonObject, member, RawJson, type View } from "../../../db/values/json.ts";
 import {
   boundsView,
@@ -15,6 +13,8 @@ import {
   integerFrom,
   JSON_TYPE,
 } from "../../../db/values/values.ts";
+import { isHoldType } from "../../../replica/escrow/hold.ts";
+import { boundsFrom, deeper } from "../handler/ops.ts";
 
 // Reads and writes values in JSON that names their type.
 

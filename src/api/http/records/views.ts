@@ -3,11 +3,11 @@ import { dotKey, register } from "../../../../crdt/index.ts";
 import type { Conflict } from "../../../core/conflicts/conflict.ts";
 import { nameOfType, placeOf, project, type Shown } from "../../../core/conflicts/projection.ts";
 import { nodeOfActor } from "../../../core/kernel/ids.ts";
+import type { View } from "../../../db/values/json.ts";
+import { type RecordView, withJson } from "../../../db/values/record-view.ts";
+import { boundsView, contentView, shownView } from "../../../db/values/values.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, rfc3339 } from "../handler/api.ts";
-import { type RecordView, withJson } from "../../../db/values/record-view.ts";
-import type { View } from "../../../db/values/json.ts";
-import { boundsView, contentView, shownView } from "../../../db/values/values.ts";
 
 /** Who wrote a dot, where and when. */
 export function dotView(api: Api, dot: Dot, stamp: Stamp): { readonly [name: string]: View | undefined } {

@@ -1,9 +1,9 @@
 import { ENGINES } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
+import type { RecordView } from "../../../db/values/record-view.ts";
 import type { Page, ReadResult } from "../../../replica/api.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { Api } from "../handler/api.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
 
 /** Documents are put together one by one, in memory. So a page ends early if its documents are large. */
 const DOCUMENTS_BYTES = 2 ** 20;
@@ -52,7 +52,7 @@ async function wholeRow(
   facts: RecordView,
 ): Promise<{ readonly read: ReadResult; readonly facts: RecordView | null }> {
   try {
-    return await api.wholeOf(row, { read: row, facts });
+    return await api.loadDocuments(row, { read: row, facts });
   } catch (error) {
     // A document that can't be written as JSON must not hide all others.
     if (!(error instanceof InputError && error.slug === "too-deep")) throw error;

@@ -1,17 +1,19 @@
 import type { Dot, Op, Row } from "../../../../crdt/index.ts";
 import { dotKey } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
-import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/api.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import { type Api, addContext, addSession, addShown, baseHeaders, type HeaderMap, hashOf } from "../handler/api.ts";
+import { type WriteLevel, writeLevel } from "../../../db/consistency/levels.ts";
+import { sessionOf } from "../../../db/consistency/session.ts";
+import { hashOf } from "../../../db/local-shard.ts";
 import { etag, matchesRecord, parseTags, type TagList, tagOfRow, whyTooWeak } from "../../../db/values/etag.ts";
 import type { RecordView } from "../../../db/values/record-view.ts";
+import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { type Api, addContext, addSession, addShown, baseHeaders, type HeaderMap } from "../handler/api.ts";
+import { contextOf } from "../request/context.ts";
 import { reasonOf } from "../request/reason.ts";
 import type { HttpRequest, Query } from "../request/request.ts";
 import { durableAtOnce } from "./durable.ts";
-import { type WriteLevel, writeLevel } from "../../../db/consistency/levels.ts";
 import { claimIn, meetClaim } from "./seen.ts";
-import { sessionOf } from "../../../db/consistency/session.ts";
 import { lifeFrom } from "./ttl.ts";
 
 export const WRITE_PARAMETERS = ["key64", "w", "timeoutMs"];
@@ -37,7 +39,7 @@ export interface WriteTerms {
  *  partition that may take days. To replace values that this node doesn't have yet, a client names them with `Starling-Context`. */
 export function writeTerms(api: Api, call: HttpRequest, key: RowKey, query: Query): WriteTerms {
   const { headers } = call;
-  const awaited = writeLevel(api, query, key.bucket);
+  const awaited = writeLevel(api, contextOf(call, query), key.bucket);
   const context = headers.get("starling-context");
   const guard = guardOf(api, key, headers.get("if-match"), headers.get("if-none-match"));
   const reason = reasonOf(headers.get("starling-reason"));
@@ -46,7 +48,13 @@ export function writeTerms(api: Api, call: HttpRequest, key: RowKey, query: Quer
     claim !== null ? { dots: [] } : context === null ? "blind" : api.tokens.openContext(key, context);
   const ttl = query.get("ttl");
   const life = ttl === undefined ? null : lifeFrom(api, ttl);
-  const terms = { author: call.caller.name, requestId: call.id, seen, awaited, before: sessionOf(api, call) };
+  const terms = {
+    author: call.caller.name,
+    requestId: call.id,
+    seen,
+    awaited,
+    before: sessionOf(api, contextOf(call)),
+  };
   if (!life && reason === undefined && !guard && claim === null) return terms;
   const more = { ...(reason !== undefined && { reason }), ...(guard && { guard }), ...(claim !== null && { claim }) };
   return { ...life, ...more, ...terms };

@@ -1,7 +1,10 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { toBase64Url, toHex, utf8 } from "../../../core/kernel/bytes.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type ApiToken, tokenId } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import { COOKIE, textOfCertificate } from "../auth/access.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
@@ -15,9 +18,6 @@ import {
   wishOf,
 } from "../handler/control.ts";
 import { apiTokenRequestSchema, loginSchema, renewSchema } from "../handler/schemas.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { BUILT_IN, grantView } from "./roles.ts";
 import { s3SecretOf } from "./s3-secret.ts";

@@ -1,11 +1,11 @@
 import { nodesNeedingKey, nodesWithKey } from "../../../cluster/placement/shards/bucket-keys.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { bucketName } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import { check } from "../../../db/values/validate.ts";
 import type { KeyStateOf } from "../../../replica/encryption/bucket-keys.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, elsewhere, stateOf, timeoutOf } from "../handler/control.ts";
-import { check } from "../../../db/values/validate.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** The first feature level at which buckets can have keys. */

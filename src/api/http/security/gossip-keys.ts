@@ -1,14 +1,14 @@
 import { parseAesKey } from "../../../core/kernel/aead.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { fromBase64, toHex } from "../../../core/kernel/bytes.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { GossipKeyReport } from "../deps.ts";
 import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
 import { gossipKeySchema } from "../handler/schemas.ts";
 import { checkType, readJson } from "../request/body.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 const FINGERPRINT_BYTES = 8;

@@ -1,10 +1,10 @@
 import type { Answer, Question } from "../../../cluster/bootstrap/messages.ts";
 import { OutcomeUnknown } from "../../../cluster/control-plane/api.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
+import { Principal } from "../../../security/auth/principal.ts";
 import { answerInvited } from "../auth/invitation.ts";
 import { heardAtMs } from "../cluster/join.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
-import { Principal } from "../../../security/auth/principal.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { makeJoinToken } from "./join-tokens.ts";
 

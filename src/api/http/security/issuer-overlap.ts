@@ -1,6 +1,6 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { newlyShared, type Rights } from "../../../core/metadata/issuer-overlap.ts";
 import { REFUSALS } from "../../../core/metadata/refusals.ts";
-import { ProblemError } from "../../../db/problems.ts";
 
 const SLUG = "issuers-share-records";
 

@@ -1,12 +1,12 @@
 import { z } from "@hono/zod-openapi";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { agreedIssuerSchema, type Issuer, issuerSchema } from "../../../core/metadata/issuers.ts";
 import { count, name } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../handler/control.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { haveBuiltIn } from "./access.ts";
 import { mustStayApart } from "./issuer-overlap.ts";

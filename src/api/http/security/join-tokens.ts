@@ -1,11 +1,12 @@
 import { toBase64Url, toHex, utf8 } from "../../../core/kernel/bytes.ts";
 import { type JoinToken, tokenId } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
-import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
-import { agree, checkWrite, elsewhere, isSecure, readSmallJson, stateOf } from "../handler/control.ts";
-import { joinTokenRequestSchema } from "../handler/schemas.ts";
-import { check } from "../../../db/values/validate.ts";
+import { isSecure } from "../../../db/addresses.ts";
 import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
+import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
+import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../handler/control.ts";
+import { joinTokenRequestSchema } from "../handler/schemas.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 const ID_BYTES = 8;

@@ -1,9 +1,9 @@
 import { limited } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
+import { check } from "../../../db/values/validate.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../handler/control.ts";
 import { limitsRequestSchema } from "../handler/schemas.ts";
-import { check } from "../../../db/values/validate.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** `GET /v1/limits`. */

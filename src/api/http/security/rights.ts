@@ -1,6 +1,6 @@
 import { CALLS } from "../../../runtime/config/aliases.ts";
-import type { Route } from "../handler/route.ts";
 import type { Verb } from "../../../security/auth/principal.ts";
+import type { Route } from "../handler/route.ts";
 import { type HttpRequest, parseQuery, percentDecode } from "../request/request.ts";
 import { cutDocumentPath, DOCUMENTS, targetOf } from "../request/target.ts";
 

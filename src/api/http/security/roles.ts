@@ -1,9 +1,13 @@
 import { z } from "@hono/zod-openapi";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { versionOfRole } from "../../../core/metadata/access-commands.ts";
 import { apply } from "../../../core/metadata/apply.ts";
 import { type Command, levelNeeded } from "../../../core/metadata/commands.ts";
 import { type AccessRole, accessRoleSchema, name } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
+import { type Grant, grantText, type Verb } from "../../../security/auth/key-rules.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   type Ask,
@@ -15,11 +19,7 @@ import {
   versionTag,
   wishOf,
 } from "../handler/control.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
-import { type Grant, grantText, type Verb } from "../../../security/auth/key-rules.ts";
 import { mustStayApart } from "./issuer-overlap.ts";
 import { casesSchema, tryCases } from "./rule-tests.ts";
 

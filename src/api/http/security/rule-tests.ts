@@ -1,10 +1,10 @@
 import { z } from "@hono/zod-openapi";
 import { grantSchema } from "../../../core/metadata/schemas.ts";
+import { RawJson } from "../../../db/values/json.ts";
 import type { Timers } from "../../../runtime/env/env.ts";
 import { isIn, rangeOf } from "../../../security/auth/covered-keys.ts";
-import { RawJson } from "../../../db/values/json.ts";
-import { Principal } from "../../../security/auth/principal.ts";
 import { fillIn, type Grant, grantText, includesVerb } from "../../../security/auth/key-rules.ts";
+import { Principal } from "../../../security/auth/principal.ts";
 
 // Decides cases by a role's grants, and says why.
 

@@ -1,3 +1,4 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import {
   behindSecurity,
   withAuthority,
@@ -7,6 +8,8 @@ import {
 } from "../../../core/metadata/key-rotation.ts";
 import type { AgreedSecurity, Security } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import { issuerFor } from "../cluster/join.ts";
 import type { ClusterSecurity } from "../deps.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
@@ -20,9 +23,6 @@ import {
   stateOf,
 } from "../handler/control.ts";
 import { ofClusterSchema, rotateSchema } from "../handler/schemas.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** How many digits of a key are shown: as many as wherever gossip keys are named. */

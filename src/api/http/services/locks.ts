@@ -2,20 +2,22 @@ import { z } from "@hono/zod-openapi";
 import type { Op, Row } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { writeLevel } from "../../../db/consistency/levels.ts";
+import { meetSession } from "../../../db/consistency/session.ts";
+import { wroteOf } from "../../../db/consistency/write-position.ts";
+import { livesHere, partitionOfKey } from "../../../db/local-shard.ts";
+import { check } from "../../../db/values/validate.ts";
 import type { WriteRequest } from "../../../replica/api.ts";
 import { parseDurationMs } from "../../../runtime/config/units.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import { type Api, livesHere, partitionOfKey, rfc3339 } from "../handler/api.ts";
+import { type Api, rfc3339 } from "../handler/api.ts";
 import { mustBeReadable } from "../handler/read-forwarding.ts";
 import { notMet, waitsFor } from "../records/durable.ts";
-import { writeLevel } from "../../../db/consistency/levels.ts";
-import { meetSession } from "../../../db/consistency/session.ts";
 import { checkType, readJson } from "../request/body.ts";
-import { check } from "../../../db/values/validate.ts";
-import { ProblemError } from "../../../db/problems.ts";
+import { contextOf } from "../request/context.ts";
 import { checkParameters, type HttpRequest, parseQuery, type Query } from "../request/request.ts";
 import { checkKey } from "../request/target.ts";
-import { wroteOf } from "../../../db/consistency/write-position.ts";
 
 // A lock is a map of claims. A client writes its claim to a quorum, then reads a quorum, and has the lock if it finds no other claim.
 // Of two clients, at least one reads after the other has written, so at most one succeeds. No leader is needed (I10).
@@ -160,7 +162,7 @@ export class Lock {
   async #read(): Promise<Row> {
     const api = this.#api;
     await mustBeReadable(api);
-    await meetSession(api, this.#call, this.#query, {
+    await meetSession(api, contextOf(this.#call, this.#query), {
       bucket: BUCKET,
       partition: () => partitionOfKey(api, this.#key),
     });
@@ -174,7 +176,7 @@ export class Lock {
   /** @param read a claim that was renewed since this row was read is not removed */
   async #write(ops: readonly Op[], read: Row, guard?: (row: Row) => void): Promise<void> {
     const api = this.#api;
-    const awaited = writeLevel(api, this.#query, BUCKET);
+    const awaited = writeLevel(api, contextOf(this.#call, this.#query), BUCKET);
     const request = this.#requestOf(ops, { dots: [...read.cells.values()].map(({ dot }) => dot) });
     // The record outlives each lease, and then goes by itself.
     const life = ops.some((op) => "slot" in op) ? { life: { ttlMs: 2 * TTL_MS.max } } : {};

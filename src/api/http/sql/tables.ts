@@ -1,10 +1,10 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Declaration, tableName, tableRequestSchema } from "../../../core/metadata/tables.ts";
 import { type Reads, seesProgress, type TableStatus } from "../../../db/sql/api.ts";
+import type { View } from "../../../db/values/json.ts";
+import { check } from "../../../db/values/validate.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../handler/control.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { View } from "../../../db/values/json.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
 /** The longest declaration of a table, with spaces. */

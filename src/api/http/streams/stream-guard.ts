@@ -1,10 +1,10 @@
 import { areSame } from "../../../core/kernel/key-ranges.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { grantsText, type Principal } from "../../../security/auth/principal.ts";
 import type { Looked } from "../auth/access.ts";
 import { charsOf, type Seat } from "../auth/stream-budget.ts";
 import type { Api } from "../handler/api.ts";
 import type { Route } from "../handler/route.ts";
-import { grantsText, type Principal } from "../../../security/auth/principal.ts";
-import { ProblemError } from "../../../db/problems.ts";
 import type { HttpRequest } from "../request/request.ts";
 import { bucketOf, demand, type Right } from "../security/rights.ts";
 

@@ -1,7 +1,7 @@
 import { groupBy } from "../../../core/kernel/group-by.ts";
+import { problemOf } from "../../../db/problems.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { Turns } from "../../../storage/mutex.ts";
-import { problemOf } from "../../../db/problems.ts";
 import { conditionsOf } from "../records/conditions.ts";
 import type { Outcome } from "../records/objects.ts";
 import { codeOf } from "../wire/errors.ts";

@@ -1,8 +1,8 @@
+import { problemOf } from "../../../db/problems.ts";
+import { Principal } from "../../../security/auth/principal.ts";
 import { textAnswer } from "../../gateway/listener.ts";
 import type { Writer } from "../../gateway/records.ts";
 import type { Answerer } from "../../gateway/rpc.ts";
-import { Principal } from "../../../security/auth/principal.ts";
-import { problemOf } from "../../../db/problems.ts";
 import { s3Error } from "../wire/errors.ts";
 import { Claims } from "./claims.ts";
 import type { Holdings } from "./object-storage.ts";

@@ -1,4 +1,6 @@
 import { toBase64, toHex } from "../../../core/kernel/bytes.ts";
+import { joinSeen } from "../../../db/consistency/tokens.ts";
+import { wroteOf } from "../../../db/consistency/write-position.ts";
 import type { Level, PartitionSeen, WriteResult } from "../../../replica/api.ts";
 import type { Chunks } from "../../../replica/chunks/chunks.ts";
 import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
@@ -6,8 +8,6 @@ import type { RowKey } from "../../../storage/store.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
 import type { Change, Records, Writer } from "../../gateway/records.ts";
 import { mustBeReadable } from "../../http/handler/read-forwarding.ts";
-import { joinSeen } from "../../../db/consistency/tokens.ts";
-import { wroteOf } from "../../../db/consistency/write-position.ts";
 import { s3Error } from "../wire/errors.ts";
 import { Versions } from "./versions.ts";
 

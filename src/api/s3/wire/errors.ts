@@ -1,5 +1,6 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { type Problem } from "../../../db/problems.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import { type Problem, ProblemError } from "../../../db/problems.ts";
 import { type Xml, xmlAnswer } from "./xml.ts";
 
 /** The status of each code that is not a plain 400. */

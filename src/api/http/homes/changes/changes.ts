@@ -1,6 +1,7 @@
 import { Moved } from "../../../../cluster/placement/rpc/shard-rpc.ts";
 import { holdersOf, type Shard, shardAt, shardsOf } from "../../../../cluster/placement/shard-map.ts";
 import { present } from "../../../../core/kernel/assert.ts";
+import { ProblemError } from "../../../../core/kernel/problem-error.ts";
 import { type Home, homeOf } from "../../../../core/metadata/homes.ts";
 import { isServedBy } from "../../../../db/router/bucket-home.ts";
 import { type ChangesAsked, changesAnswer, changesAsked, Readers } from "../../records/changes.ts";
@@ -14,7 +15,6 @@ import {
   type Scope,
 } from "../../records/feed-token.ts";
 import { formsOf, type Resumed, readPlaces, type Told, tellerMark } from "../../records/home-places.ts";
-import { ProblemError } from "../../../../db/problems.ts";
 import type { HttpRequest } from "../../request/request.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Subject } from "../way.ts";
@@ -42,7 +42,7 @@ class HomeChanges {
   async answer(call: HttpRequest, asked: ChangesAsked, home: Readonly<Home>): Promise<Response> {
     const { api } = this.#calls;
     const { scope, form } = asked;
-    this.#calls.mustBeAllowed(home, call);
+    this.#calls.router.mustBeAllowed(home, call);
     const from = this.#startOf(asked, home);
     const leave = this.#admit(call, scope.bucket, home);
     const feed = new MergedFeed({

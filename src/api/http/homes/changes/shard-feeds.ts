@@ -6,6 +6,7 @@ import { Unavailable } from "../../../../replica/api.ts";
 import type { Channel, Message } from "../../../../runtime/transport/channels.ts";
 import { count, parseBody } from "../../../../runtime/transport/frames.ts";
 import { LinkError } from "../../../../runtime/transport/link.ts";
+import { rangesSchema } from "../../../../security/auth/covered-keys.ts";
 import { bytesAtHolder } from "../../auth/stream-budget.ts";
 import { mustBeReadable } from "../../handler/read-forwarding.ts";
 import { Feed, type FeedOptions, isEmpty, type Piece } from "../../records/feed.ts";
@@ -19,7 +20,6 @@ import {
   shardPlaceOf,
   startSchema,
 } from "../../records/home-places.ts";
-import { rangesSchema } from "../../../../security/auth/covered-keys.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import { withShown } from "./shown.ts";
 

@@ -1,9 +1,9 @@
 import { allShards, EVERYWHERE, type Shard, shardsOfBucket } from "../../../../cluster/placement/shard-map.ts";
+import { ProblemError } from "../../../../core/kernel/problem-error.ts";
 import { isInside } from "../../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../../core/metadata/state.ts";
-import { Unavailable } from "../../../../replica/api.ts";
 import type { View } from "../../../../db/values/json.ts";
-import { ProblemError } from "../../../../db/problems.ts";
+import { Unavailable } from "../../../../replica/api.ts";
 import type { Addressed } from "../carried.ts";
 import { jsonFrom } from "../json-calls.ts";
 import type { ShardCalls } from "../shard-calls.ts";

@@ -1,8 +1,8 @@
 import { EVERYWHERE, type Shard, shardsOfBucket } from "../../../../cluster/placement/shard-map.ts";
 import { fromUtf8, utf8 } from "../../../../core/kernel/bytes.ts";
+import { RawJson, type View } from "../../../../db/values/json.ts";
 import { baseHeaders } from "../../handler/api.ts";
 import { readBody } from "../../request/body.ts";
-import { RawJson, type View } from "../../../../db/values/json.ts";
 import { linesOf, OF_NODE } from "../../request/lines.ts";
 import { integerOf, parseQuery } from "../../request/request.ts";
 import { type Addressed, type Answer, callWith, responseOf } from "../carried.ts";
@@ -29,7 +29,7 @@ export const simulating: Way = (calls, asked, state) => {
 
 async function simulate(calls: ShardCalls, asked: Addressed, shards: readonly Shard[]): Promise<Answer> {
   const { call } = asked;
-  for (const shard of shards.slice(0, 1)) calls.mustBeAllowed(shard, call);
+  for (const shard of shards.slice(0, 1)) calls.router.mustBeAllowed(shard, call);
   const each = callWith(call, { headers: { accept: NDJSON }, body: await readBody(call, POLICY) });
   const found = differences(calls, { ...asked, call: each }, shards);
   // What is wrong with the request shows at the first shard.

@@ -1,7 +1,10 @@
 import { allShards, EVERYWHERE, holdersOf, type Shard } from "../../../../cluster/placement/shard-map.ts";
 import { InputError } from "../../../../core/kernel/assert.ts";
 import { compareText, EMPTY_BYTES, fromUtf8 } from "../../../../core/kernel/bytes.ts";
+import { ProblemError } from "../../../../core/kernel/problem-error.ts";
 import type { ControlState } from "../../../../core/metadata/state.ts";
+import { shardNameOf } from "../../../../db/conflicts/ids.ts";
+import { RawJson, toJson } from "../../../../db/values/json.ts";
 import { Unavailable } from "../../../../replica/api.ts";
 import type { OpeningCount } from "../../../../storage/store.ts";
 import {
@@ -19,9 +22,6 @@ import type { Api } from "../../handler/api.ts";
 import { EventQueue } from "../../handler/event-queue.ts";
 import { mustBeReadable } from "../../handler/read-forwarding.ts";
 import { eventStream, MAX_STREAMS } from "../../handler/sse.ts";
-import { shardNameOf } from "../../../../db/conflicts/ids.ts";
-import { RawJson, toJson } from "../../../../db/values/json.ts";
-import { ProblemError } from "../../../../db/problems.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
 import { type Addressed, type Answer, callWith } from "../carried.ts";
 import { jsonAnswer, jsonFrom } from "../json-calls.ts";
@@ -85,7 +85,7 @@ function makeEvents(): Way {
     const query = parseQuery(asked.call.search);
     checkParameters(query, ["bucket", "prefix"]);
     const { bucket } = filterOf(api, query);
-    for (const shard of scope.shards) calls.mustBeAllowed(shard, asked.call);
+    for (const shard of scope.shards) calls.router.mustBeAllowed(shard, asked.call);
     if (streams >= MAX_STREAMS) throw tooManyStreams();
     const queue = new EventQueue(api.env.timers, (push) => {
       streams += 1;
@@ -119,7 +119,7 @@ const byId: Way = (calls, asked, state) => {
 const byJournal: Way = (calls, asked, state) => {
   const shard = shardOfConflict(state, asked.named);
   if (!shard) return null;
-  calls.mustBeAllowed(shard, asked.call);
+  calls.router.mustBeAllowed(shard, asked.call);
   return withBody(asked.call).then(async (call) => {
     const first = await calls.ask(shard, { ...asked, call });
     for (const node of first.status === 404 && call.body ? (holdersOf(state, shard)?.holds ?? []) : []) {
@@ -135,7 +135,7 @@ const byJournal: Way = (calls, asked, state) => {
 
 const settleAll = overScope(async (calls, { call }, scope) => {
   const query = parseQuery(call.search);
-  for (const shard of scope.shards) calls.mustBeAllowed(shard, call);
+  for (const shard of scope.shards) calls.router.mustBeAllowed(shard, call);
   const rule = await ruleOf(calls.api, call, query);
   const { items, cursor, missing } = await mergedPage(calls, call, query, scope);
   const results = [...new Set(items.map(({ shard }) => shard))].map(async (shard) => {

@@ -1,11 +1,11 @@
 import { EVERYWHERE, holdersOf, type Shard } from "../../../../cluster/placement/shard-map.ts";
+import { isServedBy } from "../../../../db/router/bucket-home.ts";
 import type { MessageSocket } from "../../../../runtime/env/env.ts";
 import type { RowKey } from "../../../../storage/store.ts";
 import { CLOSE, sendBounded, WAITING_BYTES_MAX } from "../../../editors/queue.ts";
 import { reasonOf } from "../../../editors/refusals.ts";
 import type { ShardSockets } from "../../../editors/shard-sockets.ts";
 import { MOVED } from "../../documents/editors.ts";
-import { isServedBy } from "../../../../db/router/bucket-home.ts";
 import type { LaneClient } from "./lane-sockets.ts";
 import type { Lane, LaneAsked, ShardLanes } from "./shard-lanes.ts";
 

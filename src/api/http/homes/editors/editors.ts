@@ -16,7 +16,7 @@ export function makeHomeEditors(
 ): (home: Readonly<Home>, bucket: string, call: HttpRequest) => Editors {
   const shardLanes = new ShardLanes(calls);
   return (home, bucket, call) => {
-    calls.mustBeAllowed(home, call);
+    calls.router.mustBeAllowed(home, call);
     /** The client's socket, and a way to make lanes that end with it. */
     const taken = (given: MessageSocket): { socket: MessageSocket; lanesFor(asked: LaneAsked): ClientLanes } => {
       let lanes: ClientLanes | null = null;

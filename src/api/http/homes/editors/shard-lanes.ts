@@ -4,13 +4,13 @@ import type { HeldShard } from "../../../../cluster/placement/shards/held-shard.
 import { Unavailable } from "../../../../replica/api.ts";
 import type { MessageSocket } from "../../../../runtime/env/env.ts";
 import { parseBody } from "../../../../runtime/transport/frames.ts";
+import { rangesSchema } from "../../../../security/auth/covered-keys.ts";
 import { serveAutomergeRepo } from "../../../editors/automerge-repo.ts";
 import { serveHocuspocusLane } from "../../../editors/hocuspocus.ts";
 import { CLOSE } from "../../../editors/queue.ts";
 import { callerSchema } from "../../../editors/shard-sockets.ts";
 import { serveYWebsocket } from "../../../editors/y-websocket.ts";
 import { automergeKeyOf, hocuspocusKeyOf, untilMoved, whileOpen } from "../../documents/editors.ts";
-import { rangesSchema } from "../../../../security/auth/covered-keys.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import { type LaneClient, type LaneEnd, laneHere, laneOn, serveLane } from "./lane-sockets.ts";
 

@@ -2,22 +2,24 @@ import { z } from "@hono/zod-openapi";
 import { Moved } from "../../../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../../../cluster/placement/shard-map.ts";
 import { InputError, present } from "../../../../core/kernel/assert.ts";
-import { type Api, addSession } from "../../handler/api.ts";
+import type { ProblemError } from "../../../../core/kernel/problem-error.ts";
+import { sessionOf } from "../../../../db/consistency/session.ts";
+import { joinSeen } from "../../../../db/consistency/tokens.ts";
+import { asRefusal, isWorthRepeating, type Refusal, seenFrom, unsettledText } from "../../../../db/router/fan-out.ts";
+import { RawJson, toJson, type View } from "../../../../db/values/json.ts";
+import { type Api, addSession, addSessionOfShards } from "../../handler/api.ts";
 import { type BatchItem, batchSchema } from "../../handler/schemas.ts";
 import { mustBeTogether } from "../../records/apart.ts";
 import { type Batch, batchHeaders, batchResponse, problemResult, readBatch, runBatch } from "../../records/batch.ts";
 import { notMetAt, spreadOf } from "../../records/durable.ts";
 import { answerAny, checkSeenBatch } from "../../records/seen-batch.ts";
-import { sessionOf } from "../../../../db/consistency/session.ts";
-import { RawJson, toJson, type View } from "../../../../db/values/json.ts";
-import type { ProblemError } from "../../../../db/problems.ts";
+import { contextOf } from "../../request/context.ts";
 import { flagOf, type HttpRequest, parseQuery } from "../../request/request.ts";
 import { checkBucket, checkKey } from "../../request/target.ts";
-import { joinSeen } from "../../../../db/consistency/tokens.ts";
 import { type Addressed, type Answer, callWith } from "../carried.ts";
 import { sendWhole } from "../keys.ts";
 import type { ShardCalls } from "../shard-calls.ts";
-import { askPart, asRefusal, isWorthRepeating, type PartCall, type Refusal, seenFrom, unsettledText } from "../../../../db/router/fan-out.ts";
+import { askPart, type PartCall } from "./parts.ts";
 import { joinSpreads, spreadSchema } from "./receipts.ts";
 
 // `POST /v1/batch` in a cluster with homes: each replica gets its items.
@@ -71,9 +73,9 @@ export async function batchInHomes(calls: ShardCalls, asked: Addressed): Promise
   if (batch.terms) checkSeenBatch(batch, batch.terms);
   const parts = cut(calls, call, batch, [...batch.items.keys()]);
   if (parts.every(({ shard }) => shard === EVERYWHERE)) return answerAny(api, call, batch);
-  for (const { shard } of parts) calls.mustBeAllowed(shard, call);
+  for (const { shard } of parts) calls.router.mustBeAllowed(shard, call);
   if (flagOf(batch.query, "atomic")) return sendAtomic(calls, asked, batch);
-  const before = sessionOf(api, call);
+  const before = sessionOf(api, contextOf(call));
   const done = await sendParts(calls, call, batch, parts, true);
   const refusals = done.flatMap(({ said }) => (said instanceof Error ? [said] : []));
   // All replicas have refused for one reason, such as a bad parameter: that is the answer, as it is without homes.
@@ -86,7 +88,7 @@ export async function batchInHomes(calls: ShardCalls, asked: Addressed): Promise
   const seen = answers.flatMap((said) => seenFrom(said.seen));
   // A client that asks for `w=node` wants to wait for no other node.
   if (batch.query.get("w") === "node") addSession(api, headers, before, seen);
-  else await calls.sessions.add(headers, before, seen);
+  else await addSessionOfShards(api, headers, before, seen);
   return batchResponse(call, headers, resultsOf(done), lateIn(api, answers));
 }
 

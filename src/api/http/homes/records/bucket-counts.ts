@@ -11,15 +11,16 @@ import { present } from "../../../../core/kernel/assert.ts";
 import { groupBy } from "../../../../core/kernel/group-by.ts";
 import { homeOf } from "../../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../../core/metadata/state.ts";
+import { asRefusal, homesLeftOut, noteMissing, type Refusal, whileUnmoved } from "../../../../db/router/fan-out.ts";
 import type { ReplicaApi } from "../../../../replica/api.ts";
 import { parseBody } from "../../../../runtime/transport/frames.ts";
 import { LinkError } from "../../../../runtime/transport/link.ts";
+import { countWithin } from "../../../../security/auth/covered-keys.ts";
 import { type Api, jsonResponse } from "../../handler/api.ts";
 import { mustBeReadable } from "../../handler/read-forwarding.ts";
-import { countWithin } from "../../../../security/auth/covered-keys.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
 import type { ShardCalls } from "../shard-calls.ts";
-import { askPart, asRefusal, homesLeftOut, noteMissing, type PartCall, type Refusal, whileUnmoved } from "../../../../db/router/fan-out.ts";
+import { askPart, type PartCall } from "./parts.ts";
 
 // How many records each bucket has, summed over shards.
 
@@ -116,9 +117,9 @@ export async function bucketsFor(
   { caller }: HttpRequest,
 ): Promise<BucketCounts & { readonly leftOut: readonly string[] }> {
   await mustBeReadable(calls.api);
-  return whileUnmoved(calls, async (state) => {
+  return whileUnmoved(calls.router, async (state) => {
     const isWanted = (home: string): boolean => mayReadSome(state, home, caller);
-    const leftOut = homesLeftOut(calls, state).filter(isWanted);
+    const leftOut = homesLeftOut(calls.router, state).filter(isWanted);
     const shards = allShards(state).filter(({ home }) => isWanted(home) && !leftOut.includes(home));
     const counts = (bucket: string, { home }: Shard): boolean =>
       caller.may("read", bucket) && (homeOf(state, bucket) ?? EVERYWHERE).home === home;
@@ -143,10 +144,10 @@ export async function withRuledBuckets(calls: ShardCalls, call: HttpRequest): Re
   const whole = await bucketsFor(calls, call);
   const { ruledBuckets } = call.caller;
   if (ruledBuckets.length === 0) return whole;
-  return whileUnmoved(calls, async (state) => {
+  return whileUnmoved(calls.router, async (state) => {
     const [records, missing, leftOut] = [new Map(whole.records), new Map(whole.missing), new Set(whole.leftOut)];
     for (const bucket of ruledBuckets) {
-      const closed = homesLeftOut(calls, state).find((home) => home === homeOf(state, bucket)?.home);
+      const closed = homesLeftOut(calls.router, state).find((home) => home === homeOf(state, bucket)?.home);
       if (closed !== undefined) leftOut.add(closed);
       const ask = (shard: Shard): Promise<number | null> =>
         askPart(calls, RULED_COUNT, { shard, call, question: bucket }).catch(noteMissing(missing, shard));

@@ -2,25 +2,24 @@ import { z } from "@hono/zod-openapi";
 import { holdersOf, type Shard } from "../../../../cluster/placement/shard-map.ts";
 import { present } from "../../../../core/kernel/assert.ts";
 import { toHex } from "../../../../core/kernel/bytes.ts";
-import { jsonResponse, noteAct } from "../../handler/api.ts";
+import { ProblemError } from "../../../../core/kernel/problem-error.ts";
 import { type Deletion, type DeletionScope, REMEMBERED } from "../../../../db/ranges/deletions.ts";
-import { mustBeReadable } from "../../handler/read-forwarding.ts";
-import { deletionView, mustDelete, scopeOf } from "../../records/deleting.ts";
-import { ProblemError } from "../../../../db/problems.ts";
-import { reasonOf } from "../../request/reason.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../request/request.ts";
-import type { Addressed } from "../carried.ts";
-import type { ShardCalls } from "../shard-calls.ts";
 import {
-  askPart,
   asRefusal,
   fromEach,
-  type PartCall,
   prefixToNote,
   shardsOfPrefix,
   stateNow,
   whileUnmoved,
 } from "../../../../db/router/fan-out.ts";
+import { jsonResponse, noteAct } from "../../handler/api.ts";
+import { mustBeReadable } from "../../handler/read-forwarding.ts";
+import { deletionView, mustDelete, scopeOf } from "../../records/deleting.ts";
+import { reasonOf } from "../../request/reason.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../request/request.ts";
+import type { Addressed } from "../carried.ts";
+import type { ShardCalls } from "../shard-calls.ts";
+import { askPart, type PartCall } from "./parts.ts";
 
 // `DELETE /v1/kv/{bucket}` for a bucket in a home: one holder of each shard runs a deletion. The node that took the call remembers
 // where they run, and asks them when its client asks.
@@ -114,16 +113,16 @@ export class SpreadDeletions {
     reasonOf(call.headers.get("starling-reason"));
     const question = flagOf(query, "dryRun") ? asked : null;
     // Nothing is deleted unless each shard can begin.
-    const counts = await whileUnmoved(calls, () =>
-      fromEach(shardsOfPrefix(calls, bucket, asked.prefix), (shard) =>
+    const counts = await whileUnmoved(calls.router, () =>
+      fromEach(shardsOfPrefix(calls.router, bucket, asked.prefix), (shard) =>
         askPart(calls, DELETION_TRIAL, { shard, call, question, mayRepeat: true }),
       ),
     );
     if (question) return jsonResponse(api, call, { ...asked, dryRun: true, records: sumOf(counts) });
     const id = `delete-${toHex(api.env.secretBytes(8))}`;
     const startedMs = api.env.clock.wallMs();
-    noteAct(api, call, "deletion", { bucket, ...prefixToNote(calls, [bucket], asked.prefix), operation: id });
-    const shards = shardsOfPrefix(calls, bucket, asked.prefix);
+    noteAct(api, call, "deletion", { bucket, ...prefixToNote(calls.router, [bucket], asked.prefix), operation: id });
+    const shards = shardsOfPrefix(calls.router, bucket, asked.prefix);
     const parts = await Promise.all(shards.map((shard) => this.#start(shard, call, asked)));
     const spread = { ...asked, id, startedMs, parts, isCancelled: false };
     this.#remember(spread);
@@ -194,7 +193,7 @@ export class SpreadDeletions {
     const { node } = part.progress;
     const nowMs = this.#calls.api.env.clock.monotonicMs();
     part.silentSinceMs ??= nowMs;
-    if (!holdersOf(stateNow(this.#calls), part.shard)?.holds.includes(node))
+    if (!holdersOf(stateNow(this.#calls.router), part.shard)?.holds.includes(node))
       part.progress = this.#failed(part.progress, `${node} no longer holds it: ${AGAIN}`);
     else if (nowMs - part.silentSinceMs >= SILENT_MS_MAX)
       part.progress = this.#failed(part.progress, `${node} doesn't answer, and may still be deleting: ${AGAIN}`);

@@ -1,23 +1,9 @@
 import type { z } from "@hono/zod-openapi";
 import type { Shard } from "../../../../cluster/placement/shard-map.ts";
 import { utf8 } from "../../../../core/kernel/bytes.ts";
-import { noteAct } from "../../handler/api.ts";
-import { mustBeReadable } from "../../handler/read-forwarding.ts";
-import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../records/export.ts";
-import { mustLiveHere } from "../../records/listing.ts";
-import { scanning } from "../../../../security/auth/covered-keys.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
-import { checkBucket } from "../../request/target.ts";
-import type { ShardCalls } from "../shard-calls.ts";
-import type { Way } from "../way.ts";
-import { withRuledBuckets } from "./bucket-counts.ts";
-import { rangeSchema, stretchSchema } from "./listing.ts";
-import { type Entry, MergedScan, type Scan, type Stretch } from "../../../../db/router/merged-scan.ts";
 import {
-  askPart,
   fromEach,
   hasMoved,
-  type PartCall,
   prefixToNote,
   shardsMissing,
   shardsOfPrefix,
@@ -25,6 +11,19 @@ import {
   unlessMoved,
   whileUnmoved,
 } from "../../../../db/router/fan-out.ts";
+import { type Entry, MergedScan, type Scan, type Stretch } from "../../../../db/router/merged-scan.ts";
+import { scanning } from "../../../../security/auth/covered-keys.ts";
+import { noteAct } from "../../handler/api.ts";
+import { mustBeReadable } from "../../handler/read-forwarding.ts";
+import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../records/export.ts";
+import { mustLiveHere } from "../../records/listing.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
+import { checkBucket } from "../../request/target.ts";
+import type { ShardCalls } from "../shard-calls.ts";
+import type { Way } from "../way.ts";
+import { withRuledBuckets } from "./bucket-counts.ts";
+import { rangeSchema, stretchSchema } from "./listing.ts";
+import { askPart, type PartCall } from "./parts.ts";
 
 // `GET /v1/export` in a cluster with homes. Each page is a question of its own, so any holder can answer the next one.
 
@@ -67,8 +66,10 @@ export const exportOfHomes: Way = (calls, { call }) => {
 async function exportOne(calls: ShardCalls, call: HttpRequest, bucket: string, prefix: string): Promise<Response> {
   // Once the answer has begun, it can't name a missing shard any more.
   const question = { bucket, prefix, limit: 1, maxBytes: 1 };
-  await whileUnmoved(calls, () =>
-    fromEach(shardsOfPrefix(calls, bucket, prefix), (shard) => askPart(calls, EXPORT_PAGE, { shard, call, question })),
+  await whileUnmoved(calls.router, () =>
+    fromEach(shardsOfPrefix(calls.router, bucket, prefix), (shard) =>
+      askPart(calls, EXPORT_PAGE, { shard, call, question }),
+    ),
   );
   return answer(calls, call, { buckets: [bucket], prefix, leftOut: [] });
 }
@@ -88,7 +89,10 @@ interface Exported {
 }
 
 function answer(calls: ShardCalls, call: HttpRequest, { buckets, prefix, leftOut }: Exported): Response {
-  noteAct(calls.api, call, "export", { buckets: buckets.slice(0, 100), ...prefixToNote(calls, buckets, prefix) });
+  noteAct(calls.api, call, "export", {
+    buckets: buckets.slice(0, 100),
+    ...prefixToNote(calls.router, buckets, prefix),
+  });
   async function* pages(): AsyncGenerator<Uint8Array, undefined> {
     for (const bucket of buckets) yield* pagesOf(calls, call, bucket, prefix);
   }
@@ -104,21 +108,23 @@ async function* pagesOf(
   let after: string | null | undefined;
   // If the bucket moves, the export goes on after the same key in the new shards.
   while (after !== null) {
-    const state = stateNow(calls);
+    const state = stateNow(calls.router);
     const scanOf =
       (shard: Shard): Scan =>
       async (from, size) => {
         const question = { bucket, prefix, after: from, ...size };
-        const part = await unlessMoved(calls, state, () => askPart(calls, EXPORT_PAGE, { shard, call, question }));
+        const part = await unlessMoved(calls.router, state, () =>
+          askPart(calls, EXPORT_PAGE, { shard, call, question }),
+        );
         return part ?? { entries: [], next: null };
       };
-    const shards = shardsOfPrefix(calls, bucket, prefix);
+    const shards = shardsOfPrefix(calls.router, bucket, prefix);
     const scan: MergedScan = new MergedScan(shards.map(scanOf), after);
     const parts = Math.min(FULL_PARTS, shards.length);
     while (after !== null) {
       const page: Stretch = await scan.page({ limit: parts * PAGE_ROWS, maxBytes: parts * PAGE_BYTES });
       // The page may lack keys then: the old home deletes its copy.
-      if (hasMoved(calls, state)) break;
+      if (hasMoved(calls.router, state)) break;
       if (page.entries.length > 0) yield utf8(page.entries.map(([, line]) => `${line}\n`).join(""));
       after = page.next;
     }

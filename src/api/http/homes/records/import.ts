@@ -4,9 +4,13 @@ import { EVERYWHERE, type Shard } from "../../../../cluster/placement/shard-map.
 import { InputError, present } from "../../../../core/kernel/assert.ts";
 import { EMPTY_BYTES, Reader, Writer } from "../../../../core/kernel/bytes.ts";
 import { groupBy } from "../../../../core/kernel/group-by.ts";
+import { ProblemError } from "../../../../core/kernel/problem-error.ts";
 import type { ControlState } from "../../../../core/metadata/state.ts";
+import { hasMoved, isWorthRepeating, stateNow, unlessMoved } from "../../../../db/router/fan-out.ts";
+import { isObject, member } from "../../../../db/values/json.ts";
 import { Unavailable } from "../../../../replica/api.ts";
 import { UNREAD_BYTES_MAX } from "../../../../runtime/transport/channels.ts";
+import { Principal } from "../../../../security/auth/principal.ts";
 import type { RowKey } from "../../../../storage/store.ts";
 import { type Api, jsonResponse } from "../../handler/api.ts";
 import {
@@ -19,15 +23,12 @@ import {
   parseLine,
 } from "../../records/import.ts";
 import { Tally } from "../../records/import-tally.ts";
-import { isObject, member } from "../../../../db/values/json.ts";
 import type { Line } from "../../request/lines.ts";
-import { Principal } from "../../../../security/auth/principal.ts";
-import { ProblemError } from "../../../../db/problems.ts";
 import { reasonOf } from "../../request/reason.ts";
 import type { HttpRequest } from "../../request/request.ts";
 import { callWith } from "../carried.ts";
 import type { ShardCalls } from "../shard-calls.ts";
-import { hasMoved, isWorthRepeating, saidIn, stateNow, unlessMoved } from "../../../../db/router/fan-out.ts";
+import { saidIn } from "./parts.ts";
 
 // `POST /v1/import` in a cluster with homes: lines are gathered by replica, and sent in parts.
 
@@ -101,15 +102,15 @@ class Gathering implements Importer {
   constructor(calls: ShardCalls, call: HttpRequest) {
     this.#calls = calls;
     this.#call = call;
-    this.#state = stateNow(calls);
+    this.#state = stateNow(calls.router);
   }
 
   async take({ number, bytes }: Line): Promise<void> {
     // After a move, a key's later lines are in another lane than its earlier ones. So those are written first.
-    while (hasMoved(this.#calls, this.#state) && !this.failure) {
+    while (hasMoved(this.#calls.router, this.#state) && !this.failure) {
       await this.finish();
       this.#lanes.clear();
-      this.#state = stateNow(this.#calls);
+      this.#state = stateNow(this.#calls.router);
     }
     const line = this.#read({ number, bytes });
     const lane = line && this.#laneOf(this.#shardOf(line));
@@ -150,7 +151,7 @@ class Gathering implements Importer {
     const known = this.#lanes.get(shard.number);
     if (known) return known;
     try {
-      this.#calls.mustBeAllowed(shard, this.#call);
+      this.#calls.router.mustBeAllowed(shard, this.#call);
     } catch (error) {
       this.failure ??= error as Error;
       return null;
@@ -207,14 +208,14 @@ class Gathering implements Importer {
 
   /** Lines whose bucket moves meanwhile go on to their new shards. */
   async #write(lines: readonly Gathered[]): Promise<void> {
-    const isStale = hasMoved(this.#calls, this.#state);
+    const isStale = hasMoved(this.#calls.router, this.#state);
     const parts = isStale ? [...groupBy(lines, (line) => this.#shardOf(line).number).values()] : [lines];
-    const state = stateNow(this.#calls);
+    const state = stateNow(this.#calls.router);
     for (const part of parts) {
-      const left = await unlessMoved(this.#calls, state, () => this.#writePart(part));
+      const left = await unlessMoved(this.#calls.router, state, () => this.#writePart(part));
       if (left?.length === 0) continue;
       // The holder may have heard of the move before this node.
-      await unlessMoved(this.#calls, state, () => Promise.reject(new Moved()));
+      await unlessMoved(this.#calls.router, state, () => Promise.reject(new Moved()));
       await this.#write(left ?? part);
     }
   }

@@ -1,22 +1,9 @@
 import { z } from "@hono/zod-openapi";
 import type { Shard } from "../../../../cluster/placement/shard-map.ts";
-import type { PartitionSeen } from "../../../../replica/api.ts";
-import type { BufferedResponse } from "../../../../runtime/env/env.ts";
-import { baseHeaders } from "../../handler/api.ts";
-import { mustBeReadable } from "../../handler/read-forwarding.ts";
-import { keyPageJson, type Listing, listingOf, PAGE_BYTES, readKeyPage } from "../../records/listing.ts";
 import { meetSession, sessionOf } from "../../../../db/consistency/session.ts";
-import { RawJson, toJson } from "../../../../db/values/json.ts";
-import { type HttpRequest, parseQuery } from "../../request/request.ts";
 import { joinSeen } from "../../../../db/consistency/tokens.ts";
-import { JSON_TYPE } from "../../../../db/values/values.ts";
-import type { ShardCalls } from "../shard-calls.ts";
-import type { Way } from "../way.ts";
-import { type Entry, MergedScan, type Scan } from "../../../../db/router/merged-scan.ts";
 import {
-  askPart,
   noteMissing,
-  type PartCall,
   type Refusal,
   seenFrom,
   shardsMissing,
@@ -24,6 +11,19 @@ import {
   unsettledText,
   whileUnmoved,
 } from "../../../../db/router/fan-out.ts";
+import { type Entry, MergedScan, type Scan } from "../../../../db/router/merged-scan.ts";
+import { RawJson, toJson } from "../../../../db/values/json.ts";
+import { JSON_TYPE } from "../../../../db/values/values.ts";
+import type { PartitionSeen } from "../../../../replica/api.ts";
+import type { BufferedResponse } from "../../../../runtime/env/env.ts";
+import { addSessionOfShards, baseHeaders } from "../../handler/api.ts";
+import { mustBeReadable } from "../../handler/read-forwarding.ts";
+import { keyPageJson, type Listing, listingOf, PAGE_BYTES, readKeyPage } from "../../records/listing.ts";
+import { contextOf } from "../../request/context.ts";
+import { type HttpRequest, parseQuery } from "../../request/request.ts";
+import type { ShardCalls } from "../shard-calls.ts";
+import type { Way } from "../way.ts";
+import { askPart, type PartCall } from "./parts.ts";
 
 // `GET /v1/kv/{bucket}` for a bucket in a home. A cursor names a key, as for any bucket, so it is valid at each node and after a move.
 
@@ -51,7 +51,7 @@ export const KEY_PAGE: PartCall<z.infer<typeof question>, z.infer<typeof answer>
   async run(api, call, { maxBytes, after, ...listing }) {
     const ranges = call.caller.keyRanges("read", listing.bucket);
     await mustBeReadable(api);
-    await meetSession(api, call, parseQuery(call.search), listing);
+    await meetSession(api, contextOf(call, parseQuery(call.search)), listing);
     const { folders = [], items, next, seen } = await readKeyPage(api, { ...listing, after }, ranges, maxBytes);
     const entries = [
       ...folders.map((name): Entry => [name, null]),
@@ -63,13 +63,13 @@ export const KEY_PAGE: PartCall<z.infer<typeof question>, z.infer<typeof answer>
 
 export const listKeysOfHome: Way = (calls, { call, named }) => {
   const listing = listingOf(calls.api, named, parseQuery(call.search));
-  return whileUnmoved(calls, () => mergedPage(calls, call, listing));
+  return whileUnmoved(calls.router, () => mergedPage(calls, call, listing));
 };
 
 async function mergedPage(calls: ShardCalls, call: HttpRequest, listing: Listing): Promise<BufferedResponse> {
   const { api } = calls;
   const { bucket, prefix, delimiter, withValues, limit } = listing;
-  const before = sessionOf(api, call);
+  const before = sessionOf(api, contextOf(call));
   const missing = new Map<string, Refusal>();
   const seen: PartitionSeen[] = [];
   const ages: string[] = [];
@@ -83,7 +83,7 @@ async function mergedPage(calls: ShardCalls, call: HttpRequest, listing: Listing
       ages.push(part.staleness);
       return part;
     };
-  const scan = new MergedScan(shardsOfPrefix(calls, bucket, prefix).map(scanOf), listing.after);
+  const scan = new MergedScan(shardsOfPrefix(calls.router, bucket, prefix).map(scanOf), listing.after);
   const { entries, next } = await scan.page({ limit, maxBytes: PAGE_BYTES });
   if (missing.size > 0 && !listing.isPartial)
     throw shardsMissing(missing, ", or add ?partial to get the keys of the other shards");
@@ -91,7 +91,7 @@ async function mergedPage(calls: ShardCalls, call: HttpRequest, listing: Listing
   const items = entries.flatMap(([key, text]) => (text === null ? [] : [{ key, view: new RawJson(text) }]));
   const staleness = missing.size > 0 ? "unknown" : oldestOf(ages);
   const headers = { ...baseHeaders(api, call), "content-type": JSON_TYPE, "starling-staleness": staleness };
-  await calls.sessions.add(headers, before, seen);
+  await addSessionOfShards(api, headers, before, seen);
   return {
     status: 200,
     headers,

@@ -1,12 +1,13 @@
 import { z } from "@hono/zod-openapi";
 import { EVERYWHERE, type Shard, shardNumbered } from "../../../../cluster/placement/shard-map.ts";
 import { present } from "../../../../core/kernel/assert.ts";
+import { ProblemError } from "../../../../core/kernel/problem-error.ts";
+import { byShardNumber } from "../../../../db/consistency/vector-codec.ts";
+import { fromEach } from "../../../../db/router/fan-out.ts";
 import { jsonResponse, rfc3339 } from "../../handler/api.ts";
 import type { Spread } from "../../records/durable.ts";
-import { ProblemError } from "../../../../db/problems.ts";
-import { byShardNumber } from "../../../../db/consistency/vector-codec.ts";
 import type { Way } from "../way.ts";
-import { fromEach, saidIn } from "../../../../db/router/fan-out.ts";
+import { saidIn } from "./parts.ts";
 
 export const spreadSchema: z.ZodType<Spread> = z.object({
   durable: z.record(z.string(), z.int()),

@@ -6,7 +6,7 @@ import { DELETION_PROGRESS, DELETION_START, DELETION_TRIAL, SpreadDeletions } fr
 import { EXPORT_PAGE, exportOfHomes } from "./export.ts";
 import { IMPORT_PART, IMPORT_TRIAL, importInHomes, importPart } from "./import.ts";
 import { KEY_PAGE, listKeysOfHome } from "./listing.ts";
-import { handlerOf } from "../../../../db/router/fan-out.ts";
+import { handlerOf } from "./parts.ts";
 import { getReceiptOfShards } from "./receipts.ts";
 
 /** Calls about many records. Each shard does its part, and the node that took the call joins the answers. */

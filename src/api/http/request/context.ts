@@ -1,0 +1,30 @@
+import { type Context, TIMEOUT_MS_MAX } from "../../../db/context.ts";
+import { reasonOf } from "./reason.ts";
+import { type HttpRequest, integerOf, type Query } from "./request.ts";
+
+/** The terms of a request, as the database takes them. Throws InputError `bad-parameter`.
+ *  @param query absent for a route without consistency levels */
+export function contextOf({ caller, id, from, isSecure, headers, span }: HttpRequest, query?: Query): Context {
+  return {
+    caller,
+    requestId: id,
+    from,
+    isSecure,
+    session: headers.get("starling-session") ?? undefined,
+    readLevel: query?.get("r"),
+    writeLevel: query?.get("w"),
+    timeoutMs: query?.has("timeoutMs")
+      ? integerOf(query, "timeoutMs", { min: 0, max: TIMEOUT_MS_MAX, otherwise: 0 })
+      : undefined,
+    idempotencyKey: headers.get("idempotency-key") ?? undefined,
+    reason: undefined,
+    span,
+  };
+}
+
+/** The same for a request that may say why it writes. Also throws `bad-reason` and `reason-too-long`. */
+export function writeContextOf(request: HttpRequest, query?: Query): Context {
+  const context = contextOf(request, query);
+  const reason = reasonOf(request.headers.get("starling-reason"));
+  return reason === undefined ? context : { ...context, reason };
+}

@@ -1,0 +1,27 @@
+import type { Span } from "../core/kernel/span.ts";
+import type { Principal } from "../security/auth/principal.ts";
+
+/** Who asks, and on which terms. Every protocol fills this in, and every operation of the database takes it. It holds only data, because
+ *  it travels with the operation to the holder of a shard. */
+export interface Context {
+  readonly caller: Principal;
+  readonly requestId: string;
+  /** The client's address, for the audit log. */
+  readonly from: string;
+  /** True if the client came over TLS. The addresses that a refusal names then use it, too. */
+  readonly isSecure?: boolean | undefined;
+  /** The client's session tokens. They stay text, since each shard reads only its own part of them. */
+  readonly session?: string | undefined;
+  /** Consistency levels as the client has named them. Without them, the bucket's defaults apply. */
+  readonly readLevel?: string | undefined;
+  readonly writeLevel?: string | undefined;
+  /** How long to wait for other nodes. */
+  readonly timeoutMs?: number | undefined;
+  readonly idempotencyKey?: string | undefined;
+  /** Why the client writes. It is stored with the values. */
+  readonly reason?: string | undefined;
+  readonly span?: Span | undefined;
+}
+
+/** The longest wait that a client may ask for. */
+export const TIMEOUT_MS_MAX = 30_000;

@@ -1,0 +1,34 @@
+import { Changes } from "./changes/changes.ts";
+import { Conflicts } from "./conflicts/conflicts.ts";
+import type { DatabaseDeps } from "./deps.ts";
+import { Documents } from "./documents/documents.ts";
+import { openEverywhere } from "./local-shard.ts";
+import { Ranges } from "./ranges/ranges.ts";
+import { Records } from "./records/records.ts";
+import { Router } from "./router/router.ts";
+
+/** The one interface under all protocols. Each call takes a `Context`, finds the shards of its keys, and runs there. Callers don't know
+ *  whether a bucket has a home. */
+export interface Database {
+  /** Calls that name their keys. */
+  readonly records: Records;
+  /** Calls about all keys of a bucket or a prefix. */
+  readonly ranges: Ranges;
+  readonly conflicts: Conflicts;
+  readonly changes: Changes;
+  readonly documents: Documents;
+  /** For operations that a protocol brings along. */
+  readonly router: Router;
+}
+
+export function openDatabase(deps: DatabaseDeps): Database {
+  const router = new Router(openEverywhere(deps));
+  return {
+    records: new Records(router),
+    ranges: new Ranges(router),
+    conflicts: new Conflicts(router),
+    changes: new Changes(router),
+    documents: new Documents(router),
+    router,
+  };
+}

@@ -1,0 +1,33 @@
+import type { PlaneApi } from "../cluster/control-plane/api.ts";
+import type { Placement } from "../cluster/placement/placement.ts";
+import type { ReplicaApi, Told } from "../replica/api.ts";
+import type { Documents } from "../replica/documents/documents.ts";
+import type { Hub } from "../replica/documents/hub.ts";
+import type { BucketKeys } from "../replica/encryption/bucket-keys.ts";
+import type { Config } from "../runtime/config/types.ts";
+import type { Env } from "../runtime/env/env.ts";
+import type { AuditLog } from "../security/audit/log.ts";
+
+/** The parts of a node on which the database stands. */
+export interface DatabaseDeps {
+  readonly config: Config;
+  readonly env: Pick<
+    Env,
+    "clock" | "timers" | "spans" | "rng" | "sha256" | "log" | "secretBytes" | "certificates" | "packing"
+  >;
+  readonly replica: ReplicaApi;
+  /** The documents that are open here, and the hub where their editors meet. */
+  readonly documents: Documents;
+  readonly hub: Hub;
+  readonly bucketKeys: Pick<BucketKeys, "wrap" | "mustOpen" | "states" | "openEntry">;
+  readonly plane: PlaneApi;
+  /** The shards that this node holds, and the ways to all others. Absent over one replica alone. */
+  readonly placement?: Placement;
+  readonly audit: AuditLog;
+  /** What each other node last said about itself. */
+  readonly others: { readonly told: ReadonlyMap<string, Told> };
+  /** The members that gossip knows. This is hearsay (I11): it only supplies addresses for refusals. */
+  members(): readonly { readonly id: string; readonly state: string; readonly meta: ReadonlyMap<string, string> }[];
+  /** Counts a consistency level that was not met in time. */
+  readonly noteNotMet: (kind: "read" | "write", level: string) => void;
+}

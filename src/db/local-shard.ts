@@ -1,0 +1,109 @@
+import { hashKey, partitionOf, slotOf, type VersionVector } from "../../crdt/index.ts";
+import { EVERYWHERE, type Shard } from "../cluster/placement/shard-map.ts";
+import type { HeldShard } from "../cluster/placement/shards/held-shard.ts";
+import { Policies } from "../core/conflicts/policy.ts";
+import { homeOf } from "../core/metadata/homes.ts";
+import { needsLevel } from "../core/metadata/state.ts";
+import type { RowKey } from "../storage/store.ts";
+import { Tokens } from "./consistency/tokens.ts";
+import type { DatabaseDeps } from "./deps.ts";
+import { type LoadDocuments, makeDocumentLoader } from "./documents/document-loader.ts";
+import { Deletions } from "./ranges/deletions.ts";
+import { Idempotency } from "./records/idempotency.ts";
+import type { View } from "./values/json.ts";
+import { makeRecordViews, type ViewOf } from "./values/record-view.ts";
+
+/** One replica at this node, with what operations need around it. Operations run on a local shard and know of no other. The data without
+ *  a home is such a shard, too. */
+export interface LocalShard extends DatabaseDeps {
+  /** Which replica `replica` is. */
+  readonly shard: Shard;
+  readonly tokens: Tokens;
+  readonly idempotency: Idempotency;
+  readonly deletions: Deletions;
+  readonly policies: Policies;
+  /** The view of a row that was read. */
+  readonly factsOf: ViewOf;
+  /** The view of a row that was just written. */
+  readonly writtenFactsOf: ViewOf;
+  readonly loadDocuments: LoadDocuments;
+  /** How old this node's view of any key can be, as `120ms` or `unknown`. */
+  staleness(): string;
+}
+
+/** The shard of the data that every node holds. */
+export function openEverywhere(deps: DatabaseDeps): LocalShard {
+  const policies = new Policies(() => deps.plane.state);
+  const mayMark = (): void => needsLevel(deps.plane.state, 2, "requests with an Idempotency-Key");
+  return open(deps, EVERYWHERE, policies, new Idempotency(deps.env.sha256, mayMark));
+}
+
+/** A shard of a home. It shares the node's policies, and its memory for repeated requests. */
+export function openHeld(
+  everywhere: LocalShard,
+  { shard, replica, documents, hub, bucketKeys }: HeldShard,
+): LocalShard {
+  const deps = { ...everywhere, replica, documents, hub, bucketKeys };
+  return open(deps, shard, everywhere.policies, everywhere.idempotency.of(shard.number));
+}
+
+function open(deps: DatabaseDeps, shard: Shard, policies: Policies, idempotency: Idempotency): LocalShard {
+  const { sha256 } = deps.env;
+  const { salt, id: clusterId } = deps.config.cluster;
+  const tokens = new Tokens({ sha256, salt, clusterId, endedRuns: deps.replica.owners.endedRuns, shard });
+  const views = makeRecordViews({ sha256, salt, tokens, shard }, policies);
+  return {
+    ...deps,
+    shard,
+    tokens,
+    policies,
+    idempotency,
+    deletions: new Deletions(deps),
+    factsOf: views.read,
+    writtenFactsOf: views.written,
+    loadDocuments: makeDocumentLoader(deps),
+    staleness: makeStaleness(deps),
+  };
+}
+
+/** How long a figure is used again: every read asks for it, and `replica.status()` is not free. */
+const STALENESS_KEPT_MS = 100;
+
+/** Returns how old this node's view of any key can be: the time since it last had all changes of the other owner that it is
+ *  furthest behind. */
+function makeStaleness({ replica, env }: DatabaseDeps): () => string {
+  const levelledMs = new Map<string, number>();
+  let text = "unknown";
+  let askedMs = Number.NEGATIVE_INFINITY;
+  return () => {
+    const nowMs = env.clock.monotonicMs();
+    if (nowMs - askedMs < STALENESS_KEPT_MS) return text;
+    askedMs = nowMs;
+    // A comparison of vectors alone doesn't mean that this node has caught up: after a long partition many changes are still to
+    // come.
+    for (const { node, lastSyncMs, behindEntries } of replica.status().peers)
+      if (lastSyncMs !== null && behindEntries === 0) levelledMs.set(node, lastSyncMs);
+    const wallMs = env.clock.wallMs();
+    const { others } = replica.owners;
+    const oldestMs = Math.min(wallMs, ...others.map(({ id }) => levelledMs.get(id) ?? Number.NEGATIVE_INFINITY));
+    text = oldestMs === Number.NEGATIVE_INFINITY ? "unknown" : `${Math.round(wallMs - oldestMs)}ms`;
+    return text;
+  };
+}
+
+/** False for a bucket of which this replica has only a copy: the bucket is moving here, or has moved away. */
+export function livesHere({ plane, shard }: Pick<LocalShard, "plane" | "shard">, bucket: string): boolean {
+  return ((plane.state && homeOf(plane.state, bucket))?.home ?? EVERYWHERE.home) === shard.home;
+}
+
+export function hashOf(shard: LocalShard, { bucket, key }: RowKey): Uint8Array {
+  return hashKey(shard.env.sha256, shard.config.cluster.salt, bucket, key);
+}
+
+export function partitionOfKey(shard: LocalShard, key: RowKey): number {
+  return partitionOf(slotOf(hashOf(shard, key)), shard.replica.layout);
+}
+
+export function vectorView(vector: VersionVector): View {
+  return new Map(vector.entries());
+}

@@ -1,0 +1,176 @@
+import type { Placement } from "../../cluster/placement/placement.ts";
+import { NoAnswer } from "../../cluster/placement/rpc/shard-rpc.ts";
+import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
+import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
+import { present } from "../../core/kernel/assert.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { isInside } from "../../core/metadata/homes.ts";
+import type { Channel, Message } from "../../runtime/transport/channels.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { clientAddressOf, urlOf } from "../addresses.ts";
+import type { Context } from "../context.ts";
+import { type LocalShard, openHeld } from "../local-shard.ts";
+import { INTERNAL, problemOf } from "../problems.ts";
+import { LongSessions } from "./long-sessions.ts";
+import type { ShardOp } from "./shard-op.ts";
+import {
+  bytesOf,
+  errorIn,
+  headOf,
+  KIND,
+  problemReply,
+  type RequestHead,
+  received,
+  replyOn,
+  requestHead,
+  sendReply,
+  untilEnd,
+  type WireReply,
+} from "./wire.ts";
+
+export interface RouteOptions {
+  /** True if the operation may go to the next holder when a link breaks. By default reads may, and writes with an idempotency key. */
+  readonly mayRepeat?: boolean;
+  /** Asks this holder, and no other. */
+  readonly node?: string;
+  /** True if no key and no value travels, so that `outside: refuse` doesn't apply. */
+  readonly isAboutShard?: boolean;
+}
+
+/** Takes a client's request that another node has sent on whole. */
+export type Forwarded = (held: HeldShard, channel: Channel, first: Message) => Promise<void>;
+
+/** Request routing: runs each operation at a replica of its shard. That is a shard of this node, a shard at another node, or the data
+ *  that every node holds, which counts as a home with one local shard. */
+export class Router {
+  readonly everywhere: LocalShard;
+  readonly sessions: LongSessions;
+  readonly #shards = new WeakMap<HeldShard, LocalShard>();
+  readonly #ops = new Map<string, ShardOp<unknown, unknown>>();
+  #forwarded: Forwarded | undefined;
+
+  constructor(everywhere: LocalShard) {
+    this.everywhere = everywhere;
+    this.sessions = new LongSessions(everywhere);
+    everywhere.placement?.sending.serve(KIND, (held, channel, first) => this.#take(held, channel, first));
+  }
+
+  /** Throws unless the node has one, as every node does that knows of a home. */
+  get placement(): Placement {
+    return present(this.everywhere.placement, "a node with homes has a placement");
+  }
+
+  /** Lets other nodes run this operation on the shards of this node. */
+  serve<I, O>(op: ShardOp<I, O>): void {
+    this.#ops.set(op.name, op);
+  }
+
+  /** Passes on what other nodes send under the name of no operation. */
+  serveForwarded(take: Forwarded): void {
+    this.#forwarded = take;
+  }
+
+  shardOf(key: RowKey): Shard {
+    return this.everywhere.placement?.shardOf(key) ?? EVERYWHERE;
+  }
+
+  localShard(held: HeldShard): LocalShard {
+    let shard = this.#shards.get(held);
+    if (!shard) {
+      shard = openHeld(this.everywhere, held);
+      this.#shards.set(held, shard);
+    }
+    return shard;
+  }
+
+  /** Runs the operation on one shard. Rejects with its error, and if no holder has answered: with 421 `lives-elsewhere`, 503 `no-holder`,
+   *  Moved, or 504 `outcome-unknown`. */
+  one<I, O>(shard: Shard, op: ShardOp<I, O>, context: Context, input: I, options: RouteOptions = {}): Promise<O> {
+    if (shard.number === EVERYWHERE.number) return op.run(this.everywhere, context, input);
+    const held = this.placement.shards.find(shard.number);
+    if (held?.isReady && options.node === undefined) return this.#runHere(held, op, context, input);
+    return this.#send(shard, op, context, input, options).catch((error: unknown) =>
+      Promise.reject(asUnknownOutcome(error)),
+    );
+  }
+
+  /** Throws 421 `lives-elsewhere` if no value of the shard's home may pass through this node. */
+  mustBeAllowed(shard: Pick<Shard, "home">, context: Pick<Context, "isSecure">): void {
+    const { everywhere } = this;
+    const { homes, members } = everywhere.plane.state ?? {};
+    const home = homes?.get(shard.home);
+    if (home?.outside !== "refuse" || isInside(home, everywhere.replica.region)) return;
+    const inside = [...(members?.values() ?? [])].filter(
+      ({ region, state }) => state === "active" && isInside(home, region),
+    );
+    const addresses = inside
+      .flatMap(({ id }) => clientAddressOf(everywhere, id) ?? [])
+      .map((one) => urlOf(everywhere, one, context));
+    const regions = home.regions.map(({ region }) => region);
+    const [first] = addresses.sort();
+    throw new ProblemError(
+      "lives-elsewhere",
+      `this bucket lives in home ${home.home}, and only nodes in ${regions.join(", ")} serve it: ask one of those${first ? `, such as ${first}` : ""}`,
+      { status: 421, members: { home: home.home, regions, addresses } },
+    );
+  }
+
+  async #runHere<I, O>(held: HeldShard, op: ShardOp<I, O>, context: Context, input: I): Promise<O> {
+    held.load.note(op.isRead, null);
+    held.busy += 1;
+    try {
+      return await op.run(this.localShard(held), context, input);
+    } finally {
+      held.busy -= 1;
+    }
+  }
+
+  async #send<I, O>(shard: Shard, op: ShardOp<I, O>, context: Context, input: I, options: RouteOptions): Promise<O> {
+    const { node, isAboutShard, mayRepeat = op.isRead || context.idempotencyKey !== undefined } = options;
+    if (!isAboutShard) this.mustBeAllowed(shard, context);
+    const request = op.codec.request(input);
+    const message = { kind: KIND, head: headOf(op, context, request), bytes: bytesOf(request.body), isLast: true };
+    const reached = await this.placement.sending.ask(shard, { ...message, mayRepeat, node });
+    if (reached.here) return this.#runHere(reached.here, op, context, input);
+    const reply = replyOn(reached.channel, reached.first);
+    if (reply.status >= 400) throw errorIn(reply);
+    return op.codec.output(reply);
+  }
+
+  async #take(held: HeldShard, channel: Channel, first: Message): Promise<void> {
+    const head = parseBody(requestHead, first.head);
+    const op = this.#ops.get(head.route);
+    if (!op) return present(this.#forwarded, "the HTTP API takes what is no operation")(held, channel, first);
+    await sendReply(channel, await this.#replyTo(held, op, head, first.bytes));
+  }
+
+  /** Never rejects. */
+  async #replyTo(
+    held: HeldShard,
+    op: ShardOp<unknown, unknown>,
+    head: RequestHead,
+    bytes?: Uint8Array,
+  ): Promise<WireReply> {
+    try {
+      const [context, request] = received(head, bytes);
+      const reply = op.codec.reply(await this.#runHere(held, op, context, op.codec.input(request)));
+      const { body } = reply;
+      return body instanceof ReadableStream ? { ...reply, body: untilEnd(body, (end) => held.onEnd(end)) } : reply;
+    } catch (error) {
+      const known = problemOf(error);
+      const failure = error instanceof Error ? (error.stack ?? error.message) : String(error);
+      if (!known)
+        this.everywhere.env.log.error("http.failed", { request: head.id, method: head.method, path: op.name, failure });
+      return problemReply({ ...(known?.problem ?? INTERNAL), instance: head.id }, known?.headers ?? {});
+    }
+  }
+}
+
+/** After a broken link, nobody knows whether the holder has run the operation. */
+export function asUnknownOutcome(error: unknown): unknown {
+  if (!(error instanceof NoAnswer || error instanceof LinkError)) return error;
+  const advice = "the write may have been made or not. Send it again with an Idempotency-Key, so that it counts once";
+  return new ProblemError("outcome-unknown", `${error.message}: ${advice}`, { status: 504 });
+}

@@ -1,0 +1,14 @@
+import type { Context } from "../context.ts";
+import type { LocalShard } from "../local-shard.ts";
+import type { Codec } from "./wire.ts";
+
+/** An operation on one shard. It travels to the data, because a write's guard runs inside the shard's transaction. At this node it is a
+ *  plain call: only between nodes are its input and output encoded. */
+export interface ShardOp<I, O> {
+  /** Its name between nodes. Nodes of earlier releases know it by this name. */
+  readonly name: string;
+  /** True if it changes nothing. */
+  readonly isRead: boolean;
+  readonly codec: Codec<I, O>;
+  run(shard: LocalShard, context: Context, input: I): Promise<O>;
+}
