@@ -8,7 +8,7 @@ const PAGE = "docs/clients.md";
 const RECORDS = "dist/clients";
 const INTRO = `# Clients of other systems
 
-What other people's clients can do with a node that has no special settings but a gateway's port. The tests of these clients write this page: run
+What other people's clients can do with a node that has no special settings but a gateway's port. The tests of these clients write its tables of clients: run
 \`npx vitest run test/e2e test/contract\`, then \`node .ci/clients.mjs --write\`. CI fails if this page says something else than
 these tests saw.
 `;
@@ -16,7 +16,9 @@ these tests saw.
 const records = existsSync(RECORDS)
   ? readdirSync(RECORDS).map((name) => JSON.parse(readFileSync(`${RECORDS}/${name}`, "utf8")))
   : [];
-const before = existsSync(PAGE) ? linesIn(readFileSync(PAGE, "utf8")) : new Map();
+// No test writes the page's last section.
+const [tables, rest = ""] = (existsSync(PAGE) ? readFileSync(PAGE, "utf8") : "").split(/(?=\n## Results of s3-tests\n)/);
+const before = linesIn(tables);
 const now = new Map(
   [...new Set(records.map(keyOf))].map((key) => [key, lineOf(key)]).filter(([, line]) => line !== undefined),
 );
@@ -24,7 +26,7 @@ const now = new Map(
 if (process.argv[2] === "--write") {
   // Who runs the tests of one client leaves the others as they are.
   const all = new Map([...before, ...now]);
-  writeFileSync(PAGE, pageOf(all));
+  writeFileSync(PAGE, pageOf(all) + rest);
   console.log(`${PAGE}: ${all.size} clients, ${now.size} of them from ${RECORDS}`);
 } else report();
 

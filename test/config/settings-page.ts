@@ -8,7 +8,7 @@ variable (\`STARLING_LOG_LEVEL=debug\`). Flags override variables, and variables
 setting and where it comes from.
 
 The column "changes" says when a changed file takes effect: **live** settings at the next \`starling reload\`, all others at the next start of the node.
-[Operations](operations.md#settings) explains both.
+[Configuration](../operate/configuration.md#node-settings) explains both.
 `;
 
 /** The text of docs/settings.md: a table for each section. */

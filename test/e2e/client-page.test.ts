@@ -12,7 +12,7 @@ const PROGRAM = fileURLToPath(new URL("../../.ci/clients.mjs", import.meta.url))
 let folder = "";
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), "starling-clients-"));
-  for (const name of ["docs", "dist/clients"]) mkdirSync(join(folder, name), { recursive: true });
+  for (const name of ["docs/protocols", "dist/clients"]) mkdirSync(join(folder, name), { recursive: true });
 });
 afterEach(() => rmSync(folder, { recursive: true }));
 
@@ -39,6 +39,16 @@ test("a client's line joins what all its test files saw, each thing once", () =>
   record("two", ["cuts", "tokens"], { lacks: ["dates"] });
   record("one", ["edits", "cuts"]);
   expect(written()).toEqual(["| pen | 2.5 | edits, cuts, tokens | dates |"]);
+  expect(failures()).toEqual([]);
+});
+
+test("the results of s3-tests stay below the tables, and their rows are no clients", () => {
+  const page = join(folder, "docs/protocols/clients.md");
+  const results = "\n## Results of s3-tests\n| why they fail | tests |\n|---|---|\n| no locks | `lock_*` |\n";
+  writeFileSync(page, `# Clients\n${results}`);
+  record("one", ["edits"], { triedIn: ["one"] });
+  written();
+  expect(readFileSync(page, "utf8").split("| pen | 2.5 | edits |  |\n")[1]).toBe(results);
   expect(failures()).toEqual([]);
 });
 

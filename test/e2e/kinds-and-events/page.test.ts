@@ -14,7 +14,7 @@ const HEAD = `# What is kept
 What becomes of each kind of state in each event that writes it again. Where something is *left out* or *refused*, the command says so.
 This page is made from the table that the tests check (\`test/kinds-and-events\`, \`test/e2e/kinds-and-events\`).
 
-- \`restore --into\` is meant with \`--tokens\`. It revives no [right that was withdrawn later](backup.md#a-whole-cluster).
+- \`restore --into\` is meant with \`--tokens\`. It revives no [right that was withdrawn later](../operate/backup.md#restore-a-whole-cluster).
 - \`restore --bucket\` brings back records that were deleted. It and an import make new writes: a record's history begins anew, with a new author.
 - An export is imported into another cluster, whose buckets have the same default TTLs.
 - An upgrade begins at the last release.`;
