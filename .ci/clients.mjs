@@ -17,7 +17,9 @@ const records = existsSync(RECORDS)
   ? readdirSync(RECORDS).map((name) => JSON.parse(readFileSync(`${RECORDS}/${name}`, "utf8")))
   : [];
 // No test writes the page's last section.
-const [tables, rest = ""] = (existsSync(PAGE) ? readFileSync(PAGE, "utf8") : "").split(/(?=\n## Results of s3-tests\n)/);
+const [tables, rest = ""] = (existsSync(PAGE) ? readFileSync(PAGE, "utf8") : "").split(
+  /(?=\n## Results of s3-tests\n)/,
+);
 const before = linesIn(tables);
 const now = new Map(
   [...new Set(records.map(keyOf))].map((key) => [key, lineOf(key)]).filter(([, line]) => line !== undefined),

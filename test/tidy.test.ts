@@ -5,9 +5,10 @@ import { LINE_TYPES, TYPE_NAMES } from "../crdt/type-names.ts";
 import { POLICIES, POLICY_NAMES } from "../src/core/conflicts/policy-names.ts";
 import { SETTING_NAMES } from "../src/runtime/config/settings.ts";
 import { KINDS } from "./sim/workload.ts";
-import { brokenCitations, INTERNALS, missingFiles } from "./tidy/citations.ts";
+import { brokenCitations, FORWARDING, INTERNALS, missingFiles } from "./tidy/citations.ts";
 import { BORROWED, LONELY, LONG_FUNCTIONS, UNTESTED_METRICS } from "./tidy/exceptions.ts";
 import { inCycles, layerOf, wrongImports } from "./tidy/layers.ts";
+import { deadLinks, linksOf } from "./tidy/links.ts";
 import { PACKAGES } from "./tidy/packages.ts";
 import { codeOnly, importsOf, matchesGlob, packageOf, ROOT, readTree, type Source } from "./tidy/tree.ts";
 
@@ -166,20 +167,57 @@ describe("what comments and pages cite is there", () => {
     expect(brokenCitations(tree)).toEqual([]);
   });
 
-  it("each file that the page on internals names exists", () => {
-    expect(missingFiles(byPath.get(INTERNALS) as Source, tree)).toEqual([]);
+  it.each([INTERNALS, "ARCHITECTURE.md", "CONTRIBUTING.md"])("each file that %s names exists", (path) => {
+    expect(missingFiles(byPath.get(path) as Source)).toEqual([]);
   });
 
-  it("a wrong page, heading, invariant or link is found", () => {
-    const planted = (path: string, text: string): string[] =>
-      brokenCitations([byPath.get(INTERNALS) as Source, { path, text }]);
+  it("a wrong page, heading or invariant is found", () => {
+    const planted = (text: string): string[] =>
+      brokenCitations([...tree.filter(({ path }) => path.endsWith(".md")), { path: "src/a.ts", text }]);
     const unknown = `I${99}`;
-    expect(planted("src/a.ts", "/** Kept (no-such.md). */")).toEqual(["src/a.ts: no-such.md"]);
-    expect(planted("src/a.ts", `// Kept (${INTERNALS}, No\n// such part).`)).toEqual([
-      `src/a.ts: ${INTERNALS}, No such part`,
-    ]);
-    expect(planted("src/a.ts", `f(); // ${unknown}`)).toEqual([`src/a.ts: ${unknown}`]);
-    expect(planted("docs/a.md", "[a](internals.md#no-such)")).toEqual(["docs/a.md: internals.md#no-such"]);
+    expect(planted("/** Kept (no-such.md). */")).toEqual(["src/a.ts: no-such.md"]);
+    expect(planted(`// Kept (${INTERNALS}, No\n// such part).`)).toEqual([`src/a.ts: ${INTERNALS}, No such part`]);
+    expect(planted(`f(); // ${unknown}`)).toEqual([`src/a.ts: ${unknown}`]);
+    expect(planted(`fail("see ${FORWARDING[0]}");`)).toEqual([`src/a.ts: ${FORWARDING[0]}`]);
+  });
+});
+
+describe("a newcomer can enter the manual", () => {
+  it("the README has at most 6,000 bytes, and names the test command", () => {
+    const { text } = byPath.get("README.md") as Source;
+    expect(Buffer.byteLength(text)).toBeLessThanOrEqual(6000);
+    expect(text).toMatch(/^npm test\b/m);
+  });
+
+  it("each link, picture and anchor of each page leads somewhere", () => {
+    expect(deadLinks(tree)).toEqual([]);
+  });
+
+  it.each([
+    ["a page", "[a](no-such.md)", "no-such.md"],
+    ["an anchor of another page", "[a](README.md#no-such)", "README.md#no-such"],
+    ["an anchor of the same page", "# One\n[a](#one) [b](#one-1)", "#one-1"],
+    ["a heading that is only code", "```\n# one\n```\n[a](#one)", "#one"],
+    ["a picture", "![a](no-such.png)", "no-such.png"],
+    ["a file that is no page", '[a](LICENSE) [b](examples/no-such.yaml "B")', "examples/no-such.yaml"],
+    ["a reference", "[a]: no-such/", "no-such/"],
+    ["a picture in HTML", '<img src="no-such.svg">', "no-such.svg"],
+    ["a place outside the repository", "[a](..)", ".."],
+  ])("a dead link to %s is found", (_, text, link) => {
+    const dead = deadLinks([byPath.get("README.md") as Source, { path: "a.md", text }]);
+    expect(dead.filter((line) => line.startsWith("a.md"))).toEqual([`a.md: ${link}`]);
+  });
+
+  it("the index lists each page", () => {
+    const index = byPath.get("docs/README.md") as Source;
+    const known = [index.path, ...FORWARDING, ...linksOf(index).map(({ file }) => file)];
+    expect(tree.map(({ path }) => path).filter((path) => /^docs\/.*\.md$/.test(path) && !known.includes(path))).toEqual(
+      [],
+    );
+  });
+
+  it("the pages that released programs name are there", () => {
+    expect(FORWARDING.filter((path) => !byPath.has(path))).toEqual([]);
   });
 });
 

@@ -1,23 +1,30 @@
-import { posix } from "node:path";
-import type { Source } from "./tree.ts";
+import { existsSync } from "node:fs";
+import { join, posix } from "node:path";
+import { headingsOf } from "./links.ts";
+import { ROOT, type Source } from "./tree.ts";
 
 /** The page whose list has the invariants that code cites as `I6`. */
-export const INTERNALS = "docs/internals.md";
+export const INTERNALS = "docs/internals/design.md";
 
 const CODE = /\.(?:tsx?|m?js)$/;
 const PAGE = /[\w./-]*\w\.md\b/;
 /** A heading follows its page after a comma, and begins with a capital letter. */
 const CITED = new RegExp(`(${PAGE.source})(?:, ([A-Z][^();:.]*))?`, "g");
-/** What follows a link's text. */
-const LINK = /\]\(([^)\s#]*)(?:#([^)\s]+))?\)/g;
+/** A page of the manual by its path from the root, as messages and scripts name it. */
+const PRINTED = /(?<![\w/.-])docs\/[\w/-]+\.md\b/g;
 
-/** Pages, headings and invariants that the comments of code name, and links between pages, that lead nowhere. */
+/** Released programs print the paths of these pages, which only lead on to the present ones. */
+export const FORWARDING: readonly string[] = ["alarms", "gossip", "security"].map((name) => `docs/${name}.md`);
+
+/** Pages, headings and invariants that comments, messages and scripts name, and that are not there. */
 export function brokenCitations(tree: readonly Source[]): string[] {
-  const pages = new Map(tree.filter(({ path }) => path.endsWith(".md")).map((page) => [page.path, headingsOf(page)]));
+  const present = tree.filter(({ path }) => path.endsWith(".md") && !FORWARDING.includes(path));
+  const pages = new Map(present.map((page) => [page.path, headingsOf(page)]));
   const invariants = new Set(tree.find(({ path }) => path === INTERNALS)?.text.match(/(?<=^\| )I\d+(?= \|)/gm));
   return tree.flatMap((file) => {
-    if (file.path.endsWith(".md")) return brokenLinks(file, pages, tree);
-    const cited = commentsOf(file).flatMap((comment) => [...comment.matchAll(CITED)]);
+    const printed = (file.text.match(PRINTED) ?? []).filter((page) => !pages.has(page));
+    const comments = file.path.endsWith(".md") ? [] : commentsOf(file);
+    const cited = comments.flatMap((comment) => [...comment.matchAll(CITED)]);
     const missing = cited
       .filter(([, page = "", heading]) => {
         const headings = pages.get(page) ?? pages.get(posix.join(posix.dirname(file.path), page));
@@ -25,15 +32,14 @@ export function brokenCitations(tree: readonly Source[]): string[] {
       })
       .map(([citation]) => citation);
     const unknown = CODE.test(file.path) ? (file.text.match(/\bI\d+\b/g) ?? []).filter((i) => !invariants.has(i)) : [];
-    return [...missing, ...unknown].map((citation) => `${file.path}: ${citation}`);
+    return [...new Set([...printed, ...missing, ...unknown])].map((citation) => `${file.path}: ${citation}`);
   });
 }
 
 /** Files that a page names between backticks and that are not there, neither from the root nor below `src/`. */
-export function missingFiles({ text }: Source, tree: readonly Source[]): string[] {
-  const isThere = (name: string): boolean => tree.some(({ path }) => path === name || path.startsWith(`${name}/`));
+export function missingFiles({ text }: Source): string[] {
   const named = [...text.matchAll(/`((?:[\w.-]+\/)+(?:[\w.-]+\.\w+)?)`/g)].map(([, name = ""]) => name);
-  return named.filter((name) => ![name, `src/${name}`].some((path) => isThere(path.replace(/\/$/, ""))));
+  return named.filter((name) => ![name, `src/${name}`].some((path) => existsSync(join(ROOT, path))));
 }
 
 /** Each run of comment lines as one text: a citation may go on in the next line. */
@@ -44,32 +50,4 @@ function commentsOf({ path, text }: Source): string[] {
     return (whole ?? behindCode)?.trim() ?? "\n";
   });
   return comments.join(" ").split("\n");
-}
-
-function headingsOf({ text }: Source): string[] {
-  const outsideOfCode = text.replace(/^```[\s\S]*?^```/gm, "");
-  return [...outsideOfCode.matchAll(/^#+ (.+)$/gm)].map(([, heading = ""]) => heading.trim());
-}
-
-function brokenLinks(
-  { path, text }: Source,
-  pages: ReadonlyMap<string, readonly string[]>,
-  tree: readonly Source[],
-): string[] {
-  return [...text.matchAll(LINK)]
-    .filter(([, target = "", anchor]) => {
-      if (/^[a-z]+:/.test(target) || !/\.(?:md|ts)$|^$/.test(target)) return false;
-      const file = target === "" ? path : posix.join(posix.dirname(path), target);
-      if (anchor === undefined) return !tree.some((other) => other.path === file);
-      return !pages.get(file)?.some((heading) => anchorOf(heading) === anchor);
-    })
-    .map(([link]) => `${path}: ${link.slice(2, -1)}`);
-}
-
-/** As GitHub makes it. */
-function anchorOf(heading: string): string {
-  return heading
-    .toLowerCase()
-    .replace(/[^\p{L}\p{N}\s_-]/gu, "")
-    .replace(/\s/g, "-");
 }
