@@ -1,10 +1,10 @@
-// node .ci/clients.mjs COUNTS: compares docs/clients.md with what the tests of other systems' clients have just seen (dist/clients,
+// node .ci/clients.mjs COUNTS: compares docs/protocols/clients.md with what the tests of other systems' clients have just seen (dist/clients,
 // written by test/e2e/client-record.ts), and writes COUNTS as count.reporter.mjs does. `node .ci/clients.mjs --write` writes the page.
 // Newer releases of the same major version are no difference: packages come without a lock file. Each test file writes a record of
 // its own for each client; a client's line joins them, and stays as it is until all files that try the client have run.
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 
-const PAGE = "docs/clients.md";
+const PAGE = "docs/protocols/clients.md";
 const RECORDS = "dist/clients";
 const INTRO = `# Clients of other systems
 

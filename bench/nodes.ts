@@ -35,7 +35,7 @@ export async function importAll({ url }: Pick<BenchNode, "url">, lines: readonly
     throw new Error(`of ${lines.length} records: ${JSON.stringify(told).slice(0, 500)}`);
 }
 
-/** Starling nodes as processes of their own on loopback, with empty data, started as docs/operations.md says. */
+/** Starling nodes as processes of their own on loopback, with empty data, started as docs/operate/cluster.md says. */
 export async function withNodes<T>(
   names: readonly string[],
   run: (nodes: BenchNode[]) => Promise<T>,

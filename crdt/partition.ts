@@ -12,7 +12,7 @@ import { addedCells, lastSeq } from "./entry.ts";
 import type { Cell, OpenRow, Row } from "./row.ts";
 import { CLOSED, VersionVector } from "./version-vector.ts";
 
-// The rules for one partition (docs/internals.md, Data). The caller reads the rows and writes them back in the same transaction.
+// The rules for one partition (docs/internals/design.md, Data). The caller reads the rows and writes them back in the same transaction.
 // test/property tests the rules on random schedules.
 
 /** The state of a partition besides its rows. */

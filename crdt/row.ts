@@ -17,7 +17,7 @@ export interface Cell {
 }
 
 /** What is stored at one key: a dot store (Almeida et al. 2018) of live values, and stubs, which are dots that were removed before they
- *  arrived. A key with neither has no row, so there are no tombstones (docs/internals.md, Rows). */
+ *  arrived. A key with neither has no row, so there are no tombstones (docs/internals/design.md, Rows). */
 export interface Row {
   /** A DotMap in rows with very many cells. */
   readonly cells: ReadonlyMap<DotKey, Cell>;

@@ -5,7 +5,7 @@ import type { ActorId } from "../src/core/kernel/ids.ts";
 import { parseActorId } from "../src/core/kernel/ids.ts";
 import type { Dot } from "./dot.ts";
 
-/** The seq that the vector of a closed actor shows: none of its entries is still to come (docs/internals.md, Actors, dots and vectors). */
+/** The seq that the vector of a closed actor shows: none of its entries is still to come (docs/internals/design.md, Actors, dots and vectors). */
 export const CLOSED: number = Number.MAX_SAFE_INTEGER;
 
 /** Entries that many vectors share, in order of actors. The map never changes, so code may use it as a key to remember results. */

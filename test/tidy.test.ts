@@ -229,7 +229,10 @@ describe("lists that are written several times name the same", () => {
   it("the console and the manual say what each policy shows", () => {
     const lines = POLICY_NAMES.map((name) => `["${name}", "${POLICIES[name].shows}"]`);
     const names = POLICY_NAMES.map((name) => `\`${name}\``);
-    expect([...lacks("src/api/console/screens/policies.tsx", lines), ...lacks("docs/conflicts.md", names)]).toEqual([]);
+    expect([
+      ...lacks("src/api/console/screens/policies.tsx", lines),
+      ...lacks("docs/concepts/conflicts.md", names),
+    ]).toEqual([]);
   });
 
   it("the client, the manual and the simulator know each type of data", () => {
@@ -239,7 +242,7 @@ describe("lists that are written several times name the same", () => {
     const unsimulated = TYPE_NAMES.filter((name) => name !== "bounded" && !KINDS.includes(name));
     expect([
       ...lacks("src/client/types.ts", members),
-      ...lacks("docs/semantics.md", rows),
+      ...lacks("docs/concepts/types.md", rows),
       ...unsimulated.map((name) => `test/sim/workload.ts: ${name}`),
     ]).toEqual([]);
   });

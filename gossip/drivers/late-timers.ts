@@ -11,7 +11,7 @@ const DRAIN_PACKETS_MAX = 20_000;
 const QUIET_TURNS = 2;
 
 /** Timers for a process that may stand still (because of garbage collection, a large merge or SIGSTOP). Timers that became due
- *  meanwhile wait until the sockets have been read, so that no member is judged by our own sleep (docs/internals.md, Traps of
+ *  meanwhile wait until the sockets have been read, so that no member is judged by our own sleep (docs/internals/design.md, Traps of
  *  gossip). */
 export class LateTimers {
   readonly #env: Pick<Env, "clock" | "timers">;

@@ -27,7 +27,7 @@ export interface PoolOptions {
   readonly bind?: string;
   /** The address that others are told (`host:port`), if it differs from `bind`. */
   readonly advertise?: string;
-  /** `host:port` of any members, or sources to ask for them (docs/gossip.md, Finding the first members). The pool never stops
+  /** `host:port` of any members, or sources to ask for them (docs/operate/gossip.md, Seeds and discovery). The pool never stops
    *  trying them. */
   readonly seeds?: readonly string[];
   /** How to reach DNS and registries, if seeds need requests. */

@@ -37,7 +37,7 @@ export type Verdict =
   /** The new address doesn't answer: nothing changes. */
   | "unproven";
 
-/** Decides about one name at two addresses (docs/internals.md, Traps of gossip). A pod that came back with a new address before
+/** Decides about one name at two addresses (docs/internals/design.md, Traps of gossip). A pod that came back with a new address before
  *  its old one was found dead must be accepted. A second process with a living member's name must not. A ping that names the
  *  member shows which of the two it is. Each address is asked twice, so that a lost packet rarely decides. */
 export class Claims {

@@ -11,7 +11,7 @@ export interface ImportRow {
   /** The default is `register`. In a map, fields of other types are written as `{ type, value }`. */
   readonly type?: TypeName | "document";
   readonly value?: unknown;
-  /** `ttl`, `expires`, `contentType`, `min`, `max` and others (docs/semantics.md, Lines of `import` and `export`). */
+  /** `ttl`, `expires`, `contentType`, `min`, `max` and others (docs/reference/import-format.md, Import and export format). */
   readonly [more: string]: unknown;
 }
 

@@ -41,7 +41,7 @@ import type { OfNode, Parts, ReplicaOptions } from "./wiring.ts";
 import { connectReadiness, makeParts } from "./wiring.ts";
 import type { Published } from "./write/pipeline.ts";
 
-/** 64 partitions of 1,024 leaves: 65,536 leaves a node (docs/internals.md, Keys and partitions). */
+/** 64 partitions of 1,024 leaves: 65,536 leaves a node (docs/internals/design.md, Keys and partitions). */
 export const LAYOUT: Layout = { partitionBits: 6, leafBits: 10 };
 
 /** A node's copy of the data. It takes writes, receives what peers bring, sends both through one pipeline, and keeps its rows in order. */

@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import { expect, it } from "vitest";
 
-// Reads the files as docs/backup.md describes them, without any code of ours: what the page promises to other programs.
+// Reads the files as docs/reference/backup-format.md describes them, without any code of ours: what the page promises to other programs.
 
 const FIXTURE = fileURLToPath(new URL("format-1", import.meta.url));
 const key = Buffer.from(readFileSync(`${FIXTURE}/backup.key`, "utf8"), "base64");

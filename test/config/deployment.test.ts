@@ -37,6 +37,6 @@ it("files for containers, Kubernetes and systemd name settings that exist, with 
 it("the unit lets a node list the addresses of its machine, and write backups where the manual puts them", () => {
   const unit = readFileSync("examples/systemd/starling.service", "utf8");
   expect(/^RestrictAddressFamilies=(.*)/m.exec(unit)?.[1]?.split(" ")).toContain("AF_NETLINK");
-  const [, place] = /such as (\/mnt\/\w+)/.exec(readFileSync("docs/backup.md", "utf8")) ?? [];
+  const [, place] = /such as (\/mnt\/\w+)/.exec(readFileSync("docs/operate/backup.md", "utf8")) ?? [];
   expect(unit).toContain(`\nReadWritePaths=-${place}\n`);
 });

@@ -11,7 +11,7 @@ The column "changes" says when a changed file takes effect: **live** settings at
 [Configuration](../operate/configuration.md#node-settings) explains both.
 `;
 
-/** The text of docs/settings.md: a table for each section. */
+/** The text of docs/reference/settings.md: a table for each section. */
 export function settingsPage(): string {
   const sections = new Map<string, SettingName[]>();
   for (const name of SETTING_NAMES) {

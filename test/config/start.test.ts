@@ -56,7 +56,7 @@ describe("how a node comes to its cluster", () => {
   });
 
   test("the manual's node.toml is taken as it stands", () => {
-    const manual = readFileSync(new URL("../../docs/operations.md", import.meta.url), "utf8");
+    const manual = readFileSync(new URL("../../docs/operate/configuration.md", import.meta.url), "utf8");
     const [, text = ""] = /```toml\n(.*?)```/s.exec(manual) ?? [];
     const { node, cluster, gossip } = config(text);
     expect([node.id, gossip.label, cluster.start]).toEqual(["eu1", "birds", { kind: "alone" }]);

@@ -7,10 +7,10 @@ import { build } from "rolldown";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { RealCluster } from "./cluster.ts";
 
-// examples/README.md, as its reader would follow it: all pieces one after the other in one program.
+// docs/start/first-application.md, as its reader would follow it: all pieces one after the other in one program.
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-const PAGE = readFileSync(join(ROOT, "examples/README.md"), "utf8");
+const PAGE = readFileSync(join(ROOT, "docs/start/first-application.md"), "utf8");
 const CLIENT = {
   "starlingdb/client/react": join(ROOT, "src/client/react.ts"),
   "starlingdb/client": join(ROOT, "src/client/index.ts"),

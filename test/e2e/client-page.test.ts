@@ -26,7 +26,7 @@ const run = (argument: string): string =>
 
 function written(): string[] {
   run("--write");
-  const page = readFileSync(join(folder, "docs/clients.md"), "utf8");
+  const page = readFileSync(join(folder, "docs/protocols/clients.md"), "utf8");
   return page.split("\n").filter((line) => /^\| (?!client)/.test(line));
 }
 

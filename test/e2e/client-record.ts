@@ -7,7 +7,7 @@ import { expect } from "vitest";
 const FOLDER = fileURLToPath(new URL("../../dist/clients", import.meta.url));
 
 export interface Client {
-  /** Whose clients these are, such as "Postgres": a part of docs/clients.md. */
+  /** Whose clients these are, such as "Postgres": a part of docs/protocols/clients.md. */
   readonly of: string;
   readonly name: string;
   /** The test files that try it, where these are several: the page changes its line only when each of them has run. */
@@ -16,7 +16,7 @@ export interface Client {
   readonly isOfGateway?: true;
 }
 
-/** What somebody else's client can do here, as one test file saw it. .ci/clients.mjs makes docs/clients.md of all records. */
+/** What somebody else's client can do here, as one test file saw it. .ci/clients.mjs makes docs/protocols/clients.md of all records. */
 export class ClientRecord {
   readonly #client: Client;
   readonly #works = new Set<string>();

@@ -323,7 +323,7 @@ describe.skipIf(lacking)("services (skipped without dig and haproxy)", () => {
   });
 });
 
-/** The resolvers and the first backend are those of docs/services.md. */
+/** The resolvers and the first backend are those of docs/protocols/services.md. */
 function configOf(dnsPorts: readonly number[], front: number, stats: number): string {
   return `global
   maxconn 100

@@ -323,7 +323,7 @@ describe.skipIf(BROWSER === "")("offline in a browser (skipped without chromium)
   test("the application of the tutorial signs in, and works without a network", async () => {
     const files = new Map(
       [
-        ...readFileSync(beside("../../examples/offline.md"), "utf8").matchAll(
+        ...readFileSync(beside("../../docs/start/offline-application.md"), "utf8").matchAll(
           /^`([\w./]+)`.*?\n\n```\w+\n(.*?)^```$/gms,
         ),
       ].map(([, name = "", code = ""]) => [name, code]),

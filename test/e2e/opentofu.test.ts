@@ -14,7 +14,7 @@ if (lacking) console.warn(`OpenTofu is skipped: ${lacking} missing`);
 
 const NODES = ["eu", "us", "ap"];
 const SLOW = { timeout: 240_000 };
-const MANUAL = readFileSync(new URL("../../docs/object-store.md", import.meta.url), "utf8");
+const MANUAL = readFileSync(new URL("../../docs/protocols/object-store.md", import.meta.url), "utf8");
 const RECIPE = /```hcl\n(.*?)```/s.exec(MANUAL)?.[1] ?? "";
 const SERVERS = 'variable "servers" {}\nresource "terraform_data" "server" { count = var.servers }\n';
 const record = new ClientRecord({ of: "S3", name: "OpenTofu", isOfGateway: true });

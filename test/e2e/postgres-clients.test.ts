@@ -44,7 +44,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stopAll());
 
-/** What each check is called in docs/clients.md. */
+/** What each check is called in docs/protocols/clients.md. */
 const CHECKS = {
   tables: "lists tables",
   columns: "lists columns",

@@ -77,7 +77,7 @@ test("editors write under their token's name, as far as it lets them", async () 
     return document.getText("text");
   };
   const readers = new Y.Doc();
-  // As in docs/documents.md: y-websocket reads the token anew for each connection.
+  // As in docs/build/documents.md: y-websocket reads the token anew for each connection.
   const stale = ["abcd.this-token-has-expired"];
   const watching = new WebsocketProvider(`${url}/v1/yjs/notes`, "today", readers, {
     WebSocketPolyfill: WebSocket as unknown as typeof globalThis.WebSocket,

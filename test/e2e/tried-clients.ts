@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { type Client, ClientRecord, versionOf } from "./client-record.ts";
 
-// Clients that several test files try. What these saw of one client becomes one line in docs/clients.md.
+// Clients that several test files try. What these saw of one client becomes one line in docs/protocols/clients.md.
 
 interface Tried extends Omit<Client, "name"> {
   version(): string | null;

@@ -10,7 +10,7 @@ const recording = JSON.parse(readFileSync(RECORDING, "utf8")) as Recording;
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 /** Of these fields only the type is compared. */
 const OWN_VALUES = /^(?:CreateIndex|ModifyIndex|ContentHash|Version|Stats)$/;
-/** What docs/services.md lists as absent: Consul as a service of its own, and the insides of its agent and of its gossip. */
+/** What docs/protocols/services.md lists as absent: Consul as a service of its own, and the insides of its agent and of its gossip. */
 const ABSENT = /^(?:consul|consul-network-segment|DebugConfig|Coord|(?:Protocol|Delegate)(?:Min|Max|Cur))$/;
 
 type Json = Record<string, unknown>;

@@ -18,7 +18,7 @@ import {
 import { beginMove, changeMove, movesEnded, phaseOf, setApart, shownMove } from "../sim/moves.ts";
 import { get, ops, put, said } from "../sim/scenarios/kit.ts";
 
-// The first four rules of a switch (docs/internals.md, A bucket that moves). Each test fails if its rule is left out (test/mutants).
+// The first four rules of a switch (docs/internals/design.md, Bucket migration). Each test fails if its rule is left out (test/mutants).
 
 const sha256 = (bytes: Uint8Array): Uint8Array => createHash("sha256").update(bytes).digest();
 const SAID = { by: "tester", reason: null, ifVersion: null };

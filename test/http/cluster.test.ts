@@ -6,7 +6,7 @@ import type { NodeId } from "../../src/core/kernel/ids.ts";
 import { exchange, type Json, makeNode, memberOf, type Node, OWNERS, SEED_SOURCES, slugOf, until } from "./harness.ts";
 
 test("the manual explains each health check", () => {
-  const manual = readFileSync(new URL("../../docs/operations.md", import.meta.url), "utf8");
+  const manual = readFileSync(new URL("../../docs/operate/monitoring.md", import.meta.url), "utf8");
   expect(CHECK_NAMES.filter((name) => !new RegExp(`^\\|[^|]*\`${name}\`[^|]*\\|`, "m").test(manual))).toEqual([]);
 });
 

@@ -16,7 +16,7 @@ beforeAll(async () => {
 describe("each operation of the API", () => {
   test.each([
     ["src/cli/records/kv-ops.ts", '"'],
-    ["docs/semantics.md", "`"],
+    ["docs/concepts/types.md", "`"],
   ])("stands in %s", (path, quote) => {
     const text = readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
     expect(operations.length).toBeGreaterThan(10);

@@ -1,5 +1,5 @@
 // The table of kinds and events: what becomes of each kind of state in each event that writes it again. Its rows are `FIELDS` (fields.ts)
-// and `KINDS` (../e2e/kinds-and-events/kinds.ts). docs/what-is-kept.md is made from it.
+// and `KINDS` (../e2e/kinds-and-events/kinds.ts). docs/reference/what-is-kept.md is made from it.
 
 export const EVENTS = {
   restart: "restart",

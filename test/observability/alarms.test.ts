@@ -8,7 +8,7 @@ import { dashboard, PANELS } from "../../src/api/metrics/dashboard.ts";
 import { METRICS } from "../../src/api/metrics/metrics.ts";
 import { makeProgram } from "../../src/cli/program.ts";
 
-const PAGE = readFileSync(new URL("../../docs/alarms.md", import.meta.url), "utf8");
+const PAGE = readFileSync(new URL("../../docs/operate/alarms.md", import.meta.url), "utf8");
 const ROUTE = 'route="/v1/kv/{bucket}/{key}"';
 const EU = 'job="starling", instance="eu:7001"';
 const US = 'job="starling", instance="us:7001"';

@@ -4,7 +4,7 @@ import { present } from "../../src/core/kernel/assert.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import type { ClientResponse } from "../sim/http.ts";
 
-// The language of the examples in docs/semantics.md. One line, one step:
+// The language of the examples in docs/concepts/types.md. One line, one step:
 //   NODE put KEY JSON [with NAME]      NODE op KEY JSON-operation [with NAME]      NODE del KEY [with NAME]
 //   NODE refuses put|op KEY JSON -> SLUG
 //   NODE get KEY -> JSON | absent      NODE siblings KEY -> [JSON, …] in any order

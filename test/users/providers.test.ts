@@ -11,7 +11,7 @@ import { Shop } from "../rules/shop.ts";
 // The manual's line for each provider, with tokens that have the shape of that provider's default tokens.
 
 const LINES = /^## Providers\n[^`]*```sh\n([^`]*)\n```/m
-  .exec(readFileSync(new URL("../../docs/users.md", import.meta.url), "utf8"))?.[1]
+  .exec(readFileSync(new URL("../../docs/build/users.md", import.meta.url), "utf8"))?.[1]
   ?.split("\n")
   .map((line) => line.split(" ").slice(1));
 

@@ -40,7 +40,7 @@ export interface ConsulParts extends GatewayParts {
   readonly probes: Probes;
 }
 
-/** Consul's HTTP API, as far as it is about services (docs/services.md). */
+/** Consul's HTTP API, as far as it is about services (docs/protocols/services.md). */
 export class Consul implements Protocol {
   readonly name = "consul";
   readonly limits: NonNullable<Protocol["limits"]>;

@@ -21,7 +21,7 @@ function outputOf(check: Check): string {
   return check.kind === "ttl" ? "no heartbeat has said that it passes" : "its first probe hasn't ended";
 }
 
-/** The registry of services, for clients of Consul and of DNS (docs/services.md). */
+/** The registry of services, for clients of Consul and of DNS (docs/protocols/services.md). */
 export class Services implements Gateway {
   readonly #parts: GatewayParts;
   readonly #elsewhere: Elsewhere;

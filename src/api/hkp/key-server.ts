@@ -26,7 +26,7 @@ const NAME = "hkp";
 /** Marks a request that another node has sent here, so that no client is sent in a circle. */
 const REDIRECTED = "redirected";
 
-/** An OpenPGP key server, for gpg and other clients of HKP (docs/key-server.md). */
+/** An OpenPGP key server, for gpg and other clients of HKP (docs/protocols/key-server.md). */
 export class KeyServer implements Gateway {
   readonly #parts: GatewayParts;
   readonly #pace: Pace;

@@ -9,7 +9,7 @@ import { readSignature } from "./signatures.ts";
 import type { Steps } from "./throttle.ts";
 import { unlessMalformed } from "./validation.ts";
 
-// How certificates stand in records (docs/key-server.md, Records).
+// How certificates stand in records (docs/protocols/key-server.md, Records).
 
 export const BUCKET = {
   certificates: "pgp",

@@ -84,7 +84,7 @@ export interface HttpDeps {
   readonly security?: ClusterSecurity;
 }
 
-/** An instance of a service, as operators see it (docs/services.md). */
+/** An instance of a service, as operators see it (docs/protocols/services.md). */
 export interface ServiceInstance {
   readonly service: string;
   readonly id: string;

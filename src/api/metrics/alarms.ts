@@ -1,4 +1,4 @@
-/** One rule for Prometheus. Its entry in docs/alarms.md has the same name, and says what to do. */
+/** One rule for Prometheus. Its entry in docs/operate/alarms.md has the same name, and says what to do. */
 export interface Alarm {
   /** The alarm is on while this has a result. */
   readonly when: string;
@@ -184,7 +184,7 @@ export const ALARMS: Readonly<Record<string, Alarm>> = {
 };
 
 /** Where the entries are if nobody says where their readers find them. */
-export const RUNBOOK = "docs/alarms.md";
+export const RUNBOOK = "docs/operate/alarms.md";
 
 interface Rule {
   readonly alert: string;
@@ -194,7 +194,7 @@ interface Rule {
   readonly annotations: { readonly summary: string; readonly description: string; readonly runbook_url: string };
 }
 
-/** The rules as Prometheus reads them. @param runbook the address of docs/alarms.md */
+/** The rules as Prometheus reads them. @param runbook the address of docs/operate/alarms.md */
 export function rules(runbook: string = RUNBOOK): { readonly groups: readonly { name: string; rules: Rule[] }[] } {
   const all = Object.entries(ALARMS).map(([alert, alarm]) => ({
     alert,

@@ -26,7 +26,7 @@ import { xmlAnswer } from "./wire/xml.ts";
 const BUCKETS_MAX = 10_000;
 const EXPOSED = /^(?:x-amz-.*|etag|location|retry-after|accept-ranges|content-(?:disposition|encoding|range))$/;
 
-/** An object store for the clients of S3 (docs/object-store.md). */
+/** An object store for the clients of S3 (docs/protocols/object-store.md). */
 export class ObjectStore implements Gateway {
   readonly #parts: S3Parts;
   readonly #kit: Kit;

@@ -16,7 +16,7 @@ interface KeyAnswer {
   }[];
 }
 
-const PLAIN_IS_LEFT = "its log has older values in plain text: see docs/security.md";
+const PLAIN_IS_LEFT = "its log has older values in plain text: see docs/operate/security.md";
 
 interface ReasonOption {
   readonly reason?: string;

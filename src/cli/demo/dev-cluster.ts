@@ -105,7 +105,7 @@ export async function startDevCluster(
   return { plan, gone: Promise.all(children.map(({ exited }) => exited)).then(() => undefined), stop };
 }
 
-/** Of the runtime, for each node process (docs/operations.md). More room for what is new: a node makes some 20 KB for each
+/** Of the runtime, for each node process (docs/operate/configuration.md). More room for what is new: a node makes some 20 KB for each
  *  write, and with 16 MiB, which is what it gets else, much of that is copied before it is done with. Tried, and gained
  *  nothing: 32 and 128 MiB, other sizes of the old generation and of `Buffer.poolSize`, other numbers of the collector's and the
  *  C library's threads, large pages, Node 22 and 24 (26: 7 %). */

@@ -3,7 +3,7 @@ import { compareText } from "../../core/kernel/bytes.ts";
 import { MANIFEST_TYPE } from "../../replica/chunks/manifest.ts";
 import type { ExportLine } from "./export-diff.ts";
 
-// Pure: what a restore adds to an object that has versions. All versions of a key are fields of one record (docs/object-store.md, Records
+// Pure: what a restore adds to an object that has versions. All versions of a key are fields of one record (docs/protocols/object-store.md, Records
 // and files), so writing the earlier record again would remove the later versions.
 
 /** The field of a version that was written without versioning. */

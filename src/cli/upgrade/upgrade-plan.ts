@@ -47,7 +47,7 @@ export function misplacedOf(
     if (configured === region) return [];
     return [
       `${id} has node.region = "${configured}", but the cluster has it in ${region}, so it would refuse to start: set "${region}" and ` +
-        'restart it, or see "Move a node to another region" in docs/operations.md',
+        'restart it, or see "Move a node to another region" in docs/operate/cluster.md',
     ];
   });
 }

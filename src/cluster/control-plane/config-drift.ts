@@ -36,7 +36,7 @@ function wayToMove(state: ControlState, { id, region }: Config["node"]): string 
     return `keep node.region = "${region}" and run \`starling recover --voters ${id} --cluster ${state.cluster.name}\` once`;
   return (
     `let other nodes take its data first, then give it an empty data directory and run \`starling join ADDRESS --replace ${id}\`. ` +
-    'The steps are under "Move a node to another region" in docs/operations.md'
+    'The steps are under "Move a node to another region" in docs/operate/cluster.md'
   );
 }
 

@@ -67,7 +67,7 @@ export function isConflict(row: Row): boolean {
 const ID_PREFIX = "c";
 
 /** The id of a record's conflicts: the key's hash (16 bytes) and a hash of the sibling dots (8 bytes). So the id is the same wherever the
- *  same siblings are seen. If the siblings have changed, the id still finds the key (docs/internals.md, Conflicts). */
+ *  same siblings are seen. If the siblings have changed, the id still finds the key (docs/internals/design.md, Conflicts). */
 export function conflictId(sha256: Sha256, keyHash: Uint8Array, conflicts: readonly Conflict[]): string {
   const dots = new Map<DotKey, Cell["dot"]>();
   for (const { cells } of conflicts) for (const { dot } of cells) dots.set(dotKey(dot), dot);

@@ -272,7 +272,7 @@ export class Peers implements PeerHost {
     known.join(vector);
     p.acks.set(node, known);
     this.#o.onAcknowledged(partition);
-    // A peer that knows more of my actor than I do saw what my memory or disk lost (docs/internals.md, Actors, dots and vectors).
+    // A peer that knows more of my actor than I do saw what my memory or disk lost (docs/internals/design.md, Actors, dots and vectors).
     const actor = this.#o.pipeline.currentActor;
     if (actor && vector.seq(actor) > p.state.vector.seq(actor)) {
       this.env.log.error("actor.known-better-elsewhere", { peer: node, partition, actor });

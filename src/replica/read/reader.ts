@@ -103,7 +103,7 @@ export class Reading {
     return this.#o.pipeline.partition(partition).damaged.has(leaf);
   }
 
-  /** A bad checksum damages the whole leaf. The leaf is healed from a peer at once (docs/internals.md, Damaged leaves). */
+  /** A bad checksum damages the whole leaf. The leaf is healed from a peer at once (docs/internals/design.md, Damaged leaves). */
   async #healForRead(partition: number, leaf: number): Promise<void> {
     await this.#forAWhile(
       () => this.#once(`${partition} ${leaf}`, () => this.heal(partition, [leaf])),

@@ -29,7 +29,7 @@ interface Remains {
   readonly beside: readonly WireRow[];
 }
 
-/** Declares damaged leaves sound, as an operator has chosen (docs/internals.md, Damaged leaves). Peers then take what such a leaf lacks
+/** Declares damaged leaves sound, as an operator has chosen (docs/internals/design.md, Damaged leaves). Peers then take what such a leaf lacks
  *  for removed (I5). So it first gets each value that any other owner can still read, and nothing is accepted while one can't be asked. */
 export class Accepting {
   readonly #o: RepairOptions;

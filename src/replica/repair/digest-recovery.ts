@@ -34,7 +34,7 @@ type Context = SumsOptions & { readonly layout: Layout };
 
 /** Works out from the rows, at a start, the sums that the disk lost. Sums of rows alone would accept whatever rows the same disk lost or
  *  kept too long. So they are believed only where the log says the same. Any other leaf counts as damaged, whatever its sums are, until
- *  it is compared with a peer (docs/internals.md, Damaged leaves). A node that never had a peer has nobody to ask, and nobody to whom a
+ *  it is compared with a peer (docs/internals/design.md, Damaged leaves). A node that never had a peer has nobody to ask, and nobody to whom a
  *  wrong row could spread: there the rows are believed. Returns the marks that could not be saved: sums that are found on a disk without
  *  their marks would be believed. */
 export async function restoreSums(

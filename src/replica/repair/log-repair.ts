@@ -21,7 +21,7 @@ export interface LogRepairOptions {
   readonly scrub: (partition: number) => Promise<unknown>;
 }
 
-/** Removes damaged records from the log, and raises the floor above them (docs/internals.md, A damaged log). For each reader, the log
+/** Removes damaged records from the log, and raises the floor above them (docs/internals/design.md, A damaged log). For each reader, the log
  *  is then as if it had been cut there. Peers that lack these entries get their effect by a copy of the rows (I6). */
 export class LogRepair {
   readonly #o: LogRepairOptions;

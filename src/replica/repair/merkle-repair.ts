@@ -134,7 +134,7 @@ export class Repair {
     return rowInventory(sha256, salt, pipeline.place(key).keyHash, row);
   }
 
-  /** Marks a leaf as damaged. It serves no copy from now on, and heals as a whole (docs/internals.md, Damaged leaves). The next commit
+  /** Marks a leaf as damaged. It serves no copy from now on, and heals as a whole (docs/internals/design.md, Damaged leaves). The next commit
    *  writes the mark to disk. */
   quarantine(partition: number, leaf: number, lack: Digest | null = null): void {
     this.#mark(this.#o.pipeline.partition(partition), leaf, lack);

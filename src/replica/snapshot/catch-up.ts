@@ -34,7 +34,7 @@ interface Wanted {
   leavesDone: number;
 }
 
-/** Catch-up by copies (docs/internals.md, Rows). Each partition comes once, and different ones come from different peers. No partition
+/** Catch-up by copies (docs/internals/design.md, Rows). Each partition comes once, and different ones come from different peers. No partition
  *  waits for another one that can't be had. */
 export class CatchUp {
   readonly #o: CatchUpOptions;

@@ -22,7 +22,7 @@ interface OpenCopy {
   large: { readonly offset: number; readonly row: StoredRow } | null;
 }
 
-/** Serves copies of partitions to peers, each at one vector (docs/internals.md, Rows). Leaves that both nodes have alike are left out,
+/** Serves copies of partitions to peers, each at one vector (docs/internals/design.md, Rows). Leaves that both nodes have alike are left out,
  *  and rows that are too large for an answer are sent in pieces. Writes go on meanwhile. */
 export class CopyServer {
   readonly #o: RepairOptions;

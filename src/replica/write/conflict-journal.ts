@@ -5,7 +5,7 @@ import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../core/kernel/by
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { JournalRecord } from "../../storage/store.ts";
 
-/** What happened to a conflict, as the journal keeps it (docs/internals.md, Conflicts). JSON. */
+/** What happened to a conflict, as the journal keeps it (docs/internals/design.md, Conflicts). JSON. */
 export interface JournalBody {
   readonly event: "opened" | "changed" | "settled";
   /** The conflict's id before and after; null if there was, or is, none. */

@@ -118,7 +118,7 @@ export class Pipeline {
     return this.#actor.current;
   }
 
-  /** Makes the next write take a new actor, because a peer knew more of the present one than this node (docs/internals.md, Actors, dots
+  /** Makes the next write take a new actor, because a peer knew more of the present one than this node (docs/internals/design.md, Actors, dots
    *  and vectors). */
   renewActor(): void {
     if (this.#actor.current) this.runs.forgot(this.#actor.current);

@@ -5,7 +5,7 @@ import type { Commit } from "../../storage/store.ts";
 import { countsSince } from "./own-actors.ts";
 
 /** The actor of this run's dots. It is made at the first write of the run, and starts above every start that was saved
- *  (docs/internals.md, Actors, dots and vectors). */
+ *  (docs/internals/design.md, Actors, dots and vectors). */
 export class RunActor {
   readonly #env: Env;
   readonly #node: NodeId;

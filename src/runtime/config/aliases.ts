@@ -1,6 +1,6 @@
 import type { SettingName } from "./settings.ts";
 
-// The names that people know from similar systems, and what each is here: a line for each. docs/names.md shows the same tables
+// The names that people know from similar systems, and what each is here: a line for each. docs/start/coming-from.md shows the same tables
 // (test/config/names.test.ts compares them).
 
 /** A variable that sets one of our settings, or a sentence that says what to use instead. */

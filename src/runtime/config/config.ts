@@ -273,7 +273,7 @@ function listenerProblems(values: Values, isEncrypted: boolean): string[] {
     if (listener === "client" && isEncrypted && !values["security.insecure"] && values["security.clients"] === "open")
       problems.push(
         `client.bind ${formatAddress(values["client.bind"])} lets whoever reaches it read, write and let nodes in: set ` +
-          "security.clients = tokens on every node, and make a token with the one in the data directory (docs/security.md)",
+          "security.clients = tokens on every node, and make a token with the one in the data directory (docs/operate/security.md)",
       );
     if (isWildcard((values[`${listener}.advertise`] ?? values[`${listener}.bind`]).host))
       problems.push(

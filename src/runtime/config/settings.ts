@@ -160,7 +160,7 @@ export const SETTINGS = {
   "cluster.seeds": setting(
     seeds,
     "",
-    "addresses of first members, host:port, or sources that know them (docs/gossip.md)",
+    "addresses of first members, host:port, or sources that know them (docs/operate/gossip.md)",
   ),
   "cluster.dns_server": optional(
     literalAddress,
@@ -184,7 +184,7 @@ export const SETTINGS = {
     "how many nodes found the cluster together; if more than one, cluster.id and cluster.salt are required",
     "1 without seeds; with seeds, the node waits for `starling init` or `starling join`",
   ),
-  // docs/security.md says what somebody can do who gets to know it.
+  // docs/operate/security.md says what somebody can do who gets to know it.
   "cluster.secret_file": setting(
     text(4096),
     "",
@@ -231,7 +231,7 @@ export const SETTINGS = {
     "how long a holder may be silent before other nodes of its region take its shards; the leader's value counts",
   ),
 
-  // docs/semantics.md, Consistency levels.
+  // docs/concepts/consistency.md, Consistency levels.
   "consistency.write": live(
     level("w"),
     "auto",
@@ -293,7 +293,7 @@ export const SETTINGS = {
     "",
     "PEM file: the authority of clients' certificates; without it, clients can only show tokens",
   ),
-  // docs/security.md describes the file. It must lie outside the data directory, so that no copy of that directory contains the
+  // docs/operate/security.md describes the file. It must lie outside the data directory, so that no copy of that directory contains the
   // keys.
   "security.key_file": setting(
     text(4096),
@@ -305,7 +305,7 @@ export const SETTINGS = {
     "",
     "instead of security.key_file: a command that prints the key of $STARLING_BUCKET",
   ),
-  // For the time in which a running cluster gets its certificates (docs/security.md).
+  // For the time in which a running cluster gets its certificates (docs/operate/security.md).
   "security.peers": setting(
     oneOf("tls", "both"),
     "tls",
@@ -317,7 +317,7 @@ export const SETTINGS = {
     "90d",
     "how long the certificates are valid that this node issues",
   ),
-  // The first token is made with the token in the data directory (docs/security.md).
+  // The first token is made with the token in the data directory (docs/operate/security.md).
   "security.clients": setting(
     oneOf("open", "tokens"),
     "open",

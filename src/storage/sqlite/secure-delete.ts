@@ -4,7 +4,7 @@ import { type Connection, isFull, sqliteCode } from "./connection.ts";
 import { sizeOf } from "./files.ts";
 import { PageFile } from "./page-file.ts";
 
-/** The pause between two rounds (docs/security.md, When data leaves the disk). */
+/** The pause between two rounds (docs/operate/security.md, Erasure of deleted data). */
 export const ERASE_EVERY_MS = 60_000;
 /** A round that a reader was in the way of is repeated after this part of the pause. */
 const RETRY_PART = 1 / 6;

@@ -44,6 +44,6 @@ function page(): string {
   return `${HEAD}\n\n## Data\n${types}\n\n${data}\n\n## Configuration\n\n${configuration}\n\n## Why\n\n${why}\n`;
 }
 
-it("docs/what-is-kept.md shows the table (`npx vitest run test/e2e/kinds-and-events/page.test.ts -u` writes the page)", async () => {
-  await expect(page()).toMatchFileSnapshot("../../../docs/what-is-kept.md");
+it("docs/reference/what-is-kept.md shows the table (`npx vitest run test/e2e/kinds-and-events/page.test.ts -u` writes the page)", async () => {
+  await expect(page()).toMatchFileSnapshot("../../../docs/reference/what-is-kept.md");
 });

@@ -3,7 +3,7 @@ import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { SimCluster } from "../cluster.ts";
 import { allReady, del, everywhere, Follower, get, json, ops, put, said, shownAt } from "./kit.ts";
 
-// What docs/semantics.md promises to readers of `/v1/changes`, one situation each. All of them at once, at random: feed-moves.test.ts.
+// What docs/build/change-feed.md promises to readers of `/v1/changes`, one situation each. All of them at once, at random: feed-moves.test.ts.
 
 async function batch(c: SimCluster, node: string, items: readonly object[]): Promise<void> {
   const body = JSON.stringify({ items: items.map((item) => ({ bucket: "b", action: "ops", ...item })) });

@@ -23,7 +23,7 @@ type HealthCheck =
       readonly look: (api: HttpDeps, status: ReplicaStatus) => Finding | null | Promise<Finding | null>;
     };
 
-/** All health checks, in the order in which people read them; docs/operations.md explains each, and `/metrics` has a line for each.
+/** All health checks, in the order in which people read them; docs/operate/monitoring.md explains each, and `/metrics` has a line for each.
  *  `look` returns null if there is nothing to check at this node. */
 const CHECKS: { readonly [name: string]: HealthCheck } = {
   storage: { isOwn: true, look: (_, { failed, disk }) => found(failed === undefined, failed ?? STORAGE[disk.level]) },

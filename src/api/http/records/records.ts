@@ -12,7 +12,7 @@ import { checkBucket } from "../request/target.ts";
 import { parseExpiresMs, parseTtlMs } from "./ttl.ts";
 import { assignFrom, typedView, typeOf, writeTyped } from "./typed-values.ts";
 
-// The lines of import and export (docs/semantics.md, Lines of `import` and `export`):
+// The lines of import and export (docs/reference/import-format.md, Import and export format):
 //   {"bucket","key","type"?,"value","contentType"?,"siblings"?,"conflict"?,"ttl"?,"expires"?}
 // `type` is register by default. A counter's value is a number (beyond 2^53 as text), a flag's true or false, a set's an array. A
 // map's value is an object of fields: each is a register, unless it is {"type","value","contentType"?}. Concurrent values of

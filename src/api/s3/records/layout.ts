@@ -13,7 +13,7 @@ import {
   remembering,
 } from "../../../replica/chunks/manifest.ts";
 
-// How objects stand in records (docs/object-store.md, Records and files).
+// How objects stand in records (docs/protocols/object-store.md, Records and files).
 
 /** The gateway's own records stand in the bucket that they are about, so the bucket's rights and its key cover them. */
 export const UPLOADS: string = `${OWN_KEYS}s3/uploads/`;

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
 
-/** The format that this version writes, and the only one that it reads. docs/backup.md describes it. */
+/** The format that this version writes, and the only one that it reads. docs/reference/backup-format.md describes it. */
 const FORMAT = 1;
 
 /** One backup: which files hold it, and how the cluster was when it was made. Fields that a reader doesn't know are left out. */

@@ -114,7 +114,7 @@ export class Coordinator {
     }
   }
 
-  /** Makes the five rules of a switch hold (docs/internals.md, A bucket that moves). Returns how long that took, in ms. */
+  /** Makes the five rules of a switch hold (docs/internals/design.md, Bucket migration). Returns how long that took, in ms. */
   async #round(state: ControlState, move: Move, copy: Copy): Promise<number> {
     const attempt = this.#attempt;
     const startedMs = attempt.nowMs;
