@@ -52,7 +52,8 @@ export async function tryCases(timers: Timers, grants: readonly Grant[], cases: 
   const casesInTurn = Math.ceil(RIGHTS_IN_TURN / grants.length);
   const tried: Tried[] = [];
   for (const [at, one] of cases.entries()) {
-    if (at > 0 && at % casesInTurn === 0) await new Promise<void>((resume) => timers.soon(resume));
+    // A long list has taken a turn to be read, so its first cases wait, too.
+    if (cases.length > casesInTurn && at % casesInTurn === 0) await new Promise<void>((resume) => timers.soon(resume));
     const verdict = verdictOf(grants, one);
     tried.push({ verdict, json: new RawJson(JSON.stringify(verdict)) });
   }
