@@ -16,7 +16,10 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     why: "Node's HTTP server as Request → Response",
     where: ["src/runtime/env/real/http.ts", "bench"],
   },
-  "@hono/zod-openapi": { why: "One schema per route is check, type and OpenAPI", where: ["src/api/http", "src/db"] },
+  "@hono/zod-openapi": {
+    why: "One schema per route is check, type and OpenAPI",
+    where: ["src/api/http", "src/db", "src/security/auth"],
+  },
   asn1js: {
     why: "Encodes the certificates of a cluster's own authority",
     insteadOf: "pkijs, @peculiar/x509 (5 and 19 packages)",
