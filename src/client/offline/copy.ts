@@ -181,7 +181,9 @@ export class Copy {
         const siblings = (told?.siblings ?? [])
           .filter(({ path = [] }) => path.reduce<unknown>(fieldOf, told) === path.reduce<unknown>(fieldOf, now))
           .map(({ path = [], ...one }) => ({ path, value: plain({ type: "register", ...one }, key) }));
-        shown = { value: now && plain(now, key), siblings, isUnsent };
+        // A copy, so that an application which changes it in place changes no record.
+        const [value, beside] = JSON.parse(JSON.stringify([now ? plain(now, key) : null, siblings]));
+        shown = { value: now && value, siblings: beside, isUnsent };
       } catch (error) {
         shown = { value: undefined, siblings: [], isUnsent, error: error as Error };
       }

@@ -1,6 +1,7 @@
 // What the author of an edit saw. A node needs this to merge the edit as if a region had written it at that time.
 
 import type { Op } from "../recorder.ts";
+import { plain } from "../typed-values.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Part, Path, Saw } from "./device.ts";
 
@@ -68,7 +69,10 @@ function meets(edit: Edit, { key }: Part, op: Op, isAll = false): boolean {
 
 function changedBy(copy: Copy, { key }: Part, outer: Op): Path[] | undefined {
   const [{ value }, path] = placeOf(outer);
-  const before = value === undefined ? value : path.reduce(memberOf, copy.shown(key).value);
+  if (value === undefined || copy.shown(key).error) return undefined;
+  // Not the value that shows: the application may have changed that one in place.
+  const record = copy.typed(key);
+  const before = path.reduce(memberOf, record && plain(record, key));
   return before === undefined ? before : differences(before, value, []);
 }
 

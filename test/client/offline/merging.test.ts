@@ -140,3 +140,15 @@ test.each([
   });
   expect([await kit.shop.at("count/a").get(), copy.refused]).toEqual([12, []]);
 });
+
+test("an object that the application changes in place, and then sets, merges by its changed fields", async () => {
+  const kit = await withPolicy("json-merge");
+  await kit.shop.at("note/a").set({ title: "old", note: "old" });
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("note/a").set(Object.assign(copy.at("note/a").now as object, { title: "ada" }));
+  pass(kit, HOUR_MS);
+  await kit.shop.at("note/a").set({ title: "old", note: "bob" });
+  await kit.goOnline(copy);
+  expect(copy.at("note/a").now).toEqual({ title: "ada", note: "bob" });
+});
