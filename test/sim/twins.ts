@@ -76,6 +76,9 @@ class Twins {
   readonly #log: string[] = [];
   /** The records that the phone wasn't told as the node that takes its edits has them. */
   readonly #changed = new Set<string>();
+  /** The network goes while a batch is under way: its node takes it, and the phone hears neither the answer nor the feed. */
+  readonly #losesAnswer: boolean;
+  #isBreaking = false;
   #groups = ["red"];
   #token = (): string | undefined => undefined;
   #reachable = ADA;
@@ -85,13 +88,19 @@ class Twins {
     this.#c = c;
     this.#rng = seededRng(seed);
     this.#event = event;
+    this.#losesAnswer = seed % 5 === 0;
     this.#policy = POLICIES[seed % POLICIES.length] as PolicyName;
     this.#settles = this.#policy !== "siblings" && this.#rng.below(3) === 0;
     this.#phone = new Phone({
       ...{ cluster: c, bucket: "device", nodes: [ADA, BOB], rng: this.#rng.fork() },
       ...(event === "claims" && { person: "ada", token: () => this.#token() }),
-      request: (node, request, options) =>
-        node === this.#reachable ? this.#ask(node, request, options) : Promise.reject(new TypeError("no route")),
+      request: async (node, request, options) => {
+        if (node !== this.#reachable) throw new TypeError("no route");
+        if (!request.body || !this.#isBreaking) return this.#ask(node, request, options);
+        this.#isBreaking = false;
+        this.#phone.disconnect();
+        return this.#ask(node, request, options);
+      },
     });
     this.#phone.aheadMs = pick([0, 0, 3_600_000, -86_400_000], this.#rng);
   }
@@ -103,7 +112,8 @@ class Twins {
   async run(): Promise<Outcome> {
     const [c, rng, phone] = [this.#c, this.#rng, this.#phone];
     await this.#prepare();
-    for (const key of [...KEYS, ...KEYS, ...KEYS]) await this.#write(BOB, key, BUCKETS, true);
+    const existing = KEYS.filter(() => !this.#losesAnswer || rng.below(3) > 0);
+    for (const key of [...existing, ...existing, ...existing]) await this.#write(BOB, key, BUCKETS, true);
     await c.converged();
     c.cutRegion("us");
     if (this.#event === "other node" || this.#event === "node away")
@@ -116,6 +126,7 @@ class Twins {
     // The phone goes on at a node that lacks some of what it shows.
     if (this.#event === "other node") await this.#sync(BOB);
     phone.disconnect();
+    if (this.#losesAnswer) await this.#loseAnswer();
     const shared = KEYS.filter(() => rng.below(2) === 0);
     const steps = Array.from({ length: STEPS }, () => pick(KEYS, rng)).map((key) => ({
       key,
@@ -136,6 +147,14 @@ class Twins {
     await c.converged();
     await c.kernel.sleep(this.#settles ? 8_000 : 1_000);
     return this.#compare();
+  }
+
+  async #loseAnswer(): Promise<void> {
+    for (const key of KEYS) await this.#edit(key, true);
+    this.#isBreaking = true;
+    this.#phone.connect();
+    await this.#c.until(() => !this.#isBreaking, 60_000, "the batch has left");
+    await this.#c.kernel.sleep(2_000);
   }
 
   async #prepare(): Promise<void> {
@@ -220,9 +239,9 @@ class Twins {
       );
   }
 
-  async #edit(key: string): Promise<void> {
+  async #edit(key: string, isAdding = false): Promise<void> {
     const record = this.#phone.copy.at(key as "dev-status");
-    const change = changeOf(key, record.now, this.#rng);
+    const change = changeOf(key, record.now, this.#rng, isAdding);
     await (change ? record.edit(change as never) : record.delete());
     await this.#send(ADA, key, ["region"], change);
   }
@@ -243,9 +262,12 @@ class Twins {
     const hasReason = (key: string): boolean =>
       this.#hasUsableToken
         ? this.#changed.has(key) && (/count|page/.test(key) || (this.#settles && this.#phone.lostPercent > 0))
-        : this.#changed.has(key) || this.#phone.lostPercent > 0;
+        : this.#changed.has(key) || this.#phone.lostPercent > 0 || this.#losesAnswer;
     const needless = refused
-      .filter(({ key, slug }) => !slug.startsWith("seen-") || !hasReason(key))
+      .filter(
+        ({ key, slug }) =>
+          !(slug.startsWith("seen-") || (this.#losesAnswer && slug === "outcome-unknown")) || !hasReason(key),
+      )
       .map(({ key, ops, detail }) => `${JSON.stringify(ops)} is refused (${detail}), after\n${logOf(key)}`);
     const about = `${this.#event} under ${this.#policy}${this.#settles ? " --settle" : ""}`;
     return { about, wrong: [...differing, ...needless], compared: compared.length, refused: refused.length };

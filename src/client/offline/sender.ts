@@ -1,9 +1,10 @@
 import { StarlingError } from "../errors.ts";
+import type { Op } from "../recorder.ts";
 import { CHARS_MAX, firstBatch, joined, nameOf } from "./batch.ts";
 import type { Link } from "./connection.ts";
 import type { Copy } from "./copy.ts";
-import type { Edit, Refusal, Sending, Wrote } from "./device.ts";
-import { removes } from "./edit-context.ts";
+import type { Edit, Part, Refusal, Sending, Wrote } from "./device.ts";
+import { placeOf, removes } from "./edit-context.ts";
 import { termsOf } from "./items.ts";
 import type { Save } from "./persistence.ts";
 
@@ -126,7 +127,11 @@ export class Sender {
     }
     try {
       const answer = ask("/v1/batch?atomic", this.#bodyOf(edits), nameOf(edits)).then((response) => response.json());
-      return await this.#taken(edits, (await this.#link.within(end, answer, ANSWER_MS)) as Answer);
+      return await this.#taken(
+        edits,
+        (await this.#link.within(end, answer, ANSWER_MS)) as Answer,
+        others.length > 0 && (before?.to ?? 0) > counted,
+      );
     } catch (error) {
       if (error instanceof StarlingError) return this.#notTaken(edits, others, error);
       if (edits.length > 1 && charsOf(edits) > CHARS_MIN) this.#broken.set(node, [times + 1, copy.device.nowMs()]);
@@ -190,7 +195,8 @@ export class Sender {
     });
   }
 
-  #taken(edits: readonly Edit[], { results, after, late }: Answer): Promise<boolean> {
+  /** @param wasElsewhere another node may have taken the batch, too, and this one didn't know of that */
+  #taken(edits: readonly Edit[], { results, after, late }: Answer, wasElsewhere: boolean): Promise<boolean> {
     const { sending, queue } = this.#copy;
     const last = (edits.at(-1) as Edit).n;
     const counted = this.#leastCounted();
@@ -205,7 +211,24 @@ export class Sender {
     const more = { own, after, wrote: this.#wrote(edits, results) };
     // A node of an earlier release says only afterwards that removals may have missed. The other operations have counted.
     const missed = late && this.#isPlain ? edits.filter((edit) => this.#removes(edit)).map(asMissed) : [];
-    return this.#end(edits, undefined, { ...more, taken: missed.length > 0 ? undefined : sending }, missed);
+    // The other node has added the counts to its own sum. A delete that misses this sum would bring all of it back.
+    const counting = joined(wasElsewhere ? edits : []).filter(({ ops }) => ops.some(isNamed(/crement/)));
+    const doomed = this.#laterOn(counting, last, isNamed(/delete|Field/));
+    return this.#end(edits, undefined, { ...more, taken: missed.length > 0 ? undefined : sending }, [
+      ...missed,
+      ...doomed,
+    ]);
+  }
+
+  /** Refuses the edits after `last` that have such an operation on one of these records. */
+  #laterOn(records: readonly Part[], last: number, isMeant: (op: Op) => boolean): Edit[] {
+    const keys = new Set(records.map(({ key }) => key));
+    return this.#copy.queue
+      .filter(
+        ({ n, refusal, parts }) =>
+          n > last && n < Infinity && !refusal && parts.some(({ key, ops }) => keys.has(key) && ops.some(isMeant)),
+      )
+      .map((edit) => ({ ...edit, refusal: LOST }));
   }
 
   /** A context is needed while an edit in the queue has a token that doesn't cover it: the next edit may take over that token. */
@@ -260,7 +283,11 @@ export class Sender {
 
   /** Tries to reach the nodes that may have taken the batch. If they stay away, the person has to decide. */
   async #doubt(edits: readonly Edit[], nodes: readonly string[]): Promise<boolean> {
-    if (this.#isOver("doubt")) return this.#end(edits, { ...UNKNOWN, batch: nameOf(edits) });
+    if (this.#isOver("doubt")) {
+      // If the batch has counted, later edits would miss its values, which their author saw.
+      const later = this.#laterOn(joined(edits), (edits.at(-1) as Edit).n, removes);
+      return this.#end(edits, { ...UNKNOWN, batch: nameOf(edits) }, {}, later);
+    }
     this.#sinceMs.doubt ??= this.#copy.device.nowMs();
     const { sent } = this.#copy.sending;
     await this.#note({ sent: sent && { ...sent, nodes } });
@@ -284,7 +311,10 @@ export class Sender {
     this.#sinceMs = { lack: this.#sinceMs.lack };
     await this.#save(() => ({
       sending: { ...copy.sending, ...more, sent: undefined, answered: edits.at(-1)?.n ?? copy.sending.answered },
-      edits: refusal ? edits.filter(({ n }) => n > copy.place.counted).map((edit) => ({ ...edit, refusal })) : missed,
+      edits: [
+        ...(refusal ? edits.filter(({ n }) => n > copy.place.counted).map((edit) => ({ ...edit, refusal })) : []),
+        ...missed,
+      ],
     }));
     return true;
   }
@@ -293,6 +323,10 @@ export class Sender {
     await this.#save(() => ({ sending: { ...this.#copy.sending, ...change } }));
     return true;
   }
+}
+
+function isNamed(pattern: RegExp): (op: Op) => boolean {
+  return (op) => pattern.test(placeOf(op)[0].op);
 }
 
 function charsOf(edits: readonly Edit[]): number {

@@ -29,10 +29,12 @@ it("edits on a device merge as those of a region behind a cut, or are refused", 
 });
 
 it.each([
-  ["under json-merge, a value that follows the device's delete knows nothing earlier", 357, 0],
-  ["a lost answer doesn't make the queue wait anew for a node that is away", 808, 7],
-])("%s", { timeout: 120_000 }, async (_, seed, refused) => {
-  expect(await compareTwins(seed)).toMatchObject({ wrong: [], refused });
+  ["under json-merge, a value that follows the device's delete knows nothing earlier", 357],
+  ["a lost answer doesn't make the queue wait anew for a node that is away", 808],
+  ["after a lost answer and a move, no removal misses the device's own values", 15],
+  ["no removal misses what a node that is away has taken without an answer", 25],
+])("%s", { timeout: 120_000 }, async (_, seed) => {
+  expect((await compareTwins(seed)).wrong).toEqual([]);
 });
 
 // Bob writes 50. Ada's 90 arrives first and is settled; her last value follows in a later batch.

@@ -24,6 +24,7 @@ export interface OfflineItem {
   readonly policy: Policy;
   readonly seen: Seen;
   readonly doubt: Doubt | null;
+  readonly mayHaveMoved: boolean;
   /** The writer has waited long enough for what this node lacks. */
   readonly isLate: boolean;
 }
@@ -137,9 +138,12 @@ export function knownAfter(api: Api, item: OfflineItem, result: WriteResult, own
   const isKnown = hasSeen({ dots: own, vector: seen.vector });
   const unknown = [...result.row.cells.values()].filter(({ dot }) => !isKnown(dot));
   const shown = new Set([...result.dots, ...seen.dots].map(dotKey));
+  // A move gives values new dots, so those of a repeated request may be among the unknown ones.
+  const isRenamed =
+    result.isRepeated && item.mayHaveMoved && result.dots.some((dot) => !result.row.cells.has(dotKey(dot)));
   return {
     revision:
       unknown.length === 0 && doubt !== "not-here" ? revisionOf(api.writtenFactsOf(request, result)) : undefined,
-    sawMore: unknown.some(({ dot }) => shown.has(dotKey(dot))) || undefined,
+    sawMore: unknown.some(({ dot }) => isRenamed || shown.has(dotKey(dot))) || undefined,
   };
 }

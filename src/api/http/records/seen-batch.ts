@@ -91,7 +91,7 @@ function offlineItems(
   api: Api,
   { items, terms }: Batch,
   requests: readonly WriteRequest[],
-  { seen, doubts }: Met,
+  { seen, doubts, mayHaveMoved }: Met,
 ): Promise<(OfflineItem | null)[]> {
   const found = items.map((item, at) => {
     if (!("offline" in item) || !item.offline) return null;
@@ -102,6 +102,7 @@ function offlineItems(
       policy: api.policies.of(request.bucket, request.key),
       seen: present(seen[at], "each item has one"),
       doubt: doubts[at] ?? null,
+      mayHaveMoved,
       isLate: terms?.late ?? false,
     });
   });

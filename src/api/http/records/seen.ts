@@ -56,6 +56,8 @@ export interface Met {
   readonly doubts: readonly (Doubt | null)[];
   /** True if the node can't replace all that the writer saw. */
   readonly isLate: boolean;
+  /** False if the token shows that the bucket has not moved since it was made. */
+  readonly mayHaveMoved: boolean;
 }
 
 /** Finds out what the writer saw of records of one bucket, and waits until this node has it: a node can't replace what it lacks. Throws
@@ -102,7 +104,12 @@ export async function meetClaim(
     if (doubt === "here" || (lacks.has(partition) && !sawNothing)) return "not-here";
     return doubt && "lost";
   });
-  return { seen: found.map(({ one }) => one), doubts, isLate: isBehind || isNarrowed || told.doubt !== null };
+  return {
+    seen: found.map(({ one }) => one),
+    doubts,
+    isLate: isBehind || isNarrowed || told.doubt !== null,
+    mayHaveMoved: !sight || hasLeft || told.doubt !== null,
+  };
 }
 
 export function hasSeen({ dots, vector }: Seen): (dot: Dot) => boolean {
