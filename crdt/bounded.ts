@@ -234,8 +234,16 @@ function begin({ value, min, max }: BoundedOp & { op: "bound" }, shares: readonl
 }
 
 const EMPTY: Share = {
-  ...{ name: null, version: 0, counted: 0, value: 0n, down: null, up: null },
-  ...{ moves: new Map(), cells: [], uncounted: ALL_COUNTS, waiting: [] },
+  name: null,
+  version: 0,
+  counted: 0,
+  value: 0n,
+  down: null,
+  up: null,
+  moves: new Map(),
+  cells: [],
+  uncounted: ALL_COUNTS,
+  waiting: [],
 };
 
 /** A share with nothing in it, bounded as the others are. */

@@ -357,7 +357,13 @@ function keepSecurity(
   const lifeMs = settings["security.certificate_life"];
   const { door } = replica;
   const keeper = new SecurityKeeper({
-    ...{ env, door, plane, keychain, lifeMs, gossip, onGone },
+    env,
+    door,
+    plane,
+    keychain,
+    lifeMs,
+    gossip,
+    onGone,
     hosts: hostsOf(client),
     isLinked: (id) => replica.readiness.peers().some(({ node, isUp }) => node === id && isUp),
     gossipedAddress: (node) => peerAddressOf(gossip(), node as NodeId),

@@ -147,7 +147,10 @@ function makePeers(
 ): Peers {
   const { config, owners, env } = options;
   return new Peers({
-    ...{ config, owners, env, ...served },
+    config,
+    owners,
+    env,
+    ...served,
     shard: options.shard?.number,
     heartbeatMs: options.tuning?.heartbeatMs ?? HEARTBEAT_MS,
     addressOf: (node) => options.gossipedAddress(node) ?? owners.find(node)?.peer ?? null,

@@ -71,14 +71,18 @@ export class ControlPlane implements PlaneApi {
     this.#looks = new Looks(env, () => this.#lookNow());
     this.#machine = new ControlMachine(env.sha256);
     this.#contradictions = new Contradictions({
-      ...{ config, sha256: env.sha256, onFailure: options.onFailure },
+      config,
+      sha256: env.sha256,
+      onFailure: options.onFailure,
       state: () => this.#machine.state,
       refresh: (timeoutMs) => this.#refresh(timeoutMs),
     });
     this.#keeper = new Keeper(notebook, env);
     this.#ownership = new Ownership(options, () => this.#contradictions.why);
     this.#following = new Following({
-      ...{ owners: options.owners, ownership: this.#ownership, keeper: this.#keeper },
+      owners: options.owners,
+      ownership: this.#ownership,
+      keeper: this.#keeper,
       encode: () => this.state && this.#machine.tell(0),
       onMembers: (before, state) => this.#membersChanged(before, state),
     });
@@ -108,7 +112,11 @@ export class ControlPlane implements PlaneApi {
       propose: (wish, timeoutMs) => this.propose(wish, timeoutMs),
     });
     this.#residence = new Residence({
-      ...{ self: config.node.id, env, copy, hasShards: options.hasShards, chunks: options.chunks },
+      self: config.node.id,
+      env,
+      copy,
+      hasShards: options.hasShards,
+      chunks: options.chunks,
       state: () => this.state,
       isSettled: () => this.#seat.why === null,
       isNeeded: () => this.#raft.status().leader !== null && this.#isInGroup(config.node.id),

@@ -25,8 +25,16 @@ export function moveBucket(state: ControlState, command: CommandOf<"move-bucket"
   if (!state.pins.has(bucket) && state.pins.size >= PINS_MAX)
     refuse("table-full", `at most ${PINS_MAX} buckets live in another home than their prefix says: move one back`);
   const move: Move = {
-    ...{ bucket, from, to, since, startedAtMs: command.atMs },
-    ...{ phase: "preparing", phaseSince: since, coordinator: null, attempt: since, isPaused: false },
+    bucket,
+    from,
+    to,
+    since,
+    startedAtMs: command.atMs,
+    phase: "preparing",
+    phaseSince: since,
+    coordinator: null,
+    attempt: since,
+    isPaused: false,
   };
   // The pin keeps the bucket in its old home, whatever happens to prefixes meanwhile.
   return withKeysFollowing(withMove(pinned(state, bucket, from), move));

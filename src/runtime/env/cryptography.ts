@@ -35,8 +35,17 @@ export interface Jwk {
 
 /** Only algorithms with public keys: with the others, whoever can check a token can make one. */
 export const JWS_ALGORITHMS: readonly string[] = [
-  ...["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"],
-  ...["ES256", "ES384", "ES512", "EdDSA", "Ed25519"],
+  "RS256",
+  "RS384",
+  "RS512",
+  "PS256",
+  "PS384",
+  "PS512",
+  "ES256",
+  "ES384",
+  "ES512",
+  "EdDSA",
+  "Ed25519",
 ];
 
 /** The algorithms that the protocols of other systems prescribe. */

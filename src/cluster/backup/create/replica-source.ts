@@ -88,7 +88,10 @@ function controlOf({ config, plane, bucketKeys }: ReplicaParts): NamedControl {
   const configuration = { founding: plane.state.founding, version: plane.state.version };
   const homes = sorted(plane.state.homes).map(({ home, first, shards }) => ({ home, first, shards }));
   return {
-    ...{ state: configurationOf(plane.state), salt: toHex(salt), bucketKeys: bucketKeys.kept, configuration },
+    state: configurationOf(plane.state),
+    salt: toHex(salt),
+    bucketKeys: bucketKeys.kept,
+    configuration,
     ...(homes.length > 0 && { homes }),
     mapVersion: plane.state.sharding?.mapVersion,
   };

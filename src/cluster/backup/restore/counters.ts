@@ -44,7 +44,12 @@ function countersIn({ bucket, key, row }: RowKey & Pick<ReadResult, "row">): Bou
 export async function reopen(replica: Pick<Replica, "write">, counters: readonly BoundedCounter[]): Promise<void> {
   for (const { bucket, key, path, value, min, max } of counters)
     await replica.write({
-      ...{ bucket, key, seen: "blind", author: "restore", reason: "begun anew after a restore", life: "kept" },
+      bucket,
+      key,
+      seen: "blind",
+      author: "restore",
+      reason: "begun anew after a restore",
+      life: "kept",
       ops: [
         { path, removeAll: true },
         { path, slot: { op: "bound", value, min, max } },

@@ -68,7 +68,10 @@ export async function makeData<T = null>(plan: Plan, place: Place, wishes: Wishe
   let replica: Replica | null = null;
   try {
     replica = await Replica.open({
-      ...{ config, owners, env, onFailure },
+      config,
+      owners,
+      env,
+      onFailure,
       policies: new Policies(() => null),
       store: keys.over(store),
       gossipedAddress: () => null,

@@ -212,7 +212,12 @@ function onlyKeyOf(plan: Plan, bucket: string): Plan {
   const { archive, chain, atMs, salt, hasChunks = false } = plan;
   const state = { ...plan.state, tables: new Map(), texts: new Map() };
   return {
-    ...{ archive, chain, atMs, salt, state, hasChunks },
+    archive,
+    chain,
+    atMs,
+    salt,
+    state,
+    hasChunks,
     // The node that shows the records has them in its own store, also those of a shard.
     layout: { ...plan.layout, leafBits: LAYOUT.leafBits },
     newest: { ...plan.newest, bucketKeys: new Map(own) },

@@ -231,7 +231,15 @@ function siteOf(facts: Facts, { id, region, zone, weight, state }: Readonly<Memb
   const isKnown = freeBytes !== null && totalBytes !== null;
   const [free, total] = isKnown ? [freeBytes, totalBytes] : [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];
   return {
-    ...{ id, region, zone, weight, state, shards, totalBytes: total, freeBytes: free, leastFreeBytes: free },
+    id,
+    region,
+    zone,
+    weight,
+    state,
+    shards,
+    totalBytes: total,
+    freeBytes: free,
+    leastFreeBytes: free,
     isLiving: isLiving(facts, id),
     mayTake: state === "active" && !isAway(facts, id),
     hasShare: staysMember({ state }) && !isLost(facts, id),

@@ -39,7 +39,11 @@ export function progressOf(facts: Facts, plan: Plan, wallMs: number): Progress {
   });
   const planned = schedule(facts, plan).map(
     (one): Moving => ({
-      ...{ ...one, state: "planned", why: whyOf(one), bytesLeft: one.bytes, bytesPerMs: null },
+      ...one,
+      state: "planned",
+      why: whyOf(one),
+      bytesLeft: one.bytes,
+      bytesPerMs: null,
       waits: halt ?? one.waits,
     }),
   );

@@ -180,7 +180,12 @@ export class Reports {
     this.#counted.set(held, now);
     load.turn();
     return {
-      ...{ shard: shard.number, bytes: dataBytes, records, conflicts, digest, isReady: held.isReady },
+      shard: shard.number,
+      bytes: dataBytes,
+      records,
+      conflicts,
+      digest,
+      isReady: held.isReady,
       reads: perSecond("reads"),
       writes: perSecond("writes"),
       damagedLeaves: partitions.reduce((sum, { damagedLeaves }) => sum + damagedLeaves, 0),

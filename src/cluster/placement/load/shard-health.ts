@@ -47,8 +47,11 @@ function toldOf(shard: Shard, { holds }: Holders, reportOf: ReportOf): Omit<Stan
   const sum = (of: "reads" | "writes"): number => told.reduce((all, one) => all + one[of], 0);
   const digests = new Set(told.map(({ digest }) => digest));
   return {
-    ...{ bytes: most("bytes"), records: most("records"), conflicts: most("conflicts") },
-    ...{ reads: sum("reads"), writes: sum("writes") },
+    bytes: most("bytes"),
+    records: most("records"),
+    conflicts: most("conflicts"),
+    reads: sum("reads"),
+    writes: sum("writes"),
     ready: told.filter(({ isReady }) => isReady).map(({ node }) => node),
     isSame: digests.size > 1 ? false : told.length === holds.length && told.length > 0 ? true : null,
   };

@@ -95,7 +95,9 @@ export class ClientLinks {
     if (!address) throw new LinkError("its peer address is not known");
     let channels: Channels | null = null;
     const { link } = await dial({
-      ...{ env, address, node },
+      env,
+      address,
+      node,
       hello: { ...door.mine, traffic: "client" },
       heartbeatMs: door.heartbeatMs,
       handlers: {

@@ -229,7 +229,14 @@ async function openReplica(parts: ShardParts, shard: Shard, state: ControlState,
   closers.push(() => store.close());
   const bucketKeys = new BucketKeys(env, onFailure);
   const replica = await Replica.open({
-    ...{ config, owners, policies, env, gossipedAddress, gossipedLoss, attribute, onFailure },
+    config,
+    owners,
+    policies,
+    env,
+    gossipedAddress,
+    gossipedLoss,
+    attribute,
+    onFailure,
     store: bucketKeys.over(store),
     tuning: { ...tuning, layout: layoutOfShard(everywhere.layout) },
     shard: { number: shard.number, ofNode: everywhere.ofNode },
