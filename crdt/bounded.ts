@@ -4,11 +4,9 @@ import { HasBounds, NoBounds, OutOfBounds } from "./bounds-refused.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
 import { withoutCopies } from "./copies.ts";
 import { type CountOp, MAX_STEP, type Runs, type Unheard } from "./counter.ts";
-import type { Dot, DotKey } from "./dot.ts";
-import { compareDots, dotKey } from "./dot.ts";
+import { compareDots, type Dot, type DotKey, dotKey } from "./dot.ts";
 import { samePath } from "./path.ts";
-import type { Cell, Row } from "./row.ts";
-import { hasKind } from "./row.ts";
+import { type Cell, hasKind, type Row } from "./row.ts";
 import type { Bounded, GivenSince, Held, Move, Rights, ShareContent, Side, Uncounted, Waiting } from "./share.ts";
 
 // A counter that stays within its bounds although nodes that can't reach each other count (Balegas et al. 2015). Its value is divided into
@@ -395,4 +393,27 @@ function written(shares: readonly Share[], how: "counted" | "moved"): Plan {
     })),
     removes: shares.flatMap(({ cells }) => cells),
   };
+}
+
+/** What clients did in a counter with bounds. */
+export interface ClientsPart extends Bounded {
+  /** For each share in which a client has counted, its name and the version that this write left. Sorted by name. */
+  readonly versions: readonly (readonly [Dot, number])[];
+}
+
+/** The result stays the same while nodes pass amounts between shares, in whatever order these writes arrive: each share counts as if it
+ *  had given and got nothing. */
+export function clientsPartOf(cells: readonly SeenCell[]): ClientsPart {
+  const shares = sharesIn(cells).map(counting);
+  let value = 0n;
+  let [min, max]: [bigint | null, bigint | null] = [0n, 0n];
+  for (const share of shares) {
+    let [down, up] = [0n, 0n];
+    for (const { gave, got } of share.moves.values()) [down, up] = [down + gave.down - got.down, up + gave.up - got.up];
+    value += share.value + down;
+    min = min === null || share.down === null ? null : min + share.value - share.down;
+    max = max === null || share.up === null ? null : max + share.value + share.up + down + up;
+  }
+  const versions = shares.flatMap(({ name, counted }) => (name && counted > 0 ? [[name, counted] as const] : []));
+  return { value, min, max, versions: versions.sort(([a], [b]) => compareDots(a, b)) };
 }

@@ -6,7 +6,6 @@ import type { Durability } from "./peers/durability.ts";
 import type { ChangedKeys, Reached } from "./read/changed-keys.ts";
 import type { DocumentStore } from "./read/documents.ts";
 import type { ReplicaEvent } from "./read/event-bus.ts";
-import type { Loss } from "./types/loss.ts";
 import type {
   Deletion,
   Page,
@@ -17,7 +16,7 @@ import type {
   WriteResult,
 } from "./types/records.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
-import type { PeerSync, Ready, RepairProgress, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
+import type { Loss, PeerSync, Ready, RepairProgress, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
 import type { Received } from "./write/jobs.ts";
 
 export { StoreFailedError } from "../storage/store.ts";
@@ -27,11 +26,11 @@ export type { ChangedKeys, Reached } from "./read/changed-keys.ts";
 export type { ReplicaEvent } from "./read/event-bus.ts";
 export { dotsIn } from "./read/log-positions.ts";
 export type { Waiting } from "./types/backoff.ts";
-export { type Loss, totalLoss } from "./types/loss.ts";
 export * from "./types/records.ts";
 export { EndedRuns, type RunsBefore } from "./types/retired-actors.ts";
 export type * from "./types/status.ts";
 export type { GrayReason } from "./types/status.ts";
+export { type Loss, totalLoss } from "./types/status.ts";
 export { ignorePassing, isPassing } from "./types/transient-errors.ts";
 export { Unavailable } from "./types/unavailable.ts";
 export { isMet, type Level, levelName, levelOf } from "./types/write-levels.ts";

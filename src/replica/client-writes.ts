@@ -1,12 +1,14 @@
+import { type Dot, lastSeq } from "../../crdt/index.ts";
 import { present } from "../core/kernel/assert.ts";
+import type { ActorId } from "../core/kernel/ids.ts";
 import { RefusedItem, type WriteRequest, type WriteResult } from "./api.ts";
 import { mayNeedShares } from "./escrow/share-transfers.ts";
+import { type Lives, withEnd } from "./expiry/expiry-filter.ts";
 import { checkRequest } from "./limits/admission.ts";
 import type { ShownElsewhere } from "./read/forwarded-reads.ts";
 import type { Parts, ReplicaOptions } from "./wiring.ts";
 import { isLacking, writeAgain } from "./write/causal-wait.ts";
 import type { Accepted } from "./write/jobs.ts";
-import { resultOf } from "./write/write-result.ts";
 
 type Options = Pick<ReplicaOptions, "owners" | "config">;
 
@@ -70,4 +72,30 @@ export class ClientWrites {
       return result instanceof Error ? result : resultOf(result, this.#parts.lives);
     });
   }
+}
+
+/** Turns an accepted write into the result that its caller gets. */
+function resultOf({ place, entry, row, digest, vector }: Accepted, lives: Lives): WriteResult {
+  const repeated = entry && "mark" in entry ? entry : null;
+  const written = entry && "adds" in entry ? entry : null;
+  const dots: Dot[] = [];
+  if (written) addDots(dots, written.actor, written.first, lastSeq(written));
+  if (repeated) for (const { actor, first, last } of repeated.copies.toReversed()) addDots(dots, actor, first, last);
+  const shown = lives.show(row);
+  const result = {
+    row: shown.row,
+    keyHash: place.keyHash,
+    digest: shown.row === row ? digest : undefined,
+    partition: place.partition,
+    dots,
+    removed: written?.removes ?? repeated?.copies.flatMap(({ removed }) => removed) ?? [],
+    isRepeated: repeated !== null,
+    stamp: written?.stamp ?? null,
+    vector,
+  };
+  return withEnd(result, shown);
+}
+
+function addDots(dots: Dot[], actor: ActorId, first: number, last: number): void {
+  for (let seq = first; seq <= last; seq++) dots.push({ actor, seq });
 }

@@ -31,14 +31,13 @@ import { Telling } from "./read/event-bus.ts";
 import { ShownElsewhere } from "./read/forwarded-reads.ts";
 import { readWrites } from "./read/history.ts";
 import { seenAtDots } from "./read/log-positions.ts";
-import { Repairs } from "./repair/repairs.ts";
+import { Repairs } from "./repair/repair-run.ts";
 import type { Partition } from "./rows/partitions.ts";
 import { StoredData, type StoredOptions } from "./snapshot/raw-data.ts";
-import { openStored } from "./startup.ts";
 import { sizesOf, statusOf } from "./status.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
 import type { OfNode, Parts, ReplicaOptions } from "./wiring.ts";
-import { connectReadiness, makeParts } from "./wiring.ts";
+import { connectReadiness, makeParts, openStored } from "./wiring.ts";
 import type { Published } from "./write/pipeline.ts";
 
 /** 64 partitions of 1,024 leaves: 65,536 leaves a node (docs/internals/design.md, Keys and partitions). */

@@ -9,6 +9,7 @@ import { Sharing } from "./escrow/share-transfers.ts";
 import { ClockCheck, watchEnds } from "./expiry/clock-check.ts";
 import { Lives } from "./expiry/expiry-filter.ts";
 import { Sure } from "./expiry/expiry-horizon.ts";
+import { restoreOpenings } from "./gc/conflict-index-rebuild.ts";
 import { Sweeper } from "./gc/expiry-reaper.ts";
 import { Retention } from "./gc/log-retention.ts";
 import { Upkeep } from "./gc/scheduler.ts";
@@ -18,7 +19,8 @@ import { Peers, type PeersOptions } from "./peers/peers.ts";
 import type { Readiness } from "./peers/readiness.ts";
 import { Reading } from "./read/reader.ts";
 import { Accepting } from "./repair/accept-loss.ts";
-import { LogRepair } from "./repair/log-repair.ts";
+import { restoreSums } from "./repair/digest-recovery.ts";
+import { LogRepair, loadRepairing } from "./repair/log-repair.ts";
 import { Repair } from "./repair/merkle-repair.ts";
 import type { Partition } from "./rows/partitions.ts";
 import { CatchUp } from "./snapshot/catch-up.ts";
@@ -28,9 +30,9 @@ import { OtherRegions } from "./sync/wan-compression.ts";
 import type { PeerHint } from "./types/records.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
 import type { PeerSync } from "./types/status.ts";
+import { ignorePassing } from "./types/transient-errors.ts";
 import { Waiters, Waiting } from "./types/waiters.ts";
-import type { Published } from "./write/pipeline.ts";
-import { Pipeline } from "./write/pipeline.ts";
+import { Pipeline, type Published } from "./write/pipeline.ts";
 import { Stamping } from "./write/timestamps.ts";
 
 const TAIL_BYTES = 16 * 2 ** 20;
@@ -245,4 +247,23 @@ export function makeParts(
   const times = { sure, sureMs: clocks.sureMs };
   const seen = { sharing, reading, waiting, durability, lives, store, logRepair, accepting };
   return { ...seen, ...times, upkeep, pipeline, room, repair, catchUp, copies, retention, peers, stamping, ofNode };
+}
+
+export interface Opened {
+  readonly saved: StoreState;
+  readonly partitions: readonly Partition[];
+  /** To be called once the replica's parts are made: it hands them the damage that was found. */
+  readonly noteDamage: (parts: Parts) => void;
+}
+
+/** Reads what a replica needs in memory, and works out anew what its disk has lost of that. */
+export async function openStored(options: ReplicaOptions, layout: Layout): Promise<Opened> {
+  const { saved, partitions, unchecked } = await loadRepairing(options, await options.store.load(), layout);
+  const unsaved = await restoreSums(options, layout, partitions, saved);
+  await restoreOpenings(options);
+  const noteDamage = ({ pipeline, repair }: Parts): void => {
+    for (const { partition, leaf, vector } of unsaved) pipeline.noteDamage(partition, leaf, vector);
+    for (const partition of unchecked) void repair.scrub(partition).catch(ignorePassing);
+  };
+  return { saved, partitions, noteDamage };
 }

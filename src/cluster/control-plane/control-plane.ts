@@ -18,7 +18,6 @@ import { Steward } from "./autopilot-runner.ts";
 import { Contradictions } from "./config-drift.ts";
 import { type StateTag, tagOf, tagsOf } from "./gossip-tags.ts";
 import { Forming } from "./group-completeness.ts";
-import { EARLY_LOOK_MS, EARLY_MS, LOOK_MS, STEWARD_TIMEOUT_MS } from "./intervals.ts";
 import { commandOf } from "./make-command.ts";
 import { Residence } from "./member-lifecycle.ts";
 import type { PlaneOptions } from "./options.ts";
@@ -33,6 +32,14 @@ import { Keeper } from "./state-cache.ts";
 import { Applying } from "./state-machine-adapter.ts";
 import { Following } from "./state-publisher.ts";
 import { Waits } from "./wait-log.ts";
+
+/** How often the node checks what to do about its seat. */
+const LOOK_MS = 1_000;
+/** Shorter interval for a node that waits for something soon after its start: mostly it waits for nodes that start with it. */
+const EARLY_LOOK_MS = 200;
+const EARLY_MS = 15_000;
+/** Time limit for the steward's own proposals. Its next look comes a second later anyway. */
+const STEWARD_TIMEOUT_MS = 5_000;
 
 /** A node's part in what the cluster agrees on: its seat in the Raft group, the latest committed state, and what follows from that state
  *  here. No read or write of data depends on it (I10). */

@@ -1,11 +1,10 @@
 import { assert } from "../kernel/assert.ts";
 import { ACCESS_COMMANDS, ROLE_VERSIONS_LEVEL, versionOfRole } from "./access-commands.ts";
-import { endRuns } from "./actor-retirement.ts";
 import type { Command, CommandOf, Kind } from "./commands.ts";
 import { dropBucket, endDrop } from "./drop-commands.ts";
 import { changeHolders, reportHolder } from "./holder-commands.ts";
 import { setHome, setRouting } from "./home-commands.ts";
-import { found, MEMBER_COMMANDS } from "./member-commands.ts";
+import { endRuns, found, MEMBER_COMMANDS } from "./member-commands.ts";
 import { changeMove, moveBucket, reportMove } from "./move-commands.ts";
 import { rebalance } from "./rebalance-commands.ts";
 import { REFUSALS, Refusal, refuse, type Slug } from "./refusals.ts";

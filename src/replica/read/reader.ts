@@ -1,6 +1,6 @@
-import type { Row } from "../../../crdt/index.ts";
-import { decodeEntry, decodeRow, hashKey, slotOf, VersionVector } from "../../../crdt/index.ts";
+import { decodeEntry, decodeRow, hashKey, type Row, slotOf, VersionVector } from "../../../crdt/index.ts";
 import { equalBytes } from "../../core/kernel/bytes.ts";
+import { isMarkKey, PAST_MARKS } from "../../core/kernel/device-mark-keys.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { KeyRange, OpenedRead, OpeningPlace, OpeningRange, RowKey, RowRead, Store } from "../../storage/store.ts";
@@ -16,7 +16,6 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import type { BatchContext } from "../write/transaction.ts";
-import { scanWithoutMarks } from "./without-marks.ts";
 
 export interface ReadingOptions extends BatchContext {
   readonly env: Env;
@@ -261,4 +260,13 @@ export class Reading {
 
 function keyOf({ bucket, key }: RowKey): RowKey {
   return { bucket, key };
+}
+
+/** Scans as if the bucket had no marks of devices. It steps over all of them at once, so none ends a page or becomes a cursor. */
+function scanWithoutMarks(store: Pick<Store, "scanKeys">, range: KeyRange): Promise<RowRead[]> {
+  return store.scanKeys(range).then((reads) => {
+    const first = reads.findIndex(({ key }) => isMarkKey(key));
+    if (first !== 0) return first < 0 ? reads : reads.slice(0, first);
+    return store.scanKeys({ ...range, after: PAST_MARKS });
+  });
 }

@@ -10,7 +10,7 @@ import type { Partition } from "../rows/partitions.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { BulkSource } from "../sync/host.ts";
 import { rowsReply, type WireRow } from "../sync/messages.ts";
-import { type Loss, totalLoss } from "../types/loss.ts";
+import { type Loss, totalLoss } from "../types/status.ts";
 import { isPassing } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { Removals } from "../write/removals.ts";

@@ -1,13 +1,19 @@
-import type { Layout } from "../../../crdt/index.ts";
+import type { Layout, VersionVector } from "../../../crdt/index.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import type { LogRecord, LogSurvey, Store, StoreState, VectorEntry } from "../../storage/store.ts";
-import { commitOf, DamagedError } from "../../storage/store.ts";
+import {
+  commitOf,
+  DamagedError,
+  type LogRecord,
+  type LogSpan,
+  type LogSurvey,
+  type Store,
+  type StoreState,
+  type VectorEntry,
+} from "../../storage/store.ts";
 import { loadPartitions, type Partition, vectorsOf } from "../rows/partitions.ts";
 import { ignorePassing } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
-import { hasGap, highestMissing } from "./log-gaps.ts";
-import { withLog } from "./with-log.ts";
 
 /** After a repair that changed nothing, readers begin no other one for this long: each repair reads the whole log. */
 const BACKOFF_MS = 10_000;
@@ -139,4 +145,65 @@ function report(env: Env, damaged: LogSurvey["damaged"], floors: readonly Vector
 function nullIfDamaged(error: unknown): null {
   if (error instanceof DamagedError) return null;
   throw error;
+}
+
+type LogReads = Pick<Store, "readLog" | "readLogOf">;
+
+/** The same store, whose log is read in another way. */
+function withLog(store: Store, { readLog, readLogOf }: LogReads): Store {
+  return {
+    readLog,
+    readLogOf,
+    staging: store.staging,
+    checks: store.checks,
+    failed: store.failed,
+    load: () => store.load(),
+    commit: (commit) => store.commit(commit),
+    readRows: (keys) => store.readRows(keys),
+    scanKeys: (range) => store.scanKeys(range),
+    pageSlots: (...range) => store.pageSlots(...range),
+    buckets: () => store.buckets(),
+    scanConflicts: (range) => store.scanConflicts(range),
+    countConflicts: () => store.countConflicts(),
+    scanOpenings: (range) => store.scanOpenings(range),
+    countOpenings: () => store.countOpenings(),
+    logSize: () => store.logSize(),
+    readDeletion: (key) => store.readDeletion(key),
+    readJournal: (filter) => store.readJournal(filter),
+    journalSize: (afterSeq) => store.journalSize(afterSeq),
+    openCopy: (...of) => store.openCopy(...of),
+    usage: () => store.usage(),
+    placeRows: () => store.placeRows(),
+    close: () => store.close(),
+  };
+}
+
+// The log of a partition has every entry between its floor and its vector. An entry that is missing there was lost to damage.
+
+/** For each actor in each partition, the highest seq that the vector covers and that no span has. Actors that lack none are left out.
+ *  @param vectors one for each partition */
+function highestMissing(vectors: readonly VersionVector[], sound: readonly LogSpan[]): VectorEntry[] {
+  const missing = vectors.map((vector) => new Map(vector.entries()));
+  for (const { partition, actor, first, last } of sound.toSorted((a, b) => b.last - a.last)) {
+    const seq = missing[partition]?.get(actor) ?? 0;
+    if (first <= seq && seq <= last) missing[partition]?.set(actor, first - 1);
+  }
+  return missing.flatMap((seqs, partition) =>
+    [...seqs].flatMap(([actor, seq]) => (seq > 0 ? [{ partition, actor, seq }] : [])),
+  );
+}
+
+/** Do the records that a read of one actor's log returned skip an entry above the floor?
+ *  @param seqs the seq that was asked for, the floor after the read, and the vector before it */
+function hasGap(
+  records: readonly LogRecord[],
+  seqs: { readonly from: number; readonly floor: number; readonly vector: number },
+): boolean {
+  let next = Math.max(seqs.from, seqs.floor + 1);
+  if (records.length === 0) return next <= seqs.vector;
+  for (const { first, last } of records) {
+    if (first > next) return true;
+    next = Math.max(next, last + 1);
+  }
+  return false;
 }

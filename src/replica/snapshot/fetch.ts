@@ -8,7 +8,7 @@ import type { BulkSource } from "../sync/host.ts";
 import type { WireRow } from "../sync/messages.ts";
 import { CopyReader } from "../sync/snapshot-reader.ts";
 import { Unavailable } from "../types/unavailable.ts";
-import { SUM_BYTES, sumAt, UNKNOWN_SUM } from "./leaf-digests.ts";
+import { SUM_BYTES, sumAt, UNKNOWN_SUM } from "./server.ts";
 import { encodeRows } from "./staged-rows.ts";
 
 const ROWS_TIMEOUT_MS = 30_000;

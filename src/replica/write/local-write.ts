@@ -1,33 +1,31 @@
-import type {
-  Alike,
-  Dot,
-  Entry,
-  Group,
-  Hlc,
-  LifeWish,
-  OpenEntry,
-  RegisterContent,
-  Row,
-  Run,
-  Stamp,
-} from "../../../crdt/index.ts";
 import {
+  type Alike,
   applyEntry,
   COPIES_LEVEL,
   cellsAfter,
   compareHlc,
   copyPartition,
   countingFor,
+  type Dot,
+  type Entry,
   encodeEntry,
   encodeRow,
+  type Group,
+  type Hlc,
+  type LifeWish,
   lastSeq,
   MAX_ADDS,
   MAX_EARLY_REMOVES,
   MAX_GROUP,
   MAX_REMOVES,
+  type OpenEntry,
   observeHlc,
   openRow,
   planRecord,
+  type RegisterContent,
+  type Row,
+  type Run,
+  type Stamp,
   TooManyLives,
   withoutCopies,
   withWaiting,
@@ -44,11 +42,10 @@ import { takingBack } from "../idempotency/compensation.ts";
 import { alikeOf, checkSame, type Doubled } from "../idempotency/deduplication.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import { checkGrowth, checkRowSize } from "../limits/admission.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { CarriedWrite, WriteRequest } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { checkBucketRule } from "./bucket-rules.ts";
 import { Lacking } from "./causal-wait.ts";
-import { writeCarried } from "./migrated-values.ts";
 import type { Batch, WorkingRow } from "./transaction.ts";
 
 /** The largest entry: what a frame to a peer holds, minus room for the rest of the frame. */
@@ -301,4 +298,33 @@ function roughSize({ path, content }: Entry["adds"][number]): number {
   if (content.kind === "register")
     return bytes + content.bytes.length + content.contentType.length + besidesValue(content);
   return bytes + (content.kind === "element" ? content.element.length : 192); // a document's bytes lie elsewhere
+}
+
+/** Writes values that come from another replica, or removes those that went there (carrying/). No limit of a record refuses them: they
+ *  were accepted once. Returns the last entry; null if nothing changes. */
+function writeCarried(
+  batch: Batch,
+  working: WorkingRow,
+  { bucket, key, mark }: WriteRequest,
+  { plan }: CarriedWrite,
+  { actor, stampOf }: { readonly actor: ActorId; readonly stampOf: (last: Hlc) => Stamp },
+): Entry | null {
+  const now = (): Stamp => {
+    const stamp = stampOf(batch.hlc);
+    batch.hlc = stamp.hlc;
+    return stamp;
+  };
+  const next = (): number => batch.stateNow(working.place.partition).vector.seq(actor) + 1;
+  const editsBefore = batch.edits.length;
+  let last: Entry | null = null;
+  for (const { adds, removes, stamp = now() } of plan(working.row, { actor, seq: next() })) {
+    last = { actor, first: next(), bucket, key, adds, removes, stamp };
+    batch.apply(working, last);
+  }
+  for (const edit of batch.edits.slice(editsBefore)) edit.isCarried = true;
+  if (mark) {
+    last = { actor, first: next(), bucket, key, adds: [], removes: [], stamp: now(), request: mark };
+    batch.apply(working, last);
+  }
+  return last;
 }

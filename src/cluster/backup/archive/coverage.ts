@@ -1,4 +1,4 @@
-import { hasWritesUpTo } from "./late-writes.ts";
+import { hasWritesUpTo } from "./chain.ts";
 import type { Manifest, OwnerThen } from "./manifest.ts";
 
 /** Why the backups of one replica may lack writes from before a time. */

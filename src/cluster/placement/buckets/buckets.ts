@@ -1,4 +1,7 @@
+import { dropOf } from "../../../core/metadata/drops.ts";
+import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import type { BucketRule } from "../../../replica/types/bucket-rules.ts";
 import { isPassing } from "../../../replica/types/transient-errors.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { ControlPlane } from "../../control-plane/control-plane.ts";
@@ -10,7 +13,6 @@ import { Drops } from "./drops.ts";
 import { Emptying } from "./purge.ts";
 import { Quotas } from "./quotas.ts";
 import { type Handlers, Questions } from "./rpc.ts";
-import { mayDiffer, type RulesByHome, rulesByHome } from "./rules.ts";
 
 export interface BucketsOptions {
   readonly env: Env;
@@ -78,4 +80,24 @@ export class Buckets {
     }
     if (hasChanged) this.quotas.follow();
   }
+}
+
+export type RulesByHome = ReadonlyMap<string, ReadonlyMap<string, BucketRule>>;
+
+/** The rules that replicas keep, by home and bucket. A bucket without a rule and a home without such a bucket are left out. */
+function rulesByHome(state: ControlState): RulesByHome {
+  const homes = new Map<string, Map<string, BucketRule>>();
+  for (const bucket of new Set([...state.buckets.keys(), ...(state.drops ?? []).map((drop) => drop.bucket)])) {
+    const { type = null, quotaBytes = null, historyMs = null } = state.buckets.get(bucket) ?? {};
+    const isDropping = dropOf(state, bucket) !== undefined;
+    if (type === null && quotaBytes === null && historyMs === null && !isDropping) continue;
+    const home = homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
+    homes.set(home, (homes.get(home) ?? new Map()).set(bucket, { type, quotaBytes, historyMs, isDropping }));
+  }
+  return homes;
+}
+
+/** False if both states certainly have the same rules. */
+function mayDiffer(a: ControlState | null, b: ControlState): boolean {
+  return a?.buckets !== b.buckets || a.drops !== b.drops || a.sharding?.mapVersion !== b.sharding?.mapVersion;
 }

@@ -11,6 +11,7 @@ import type { Http2ServerRequest } from "node:http2";
 import { createServer as createSecureServer, Server as SecureServer } from "node:https";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { TLSSocket } from "node:tls";
 import { getRequestListener, RequestError } from "@hono/node-server";
 import {
   type Address,
@@ -24,13 +25,11 @@ import {
   type Log,
   type SocketHandler,
 } from "../env.ts";
-import { connectionOf } from "./connections.ts";
-import { continueLate, partsOf } from "./http-body-stream.ts";
 import { type Answering, WholeConnection, type WholeParts } from "./http-fast-path.ts";
 import { closing, isHttp2, isTooLarge, makeHttp2, PROTOCOLS, socketOf } from "./http2.ts";
 import { greetSecurely } from "./https.ts";
 import { DOT_SEGMENT } from "./llhttp.ts";
-import { bindError, localAddress } from "./node-types.ts";
+import { bindError, localAddress, unmapped } from "./node-types.ts";
 import type { Certificates } from "./tls.ts";
 import { takeSockets } from "./web-sockets.ts";
 
@@ -394,4 +393,42 @@ function dropLogger(local: Address, limits: HttpLimits, log: Log): () => void {
     log.warn("http.connections-refused", { at: formatAddress(local), limit: limits.connections, dropped });
     dropped = 0;
   };
+}
+
+const known = new WeakMap<Socket, Connection>();
+
+/** Returns what handlers may know of a client's socket. The same socket always gives the same object. */
+function connectionOf(socket: Socket, certificates: Certificates | undefined): Connection {
+  const before = known.get(socket);
+  if (before) return before;
+  const connection: Connection = {
+    from: unmapped(socket.remoteAddress ?? ""),
+    certificate: socket instanceof TLSSocket ? (certificates?.shownBy(socket) ?? null) : null,
+    onClose: (call) => void socket.once("close", call),
+    drop: () => void socket.destroy(),
+  };
+  known.set(socket, connection);
+  return connection;
+}
+
+/** The answers to requests whose clients wait for `100 Continue`. */
+const waiting = new WeakMap<object, ServerResponse>();
+
+/** Holds back `100 Continue` until `partsOf` is read. So a client that is refused has not sent its body in vain. */
+function continueLate(server: Server): void {
+  server.on("checkContinue", (incoming: IncomingMessage, outgoing: ServerResponse) => {
+    // Nobody reads an empty body, and Node ends a connection that was not told to continue.
+    if (incoming.headers["content-length"] === "0") outgoing.writeContinue();
+    else waiting.set(incoming, outgoing);
+    server.emit("request", incoming, outgoing);
+  });
+}
+
+/** A body in the parts in which it comes. The stream of a Request would copy each of them. */
+async function* partsOf(incoming: IncomingMessage): AsyncGenerator<Uint8Array> {
+  const outgoing = waiting.get(incoming);
+  if (outgoing?.headersSent === false) outgoing.writeContinue();
+  // A reader that gives up has still to answer, so the connection stays.
+  for await (const { buffer, byteOffset, length } of incoming.iterator({ destroyOnReturn: false }))
+    yield new Uint8Array(buffer, byteOffset, length);
 }
