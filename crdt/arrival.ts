@@ -6,7 +6,8 @@ import type { Run } from "./group.ts";
 import type { PartitionState } from "./partition.ts";
 import { admitEntry, firstMissing, holdEarly, includes, takeReady } from "./partition.ts";
 
-// What happens to an entry that a peer sends. Entries of a group (group.ts) are applied in one transaction, or wait.
+// Causal delivery: an entry that a peer sends is applied, or buffered until its dependencies are here. Entries of a group (group.ts) are
+// applied in one transaction, or wait.
 //
 // Groups can't wait for each other in a circle, because an entry waits only for entries that its writer's node had committed before it.
 // These are earlier entries of the same actor (whose commits have one order in all partitions), edits that a document's edit extends,

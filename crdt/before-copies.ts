@@ -7,8 +7,8 @@ import { compareHlc, HLC_ZERO, type Stamp } from "./hlc.ts";
 import { samePath } from "./path.ts";
 import type { Cell, Row } from "./row.ts";
 
-// If several nodes took one request, a client may have read the record before all copies had met (copies.ts). A copy that arrives later
-// is nothing new to that client.
+// Reconstructs what a client may have read of a duplicated request. If several nodes took one request, a client may have read the record
+// before all copies had met (copies.ts). A copy that arrives later is nothing new to that client.
 
 /** The number of the latest entries that may be left out. Each one more doubles the number of rows. */
 const ENTRIES_MAX = 6;

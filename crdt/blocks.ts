@@ -1,3 +1,5 @@
+// A copy-on-write sorted list with memoized summaries, so that a small write to a large row stays cheap.
+
 /** The most values in a block. More: each change copies more values; fewer: each change passes more blocks. */
 const BLOCK_MAX = 512;
 

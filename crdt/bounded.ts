@@ -9,10 +9,10 @@ import { samePath } from "./path.ts";
 import { type Cell, hasKind, type Row } from "./row.ts";
 import type { Bounded, GivenSince, Held, Move, Rights, ShareContent, Side, Uncounted, Waiting } from "./share.ts";
 
-// A counter that stays within its bounds although nodes that can't reach each other count (Balegas et al. 2015). Its value is divided into
-// shares, one for each node. Each share keeps its own bounds, so the sum keeps them too. A node counts only in its own share, and other
-// nodes give it what it lacks. A delete removes the shares that it saw and leaves the others as they are. If two counters were created at
-// once, their values and bounds add up.
+// An escrow counter, which stays within its bounds although nodes that can't reach each other count (Balegas et al. 2015). Its value is
+// divided into shares, one for each node. Each share keeps its own bounds, so the sum keeps them too. A node counts only in its own
+// share, and other nodes give it what it lacks. A delete removes the shares that it saw and leaves the others as they are. If two
+// counters were created at once, their values and bounds add up.
 
 /** From this feature level on, all members can read shares. */
 export const BOUNDS_LEVEL = 2;

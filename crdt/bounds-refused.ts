@@ -1,6 +1,8 @@
 import { InputError } from "../src/core/kernel/assert.ts";
 import type { Bounded, Held, Side } from "./share.ts";
 
+// The errors of counters with bounds. They are classes of their own, so that a caller can fetch escrow or wait, and try again.
+
 /** The write is valid, but the shares in which it may count don't hold what it takes. */
 export class OutOfBounds extends InputError {
   override name = "OutOfBounds";

@@ -3,6 +3,8 @@ import { dotKey } from "./dot.ts";
 import type { Cell, Row } from "./row.ts";
 import { closeRow, largeCells, openRow } from "./row.ts";
 
+// Deltas between versions of a large row, so that a store needn't rewrite all of it.
+
 /** Can `changesBetween` describe changes of this row? */
 export function canChangeInPart(row: Row): boolean {
   return largeCells(row) !== null && row.stubs.size === 0 && row.copies === undefined;

@@ -12,6 +12,8 @@ import { readPath, writePath } from "./path.ts";
 import type { Cell, OpenRow, Row } from "./row.ts";
 import { closeRow, largeCells, putCell } from "./row.ts";
 
+// The canonical binary encoding of rows.
+
 // The format in which replicas store the row of a key. Actors and stamps stand in tables, in the order in which the cells first use them.
 // The cells are sorted by dot. So a row has exactly one encoding, and equal rows have equal bytes.
 const VERSION = 1;

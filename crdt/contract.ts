@@ -4,6 +4,8 @@ import type { Dot } from "./dot.ts";
 import type { Cell } from "./row.ts";
 import type { SlotType } from "./type-names.ts";
 
+// The contract of a CRDT type. One dot-based merge serves all types, so convergence is shown only once.
+
 /** The interface of a CRDT type. All types merge in the same way: dots come and go (partition.ts). A type says only which dots an
  *  operation adds and removes, and what the live cells of a slot mean. Each type must pass `contract.test-kit.ts`. */
 export interface CrdtType<Op, Shown> {

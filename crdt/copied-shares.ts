@@ -8,9 +8,9 @@ import type { Add } from "./entry.ts";
 import type { Cell, Row } from "./row.ts";
 import { type Amounts, readAmounts, type ShareContent, type Uncounted, waitingFor, writeAmounts } from "./share.ts";
 
-// Several nodes may take one request that counts in a counter with bounds. Each of them then counts in its own shares. Only one of these
-// copies counts: the others are left out wherever shares are read or checked. No copy counts if a delete has removed a share of any of
-// them.
+// Deduplication in escrow counters. Several nodes may take one request that counts in a counter with bounds. Each of them then counts in
+// its own shares. Only one of these copies counts: the others are left out wherever shares are read or checked. No copy counts if a
+// delete has removed a share of any of them.
 //
 // The stored shares stay as they are, because an amount that was left out once is left out for good. So a node whose copy doesn't count can
 // use again what that copy took, and can't use what that copy added. Copies are usually alike. But if one node kept what a hold had taken

@@ -11,9 +11,9 @@ import type { Entry } from "./entry.ts";
 import { readPath, writePath } from "./path.ts";
 import type { Cell, OpenRow, Row } from "./row.ts";
 
-// Two nodes that can't reach each other may both take a request that its client repeats. What they wrote are copies of one value. If a
-// removal had seen one copy, it counts for all copies, though each dot is added and removed as usual. So no write has to be taken back, and
-// replicas with the same dots show the same. A row records copies only if there are several.
+// Deduplication of requests by merging (I14). Two nodes that can't reach each other may both take a request that its client repeats. What
+// they wrote are copies of one value. If a removal had seen one copy, it counts for all copies, though each dot is added and removed as
+// usual. So no write has to be taken back, and replicas with the same dots show the same. A row records copies only if there are several.
 
 /** From this feature level on, all members can read rows that record copies, and entries that say more about them. */
 export const COPIES_LEVEL = 3;

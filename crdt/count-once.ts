@@ -5,9 +5,9 @@ import { baseOf, runsOf, sumsKey } from "./counter.ts";
 import type { DotKey } from "./dot.ts";
 import type { Cell, Row } from "./row.ts";
 
-// An increment is a stretch of its run's sums. If several runs counted one request, only one of their stretches counts when the counter is
-// read. None counts if a reset or a delete had seen any of them. The stored sums stay as each run wrote them, because a later reset needs
-// them, and so does a run that turns out to have counted more.
+// Deduplication of increments. An increment is a stretch of its run's sums. If several runs counted one request, only one of their
+// stretches counts when the counter is read. None counts if a reset or a delete had seen any of them. The stored sums stay as each run
+// wrote them, because a later reset needs them, and so does a run that turns out to have counted more.
 
 interface LeftOut extends Sums {
   /** The counter that another copy was in was deleted: what is left of this one keeps no counter there. */

@@ -5,6 +5,8 @@ import type { Content, CounterContent, ResetContent, RunSums, SeenSums, Sums } f
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
 import type { Dot, DotKey } from "./dot.ts";
 
+// A PN-counter with observed reset, whose state grows with the number of runs and not of increments.
+
 /** The limit of one increment: its amount lies between -MAX_STEP and MAX_STEP. */
 export const MAX_STEP: bigint = 2n ** 63n;
 

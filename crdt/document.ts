@@ -6,6 +6,8 @@ import type { Entry } from "./entry.ts";
 import { hasKind, type Row } from "./row.ts";
 import type { VersionVector } from "./version-vector.ts";
 
+// The CRDT type for collaborative documents. It tracks only which edits depend on which, and leaves their merge to a library.
+
 export interface EditOp {
   readonly op: "edit";
   readonly engine: DocumentContent["engine"];

@@ -2,6 +2,8 @@ import { Blocks } from "./blocks.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { compareDots, dotKey, dotOfKey } from "./dot.ts";
 
+// The map in which a large row keeps its cells, cheap to copy because it is made of shared blocks (blocks.ts).
+
 interface Dotted {
   readonly dot: Dot;
 }

@@ -4,6 +4,8 @@ import { compareText } from "../src/core/kernel/bytes.ts";
 import type { ActorId, Branded } from "../src/core/kernel/ids.ts";
 import { parseActorId } from "../src/core/kernel/ids.ts";
 
+// Dots, the unique ids of values (I2), and the run-length encoding of sets of them.
+
 /** An actor and a sequence number, counted from 1 in each partition. A dot names the same value for ever (I2). */
 export interface Dot {
   readonly actor: ActorId;

@@ -1,6 +1,8 @@
 import { InputError } from "../src/core/kernel/assert.ts";
 import { equalBytes, fromUtf8, utf8, Writer } from "../src/core/kernel/bytes.ts";
 
+// The canonical encoding of set elements, so that replicas agree on which elements are equal.
+
 /** What clients may put into a set: JSON scalars and bytes. */
 export type ElementValue = string | number | boolean | Uint8Array;
 

@@ -7,9 +7,9 @@ import type { Cell, Row } from "./row.ts";
 import type { BackOp, Op, Seen } from "./write.ts";
 import { planWrite } from "./write.ts";
 
-// How a write changes the end of its record. A record that is over counts as absent. The write removes its old values only if nobody can
-// have prolonged them. Otherwise they stay as they are (life.ts). An operation that doesn't change the end writes it again. Otherwise its
-// value would outlive the record on nodes where the record was removed before the operation arrived.
+// TTLs on the write path: how a write changes the end of its record. A record that is over counts as absent. The write removes its old
+// values only if nobody can have prolonged them. Otherwise they stay as they are (life.ts). An operation that doesn't change the end
+// writes it again. Otherwise its value would outlive the record on nodes where the record was removed before the operation arrived.
 
 /** From this feature level on, all members can read the ends of records. */
 export const EXPIRY_LEVEL = 2;

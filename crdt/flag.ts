@@ -1,5 +1,7 @@
 import type { CrdtType } from "./contract.ts";
 
+// The enable-wins flag: an observed-remove set with one possible element.
+
 export interface FlagOp {
   readonly op: "enable" | "disable";
 }

@@ -2,6 +2,8 @@ import { InputError } from "../src/core/kernel/assert.ts";
 import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
 import { CLOSED } from "./version-vector.ts";
 
+// Atomic batches across partitions: the metadata by which a replica knows that it has all entries of one.
+
 /** Entries that one actor wrote together. Every replica shows all of them at once. Each entry names all others. */
 export interface Group {
   /** The first seq of the group in the entry's own partition. */

@@ -1,6 +1,8 @@
 import { InputError } from "../src/core/kernel/assert.ts";
 import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
 
+// Hybrid logical clocks. Their stamps order siblings for policies and history, and never decide a merge (I3).
+
 /** A hybrid logical clock (Kulkarni et al. 2014): 48 bits of milliseconds, 16 bits of counter. It serves display, last-writer-wins and
  *  reading the past. It never says which write had seen which. */
 export interface Hlc {

@@ -10,11 +10,11 @@ import { MAX_DEPTH } from "./path.ts";
 import type { Cell, Row } from "./row.ts";
 import { EMPTY_ROW, hasKind, largeCells } from "./row.ts";
 
-// A record's end is a cell of its row like any other: one dot, which a later write replaces. It is a removal that takes effect later. It
-// covers only the values that its writer had seen or wrote, so values that were written elsewhere at the same time stay. If several ends
-// stand side by side, the latest counts for all values that any of them covers. Operations need that: an increment or an edit replaces
-// the dot that a concurrent write has prolonged, and carries its content on. A register at the key itself is whole without the values
-// beside it, so it ends with the latest of the ends that cover it.
+// TTLs as a CRDT. A record's end is a cell of its row like any other: one dot, which a later write replaces. It is a removal that takes
+// effect later. It covers only the values that its writer had seen or wrote, so values that were written elsewhere at the same time stay.
+// If several ends stand side by side, the latest counts for all values that any of them covers. Operations need that: an increment or an
+// edit replaces the dot that a concurrent write has prolonged, and carries its content on. A register at the key itself is whole without
+// the values beside it, so it ends with the latest of the ends that cover it.
 //
 // A record that is over may be written again before its old values can be removed. The old values then stay, hidden by their own end, and
 // the write marks them. An end doesn't apply to the values in the mark right after it. Nor does it prolong old values because another end

@@ -6,6 +6,8 @@ import { compareHlc, HLC_ZERO, type Hlc } from "./hlc.ts";
 import type { Cell, Row } from "./row.ts";
 import { largeCells } from "./row.ts";
 
+// Queries over a row's live dots, which use the memoized summaries of a large row in place of a scan.
+
 const runsIn: Look<Cell, DotRuns[]> = (cells) => runsOf(cells.map(({ dot }) => dot));
 
 /** Writes the dots of a row's cells as `writeDots` does. */

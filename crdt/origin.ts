@@ -5,6 +5,8 @@ import type { Dot } from "./dot.ts";
 import type { Hlc } from "./hlc.ts";
 import { isHlc } from "./hlc.ts";
 
+// The provenance of a value that was written again, so that last writer wins still goes by the original write.
+
 /** The value that a register repeats because a policy settled a conflict. The repeated value counts as written where and when the
  *  original was. So values that arrive later don't lose against a value that nobody wrote again. */
 export interface Origin {

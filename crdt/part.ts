@@ -8,6 +8,8 @@ import type { Entry } from "./entry.ts";
 import type { Stamp } from "./hlc.ts";
 import { readStamp, writeStamp } from "./hlc.ts";
 
+// The stored edits of documents, which form a dependency graph, and the compaction of its chains.
+
 /** The bytes of an edit, stored apart from its document's row. The value of a dot is its part and the values of all dots that it extends.
  *  So a part stays while a live dot leads to it, even if the next edit removed the part's own dot. */
 export interface Part {

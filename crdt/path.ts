@@ -1,6 +1,8 @@
 import { InputError } from "../src/core/kernel/assert.ts";
 import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
 
+// Paths into nested maps. A map has no state of its own: it is the paths of its cells.
+
 export const MAX_DEPTH = 16;
 
 export function writePath(out: Writer, path: readonly string[]): void {

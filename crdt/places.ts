@@ -6,8 +6,9 @@ import type { Cell, LargeCells } from "./row.ts";
 import type { SlotType, TypeName } from "./type-names.ts";
 import { TYPE_NAMES } from "./type-names.ts";
 
-// Finds the cells of a large row that stand at one place. Each block of cells remembers hashes of its places and elements, so most blocks are
-// passed without a look at their cells. Two places may have one hash. So a hash never decides alone that something is there.
+// A hash index by path, which finds the cells of a large row that stand at one place. Each block of cells remembers hashes of its places
+// and elements, so most blocks are passed without a look at their cells. Two places may have one hash. So a hash never decides alone that
+// something is there.
 
 interface Places {
   /** By place, also those that lead to values in nested maps: the types there, a bit for each. In the bits above stands the number of

@@ -3,6 +3,8 @@ import { Reader } from "../src/core/kernel/bytes.ts";
 import { WITH_COPIES } from "./codec.ts";
 import { PLAIN_REGISTER } from "./content.ts";
 
+// A fast path for decoding rows that hold only plain values.
+
 /** The value of a register in a row, without its writer and time. */
 export interface PlainValue {
   /** The field in the row's map; null if the whole row is one register. */

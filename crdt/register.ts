@@ -5,6 +5,8 @@ import type { CrdtType } from "./contract.ts";
 import type { Origin } from "./origin.ts";
 import type { Cell } from "./row.ts";
 
+// The multi-value register, which keeps concurrent writes as siblings (I4).
+
 export interface AssignOp {
   readonly op: "assign";
   readonly contentType: string;

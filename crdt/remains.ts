@@ -5,8 +5,8 @@ import type { Stamp } from "./hlc.ts";
 import type { Part } from "./part.ts";
 import type { Cell, Row } from "./row.ts";
 
-// What stays of data whose values nobody may know any more: the dots, and the ends of records. So replicas still agree on what is there,
-// what was removed and when records end. Digests cover only dots and stay the same.
+// Redaction for crypto-shredding. Of data whose values nobody may know any more, only the dots and the ends of records stay. So replicas
+// still agree on what is there, what was removed and when records end. Digests cover only dots and stay the same.
 
 const NOTHING: Content = { kind: "register", contentType: "application/octet-stream", bytes: EMPTY_BYTES };
 

@@ -7,6 +7,8 @@ import { compareDots, dotKey } from "./dot.ts";
 import { DotMap } from "./dot-map.ts";
 import type { Stamp } from "./hlc.ts";
 
+// The state of one key. Its causal context is the partition's version vector, so a deleted key needs no tombstone.
+
 /** One live value: its dot, where in the row it stands, what it is and who wrote it. */
 export interface Cell {
   readonly dot: Dot;

@@ -2,6 +2,8 @@ import { compareBytes, equalBytes } from "../src/core/kernel/bytes.ts";
 import type { Content } from "./content.ts";
 import type { CrdtType } from "./contract.ts";
 
+// The observed-remove set (OR-Set), in which a concurrent add wins over a remove.
+
 export type SetOp =
   { readonly op: "add" | "remove"; readonly elements: readonly Uint8Array[] } | { readonly op: "clear" };
 

@@ -5,6 +5,8 @@ import type { Dot } from "./dot.ts";
 import { compareDots } from "./dot.ts";
 import { readPath, writePath } from "./path.ts";
 
+// Field-level provenance of JSON values, and its encoding.
+
 /** Says which write changed which fields of a JSON object. With a trace, values that stand side by side can be merged field by field,
  *  even if the log was cut. Only registers in buckets with such a policy have one. */
 export interface Trace {

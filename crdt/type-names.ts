@@ -1,4 +1,4 @@
-// This file imports nothing, so that the CLI, the console and the control plane can use its lists, too.
+// The names of the CRDT types. This file imports nothing, so that the CLI, the console and the control plane can use its lists, too.
 
 /** All types of data: what a record, or a field of a map, can hold. `bounded` is a counter with bounds. */
 export const TYPE_NAMES = ["register", "counter", "bounded", "flag", "set", "map", "document"] as const;

@@ -5,6 +5,8 @@ import type { ActorId } from "../src/core/kernel/ids.ts";
 import { parseActorId } from "../src/core/kernel/ids.ts";
 import type { Dot } from "./dot.ts";
 
+// Version vectors: the causal context by which a replica tells a deleted value from one that hasn't arrived (I5).
+
 /** The seq that the vector of a closed actor shows: none of its entries is still to come (docs/internals/design.md, Actors, dots and vectors). */
 export const CLOSED: number = Number.MAX_SAFE_INTEGER;
 

@@ -1,3 +1,5 @@
+// Merkle tree comparison, which finds the leaves in which two replicas differ without sending all their digests.
+
 /** Number of children of an inner node. More: fewer round trips to reach a leaf. Fewer: fewer bytes if little differs. */
 export const FAN_OUT = 32;
 

@@ -3,6 +3,8 @@ import { equalBytes } from "../../src/core/kernel/bytes.ts";
 import type { LeafSums } from "./merkle.ts";
 import { differingChildren } from "./merkle.ts";
 
+// The anti-entropy protocol, as a state machine without I/O.
+
 /** What a host knows about its own partitions. The machine compares hashes and sums; the host compares the version vectors, which
  *  only it can read. */
 export interface SyncHost {

@@ -4,6 +4,8 @@ import { fieldOf, listOf, parseJson, textOf } from "./json.ts";
 import type { Ranked } from "./machine.ts";
 import { type ConsulSource, isHost, isPort } from "./notation.ts";
 
+// Seed discovery through Consul's health API: the request, and the parser of its answer.
+
 /** The path of the request to Consul's HTTP API. `stale` lets any server answer, even while the servers have no leader: that is
  *  when members need each other most. */
 export function consulPath({ service, tags, dc, passing }: ConsulSource): string {

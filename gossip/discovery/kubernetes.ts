@@ -4,6 +4,8 @@ import { fieldOf, listOf, parseJson, textOf } from "./json.ts";
 import type { Ranked } from "./machine.ts";
 import { isPort, type KubernetesSource } from "./notation.ts";
 
+// Seed discovery through the EndpointSlices of Kubernetes: the request, and the parser of its answer.
+
 /** Most slices that are asked for. Each has up to 1,000 endpoints (100 by default), so this is far more than is used. Without
  *  this limit, the answer for a large service would exceed the size limit of answers. */
 const SLICES_MAX = 16;

@@ -2,6 +2,8 @@ import { assert, assertNever, present } from "../../src/core/kernel/assert.ts";
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import { type Endpoint, endpointKey } from "../wire/address.ts";
 
+// Seed discovery as a pure state machine; drivers/seed-finder.ts does its I/O.
+
 /** Most seeds that are passed on. More are useless, because one that answers knows all members. It also limits how many
  *  connections a hostile answer can cause. */
 export const SEEDS_MAX = 64;

@@ -2,6 +2,8 @@ import { InputError } from "../../src/core/kernel/assert.ts";
 import { splitHostPort } from "../../src/core/kernel/host-port.ts";
 import { canonicalHost, type Endpoint, ipToBytes } from "../wire/address.ts";
 
+// Parses the notation of seeds: addresses, DNS names and service registries.
+
 /** A place to look for the first members. `text` is its only spelling: people see it, and the log uses it as the source's
  *  name. */
 export type SeedSource = { readonly text: string } & (

@@ -2,6 +2,8 @@ import { fieldOf, textOf } from "./json.ts";
 import { SEEDS_MAX } from "./machine.ts";
 import { isHost, isPort } from "./notation.ts";
 
+// Seed discovery through DNS SRV records.
+
 export interface SrvTarget {
   readonly name: string;
   readonly port: number;

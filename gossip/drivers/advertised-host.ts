@@ -2,6 +2,8 @@ import { InputError } from "../../src/core/kernel/assert.ts";
 import type { Env, Timer } from "../../src/runtime/env/env.ts";
 import { canonicalHost, ipToBytes, isLoopback } from "../index.ts";
 
+// Resolves the advertised address, because the wire protocol carries only IP addresses.
+
 type LookupEnv = Pick<Env, "timers" | "network" | "log">;
 
 const LOOKUP_MS = 5_000;

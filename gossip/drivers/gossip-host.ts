@@ -23,6 +23,8 @@ import { GossipStreams } from "./gossip-streams.ts";
 import { LateTimers } from "./late-timers.ts";
 import { SeedFinder, type SeedSourceView } from "./seed-finder.ts";
 
+// The driver of the SWIM state machine: it turns packets and timers into events, and carries out the effects.
+
 export type { KeyOperation, Member, MemberEvent } from "../index.ts";
 export type { GossipConfig, GossipEnv, GossipOptions } from "./gossip-options.ts";
 export type { LookupConfig, SeedSourceView } from "./seed-finder.ts";

@@ -15,6 +15,8 @@ import {
 } from "../index.ts";
 import type { LookupConfig } from "./seed-finder.ts";
 
+// The options of the gossip driver, and their validation before any socket is bound.
+
 /** The parts of an Env that gossip needs. */
 export type GossipEnv = Pick<Env, "clock" | "timers" | "rng" | "network" | "disk" | "aead" | "sha256" | "log">;
 

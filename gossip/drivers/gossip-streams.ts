@@ -12,6 +12,8 @@ import type { Effect } from "../swim/protocol.ts";
 import type { GossipEnv } from "./gossip-options.ts";
 import type { LateTimers } from "./late-timers.ts";
 
+// The TCP transport of gossip, for state that doesn't fit in a datagram and for networks that drop UDP.
+
 /** A full table of the largest rows takes 7 MiB, and serf's messages about them another 4 MiB. */
 const MESSAGE_BYTES_MAX = 12 * 1024 * 1024;
 /** Time limit for a whole exchange: question, answer and closing. */

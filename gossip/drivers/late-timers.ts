@@ -1,5 +1,7 @@
 import type { Env, Timer } from "../../src/runtime/env/env.ts";
 
+// Pause detection, which keeps a local stall from causing false suspicions.
+
 /** If a timer is at least this late, the process stood still. Larger: a probe may be judged while its ack still waits in our own
  *  socket. Smaller: ordinary jitter costs a few more turns of the event loop. */
 const STALL_MS_MIN = 25;

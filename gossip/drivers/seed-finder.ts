@@ -13,6 +13,8 @@ import type { AskedSource, ConsulSource, KubernetesSource } from "../discovery/n
 import { srvTargets } from "../discovery/srv.ts";
 import { canonicalHost, ipToBytes } from "../index.ts";
 
+// The driver of seed discovery (discovery/machine.ts).
+
 export type FinderEnv = Pick<Env, "clock" | "timers" | "rng" | "network" | "disk" | "log">;
 
 /** How to reach registries and DNS. */

@@ -1,5 +1,7 @@
 import { encodeMessage, type Message } from "../wire/messages.ts";
 
+// The queue of infection-style dissemination: updates are piggybacked on packets until they have probably reached everybody.
+
 interface Broadcast {
   readonly about: string;
   readonly message: Message;

@@ -2,6 +2,8 @@ import { type Endpoint, endpointKey, sameEndpoint } from "../wire/address.ts";
 import type { Alive, Ping } from "../wire/messages.ts";
 import type { SwimContext } from "./context.ts";
 
+// Resolves name conflicts between members.
+
 /** Most claims that are examined at the same time. A further one is examined when it is heard again. */
 const CLAIMS_MAX = 64;
 /** Most addresses of our own earlier lives that are remembered as silent, so that each is asked only once. */

@@ -1,6 +1,8 @@
 import { splitHostPort } from "../../src/core/kernel/host-port.ts";
 import { canonicalHost, type Endpoint, ipToBytes } from "../wire/address.ts";
 
+// Addresses by region, for members behind NAT.
+
 /** Name of the tag with the address at which members of a region reach this member, if it differs from the address that all
  *  others are told. A member behind NAT has an address for each side. */
 export function contactTag(region: string): string {

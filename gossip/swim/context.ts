@@ -15,6 +15,8 @@ import { type Profile, retransmitLimit } from "./profile.ts";
 import type { Effect, MemberEvent, StreamId, SwimConfig, SwimCounts, SwimSelf, TimerToken } from "./protocol.ts";
 import { DIGEST_TAG, DIGEST_WAY } from "./table-digest.ts";
 
+// The shared state of the SWIM machine, apart from machine.ts so that its parts can import it without a cycle.
+
 /** Memberlist's protocols 1–5, of which we speak 2 (as serf does), and serf's delegate protocols 2–5. */
 const VSN = Uint8Array.of(1, 5, 2, 2, 5, 4);
 /** Protocol versions from which on a member answers pings over TCP, reports "no answer" as a relay, and reads checksums. */

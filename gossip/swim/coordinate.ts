@@ -1,6 +1,8 @@
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import { type Coordinate, DIMENSIONS } from "../wire/serf.ts";
 
+// Vivaldi network coordinates (Dabek et al. 2004), which estimate the round trip between any two members without measuring it.
+
 // Serf's constants (coordinate.DefaultConfig): members of one pool must move alike.
 const ERROR_MAX = 1.5;
 const HEIGHT_MIN = 10e-6;

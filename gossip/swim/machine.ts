@@ -12,6 +12,8 @@ import { Rumours } from "./rumours.ts";
 import { SerfLayer } from "./serf.ts";
 import { Sync } from "./sync.ts";
 
+// The entry point of the SWIM membership protocol. It does no I/O, so a simulator can drive whole pools.
+
 /** Longest time for a leave. It ends earlier once its news was sent as often as any other news. */
 const LEAVE_MS_MAX = 5000;
 /** How long serf's leave message is sent before our own: enough for a few hops, because small pools send it only a few times. */

@@ -8,6 +8,8 @@ import { contactOf } from "./contact.ts";
 import type { Member, MemberState, TimerToken } from "./protocol.ts";
 import type { Suspicion } from "./suspicion.ts";
 
+// SWIM's membership list, with random selection and round-robin probing.
+
 /** A member as the machine stores it. Only MemberTable may change `state` and `address`, because its indexes depend on them. */
 export interface MemberRecord {
   readonly name: string;

@@ -8,6 +8,8 @@ import { probeTimeoutMs } from "./profile.ts";
 import type { StreamId } from "./protocol.ts";
 import type { Rumours } from "./rumours.ts";
 
+// Failure detection by direct and indirect probes, so that one bad path doesn't condemn a member.
+
 /** Most pings that are relayed for others within the time of a nack; more are refused. A pool of 8,192 members with 10 % loss
  *  needs only a few. */
 const RELAYS_MAX = 256;

@@ -1,3 +1,5 @@
+// The timing profiles of SWIM, and the formulas by which timeouts and retransmissions scale with the pool's size.
+
 /** The constants of a pool. All members should use the same profile: otherwise a member that probes more slowly than others
  *  expect is suspected. */
 export interface Profile {

@@ -6,6 +6,8 @@ import type { Coordinate, KeyResponse } from "../wire/serf.ts";
 import type { PushPull, StreamMessage } from "../wire/stream.ts";
 import type { Profile } from "./profile.ts";
 
+// The events and effects of the SWIM machine: its whole interface to a driver.
+
 export type MemberState = "alive" | "suspect" | "dead" | "left";
 
 /** What we believe about a member; hearsay (I11). It is a copy that doesn't change any more. */

@@ -8,6 +8,8 @@ import { isLive, type MemberRecord, memberOf } from "./member-table.ts";
 import { INCARNATION_MAX } from "./profile.ts";
 import { confirm, leftMs, newSuspicion, type Suspicion } from "./suspicion.ts";
 
+// The merge of membership updates, and the refutation of false suspicions.
+
 /** Shortest time between two messages outside the queue with what we know about a member, and between two reports of a conflict
  *  about its name. */
 const CORRECT_AGAIN_MS = 1000;

@@ -25,6 +25,8 @@ import type { MemberRecord } from "./member-table.ts";
 import type { KeyOperation } from "./protocol.ts";
 import type { Rumours } from "./rumours.ts";
 
+// Compatibility with Serf, so that its agents and our members can share a pool.
+
 /** Most serf messages that wait to be passed on. Further ones aren't passed on, and reach others in another way or not at all. */
 const QUEUED_MAX = 128;
 /** How many events and queries are remembered, so that each is passed on only once (serf's own buffers have 512). */

@@ -1,5 +1,7 @@
 import { expectedConfirmations, type Profile, suspicionMs, suspicionMsMin } from "./profile.ts";
 
+// Lifeguard's dynamic suspicion timeout, which shrinks with each independent confirmation.
+
 /** The time that a suspected member has left. Each confirmation by another member shortens it (Lifeguard). */
 export interface Suspicion {
   startMs: number;

@@ -10,6 +10,8 @@ import type { Rumours } from "./rumours.ts";
 import type { SerfLayer } from "./serf.ts";
 import { DIGEST_TAG, DIGEST_WAY, digestMessage, digestOf, isDigest, isSameTable } from "./table-digest.ts";
 
+// Push/pull anti-entropy of the membership list, which joins pools and heals what gossip has missed.
+
 /** Time limit for connecting, sending both tables and reading them. Longer: a stuck stream holds its place longer. Shorter: large
  *  tables don't get through a slow connection. */
 export const STREAM_TIMEOUT_MS = 10_000;

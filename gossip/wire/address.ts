@@ -1,5 +1,7 @@
 import { isLoopbackHost } from "../../src/core/kernel/host-port.ts";
 
+// Literal IP addresses as bytes and as canonical text, so that two spellings never count as two members.
+
 /** The address of a member. `host` is a literal IP in its canonical text form once it was sent or received. */
 export interface Endpoint {
   readonly host: string;

@@ -1,3 +1,5 @@
+// The checksum of memberlist's packets, written out because pure code can't import zlib.
+
 const TABLE = Uint32Array.from({ length: 256 }, (_, byte) => {
   let value = byte;
   for (let bit = 0; bit < 8; bit++) value = value & 1 ? (value >>> 1) ^ 0xedb88320 : value >>> 1;

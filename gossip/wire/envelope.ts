@@ -5,6 +5,8 @@ import { compress, decompress } from "./lzw.ts";
 import { TYPE } from "./messages.ts";
 import { type MsgpackReader, MsgpackWriter, reject } from "./msgpack.ts";
 
+// Memberlist's outer layers, shared by packets and streams.
+
 /** Shorter packets (pings, acks) hardly shrink. Smaller: more time is spent on useless attempts. Larger: more bytes are sent. */
 const COMPRESS_FROM_BYTES = 160;
 /** Larger tables aren't compressed, because compressing blocks the event loop for some 30 ms per megabyte. */

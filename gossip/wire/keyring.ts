@@ -3,6 +3,8 @@ import { InputError } from "../../src/core/kernel/assert.ts";
 import { concatBytes, equalBytes } from "../../src/core/kernel/bytes.ts";
 import { reject } from "./msgpack.ts";
 
+// Gossip encryption in memberlist's format, with key rotation.
+
 /** Most keys in a keyring: a packet that can't be read is tried with every key. */
 export const KEYS_MAX = 8;
 const KEY_SIZES: readonly number[] = [16, 24, 32];

@@ -2,6 +2,8 @@ import { assert, assertNever } from "../../src/core/kernel/assert.ts";
 import { type Endpoint, ipToBytes, ipToText } from "./address.ts";
 import { Fields, MsgpackReader, MsgpackWriter, reject } from "./msgpack.ts";
 
+// The codec of memberlist's messages, compatible byte for byte so that its members can join our pools.
+
 /** Serf allows names of 128 bytes, memberlist any length. Names longer than this are refused. */
 export const MAX_NAME_BYTES = 255;
 /** Memberlist's MetaMaxSize: every member of the pool stores and repeats these bytes for every other one. */

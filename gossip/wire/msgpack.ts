@@ -1,6 +1,8 @@
 import { assert, InputError } from "../../src/core/kernel/assert.ts";
 import { fromUtf8, utf8, Writer } from "../../src/core/kernel/bytes.ts";
 
+// A MessagePack codec for memberlist's old dialect.
+
 /** Deepest nesting that the value of an unknown key may have. Messages with more are refused. */
 const MAX_SKIP_DEPTH = 8;
 /** Most keys of one message; memberlist's largest has 8. */

@@ -5,6 +5,8 @@ import { type Envelope, readCompressed } from "./envelope.ts";
 import { decodeMessage, encodeMessage, type Message, TYPE } from "./messages.ts";
 import { MsgpackReader, reject } from "./msgpack.ts";
 
+// The codec of memberlist's UDP packets, which bundle several messages.
+
 /** Memberlist's UDPBufferSize: it fits in an Ethernet frame and leaves room for tunnels. Larger packets are fragmented, and one
  *  lost fragment loses the whole packet. Smaller ones spread news more slowly. */
 export const PACKET_BYTES = 1400;

@@ -17,6 +17,8 @@ import {
 } from "./messages.ts";
 import { Fields, MsgpackReader, MsgpackWriter, reject } from "./msgpack.ts";
 
+// The codec of memberlist's TCP messages, with incremental decoding within limits.
+
 /** Both sides send their whole table. The answer repeats the `join` of the question. `userState` belongs to the application
  *  (serf). */
 export interface PushPull {

@@ -3,6 +3,8 @@ import { fromUtf8 } from "../../src/core/kernel/bytes.ts";
 import { MAX_META_BYTES } from "./messages.ts";
 import { MsgpackReader, MsgpackWriter } from "./msgpack.ts";
 
+// The codec of members' tags, in Serf's format.
+
 /** First byte of metadata with tags. Any other first byte means the plain role of serf before 0.4. */
 const TAGS = 0xff;
 const MAX_TAGS = 128;

@@ -6,7 +6,7 @@ import type { Conditions } from "../replica/status/health-reports.ts";
 import type { GossipMemory } from "./gossip-state.ts";
 import type { Members } from "./member-meta.ts";
 
-// What the parts of a node hear from gossip.
+// Dispatches gossip's membership events to the parts of a node, so that they don't depend on gossip.
 
 /** What a starting node hears about the others before it has caught up with them. */
 export function hearsayOf(gossip: GossipHost, conditions: Conditions): Hearsay {

@@ -6,6 +6,8 @@ import type { LocalState } from "../replica/api.ts";
 import type { Config } from "../runtime/config/types.ts";
 import type { Env, Timer } from "../runtime/env/env.ts";
 
+// Persists gossip's state, so that a restarted node finds and can decrypt its pool.
+
 /** Most addresses that are saved. A restarted node needs only one that answers. */
 const ADDRESSES_MAX = 32;
 /** Delay before saving, because members often change in bursts. */

@@ -7,6 +7,8 @@ import type { Env, Log, Timer } from "../runtime/env/env.ts";
 import type { SecurityKeeper } from "../security/pki/rotation.ts";
 import type { Closer } from "../storage/close-all.ts";
 
+// Publishes this node's control-plane state in gossip tags, and checks those of the other voters.
+
 /** Delay before news of the control plane is sent, because it comes in bursts and goes to every member. */
 const TELL_AFTER_MS = 200;
 

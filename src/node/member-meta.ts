@@ -11,6 +11,8 @@ import type { Config } from "../runtime/config/types.ts";
 import type { Address, Env, Listener } from "../runtime/env/env.ts";
 import { formatAddress, parseAddress } from "../runtime/env/env.ts";
 
+// Translates between gossip's tags and what a node knows of members: addresses, regions and roles.
+
 /** What this node says about itself in gossip, at most 512 bytes: its place and its addresses. */
 export function metaOf(
   config: Config,

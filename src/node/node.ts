@@ -51,6 +51,8 @@ import { tellOf, watchElectionTimes } from "./gossip-tags.ts";
 import { gossipConfig, Members, metaOf, neighboursOf, peerAddressOf, Regions } from "./member-meta.ts";
 import { type Asking, reloadOf } from "./reload.ts";
 
+// The composition root of a node, and the order of its startup and shutdown.
+
 /** How long a stop waits for the news about it to spread. */
 const LEAVE_MS = 5_000;
 

@@ -4,6 +4,8 @@ import type { Changed, Config, Reloaded } from "../runtime/config/types.ts";
 import type { Log } from "../runtime/env/env.ts";
 import type { AuditLog } from "../security/audit/log.ts";
 
+// Hot reload of the configuration, without a restart.
+
 /** Who asked for a reload. */
 export interface Asking {
   readonly by: string;

@@ -4,6 +4,8 @@ import { Waits } from "../cluster/control-plane/wait-log.ts";
 import type { Config } from "../runtime/config/types.ts";
 import type { Env } from "../runtime/env/env.ts";
 
+// The wait of a node that can't start yet, during which clients get a reason and not a refused connection.
+
 const LOOK_MS = 1_000;
 
 export interface WaitingOptions<T> {

@@ -19,6 +19,8 @@ import type { ReplicaSet } from "./types/replica-set.ts";
 import type { Loss, PeerSync, Ready, RepairProgress, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
 import type { Received } from "./write/jobs.ts";
 
+// The replica's interface to the layers above it, so that they depend on no part of its inside.
+
 export { StoreFailedError } from "../storage/store.ts";
 export type { Ends } from "./expiry/expired-keys.ts";
 export { levelOf as roomLevelOf } from "./limits/disk-space.ts";

@@ -10,6 +10,8 @@ import type { Parts, ReplicaOptions } from "./wiring.ts";
 import { isLacking, writeAgain } from "./write/causal-wait.ts";
 import type { Accepted } from "./write/jobs.ts";
 
+// The write path for clients, from admission control to the commit pipeline.
+
 type Options = Pick<ReplicaOptions, "owners" | "config">;
 
 /** The way of clients' writes into a replica: admission, then shares and waiting if the write needs them, then the pipeline. */

@@ -40,6 +40,8 @@ import type { OfNode, Parts, ReplicaOptions } from "./wiring.ts";
 import { connectReadiness, makeParts, openStored } from "./wiring.ts";
 import type { Published } from "./write/pipeline.ts";
 
+// The façade of one leaderless replica: the data that every node holds, or one shard of a home.
+
 /** 64 partitions of 1,024 leaves: 65,536 leaves a node (docs/internals/design.md, Keys and partitions). */
 export const LAYOUT: Layout = { partitionBits: 6, leafBits: 10 };
 

@@ -14,6 +14,8 @@ import type { PeerSync, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
 import type { Pipeline } from "./write/pipeline.ts";
 import type { Stamping } from "./write/timestamps.ts";
 
+// Builds a replica's status report from its parts, for the API and the metrics.
+
 export interface StatusSources {
   readonly partitions: readonly Partition[];
   readonly pipeline: Pipeline;

@@ -35,6 +35,8 @@ import { Waiters, Waiting } from "./types/waiters.ts";
 import { Pipeline, type Published } from "./write/pipeline.ts";
 import { Stamping } from "./write/timestamps.ts";
 
+// The composition root of a replica: it loads the stored state, makes the parts and connects them.
+
 const TAIL_BYTES = 16 * 2 ** 20;
 /** A node has many shards. */
 const SHARD_TAIL_BYTES = 2 ** 20;

@@ -2,6 +2,8 @@ import { assert, InternalError } from "../core/kernel/assert.ts";
 import { isWellFormed } from "../core/kernel/bytes.ts";
 import type { Commit } from "./store.ts";
 
+// The preconditions of a commit, shared by all stores so that they refuse the same mistakes.
+
 export const DELTA_BYTES = 16;
 
 /** The highest log position and the highest journal seq ever used. */

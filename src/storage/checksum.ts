@@ -3,6 +3,8 @@ import { assert } from "../core/kernel/assert.ts";
 import { EMPTY_BYTES } from "../core/kernel/bytes.ts";
 import { DamagedError } from "./store-errors.ts";
 
+// End-to-end checksums, against silent corruption by the disk.
+
 // Each row of each table, and each Raft record, ends in a "sealed" column: 4 bytes of CRC-32 (little-endian), then the body. The CRC covers
 // the body and everything that stands beside it. So no change is overlooked, nor a body that stands in the wrong place.
 export const SEAL_BYTES = 4;

@@ -1,3 +1,5 @@
+// Cleanup of several resources, with aggregated errors.
+
 export type Closer = () => Promise<void> | void;
 
 /** Runs all closers, one after another, even if some fail. So a failure of one never leaves the lock or port of another open. Then

@@ -1,5 +1,7 @@
 import type { RowKey } from "./store.ts";
 
+// The collation of keys: by UTF-8 bytes, as in SQLite, so that all stores and merges sort alike.
+
 /** Compares texts by their UTF-8 bytes, which is the order of code points. JavaScript's own order compares UTF-16 units and puts
  *  U+E000–U+FFFF after the surrogates of U+10000 and above. */
 export function compareUtf8(a: string, b: string): number {

@@ -1,3 +1,5 @@
+// An asynchronous mutex and a semaphore, both first in, first out, and cooperative yielding for long work.
+
 /** Runs jobs one after another in the order of the calls, whether or not an earlier one failed. */
 export class Turns {
   #last: Promise<unknown> = Promise.resolve();

@@ -2,6 +2,8 @@ import { InputError } from "../core/kernel/assert.ts";
 import type { HardState, Saved } from "../core/raft/core.ts";
 import type { Entry, Snapshot } from "../core/raft/log.ts";
 
+// The interface of Raft's stable storage: hard state, log and snapshot.
+
 /** Says whose log this is. If a log were copied to another node, that node would otherwise keep promises that it never gave. */
 export interface RaftIdentity {
   readonly cluster: string;

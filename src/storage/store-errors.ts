@@ -1,5 +1,7 @@
 import { InputError, InternalError } from "../core/kernel/assert.ts";
 
+// The errors of stores. They tell damaged data, which repair can heal, from a failure that must stop the node (I13).
+
 /** The store's data is not what was written: a checksum does not hold. This is neither wrong input nor an impossible state of ours. The
  *  caller decides what may still be served (docs/internals/design.md, Damaged leaves). The message contains "damaged" and says where. */
 export class DamagedError extends Error {

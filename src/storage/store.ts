@@ -1,5 +1,7 @@
 import type { ActorId, NodeId } from "../core/kernel/ids.ts";
 
+// The interface of the storage engine, so that a replica runs alike on SQLite and in a simulation.
+
 export { DamagedError, damagedCopy, damagedLog, StoreFailedError } from "./store-errors.ts";
 
 /** What a node keeps on disk: tables of opaque bodies (crdt/ says what is in them). One writer commits, one transaction at a time. Reads

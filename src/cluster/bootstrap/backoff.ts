@@ -1,5 +1,7 @@
 import type { Clock } from "../../runtime/env/env.ts";
 
+// Exponential backoff for attempts to join or found a cluster.
+
 const FIRST_MS = 2_000;
 /** An operator who has removed the cause waits at most this long. */
 const LONGEST_MS = 60_000;

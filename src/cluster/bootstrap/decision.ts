@@ -1,5 +1,7 @@
 import type { Answer } from "./messages.ts";
 
+// The pure decision of cluster bootstrap: found, join or wait. It keeps nodes that start together from founding two clusters.
+
 /** What a node with an empty data directory knows. */
 export interface Situation {
   readonly self: string;

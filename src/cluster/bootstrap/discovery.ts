@@ -5,6 +5,8 @@ import { decide, type Situation } from "./decision.ts";
 import { type Answer, NONCE_BYTES, type Question } from "./messages.ts";
 import { SharedSecret } from "./shared-secret.ts";
 
+// The driver of automatic bootstrap; decision.ts has its rules.
+
 export interface Expected {
   readonly name: string;
   /** Its client address. */

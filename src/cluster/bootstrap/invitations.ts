@@ -5,6 +5,8 @@ import type { Clock } from "../../runtime/env/env.ts";
 import type { Answer, Question } from "./messages.ts";
 import { QUESTION_BYTES_MAX, SharedSecret } from "./shared-secret.ts";
 
+// The server side of automatic bootstrap, by which nodes join without an operator's command.
+
 /** How far the clocks of two nodes may differ. A recorded question is of no use for longer than that. */
 const CLOCKS_MS = 60_000;
 /** Questions of a minute or two. If there are more, further ones get no answer. */

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { NAME } from "../../core/kernel/ids.ts";
 
-// What nodes that join by themselves ask, and what they are answered.
+// The schemas of the bootstrap protocol, by which nodes without a cluster find one.
 
 const node = z.string().regex(NAME);
 const clusterName = z.string().min(1).max(64);

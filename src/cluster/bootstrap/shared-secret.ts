@@ -5,6 +5,8 @@ import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
 import { type Answer, answerSchema, type Question, questionSchema } from "./messages.ts";
 
+// Mutual authentication by a pre-shared key, for the bootstrap protocol.
+
 /** Shorter secrets could be guessed from one recorded question. */
 const CHARS_MIN = 32;
 const CHARS_MAX = 1_024;

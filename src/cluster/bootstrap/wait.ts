@@ -1,6 +1,8 @@
 import type { Invitations } from "./invitations.ts";
 import type { Answer } from "./messages.ts";
 
+// The interface between a node's wait at startup and what it waits for, such as the discovery of its cluster.
+
 /** What a node does until it finds what it needs. */
 export interface Wait<T> {
   /** Called about once a second. Null until the thing is there. */

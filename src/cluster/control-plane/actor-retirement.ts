@@ -7,6 +7,8 @@ import { OutcomeUnknown } from "../raft-driver/refusal.ts";
 import type { Wish } from "./api.ts";
 import type { PlaneOptions } from "./options.ts";
 
+// Proposes the retirement of actors through Raft, so that all nodes prune their version vectors alike.
+
 export interface EndingsOptions extends Pick<PlaneOptions, "config" | "copy" | "owners"> {
   readonly env: Pick<Env, "clock">;
   readonly state: () => ControlState | null;

@@ -6,6 +6,8 @@ import type { Feed } from "../../core/metadata/watch-feed.ts";
 import type { Snapshotted } from "../raft-driver/ready-loop.ts";
 import type { RaftStatus } from "../raft-driver/status.ts";
 
+// The control plane's interface to the layers above it, so that they don't depend on Raft.
+
 export { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
 export { type RaftStatus, seatIn } from "../raft-driver/status.ts";
 

@@ -9,7 +9,9 @@ import type { RaftStatus } from "../raft-driver/status.ts";
 import type { Wish } from "./api.ts";
 import { Looks } from "./periodic-task.ts";
 
-/** What the steward can see and do. */
+// The driver of autopilot, whose pure rules are in core/metadata/autopilot.ts.
+
+/** What the runner can see and do. */
 export interface Stewardship {
   readonly status: () => RaftStatus;
   readonly state: () => ControlState | null;

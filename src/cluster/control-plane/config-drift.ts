@@ -5,8 +5,9 @@ import type { Config } from "../../runtime/config/types.ts";
 import { RaftRefusal } from "../raft-driver/refusal.ts";
 import { saltProof } from "./init-cluster.ts";
 
-// Some facts are both in a node's settings and in the agreed state. A node announces a new zone, new addresses and a new feature level
-// (raft-membership.ts), and its Raft log guards its own id and the cluster's. The region and the salt can't change: data is placed by them.
+// Detects drift between a node's settings and the cluster's metadata. Some facts are both in a node's settings and in the agreed state. A
+// node announces a new zone, new addresses and a new feature level (raft-membership.ts), and its Raft log guards its own id and the
+// cluster's. The region and the salt can't change: data is placed by them.
 
 type Settings = Pick<Config, "node" | "cluster">;
 

@@ -33,6 +33,8 @@ import { Applying } from "./state-machine-adapter.ts";
 import { Following } from "./state-publisher.ts";
 import { Waits } from "./wait-log.ts";
 
+// The composition root of the control plane, which replicates the cluster's metadata with Raft.
+
 /** How often the node checks what to do about its seat. */
 const LOOK_MS = 1_000;
 /** Shorter interval for a node that waits for something soon after its start: mostly it waits for nodes that start with it. */
@@ -41,8 +43,8 @@ const EARLY_MS = 15_000;
 /** Time limit for the steward's own proposals. Its next look comes a second later anyway. */
 const STEWARD_TIMEOUT_MS = 5_000;
 
-/** A node's part in what the cluster agrees on: its seat in the Raft group, the latest committed state, and what follows from that state
- *  here. No read or write of data depends on it (I10). */
+/** A node's part in what the cluster agrees on: its membership in the Raft group, the latest committed state, and what follows from that
+ *  state here. No read or write of data depends on it (I10). */
 export class ControlPlane implements PlaneApi {
   readonly #o: PlaneOptions;
   readonly #machine: ControlMachine;

@@ -2,6 +2,8 @@ import type { ControlState } from "../../core/metadata/state.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import { type RaftStatus, type Seat, seatIn } from "../raft-driver/status.ts";
 
+// The control plane's gossip tags: hints by which nodes find the leader and a newer state without Raft links (I11).
+
 /** Identifies the state that a node has: enough to see which node is behind, and whether two nodes have different states. */
 export interface StateTag {
   readonly incarnation: number;

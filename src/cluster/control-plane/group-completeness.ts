@@ -2,6 +2,8 @@ import { type ControlState, votersWanted } from "../../core/metadata/state.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RaftStatus } from "../raft-driver/status.ts";
 
+// The control plane's part of the readiness check.
+
 export interface FormingOptions {
   readonly self: string;
   readonly env: Pick<Env, "clock">;

@@ -10,6 +10,8 @@ import { formatAddress } from "../../runtime/env/env.ts";
 import type { PlaneApi } from "./api.ts";
 import type { Neighbour } from "./gossip-tags.ts";
 
+// Initializes a new cluster: which node founds it, and the first command of its Raft log.
+
 /** A node that is a member from the founding on. */
 export interface Founder {
   readonly id: string;

@@ -4,6 +4,8 @@ import { type Command, commandSchema, levelNeeded } from "../../core/metadata/co
 import type { Env } from "../../runtime/env/env.ts";
 import type { Wish } from "./api.ts";
 
+// Wraps a proposal in a command with an id, so that retries are applied only once.
+
 /** Makes a command from a wish. Call it once and use the command for all tries, so that they share one id. Throws InputError if
  *  the command would be invalid.
  *  @param basis version of the state that the proposer has */

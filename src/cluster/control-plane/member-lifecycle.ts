@@ -7,6 +7,8 @@ import type { Env } from "../../runtime/env/env.ts";
 import { OutcomeUnknown } from "../raft-driver/refusal.ts";
 import type { Wish } from "./api.ts";
 
+// The life cycle of this node as a member, from joining to decommissioning.
+
 /** Progress of this node's copy of the data. */
 export interface CopyProgress {
   /** True once this node has everything that the reachable owners had at the start; false while none was reached. */

@@ -9,6 +9,8 @@ import type { RaftSettings } from "../raft-driver/settings.ts";
 import type { Neighbour } from "./gossip-tags.ts";
 import type { CopyProgress } from "./member-lifecycle.ts";
 
+// The control plane's dependencies, apart from control-plane.ts so that its parts can import them without a cycle.
+
 /** What a node's part in the control plane needs from the rest of the node. */
 export interface PlaneOptions {
   readonly config: Config;

@@ -4,6 +4,8 @@ import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { replay } from "./quorum-recovery.ts";
 
+// An offline check of whether a data directory is the only copy, before an operator is advised to give it up.
+
 /** Whether other nodes own the data too, judged by the files of a node that can't run. False if in doubt: these files may be the
  *  only copy. */
 export async function hasOtherOwners({ cluster, node }: Config, env: Env): Promise<boolean> {

@@ -6,6 +6,8 @@ import type { ClusterConfig } from "../../runtime/config/types.ts";
 import { type Address, parseAddress } from "../../runtime/env/env.ts";
 import type { PlaneOptions } from "./options.ts";
 
+// Keeps the replica set in step with the committed membership.
+
 /** Name of the notebook entry that says that the copy was lost. */
 const LOST_NOTE = "copy.lost";
 

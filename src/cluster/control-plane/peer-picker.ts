@@ -1,6 +1,8 @@
 import type { Env } from "../../runtime/env/env.ts";
 import type { Neighbour } from "./gossip-tags.ts";
 
+// Peer selection with failover, for requests to the control plane.
+
 /** Chooses which node to ask next. Gossip says which nodes are alive, but only a request shows whether this node reaches them:
  *  the connection to a single node may be cut, and that node may be the leader. */
 export class Turns {

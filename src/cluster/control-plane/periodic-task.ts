@@ -1,5 +1,7 @@
 import type { Env, Timer } from "../../runtime/env/env.ts";
 
+// A periodic task, which drives the control plane's reconciliation loops.
+
 /** Runs a periodic check, never twice at the same time. */
 export class Looks {
   readonly #env: Pick<Env, "clock" | "timers">;

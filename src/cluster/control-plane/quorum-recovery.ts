@@ -15,6 +15,8 @@ import { contradictionOf, isFreeToMove } from "./config-drift.ts";
 import { compareTags, tagOf } from "./gossip-tags.ts";
 import { Keeper, keptEntry } from "./state-cache.ts";
 
+// Disaster recovery after the permanent loss of the Raft quorum: it forces a new group with one voter.
+
 export interface RecoveryOptions {
   readonly config: Config;
   readonly env: Pick<Env, "disk" | "clock" | "sha256" | "secretBytes" | "timers" | "log">;

@@ -14,6 +14,8 @@ import { type FoundingPlan, foundingOf, foundingPlan } from "./init-cluster.ts";
 import { Inquiry } from "./rollback-check.ts";
 import { decodeFoundAnswer, type FoundAnswer } from "./rpc-messages.ts";
 
+// This node's membership in the Raft group, with fencing against a log that was lost or rolled back.
+
 export interface SeatOptions {
   /** The host may be called only after it was opened. */
   readonly host: () => Pick<RaftHost<Result>, "status" | "found" | "renew" | "reconsider" | "read">;

@@ -2,6 +2,8 @@ import type { Removed } from "../../core/metadata/schemas.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import type { Hello } from "../../runtime/transport/frames.ts";
 
+// Denies removed members access to data, in place of revoking their certificates.
+
 /** A leaving node still sends its last writes. This is longer than it needs for them. */
 const HAND_OVER_MS = 60_000;
 

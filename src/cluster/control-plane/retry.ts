@@ -1,6 +1,8 @@
 import type { Env } from "../../runtime/env/env.ts";
 import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
 
+// Idempotent retries of proposals, so that a change of leader doesn't become the caller's error.
+
 /** Time limit for one try of a proposal, about two elections: it may have been forwarded to a leader that is gone. */
 const ATTEMPT_MS = 2_000;
 /** Delay between tries. */

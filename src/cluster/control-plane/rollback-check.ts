@@ -2,6 +2,8 @@ import type { ControlState } from "../../core/metadata/state.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { compareTags, type Neighbour, tagOf } from "./gossip-tags.ts";
 
+// Detects a Raft log that was rolled back, before its node can be elected with it.
+
 export interface InquiryOptions {
   readonly self: string;
   readonly env: Pick<Env, "clock">;

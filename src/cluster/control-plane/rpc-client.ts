@@ -12,6 +12,8 @@ import { Turns } from "./peer-picker.ts";
 import { decodeLetGoAnswer, decodeOutcome, encodeSeen, type Op, type ProposeOutcome } from "./rpc-messages.ts";
 import { Waits } from "./wait-log.ts";
 
+// The client side of the control plane's RPC: state transfer and the forwarding of proposals.
+
 export interface OutsideOptions {
   readonly self: string;
   readonly env: Env;
@@ -30,9 +32,9 @@ const PULL_TIMEOUT_MS = 5_000;
 /** Raft soon tells a follower about a new state. Until this time is over, the node asks nobody. */
 const PATIENCE_MS = 3_000;
 
-/** Lets nodes use the control plane without Raft links to the leader. Nodes without a seat fetch the state from any other node,
- *  and ask nodes with a seat to propose for them. Nodes with a seat do the same while only others reach the leader. The node that
- *  is asked uses Raft itself, so no request is passed on twice. */
+/** Lets nodes use the control plane without Raft links to the leader. Nodes without a seat fetch the state from any other node, and ask
+ *  nodes with a seat to propose for them. Nodes with a seat do the same while only others reach the leader. The node that is asked uses
+ *  Raft itself, so no request is passed on twice. */
 export class Outside {
   readonly #o: OutsideOptions;
   readonly #openedMs: number;

@@ -5,7 +5,7 @@ import type { Result } from "../../core/metadata/apply.ts";
 import { REFUSALS, type Slug } from "../../core/metadata/refusals.ts";
 import { count } from "../../core/metadata/schemas.ts";
 
-// Requests about the control plane that nodes send each other on `control` links, beside Raft's own messages. The node that is
+// The messages of the control plane's RPC, which nodes send each other on `control` links, beside Raft's own messages. The node that is
 // asked has checked that the caller knows the cluster's salt.
 
 /** `state`: the newest state here. `read`: a state that is at least as new as any that was acknowledged. `propose`: a command of

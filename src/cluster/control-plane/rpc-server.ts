@@ -14,6 +14,8 @@ import {
   parseOp,
 } from "./rpc-messages.ts";
 
+// The server side of the control plane's RPC.
+
 export interface AnswersOptions {
   readonly state: () => ControlState | null;
   /** Encodes the state for a caller that has seen version `seen`. Null before this node has heard of a cluster. */

@@ -4,6 +4,8 @@ import type { ControlState } from "../../core/metadata/state.ts";
 import type { LocalState } from "../../replica/api.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 
+// A persistent cache of the cluster's metadata, so that a node can start and serve data without a quorum (I10).
+
 const NAME = "control.state";
 
 /** The notebook entry that holds a state. */

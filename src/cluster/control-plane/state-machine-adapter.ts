@@ -4,6 +4,8 @@ import { decodeCommand } from "../../core/metadata/codec.ts";
 import type { ControlMachine } from "../../core/metadata/state-machine.ts";
 import type { Applied, StateMachine } from "../raft-driver/state-machine.ts";
 
+// An adapter that keeps the Raft driver ignorant of the metadata that it replicates.
+
 /** Adapts the control state to the state machine interface of the Raft driver. */
 export class Applying implements StateMachine<Result> {
   readonly #machine: ControlMachine;

@@ -3,6 +3,8 @@ import type { ReplicaSet } from "../../replica/types/replica-set.ts";
 import type { Ownership } from "./ownership.ts";
 import type { Keeper } from "./state-cache.ts";
 
+// Publishes committed metadata inside the node, whether it came from the Raft log or from a peer.
+
 export interface FollowingOptions {
   readonly owners: ReplicaSet;
   readonly ownership: Ownership;

@@ -1,5 +1,7 @@
 import type { Env } from "../../runtime/env/env.ts";
 
+// Log lines for long waits, which would otherwise look like a hang.
+
 /** A wait that is shorter than this isn't logged. Reasons that change faster are logged at this interval. */
 const PATIENCE_MS = 3_000;
 const SAY_AGAIN_MS = 60_000;

@@ -17,6 +17,8 @@ import type { ShardParts } from "./shards/held-shard.ts";
 import type { Portions } from "./shards/memory-budget.ts";
 import { Shards } from "./shards/shards.ts";
 
+// The composition root of sharding: local shards, routing, balancing and bucket migration.
+
 export interface PlacementParts extends Omit<ShardParts, "config">, Pick<ReportsOptions, "usage"> {
   readonly plane: ControlPlane;
   readonly portions: Portions;

@@ -5,7 +5,7 @@ import { EVERYWHERE_NAME, type Holders, type Home, type HomeMap, homeOf } from "
 import { sorted } from "../../core/metadata/state.ts";
 import type { RowKey } from "../../storage/store.ts";
 
-// Pure: in which shard a key is.
+// Pure: hash sharding, from a bucket and a key to their shard. Every node computes the same from the agreed state.
 
 /** One replica of the cluster: a shard of a home, or the data that every node holds. */
 export interface Shard {

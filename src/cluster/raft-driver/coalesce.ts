@@ -2,6 +2,8 @@ import { sizeOf } from "../../core/raft/log.ts";
 import type { Append, AppendReply, Message } from "../../core/raft/messages.ts";
 import type { Id } from "../../core/raft/quorum.ts";
 
+// Coalescing of outgoing Raft messages, which saves frames and wake-ups under load.
+
 /** Joins messages to the same member. The core makes one for each proposal and each acknowledgement, and many gather while the
  *  disk is busy. Appends that continue each other become one; of several replies about the end of a log, the last is enough. The
  *  messages to each member keep their order, and joined appends have at most `bytesMax` of entries. */

@@ -19,6 +19,8 @@ import type { StateMachine } from "./state-machine.ts";
 import { figuresOf, type HostState, NO_FIGURES, type RaftStatus, statusOf } from "./status.ts";
 import { decodeMessage } from "./wire.ts";
 
+// The life cycle of a Raft member, around the pure core in core/raft.
+
 export interface RaftHostOptions<Result> {
   readonly env: Env;
   readonly identity: Omit<RaftIdentity, "instance">;

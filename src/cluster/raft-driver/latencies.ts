@@ -1,3 +1,5 @@
+// Latency statistics for the status and the metrics of Raft.
+
 const SAMPLES_MAX = 512;
 
 export interface LatencyFigures {

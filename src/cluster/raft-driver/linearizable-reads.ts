@@ -2,6 +2,8 @@ import type { ReadState } from "../../core/raft/read-index.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { RaftRefusal } from "./refusal.ts";
 
+// The driver's half of ReadIndex, which makes a read linearizable without a log entry.
+
 interface Waiting {
   readonly resolve: (index: number) => void;
   readonly reject: (error: Error) => void;

@@ -9,6 +9,8 @@ import type { PeerDoor } from "../../runtime/transport/listener.ts";
 import { Asks, checkAnswer } from "./rpc.ts";
 import { encodeMessage } from "./wire.ts";
 
+// The transport of Raft, apart from replication so that data traffic can't delay heartbeats.
+
 export interface RaftLinksOptions {
   readonly env: Env;
   /** How this node introduces itself on all its links. */

@@ -2,6 +2,8 @@ import { InputError } from "../../core/kernel/assert.ts";
 import type { Message } from "../../core/raft/messages.ts";
 import type { Raft } from "../../core/raft/raft.ts";
 
+// Plausibility checks on incoming Raft messages, so that one corrupt term or index can't disable the group.
+
 /** Most terms that a member can be behind: each term needs an election, and there is at most one per second. */
 const TERMS_AHEAD_MAX = 2 ** 32;
 /** Most entries that a member can be behind: each takes longer than microseconds. A recovered group begins a million later. */

@@ -6,6 +6,8 @@ import type { Env, Timer } from "../../runtime/env/env.ts";
 import { Latencies } from "./latencies.ts";
 import { OutcomeUnknown, RaftRefusal } from "./refusal.ts";
 
+// Tracks proposals in flight, and matches committed entries to the callers that wait for them.
+
 /** Delay before another try that a refusal suggests: by then other requests have probably finished. */
 const RETRY_AFTER_MS = 100;
 /** Version of the frame around a proposal's bytes. */

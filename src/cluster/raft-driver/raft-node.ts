@@ -15,6 +15,8 @@ import type { StateMachine } from "./state-machine.ts";
 import type { FigureSources } from "./status.ts";
 import { Ticker } from "./ticker.ts";
 
+// A running Raft node: it connects the pure core with its ticker, its storage and its state machine.
+
 export interface RunOptions<Result> {
   readonly env: Env;
   readonly node: Id;

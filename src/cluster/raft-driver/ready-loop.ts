@@ -16,6 +16,8 @@ import { Sender } from "./sender.ts";
 import type { RaftSettings } from "./settings.ts";
 import type { StateMachine } from "./state-machine.ts";
 
+// The Ready loop of Raft, which orders persisting, sending and applying.
+
 /** Delay before the next try to write to a full disk. */
 export const ROOM_RETRY_MS = 1_000;
 

@@ -1,5 +1,7 @@
 import { InputError } from "../../core/kernel/assert.ts";
 
+// The errors of Raft requests. They tell a definite failure from an unknown outcome, because only the first is safe to retry blindly.
+
 /** Nothing has happened, and nothing will. `slug` says why:
  *  - `no-room`, `no-leader`, `leader-leaves`, `change-under-way`, `too-much-uncommitted`, `too-many-in-flight`, `too-many-reads`:
  *    the same request may succeed later.

@@ -5,6 +5,8 @@ import { dial } from "../../runtime/transport/dial.ts";
 import { bytes, type Hello, MAX_FRAME_BYTES, parseBody } from "../../runtime/transport/frames.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
 
+// Request and response between members, beside Raft's one-way messages.
+
 export interface AsksOptions {
   readonly env: Env;
   readonly hello: Omit<Hello, "traffic">;

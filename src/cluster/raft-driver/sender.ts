@@ -4,6 +4,8 @@ import type { Env, Timer } from "../../runtime/env/env.ts";
 import { coalesced } from "./coalesce.ts";
 import { MESSAGE_BYTES_MAX } from "./settings.ts";
 
+// Piggybacks the commit index on later appends, to save messages.
+
 /** How long a leader holds back the message that entries are committed, so that it can go with further entries. A client that
  *  writes one thing after the other sends its next write within this time. Followers hear of the commit that much later, but
  *  nobody waits there. */

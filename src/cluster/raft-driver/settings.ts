@@ -1,5 +1,7 @@
 import type { RaftConfig } from "../../core/raft/core.ts";
 
+// The timeouts and limits of the Raft driver, and their translation into the core's ticks.
+
 /** Settings of a member's driver. Times are in ms, sizes in bytes. */
 export interface RaftSettings {
   /** Interval of heartbeats; an election's time is counted in these ticks. It must be at least the longest round trip between

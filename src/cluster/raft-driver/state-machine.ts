@@ -1,5 +1,7 @@
 import type { GroupChange } from "../../core/raft/configuration.ts";
 
+// The interface of the replicated state machine, so that the driver knows nothing of what it replicates.
+
 /** A committed entry. */
 export interface Applied {
   readonly index: number;

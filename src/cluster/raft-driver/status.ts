@@ -7,6 +7,8 @@ import type { Proposals } from "./proposals.ts";
 import type { ReadyLoop } from "./ready-loop.ts";
 import type { Ticker } from "./ticker.ts";
 
+// The status and the statistics of a Raft member, for the API and the metrics.
+
 /** - `empty`: there is no log here yet. `found` a group, or `join` one.
  *  - `waiting`: the disk is too full to begin. The host tries again.
  *  - `aside`: there is a whole log, but this node may not take part with it (`mayTakePart` says why). It sends, answers and

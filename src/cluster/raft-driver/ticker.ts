@@ -1,5 +1,7 @@
 import type { Env, Timer } from "../../runtime/env/env.ts";
 
+// The logical clock of Raft. It drops missed ticks, so that a pause of the process causes no election.
+
 /** If a timer is later than this share of a tick, the process stood still, or other work held the event loop. */
 const LATE_SHARE = 1 / 2;
 /** Turns of the event loop that are left for reading what arrived meanwhile. */

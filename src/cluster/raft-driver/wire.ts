@@ -14,6 +14,8 @@ import {
 import type { Entry, Payload } from "../../core/raft/log.ts";
 import type { Append, Message } from "../../core/raft/messages.ts";
 
+// The versioned binary encoding of Raft messages.
+
 /** Version of the message format. Messages of another version are refused: nodes of different versions agree on one in their
  *  hello. */
 const VERSION = 1;

@@ -1,8 +1,8 @@
 import type { Cell, Dot, DotKey, Entry, Stamp } from "../../../crdt/index.ts";
 import { addedCells, compareDots, compareHlc, dotKey, samePath } from "../../../crdt/index.ts";
 
-// Finds earlier values: from a value's dot to the entry that wrote it, to the dots that this entry removed, and to their entries. The
-// caller reads the log. A walk returns the entries that it lacks, and the caller repeats it once they are there.
+// Walks the causal history of values: from a value's dot to the entry that wrote it, to the dots that this entry removed, and to their
+// entries. The caller reads the log. A walk returns the entries that it lacks, and the caller repeats it once they are there.
 
 /** The entry that wrote each dot; null if the log was cut there. */
 export type Writes = ReadonlyMap<DotKey, Entry | null>;

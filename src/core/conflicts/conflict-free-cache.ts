@@ -1,8 +1,8 @@
 import type { Entry, Row } from "../../../crdt/index.ts";
 import { countBelow, hasKind, hasOnly, LOOKS_EACH, largeCells, samePath, slotTypeOf } from "../../../crdt/index.ts";
 
-// Nearly all large rows are without conflict, and nearly all writes leave them so. To find that out again for each write would take as long
-// as the row is large.
+// A cache of the rows that are known to have no conflict. Nearly all large rows are without conflict, and nearly all writes leave them
+// so. To find that out again for each write would take as long as the row is large.
 
 /** The cells of large rows that are known to be without conflict. */
 const calm = new WeakSet<Row["cells"]>();

@@ -8,6 +8,8 @@ import { LWW, type Policy } from "./policy.ts";
 import { fieldsOf, nameOfType, placeOf } from "./projection.ts";
 import { leading, showRegister } from "./resolution-rules.ts";
 
+// Conflict detection and manual resolution. Conflicts are derived from a row's siblings, so all replicas find the same ones.
+
 /** One place of a row where concurrent writes stand side by side. */
 export interface Conflict {
   readonly path: readonly string[];

@@ -4,6 +4,8 @@ import { LWW, type Policy } from "./policy.ts";
 import { fieldsOf, nameOfType, placeOf, typeAt } from "./projection.ts";
 import { leading, showRegister } from "./resolution-rules.ts";
 
+// Explains why a row shows what it shows, for people who inspect a conflict.
+
 /** One live dot of a row, and whether the policy shows its value. */
 export interface ExplainedCell {
   readonly cell: Cell;

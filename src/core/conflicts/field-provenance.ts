@@ -6,8 +6,8 @@ import { isBeside, mergeJson } from "./json-merge.ts";
 import { jsonOf, membersOf } from "./json-text.ts";
 import type { OfflineWrite } from "./offline-timestamps.ts";
 
-// Finds out which fields a write changes, for json-merge.ts. This happens when the value is written, because only then the value before it
-// is here.
+// Field-level provenance: finds out which fields a write changes, for json-merge.ts. This happens when the value is written, because only
+// then the value before it is here.
 
 /** At the bounds a value goes without a trace: it counts as changed whole then, and what follows begins anew. */
 const PATHS_MAX = 256;

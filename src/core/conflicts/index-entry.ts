@@ -4,6 +4,8 @@ import { type NodeId, nodeOfActor } from "../kernel/ids.ts";
 import type { Conflict } from "./conflict.ts";
 import { placeOf } from "./projection.ts";
 
+// The entries of the conflict index, so that conflicts can be listed and filtered without reading their rows.
+
 /** What lists of conflicts need to find a conflict without reading its row. */
 export interface Opening {
   /** When the second of the conflicting values was written, by the clocks of their writers. So it is the same on all nodes. */

@@ -1,8 +1,8 @@
 import { fromUtf8 } from "../kernel/bytes.ts";
 import { isJsonType } from "../kernel/content-types.ts";
 
-// Handles JSON as pieces of text. So numbers keep all their digits, and a name like `__proto__` is a name like any other. A value that is
-// put together from such pieces holds exactly what its writers wrote.
+// Lossless JSON, handled as pieces of text. So numbers keep all their digits, and a name like `__proto__` is a name like any other. A
+// value that is put together from such pieces holds exactly what its writers wrote.
 
 /** Longer values are shown whole, as written last: to take them apart would hold up all other reads. */
 const BYTES_MAX = 2 ** 20;

@@ -3,8 +3,8 @@ import { compareHlc, dotKey, samePath, tickHlc } from "../../../crdt/index.ts";
 import { originOf } from "./orderings.ts";
 import type { Policy } from "./policy.ts";
 
-// A device's value arrives long after it was written. Its stamp says when it arrived, since history and backups go by stamps. Its origin
-// says when it was written, and policies go by that.
+// Timestamps for offline writes. A device's value arrives long after it was written. Its stamp says when it arrived, since history and
+// backups go by stamps. Its origin says when it was written, and policies go by that.
 
 /** What a device knows about a value that it assigns. */
 export interface Assigned {

@@ -2,7 +2,7 @@ import type { Cell, Origin, RegisterContent } from "../../../crdt/index.ts";
 import { compareDots, compareHlc } from "../../../crdt/index.ts";
 import { assert } from "../kernel/assert.ts";
 
-// Total orders of cells. So what shows never depends on the order in which cells arrived.
+// Total orders of cells, such as last writer wins. So what shows never depends on the order in which cells arrived.
 
 /** Returns a number above zero if `a` is preferred. */
 export type Preference = (a: Cell, b: Cell) => number;

@@ -1,3 +1,5 @@
+// The table of conflict policies, in one place so that all lists of them agree.
+
 /** All policies. The API, the CLI, the control plane and tests take their lists from here; resolution-rules.ts says how each one chooses.
  *  - `shows`: what shows, in a few words.
  *  - `level`: the lowest feature level at which all nodes know this policy. A new one takes `LEVEL_KNOWN` (core/metadata/state.ts), or the

@@ -2,6 +2,8 @@ import { compareText, utf8 } from "../kernel/bytes.ts";
 import { fnv1a } from "../kernel/hashing.ts";
 import type { PolicyName } from "./policy-names.ts";
 
+// Conflict policies and their lookup by bucket and key prefix.
+
 /** Decides which value shows if several stand side by side. It holds everything that this depends on: projection reads nothing else. */
 export interface Policy {
   readonly name: PolicyName;

@@ -7,6 +7,9 @@ import { LWW, type Policy } from "./policy.ts";
 import type { ShownRegister } from "./register-merge.ts";
 import { leading, showRegister } from "./resolution-rules.ts";
 
+// The projection of a row: the one value that readers see of its siblings under a policy. It is never stored, so no
+// policy loses data (I4).
+
 /** What a row shows. It depends on the row and the policy alone. */
 export type Shown =
   | ShownRegister

@@ -4,6 +4,8 @@ import { mergeJson } from "./json-merge.ts";
 import { elementsOf, jsonOf } from "./json-text.ts";
 import { contentOf, inTime, latest } from "./orderings.ts";
 
+// The merging policies for registers: the union of JSON arrays, and the merge of JSON objects.
+
 export interface ShownRegister {
   readonly type: "register";
   readonly contentType: string;

@@ -8,6 +8,8 @@ import type { Policy } from "./policy.ts";
 import type { PolicyName } from "./policy-names.ts";
 import { mergeOf, type ShownRegister, unionOf, valueIn } from "./register-merge.ts";
 
+// How each conflict policy chooses among siblings.
+
 /** What a policy does with several values that stand at one place. */
 type Rule =
   /** One of these registers shows. */

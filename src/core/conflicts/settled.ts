@@ -5,8 +5,9 @@ import { originOf } from "./orderings.ts";
 import type { Policy } from "./policy.ts";
 import { showRegister } from "./resolution-rules.ts";
 
-// A region delivers only the last of its values, but a device's queue may take several batches. Between two of them, a policy may settle
-// a conflict with a value that the device has long replaced. The settled value has a new dot, so the next batch can't remove it.
+// Recognizes a device's superseded value that automatic resolution has written again. A region delivers only the last of its values, but
+// a device's queue may take several batches. Between two of them, a policy may settle a conflict with a value that the device has long
+// replaced. The settled value has a new dot, so the next batch can't remove it.
 
 /** The author of a write with which a policy settles a conflict is this, followed by the policy's name. */
 export const POLICY_AUTHOR = "policy ";

@@ -1,3 +1,5 @@
+// A three-way merge of JSON against the common ancestor, as a proposal to the person who resolves a conflict.
+
 /** A JSON value. Objects are Maps, so that `__proto__` is a name like any other. */
 export type Json = null | boolean | number | string | readonly Json[] | ReadonlyMap<string, Json>;
 

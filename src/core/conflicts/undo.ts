@@ -2,6 +2,8 @@ import type { BackOp, Cell, Content, SlotType } from "../../../crdt/index.ts";
 import { bounded, countedAgain, register, slotTypeOf } from "../../../crdt/index.ts";
 import { InputError } from "../kernel/assert.ts";
 
+// Undoes a resolution or a deletion by a compensating write, because a removed dot can never come back.
+
 /** The operations that put removed values back, beside whatever stands there now. They leave out documents, whose bytes are stored
  *  elsewhere. Throws InputError `not-kept` for a counter with bounds, because nodes that held a share of it may have counted since. */
 export function bringBack(lost: readonly Cell[], featureLevel: number): BackOp[] {

@@ -1,6 +1,8 @@
 import { InputError } from "./assert.ts";
 import { fromBase64 } from "./bytes.ts";
 
+// The interface of authenticated encryption (AEAD), so that pure code can encrypt without importing a cipher.
+
 /** Authenticated encryption. The Env hands it to pure folders, which have neither `crypto` nor randomness of their own. */
 export interface Aead {
   /** Returns the nonce (12 bytes), the ciphertext and the tag (16 bytes). `key` has 16, 24 or 32 bytes.

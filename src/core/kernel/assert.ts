@@ -1,3 +1,5 @@
+// Assertions and the two kinds of failure (I13): bad input is refused, and a broken invariant stops the node.
+
 /** An impossible internal state. No code catches this error to go on: the node stops before the fault can spread (I13). */
 export class InternalError extends Error {
   override name = "InternalError";

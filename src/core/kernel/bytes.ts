@@ -1,5 +1,7 @@
 import { assert, InputError } from "./assert.ts";
 
+// Byte and text primitives, and the canonical binary encoding: equal values have equal bytes, as digests require.
+
 const encoder = new TextEncoder();
 const strictDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 

@@ -1,3 +1,5 @@
+// Classifies media types, so that all parts agree on which values are text or JSON.
+
 export function isJsonType(contentType: string): boolean {
   return /^application\/(?:[\w.-]+\+)?json(?:$|[; ])/i.test(contentType);
 }

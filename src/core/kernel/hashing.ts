@@ -1,3 +1,5 @@
+// The hash functions of pure code: the type of an injected SHA-256, and a fast non-cryptographic hash.
+
 /** SHA-256. The Env hands it to pure folders, which have no `crypto` of their own. */
 export type Sha256 = (bytes: Uint8Array) => Uint8Array;
 

@@ -1,3 +1,5 @@
+// Parses network addresses, for code that can't use Node's own parsers.
+
 /** Splits `host:port` or `[v6]:port`. Returns undefined if the text is neither, or if the port is above 65,535. */
 export function splitHostPort(text: string): { readonly host: string; readonly port: number } | undefined {
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^\s:[\]/]+)):(\d{1,5})$/.exec(text);

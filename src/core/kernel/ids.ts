@@ -1,5 +1,7 @@
 import { InputError } from "./assert.ts";
 
+// Branded types for the ids of nodes, actors and regions, so that an unchecked string can't pass for one.
+
 declare const brand: unique symbol;
 export type Branded<T, Name extends string> = T & { readonly [brand]: Name };
 

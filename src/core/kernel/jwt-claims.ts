@@ -1,3 +1,5 @@
+// Access to the claims of a JWT, whose shape differs among identity providers.
+
 /** What a token says about its holder. */
 export type Claims = Readonly<Record<string, unknown>>;
 

@@ -1,5 +1,7 @@
 import type { RuleRange } from "./key-ranges.ts";
 
+// An index of subscriptions by key and prefix, for the fan-out of changes.
+
 /** One call of `add`. All its ranges share it, because a node may have millions of ranges. */
 interface Entry<T> {
   readonly value: T;

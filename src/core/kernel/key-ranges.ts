@@ -1,4 +1,4 @@
-// The keys of one bucket that a caller's rules cover.
+// Sorted key ranges: the keys of one bucket that a caller's access rules cover.
 
 /** One key, or all keys that begin with a text. */
 export interface RuleRange {

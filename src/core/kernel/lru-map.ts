@@ -1,3 +1,5 @@
+// A weighted cache with approximate LRU eviction, which bounds the memory of its users (I12).
+
 interface Entry<K, V> {
   readonly key: K;
   value: V;

@@ -2,6 +2,8 @@ import { assert } from "./assert.ts";
 import { Writer } from "./bytes.ts";
 import type { Sha256 } from "./hashing.ts";
 
+// A fast message authentication code, mainly so that clients can't forge the tokens that a node hands out.
+
 export const MAC_BYTES = 16;
 
 const KEY_BYTES = 32;

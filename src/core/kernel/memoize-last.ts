@@ -1,3 +1,5 @@
+// Memoization of a validator's last success, for the hot path of requests.
+
 /** Returns the same test with a memory for the last text that passed. Most requests bring the same texts as the request before, and
  *  fifteen regular expressions for each request took an eighth of the time of a small write. */
 export function remembering(passes: (text: string) => boolean): (text: string) => boolean {

@@ -1,3 +1,5 @@
+// An injectable, seedable random number generator, so that simulations replay exactly.
+
 /** A source of random numbers that a state machine is given. Real worlds seed it from the system, simulated worlds from the run's seed. */
 export interface Rng {
   /** 32 random bits. */

@@ -1,3 +1,5 @@
+// The interface of tracing spans, so that lower layers can be traced without importing the tracer.
+
 /** A part of a traced request: at one node, from its beginning to its end. */
 export interface Span {
   /** Names this span to other programs and nodes, as the header `traceparent` does (W3C Trace Context). */

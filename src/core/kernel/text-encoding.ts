@@ -1,7 +1,8 @@
 import { InputError } from "./assert.ts";
 import { concatBytes, EMPTY_BYTES, fromUtf8, utf8 } from "./bytes.ts";
 
-// Reads text files as common programs save them. Windows programs and spreadsheets put a byte-order mark before UTF-8, or write UTF-16.
+// Detects the encoding of text files and converts them to UTF-8. Windows programs and spreadsheets put a byte-order mark before UTF-8, or
+// write UTF-16.
 
 export type Encoding = "UTF-8" | "UTF-16LE" | "UTF-16BE";
 

@@ -12,6 +12,8 @@ import { SETTING_COMMANDS } from "./setting-commands.ts";
 import { type ControlState, placeOfPolicy } from "./state.ts";
 import { presentText } from "./texts.ts";
 
+// The transition function of the metadata state machine: deterministic, and with deduplication of commands by id.
+
 /** What became of a command. `version` is the state's version afterwards: the command's own index if it changed anything. */
 export type Result = Applied | Refused;
 

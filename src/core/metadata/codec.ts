@@ -47,10 +47,10 @@ import { type ControlState, LEVEL_KNOWN, placeOfPolicy, sorted } from "./state.t
 import { agreedTableSchema, TABLES_MAX } from "./tables.ts";
 import { agreedTextSchema, TEXTS_BYTES_MAX, TEXTS_MAX } from "./texts.ts";
 
-// Commands and states as bytes: JSON with sorted keys, whole numbers and no spaces, so that equal states have equal bytes on
-// every node. Bytes in any other form are refused, and so are fields that this version doesn't know: if a node kept or dropped
-// such a field, its state would differ from that of nodes which understand it. A new field therefore needs a higher feature
-// level. A node that meets a level above its own stops applying (`unknown-level`) until it is upgraded.
+// The canonical encoding of commands and states: JSON with sorted keys, whole numbers and no spaces, so that equal states have equal
+// bytes on every node. Bytes in any other form are refused, and so are fields that this version doesn't know: if a node kept or dropped
+// such a field, its state would differ from that of nodes which understand it. A new field therefore needs a higher feature level. A node
+// that meets a level above its own stops applying (`unknown-level`) until it is upgraded.
 
 /** The longest text takes half of this, if each of its characters is escaped. Commands about many shards may take all of it, those about roles
  *  10 KiB, all others less than 4 KiB. */

@@ -44,6 +44,8 @@ import {
 import { tableName, tableSchema } from "./tables.ts";
 import { textName, textSchema } from "./texts.ts";
 
+// The schemas of the commands in the Raft log, and the feature level that each needs during a rolling upgrade.
+
 /** Fields of every command. The proposer sets times and random ids, so that applying a command reads no clock. */
 const envelope = {
   /** Random. A retry has the same id, so the command is applied once. */

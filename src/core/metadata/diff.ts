@@ -2,6 +2,8 @@ import { groupBy } from "../kernel/group-by.ts";
 import type { Json } from "./codec.ts";
 import type { Tree } from "./view.ts";
 
+// A structural diff of the configuration, so that watchers get changes and not whole states.
+
 /** A place in a view whose value has changed. Without `before` the value is new; without `after` it is gone. */
 export interface Change {
   readonly path: readonly string[];

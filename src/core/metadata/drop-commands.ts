@@ -3,7 +3,7 @@ import { DROPS_MAX, dropOf, ENDED_DROPS_MAX } from "./drops.ts";
 import { refuse } from "./refusals.ts";
 import type { ControlState } from "./state.ts";
 
-// An operator begins the drop of a bucket. The leader ends the drop when no member has a record of the bucket any more.
+// Commands that drop a bucket. An operator begins the drop, and the leader ends it when no member has a record of the bucket any more.
 
 export function dropBucket(state: ControlState, command: CommandOf<"drop-bucket">, since: number): ControlState {
   const { bucket, by, reason, atMs } = command;

@@ -1,5 +1,7 @@
 import { type HomeMap, homeOf } from "./homes.ts";
 
+// The buckets that gateways reserve, so that a change of homes can't take them from a gateway unnoticed.
+
 /** The settings that open a port of these gateways. */
 export const GATEWAY_PORTS = ["hkp.bind", "consul.bind", "dns.bind"] as const;
 

@@ -5,7 +5,7 @@ import { withNewcomer, withoutAsked, withoutNewcomers } from "./rebalance-comman
 import { refuse } from "./refusals.ts";
 import type { ControlState } from "./state.ts";
 
-// Commands that change who holds a shard. The steward begins each change, and the node that comes or goes ends it.
+// Commands that change who holds a shard. The balancer begins each change, and the node that comes or goes ends it.
 
 export type Step = CommandOf<"change-holders">["steps"][number];
 type Homes = ControlState["homes"];

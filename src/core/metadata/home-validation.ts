@@ -2,6 +2,8 @@ import { InputError } from "../kernel/assert.ts";
 import { nodesOf } from "./homes.ts";
 import { type ControlState, sorted } from "./state.ts";
 
+// Validates the homes of a state that didn't come from applying commands here.
+
 /** Returns the state. Throws InputError `bad-state` if no command can have made its homes: a node that followed them would stop. */
 export function withSoundHomes(state: ControlState): ControlState {
   const why = whyHomesUnsound(state);

@@ -4,6 +4,8 @@ import { refuse } from "./refusals.ts";
 import { dropped, put } from "./setting-commands.ts";
 import { type ControlState, sorted } from "./state.ts";
 
+// Commands that add, change and remove the issuers of OpenID Connect.
+
 export function setIssuer(state: ControlState, command: CommandOf<"set-issuer">, version: number): ControlState {
   const { issuer, trust } = command;
   if (trust === null)

@@ -2,9 +2,10 @@ import { partsOfPattern } from "./key-patterns.ts";
 import type { AccessRole } from "./schemas.ts";
 import { type ControlState, sorted } from "./state.ts";
 
-// Each issuer chooses its persons' claims alone, so `{email}` of one issuer proves nothing about `{email}` of another. The state machine
-// checks this for `{sub}` only (`keptApart`), and nodes of all versions must decide alike there. So the node that takes an administrator's
-// request checks the other claims before it proposes the change.
+// Detects access rules that would give persons of two issuers the same records. Each issuer chooses its persons' claims alone, so
+// `{email}` of one issuer proves nothing about `{email}` of another. The state machine checks this for `{sub}` only (`keptApart`), and
+// nodes of all versions must decide alike there. So the node that takes an administrator's request checks the other claims before it
+// proposes the change.
 
 /** A rule with claims, as the persons of one issuer get it. */
 interface Rule {

@@ -1,7 +1,8 @@
 import { type AgreedSecurity, MAX, type Member, type Security } from "./schemas.ts";
 import { type ControlState, sorted } from "./state.ts";
 
-// Replaces keys and certificate authorities step by step. Each function returns what the cluster should agree on next.
+// Staged rotation of gossip keys and certificate authorities, so that members never stop trusting each other. Each function returns what
+// the cluster should agree on next.
 
 type Authority = Security["authorities"][number];
 /** Settings of a cluster with its first authority and the gossip key that it has now. */

@@ -1,5 +1,7 @@
 import type { Home } from "./homes.ts";
 
+// The quorum intersection check that is made before a shard's holder is given up.
+
 /** Could a read at `r=quorum` lack a write that was confirmed at `w=quorum`, if a shard loses one of these holders for good?
  *  - A write is on more than half of the holders, so one of those that answer has it only if they are at least half.
  *  - After a holder was lost, a write may be on only half of the others, until a new holder has copied it. From an even number of

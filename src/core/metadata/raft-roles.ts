@@ -2,6 +2,8 @@ import type { Configuration, GroupChange } from "../raft/configuration.ts";
 import type { Member } from "./schemas.ts";
 import type { ControlState } from "./state.ts";
 
+// The leader's view of the Raft group and of its fault tolerance, which autopilot and the checks of removals share.
+
 /** What the leader knows about the Raft group from Raft's own messages. This is evidence, unlike gossip. All times are ms of the
  *  same clock as the `nowMs` that they are compared with. */
 export interface GroupView {

@@ -5,7 +5,7 @@ import type { Asked } from "./rebalancing.ts";
 import { refuse } from "./refusals.ts";
 import type { ControlState } from "./state.ts";
 
-// Commands that tell the steward what to do. The functions work like those of member-commands.ts.
+// Commands that control the shard balancer. The functions work like those of member-commands.ts.
 
 export function rebalance(state: ControlState, { order }: CommandOf<"rebalance">, version: number): ControlState {
   const { sharding } = state;

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { count, MAX, name } from "./schemas.ts";
 
-// What the steward must know besides the table of holders. It is agreed, so that a new leader goes on where the old one stopped.
+// The balancer's state besides the table of holders. It is agreed, so that a new leader goes on where the old one stopped.
 
 /** The most transfers of one rebalance: they fit in one command. */
 export const ASKED_MAX = 512;

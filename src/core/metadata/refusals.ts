@@ -1,5 +1,7 @@
 import { InputError } from "../kernel/assert.ts";
 
+// The reasons for which the state machine rejects a command, as stable slugs for clients.
+
 /** Reasons to refuse a command, each with the HTTP status that fits. */
 export const REFUSALS = {
   "no-cluster": 404,

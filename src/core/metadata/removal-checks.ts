@@ -3,6 +3,8 @@ import { answers, type GroupView } from "./raft-roles.ts";
 import type { Slug } from "./refusals.ts";
 import { type ControlState, ownersOf, sorted, votersWanted } from "./state.ts";
 
+// Safety checks before a member is drained or removed, so that neither data nor the quorum is lost.
+
 /** A reason why a member may not go now, and what to do about it. */
 export interface Obstacle {
   readonly slug: Slug;

@@ -16,6 +16,8 @@ import { type ControlState, LEVEL_KNOWN } from "./state.ts";
 import { decodeTold, encodeTold } from "./state-transfer.ts";
 import { Feed } from "./watch-feed.ts";
 
+// The replicated state machine of the cluster's metadata, with monotonic reads at each node.
+
 /** The state machine to which the Raft driver applies committed entries, and the state that this node shows. It shows the newest
  *  state that it has from its log or from peers. A member outside the group only gets states from peers; one in the group may
  *  hear of a version before its log has it. The shown state never goes back, whatever happens to the log. */

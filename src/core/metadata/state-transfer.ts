@@ -6,8 +6,8 @@ import { commandSchema, type Kind } from "./commands.ts";
 import { author, count, reasonText, requestId, timeMs } from "./schemas.ts";
 import { FEED_EVENTS_MAX, type PastVersion, type VersionEvent } from "./watch-feed.ts";
 
-// The form in which nodes send a state to others and save it for the next start: with the last versions that led to it, so that
-// watchers miss none.
+// State transfer: the form in which nodes send a state to others and save it for the next start. It includes the last versions that led
+// to the state, so that watchers miss none.
 
 /** Limit for the versions beside a state; the oldest are left out. If changes are larger than about 4 KiB each, watchers get
  *  `reset` after fewer versions than the feed keeps. */

@@ -24,6 +24,8 @@ import type {
 import type { AgreedTable } from "./tables.ts";
 import type { AgreedText } from "./texts.ts";
 
+// The cluster's metadata as an immutable value, which nodes read locally so that data never waits for Raft (I10).
+
 /** What the cluster has agreed on. It is an immutable value, and all nodes that applied the same commands have the same one. The
  *  order of table entries means nothing: sort them (`sorted`) before you decide anything by going through them. */
 export interface ControlState {

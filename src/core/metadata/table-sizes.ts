@@ -1,6 +1,7 @@
 import { utf8Length } from "../kernel/bytes.ts";
 
-// The sizes of the state's large tables. Rows and tables never change in place, so each is measured once.
+// Memoized sizes of the state's large tables, for the limit on the state's size. Rows and tables never change in place, so each is
+// measured once.
 
 const known = new WeakMap<object, number>();
 

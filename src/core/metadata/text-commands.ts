@@ -4,6 +4,8 @@ import { refuse } from "./refusals.ts";
 import type { ControlState } from "./state.ts";
 import { presentText, TEXT_VERSIONS_MAX, TEXTS_BYTES_MAX, TEXTS_MAX, type TextVersion } from "./texts.ts";
 
+// The command that sets or deletes a versioned text (texts.ts).
+
 type Texts = ControlState["texts"];
 
 export function setText(state: ControlState, command: CommandOf<"set-text">, version: number): ControlState {

@@ -3,6 +3,8 @@ import type { MemberCertificate } from "./schemas.ts";
 import type { ControlState } from "./state.ts";
 import type { AgreedText } from "./texts.ts";
 
+// The public view of the metadata, with secrets redacted.
+
 /** Length of shortened hashes, for people to compare. */
 const SHOWN_DIGITS = 16;
 

@@ -1,6 +1,8 @@
 import { compareText } from "../kernel/bytes.ts";
 import type { NewMember } from "./schemas.ts";
 
+// Ranks candidates for voters by failure domain, so that the loss of one region or zone costs few votes.
+
 type Placed = Readonly<Pick<NewMember, "id" | "region" | "zone" | "weight">>;
 
 /** Sorts members, the best next voter first: first by the fewest of these voters in the region, then in the zone, then by the

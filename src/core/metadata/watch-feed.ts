@@ -4,6 +4,8 @@ import { type Change, diff, narrowedTo, replay } from "./diff.ts";
 import type { ControlState } from "./state.ts";
 import { type Tree, viewOf, viewsOfChange } from "./view.ts";
 
+// The watch feed of the metadata: a bounded history of versions from which watchers resume.
+
 /** One version of the state: who made it, and what changed since the version before. */
 export interface VersionEvent {
   readonly version: number;

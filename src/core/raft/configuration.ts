@@ -2,6 +2,8 @@ import { InputError } from "../kernel/assert.ts";
 import { Progress } from "./progress.ts";
 import { type Id, jointCommitted, jointVote, type VoteResult } from "./quorum.ts";
 
+// Membership changes of Raft, by single steps and by joint consensus (Ongaro 2014, §4).
+
 /** The voters and learners of a group and, while the group changes, both the old and the new voters. */
 export interface Configuration {
   readonly incoming: ReadonlySet<Id>;

@@ -14,6 +14,8 @@ import type { Message } from "./messages.ts";
 import { Progress } from "./progress.ts";
 import type { Id } from "./quorum.ts";
 
+// The persistent and volatile state of a Raft member, apart from raft.ts so that election, leader and reads can share it.
+
 export type Role = "follower" | "pre-candidate" | "candidate" | "leader";
 
 /** What must be on disk before other nodes hear of it. */

@@ -3,6 +3,8 @@ import type { Core } from "./core.ts";
 import type { Vote, VoteReply } from "./messages.ts";
 import type { Id, VoteResult } from "./quorum.ts";
 
+// Leader election. The pre-vote keeps a member that was cut off from disturbing the group with higher terms.
+
 /** Elects a leader by pre-votes and votes (Ongaro 2014, §3.4, §9.6). */
 export class Election {
   readonly #core: Core;

@@ -7,6 +7,8 @@ import type { Progress } from "./progress.ts";
 import type { Id } from "./quorum.ts";
 import { Reads } from "./read-index.ts";
 
+// Log replication and leadership transfer: the leader's half of Raft.
+
 const END_JOINT: GroupChange = { transition: "joint-explicit", changes: [] };
 
 /** The work of a leader: it sends its log to the others, counts who has it, sends heartbeats and hands over. */

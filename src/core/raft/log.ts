@@ -2,6 +2,8 @@ import { assert, present } from "../kernel/assert.ts";
 import type { GroupChange } from "./configuration.ts";
 import type { Id } from "./quorum.ts";
 
+// The Raft log, with compaction by snapshots.
+
 export type Payload =
   | { readonly kind: "command"; readonly data: Uint8Array }
   | { readonly kind: "change"; readonly change: GroupChange; readonly data: Uint8Array }

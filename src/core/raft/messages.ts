@@ -1,6 +1,8 @@
 import type { Entry, Payload, Snapshot } from "./log.ts";
 import type { Id } from "./quorum.ts";
 
+// The messages of the Raft protocol, as plain data; the driver encodes and sends them.
+
 interface Between {
   readonly from: Id;
   readonly to: Id;

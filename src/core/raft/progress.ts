@@ -1,5 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 
+// Flow control of log replication, for each follower.
+
 /** How a leader sends to a follower. `probe`: it isn't known up to where the logs agree, so one message is sent at a time.
  *  `replicate`: that is known, and several messages may be on their way. `snapshot`: the follower needs a snapshot, and gets
  *  nothing else until it has it. */

@@ -1,3 +1,5 @@
+// Quorum arithmetic for votes and the commit index, in simple and joint configurations.
+
 /** A member of the group: a node's id. */
 export type Id = string;
 

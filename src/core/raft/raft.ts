@@ -10,6 +10,8 @@ import type { Progress } from "./progress.ts";
 import type { Id } from "./quorum.ts";
 import type { ReadState } from "./read-index.ts";
 
+// The entry point of the Raft core. It does no I/O, so a simulator can drive it through any schedule.
+
 /** What the driver has to do now. It writes to disk first: `afterDurable` is sent once hard state, snapshot and entries are
  *  durable. */
 export interface Ready {

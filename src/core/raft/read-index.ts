@@ -2,6 +2,8 @@ import { voteOf } from "./configuration.ts";
 import type { Core } from "./core.ts";
 import type { Id } from "./quorum.ts";
 
+// The ReadIndex protocol, which keeps a deposed leader from serving stale reads.
+
 /** A read that this node asked for (`from` is its own id), or a follower. */
 interface Pending {
   readonly id: number;

@@ -2,6 +2,8 @@ import { InputError } from "../../core/kernel/assert.ts";
 import type { AgreedTable, Column } from "../../core/metadata/tables.ts";
 import type { Reads } from "./row-security.ts";
 
+// The interface of SQL queries and live queries, for the protocols that offer them.
+
 export { type Reads, sees, seesProgress } from "./row-security.ts";
 
 /** A value as SQLite knows it: a boolean is 0 or 1, JSON is text. A bigint is an integer beyond 2^53, with at most 64 bits. */

@@ -2,6 +2,8 @@ import type { RowKey } from "../../storage/store.ts";
 import type { SqlValue } from "./api.ts";
 import type { TableRow } from "./rows.ts";
 
+// Batches changes of records into one transaction of their table.
+
 /** The approximate size of a row without its texts. */
 const ROW_SIZE = 100;
 

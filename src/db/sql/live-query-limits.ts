@@ -4,6 +4,8 @@ import type { Query } from "./api.ts";
 import { sees } from "./row-security.ts";
 import { readStatement } from "./statement.ts";
 
+// Admission control and fair scheduling for live queries (I12).
+
 /** Subscriptions over whole buckets that a node serves. More would allow more live screens; each one runs its statement again after
  *  every change of its tables. */
 export const LIVE_MAX = 100;

@@ -7,6 +7,8 @@ import { type Found, type TableRow, tableRow } from "./rows.ts";
 import type { KeeperParts, TableKeeper } from "./table-state.ts";
 import { seenOf, UNFILLED } from "./watermarks.ts";
 
+// Incremental maintenance of a materialized view, from the replica's change feed.
+
 const PAGE = { limit: 500, maxBytes: 2 ** 20 };
 /** A single change is written at once. Changes within this time after it are written together. */
 const TOGETHER_MS = 20;

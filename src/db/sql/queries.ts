@@ -10,6 +10,8 @@ import { rowsSeen, sees, seesProgress } from "./row-security.ts";
 import { readStatement } from "./statement.ts";
 import { Tables, type TablesParts } from "./tables.ts";
 
+// Runs statements and live queries on the local materialized tables.
+
 export interface QueriesParts extends TablesParts {
   readonly replica: TablesParts["replica"] & Pick<ReplicaApi, "readiness">;
   readonly engine: Engine | null;

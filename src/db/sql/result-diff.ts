@@ -1,5 +1,7 @@
 import type { ResultColumn, RowChange, SqlValue } from "./api.ts";
 
+// Diffs successive results of a live query, so that its reader gets only the rows that changed.
+
 /** A row that was sent to the reader. */
 export interface ToldRow {
   readonly id: string;

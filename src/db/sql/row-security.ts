@@ -1,7 +1,7 @@
 import { type RuleRanges, under } from "../../core/kernel/key-ranges.ts";
 import type { AgreedTable } from "../../core/metadata/tables.ts";
 
-// Which rows of tables a caller sees.
+// Row-level security: which rows of tables a caller sees, by the keys that it may read.
 
 /** The keys of a bucket that a caller may read. Null: all of them. */
 export type Reads = (bucket: string) => RuleRanges;

@@ -10,6 +10,8 @@ import type { Column, Declaration } from "../../core/metadata/tables.ts";
 import type { RowRead } from "../../storage/store.ts";
 import { integerOf, type SqlValue } from "./api.ts";
 
+// Maps a record to the columns of its table.
+
 /** A record as a row of a table. */
 export interface TableRow {
   readonly key: string;

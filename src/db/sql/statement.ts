@@ -1,6 +1,8 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import type { SqlValue } from "./api.ts";
 
+// Tokenizes a client's SQL and binds its parameters, before SQLite sees it.
+
 export interface Statement {
   /** The statement with its parameters as `?1`, `?2`; `params` are their values. */
   readonly sql: string;

@@ -5,6 +5,8 @@ import type { RowKey } from "../../storage/store.ts";
 import type { TableState } from "./api.ts";
 import type { KeptTable, TableFiles, TableSink } from "./backend.ts";
 
+// The interface and the status of a materialized table, alike with and without a home.
+
 /** Keeps one version of one table: from this node's replica (materializer.ts), or from the shards of a home (db/sql/homes/home-table.ts). */
 export interface TableKeeper extends Omit<TableState, "state"> {
   readonly table: KeptTable;

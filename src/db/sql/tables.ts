@@ -12,6 +12,8 @@ import type { KeptTable, TableFiles } from "./backend.ts";
 import { Keeper } from "./materializer.ts";
 import { type KeeperParts, type OnChange, stateOf, type TableKeeper } from "./table-state.ts";
 
+// Reconciles this node's materialized tables with the agreed declarations.
+
 export interface TablesParts {
   readonly replica: KeeperParts["replica"] & Pick<ReplicaApi, "subscribe">;
   readonly policies: Pick<Policies, "of" | "markOf">;

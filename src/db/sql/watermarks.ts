@@ -4,6 +4,8 @@ import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import type { Mark } from "./backend.ts";
 
+// The encoding of a table's watermark: the position in the change feed up to which its rows are current.
+
 /** The mark of a table that has only some of the records. */
 export const UNFILLED: Mark = { seen: [], policies: "" };
 

@@ -7,6 +7,8 @@ import { ChunkMissing, type Supply } from "./fetch.ts";
 import type { Body } from "./manifest.ts";
 import { type SurveyParts, survey } from "./reference-scan.ts";
 
+// Garbage collection of chunks by mark and sweep. Deleting an object removes only its record, so its files would stay for ever.
+
 /** Each sweep reads one part of so many of the chunks, to find damage in those that no client reads. */
 const SCRUB_PARTS = 32;
 /** 48 bits of a name fit a number, and a million numbers fit a small node. Two names that begin alike only keep a chunk too long. */

@@ -3,6 +3,8 @@ import type { Env } from "../../runtime/env/env.ts";
 import { BlobError, type BlobStore } from "../../storage/blobs/blob-store.ts";
 import { roomLevelOf, Unavailable } from "../api.ts";
 
+// A content-addressed store of chunks, with pins that keep the garbage collector from deleting a chunk that is in use.
+
 /** Chunks that some work needs. The sweeper spares them until the work lets go. */
 export class Pins {
   readonly #names = new Set<string>();

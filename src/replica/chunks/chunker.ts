@@ -6,6 +6,8 @@ import { AT_ONCE, type Supply } from "./fetch.ts";
 import { type Body, CHUNK_BYTES, type Piece, packPieces } from "./manifest.ts";
 import type { Neighbours } from "./peers.ts";
 
+// Chunking of object bodies, so that an object of any size is streamed in bounded memory.
+
 /** Up to this size, bytes cost less in a record than in a file. */
 const INLINE_BYTES_MAX = 4_096;
 /** Listings read records, so a longer list of pieces goes into chunks of its own. */

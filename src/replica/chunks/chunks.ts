@@ -15,6 +15,8 @@ import { type AskNode, Neighbours, PREFIX } from "./peers.ts";
 import { Returning } from "./restore.ts";
 import { Gatherer } from "./resync.ts";
 
+// The composition root of the chunk layer: its store, fetching, resync and garbage collection.
+
 /** The gossip tag of a node that takes objects or has chunks. */
 export const CHUNKS_TAG = "chunks";
 /** How often a node looks whether a sweep is due. */

@@ -9,6 +9,8 @@ import { isMet, type Level, type PartitionSeen, type ReplicaApi, Unavailable } f
 import type { Neighbours } from "./peers.ts";
 import type { Gatherer } from "./resync.ts";
 
+// Write acknowledgement for objects. A replicated record is of no use without its chunks, so a write waits for both.
+
 /** How long a write waits for nodes that it doesn't need. */
 const COURTESY_MS = 1_000;
 const RECORD_MS = 3_000;

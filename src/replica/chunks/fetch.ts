@@ -4,6 +4,8 @@ import type { Pins, Shelf } from "./chunk-store.ts";
 import { type Body, type Piece, piecesIn, unpackPieces } from "./manifest.ts";
 import type { Neighbours } from "./peers.ts";
 
+// Read-through access to chunks, with read repair: a record may arrive before its chunks, and a file may be damaged.
+
 /** Chunks that one body fetches at a time. More: faster over long distances; less: less memory. */
 export const AT_ONCE = 4;
 

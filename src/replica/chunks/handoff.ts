@@ -6,6 +6,8 @@ import type { Supply } from "./fetch.ts";
 import type { Neighbours } from "./peers.ts";
 import { type SurveyParts, survey } from "./reference-scan.ts";
 
+// Handoff of chunks before a node is decommissioned, because it may have their only copies.
+
 const NAMES_AT_ONCE = 32;
 
 export interface HandingParts extends SurveyParts {

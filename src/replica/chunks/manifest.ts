@@ -5,7 +5,7 @@ import { bigEndian, Cursor } from "../../core/kernel/binary-cursor.ts";
 import { concatBytes, fromBase64, fromHex, fromUtf8, toHex } from "../../core/kernel/bytes.ts";
 import { LAST_CHARACTER } from "../../core/kernel/max-character.ts";
 
-// How a record names bytes that lie outside the store (docs/protocols/object-store.md, Records and files).
+// The manifest of an object: how a record names the chunks that lie outside the store (docs/protocols/object-store.md, Records and files).
 
 /** A value of this type is JSON with a field `body`. Nodes keep the chunks that such values name, in whatever bucket. */
 export const MANIFEST_TYPE = "application/vnd.starling.manifest";

@@ -4,6 +4,8 @@ import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import type { ReadRequest, ReplicaApi } from "../api.ts";
 
+// The peers to ask for chunks, and the way to ask them.
+
 /** No path of the HTTP API begins so, and clients can't send requests over the links between nodes. */
 export const PREFIX = "/$chunks/";
 /** A chunk shares its link with others, and the bytes between regions may be limited. A link that is cut ends sooner. */

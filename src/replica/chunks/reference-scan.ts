@@ -3,6 +3,8 @@ import type { RowKey } from "../../storage/store.ts";
 import { type ReplicaApi, Unavailable } from "../api.ts";
 import { type Body, BUCKET_KEY, bodiesIn, mayHaveBodies } from "./manifest.ts";
 
+// A scan for references to chunks. There are no reference counts, so only the records tell which chunks are needed.
+
 /** Small pages, because clients' requests wait while one is read. */
 const PAGE = { prefix: "", limit: 250, maxBytes: 2 ** 20 };
 

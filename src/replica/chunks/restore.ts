@@ -7,6 +7,8 @@ import { ChunkMissing, type Supply } from "./fetch.ts";
 import { type Body, bodiesIn } from "./manifest.ts";
 import type { Gatherer } from "./resync.ts";
 
+// The receiving end of a restore of objects into a running cluster.
+
 /** A restore sends all chunks first, and then the records. Its chunks stay pinned for so long after the last one. */
 const PINNED_MS = 3_600_000;
 const WANTED_AT_ONCE = 100;

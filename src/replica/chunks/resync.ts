@@ -6,6 +6,8 @@ import type { Supply } from "./fetch.ts";
 import { type Body, bodiesIn } from "./manifest.ts";
 import { type Buckets, type SurveyParts, survey } from "./reference-scan.ts";
 
+// Background resync of chunks. Replication brings only records, so each node pulls the chunks itself.
+
 /** Records that are remembered as incomplete. Further ones are found by a survey. */
 const WAITING_MAX = 50_000;
 /** Records that are completed at a time: small objects have one chunk each. */

@@ -2,6 +2,8 @@ import * as A from "@automerge/automerge";
 import { InputError } from "../../core/kernel/assert.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
 
+// A parser for the chunks and changes of Automerge's binary format, so that an update can be checked before it is applied.
+
 const HEAD_BYTES = 32;
 
 // Reads Automerge's binary format: a series of changes, or a whole document packed together.

@@ -4,6 +4,8 @@ import { concatBytes, fromHex, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import type { Rewriting } from "./engine.ts";
 import { textEdits } from "./text-diff.ts";
 
+// Turns a whole new text into an Automerge change, for clients that write text and run no Automerge.
+
 /** The change that gives a field this text; null if it has the text already. The document itself doesn't change. */
 export function rewriteText(
   doc: A.Doc<Record<string, unknown>>,

@@ -4,9 +4,10 @@ import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { type Change, changesOf } from "./automerge-changes.ts";
 import type { PastEdit } from "./engine.ts";
 
-// A change of Automerge is a list of operations. Each gives a value to a place (a key of a map, an element of a list or text), or
-// removes values, and names in `pred` the operations whose values it replaces or removes. The ids of operations count up:
-// `7@author`. An element stays in its list after it has lost its value, so an element that gets its value again is where it was.
+// Selective undo for Automerge, by inverse operations. A change of Automerge is a list of operations. Each gives a value to a place (a
+// key of a map, an element of a list or text), or removes values, and names in `pred` the operations whose values it replaces or removes.
+// The ids of operations count up: `7@author`. An element stays in its list after it has lost its value, so an element that gets its value
+// again is where it was.
 
 /** An operation as the library decodes and encodes it. The library's own type lacks some of these fields. */
 interface Op {

@@ -6,6 +6,8 @@ import { rewriteText } from "./automerge-text.ts";
 import { undo } from "./automerge-undo.ts";
 import type { Engine, OpenDocument, Rewriting } from "./engine.ts";
 
+// The document engine for Automerge: an adapter from that library to the interface in engine.ts.
+
 type Doc = A.Doc<Record<string, unknown>>;
 
 export const automerge: Engine = {

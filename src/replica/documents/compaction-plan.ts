@@ -1,6 +1,8 @@
 import type { Dot, DotKey, Part, Steps } from "../../../crdt/index.ts";
 import { chainsOf, valueInSteps } from "../../../crdt/index.ts";
 
+// The pure planner of document compaction. Each edit is stored as a part, so parts must be merged to keep loading fast.
+
 /** Edits of one author within this time become one part in the history. It still shows who wrote what and when, and a document on
  *  which people typed for hours has hundreds of parts instead of a hundred thousand. */
 const SPAN_MS = 60_000;

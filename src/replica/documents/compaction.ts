@@ -10,6 +10,8 @@ import { dotsBelowTop, planFold } from "./compaction-plan.ts";
 import { updatesOf } from "./engine.ts";
 import type { Engines } from "./engines.ts";
 
+// Background compaction of collaborative documents; compaction-plan.ts decides what is merged.
+
 export interface HousekeepingOptions {
   readonly replica: Pick<ReplicaApi, "documents" | "deletion" | "owners">;
   readonly clock: Clock;

@@ -9,6 +9,8 @@ import type { Engine, EngineName } from "./engine.ts";
 import { type Engines, engineOf } from "./engines.ts";
 import { Room, type RoomHost } from "./room.ts";
 
+// The registry of open documents, so that all editors of one document at this node share one room.
+
 /** How long an unused document stays in memory, so that a client that reconnects finds it there. */
 const IDLE_MS = 30_000;
 /** A document that clients keep open but don't use leaves memory after ten times as long. */

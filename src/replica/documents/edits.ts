@@ -4,6 +4,8 @@ import type { WriteRequest, WriteResult } from "../api.ts";
 import type { Engine } from "./engine.ts";
 import type { Memory } from "./tombstone-state.ts";
 
+// Batches of document edits, so that fast typing doesn't cost a log entry for each key.
+
 /** The author of an edit. With `mark` the edit counts once, and gets a log entry of its own. */
 export type Editor = Pick<WriteRequest, "author" | "reason" | "requestId" | "mark" | "hasOwnValues" | "life">;
 

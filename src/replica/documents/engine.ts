@@ -2,6 +2,8 @@ import type { DocumentContent } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 
+// The interface to libraries of document CRDTs (Yjs, Automerge), so that the rest of the node treats them alike.
+
 export type EngineName = DocumentContent["engine"];
 
 /** A library that merges documents by itself. It is loaded when the first document needs it. */

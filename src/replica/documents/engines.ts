@@ -1,5 +1,7 @@
 import type { Engine, EngineName } from "./engine.ts";
 
+// Lazy loading of the document engines, so that a node without documents doesn't pay for them.
+
 /** Gives access to the libraries, wherever they run. */
 export interface Engines {
   engineOf(name: EngineName): Promise<Engine>;

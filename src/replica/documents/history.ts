@@ -1,8 +1,8 @@
 import type { Part } from "../../../crdt/index.ts";
 import { compareDots, compareHlc, documentValue, dotKey } from "../../../crdt/index.ts";
 
-// In time edits are folded into fewer parts (compaction-plan.ts): first those of one author, and after the history's time those of all
-// authors.
+// The history of a document: point-in-time reads, editing sessions, and the selection of edits to undo. In time edits are folded into
+// fewer parts (compaction-plan.ts): first those of one author, and after the history's time those of all authors.
 
 /** True if a part may hold edits of several authors, though it names only the last one. */
 export function isMixed({ stamp, edits }: Part, historyFromMs: number): boolean {

@@ -8,6 +8,8 @@ import type { EngineName } from "./engine.ts";
 import { Presence } from "./presence.ts";
 import type { Room } from "./room.ts";
 
+// The meeting point of collaborative editing, independent of the editors' protocols.
+
 /** The default for how many documents one connection may have open. Most of them are only on disk, not in memory. */
 const DOCUMENTS_MAX = 10_000;
 
@@ -27,8 +29,7 @@ interface Meeting {
   readonly listeners: Set<Listener>;
 }
 
-/** The place where clients of all protocols meet at this node, and with clients of other nodes: it holds the open documents, and
- *  knows who has them open. */
+/** Holds the open documents, and knows which clients have them open, here and at other nodes. */
 export class Hub {
   readonly #o: HubOptions;
   readonly #meetings = new Map<string, Meeting>();

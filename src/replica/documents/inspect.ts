@@ -2,6 +2,8 @@ import type { Part } from "../../../crdt/index.ts";
 import { type EngineName, type OpenDocument, updatesOf } from "./engine.ts";
 import type { Engines } from "./engines.ts";
 
+// Read-only access to a document that no editor needs to have open.
+
 /** Opens the document that these parts make up, calls `see` with it, and closes it. */
 export async function lookAt<T>(
   engines: Engines,

@@ -1,5 +1,7 @@
 import type { Engine, OpenDocument, Rewriting } from "./engine.ts";
 
+// Offloads large document work to a worker thread, so that it can't block the event loop.
+
 /** Larger documents are opened, merged and read in another thread, because one call of a library takes longer with size. */
 export const LARGE_BYTES = 128 * 2 ** 10;
 /** The most updates that are merged in this thread. */

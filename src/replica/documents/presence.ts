@@ -2,6 +2,8 @@ import { createDecoder, hasContent, readVarString, readVarUint } from "lib0/deco
 import { createEncoder, toUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
 import { InputError } from "../../core/kernel/assert.ts";
 
+// Presence (awareness) of editors: ephemeral state, merged by last writer wins.
+
 /** The most editors of one document that are shown. */
 const STATES_MAX = 1_000;
 /** The longest state of an editor, in characters of JSON. A cursor, a name and a colour take some hundred. */

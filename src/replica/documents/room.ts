@@ -17,6 +17,8 @@ import {
   spokenOf,
 } from "./tombstone-state.ts";
 
+// The editing session of one document: it applies edits, persists them, and then broadcasts them to the viewers.
+
 export interface RoomHost extends DocumentDisk {
   readonly limits: { readonly documentBytes: number };
   mayEdit(): void;

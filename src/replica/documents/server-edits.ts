@@ -11,7 +11,7 @@ import type { Engines } from "./engines.ts";
 import { type Selection, toUndo } from "./history.ts";
 import { lookAt } from "./inspect.ts";
 
-// Edits that a node makes because of a request. Editors send their own edits.
+// Server-side edits: those that a node makes for a request, such as a new text or an undo. Editors send their own edits.
 
 export interface TextChange extends Rewriting {
   readonly text: string;

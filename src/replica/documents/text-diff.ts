@@ -1,5 +1,7 @@
 import { diffArrays } from "diff";
 
+// A word-level diff, so that writing a whole text becomes small edits that merge with concurrent ones.
+
 /** One place where two texts differ. */
 export interface TextEdit {
   /** The place in the old text. */

@@ -4,6 +4,8 @@ import type { RowKey } from "../../storage/store.ts";
 import type { DocumentRead } from "../read/documents.ts";
 import { type Engine, isNoBase, type OpenDocument, updatesOf } from "./engine.ts";
 
+// A room's document in memory, and what it keeps of a deleted document, so that a concurrent edit can revive all of it.
+
 /** The documents of one library on this node's disk. `read` rejects with `wrong-engine` if the record is a document of another
  *  library only. */
 export interface DocumentDisk {

@@ -2,6 +2,8 @@ import * as Y from "yjs";
 import { concatBytes } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 
+// Deterministic client ids for the Yjs edits that a node makes, so that the same edit from two nodes is one edit.
+
 /** Gives a document an author that it doesn't know yet (see the end of engine.ts).
  *  @param from everything from which the edit follows */
 export function nameAuthor(doc: Y.Doc, sha256: Sha256, from: readonly Uint8Array[]): void {

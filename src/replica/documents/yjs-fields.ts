@@ -5,6 +5,8 @@ import type { Rewriting } from "./engine.ts";
 import { textEdits } from "./text-diff.ts";
 import { editOf, nameAuthor } from "./yjs-author.ts";
 
+// Reads the fields of a Yjs document as JSON or text and rewrites text fields, for clients that run no Yjs.
+
 type Field = Y.Text | Y.Map<unknown> | Y.Array<unknown> | Y.XmlFragment;
 type Kind = "text" | "map" | "array" | "xml";
 type Found = ReturnType<Y.Doc["share"]["get"]>;

@@ -3,6 +3,8 @@ import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { PastEdit } from "./engine.ts";
 import { editOf, nameAuthor } from "./yjs-author.ts";
 
+// Selective undo for Yjs, by replaying the document's history.
+
 /** Replays a document's edits and undoes some of them, as their author's own editor would: what they inserted goes, and what they
  *  deleted comes back unless others deleted it as well. */
 export function undo(edits: readonly PastEdit[], sha256: Sha256): Uint8Array | null {

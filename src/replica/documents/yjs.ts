@@ -4,6 +4,8 @@ import type { Engine, OpenDocument, Rewriting } from "./engine.ts";
 import { fieldOf, jsonOf, rewriteText, textOf } from "./yjs-fields.ts";
 import { undo } from "./yjs-undo.ts";
 
+// The document engine for Yjs: an adapter from that library to the interface in engine.ts, with limits on what an update may do.
+
 /** `Y.mergeUpdates` takes time by the square of the number of updates. So updates are merged in groups of this size, and the
  *  results again. */
 const MERGED_AT_ONCE = 32;

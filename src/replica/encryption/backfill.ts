@@ -5,6 +5,8 @@ import { pagesOf, scopesOf } from "../gc/bucket-scopes.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { isSealed } from "./envelope.ts";
 
+// The backfill of encryption at rest: a bucket may get its key when it has rows already.
+
 const LOG_STEP = { records: 2_000, bytes: 4 * 2 ** 20 };
 const JOURNAL_STEP = 500;
 

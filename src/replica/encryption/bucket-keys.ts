@@ -12,6 +12,8 @@ import { type Among, KeyQuestions, type KeyState, type KeyStateOf } from "./key-
 import { type AgreedKey, noKey, Wrapping } from "./key-wrapping.ts";
 import { Keyring } from "./keyring.ts";
 
+// The life cycle of the buckets' data keys in one replica, from agreement to destruction.
+
 export type { AgreedKey, Among, KeyStateOf };
 
 /** A key as a node saves it. `plainIsLeft` is absent while old rows are being sealed. */

@@ -19,6 +19,8 @@ import { decodeRows, encodeRows } from "../snapshot/staged-rows.ts";
 import { isSealed, type Kind, kindOfEntry, kindOfJournal, kindOfRow, open, seal } from "./envelope.ts";
 import type { Keyring } from "./keyring.ts";
 
+// Transparent encryption at rest, as a decorator of the store, so that no caller has to know which buckets are encrypted.
+
 /** A store that seals the bodies of buckets that have a key. Its callers see plain bodies, or what remains of them. While no bucket has
  *  a key, it passes everything on as it is. */
 export class SealedStore implements Store {

@@ -20,6 +20,8 @@ import { documentOf, isPart } from "../rows/document-parts.ts";
 import type { JournalBody } from "../write/conflict-journal.ts";
 import type { Keyring } from "./keyring.ts";
 
+// The format of encrypted rows and log entries. Their dots stay readable, so replicas converge even without the key.
+
 // A sealed body has three parts: a byte with which no other body begins, what remains readable without the key, and the sealed whole. A
 // body that was written after the key was destroyed lacks the last part.
 const SEALED = 0xe5;

@@ -6,6 +6,8 @@ import type { Replica } from "../replica.ts";
 import { bucketKeyBody, bucketKeyReply, type KeyTold } from "../sync/messages.ts";
 import type { AgreedKey, Wrapped, Wrapping } from "./key-wrapping.ts";
 
+// RPC between nodes about bucket keys, so that one node can tell how far all of them have encrypted a bucket.
+
 /** How far a node has encrypted a bucket. */
 export interface KeyState {
   /** `encrypting`: older data of the bucket is being sealed. */

@@ -3,6 +3,8 @@ import { concatBytes, fromBase64, toBase64, toHex, utf8 } from "../../core/kerne
 import type { Env } from "../../runtime/env/env.ts";
 import { DATA_KEY_BYTES } from "./keyring.ts";
 
+// Envelope encryption: a bucket's data key is stored and sent only wrapped, by a key that lies outside the data directory.
+
 /** A bucket's key, as all nodes have it. */
 export interface AgreedKey {
   readonly bucket: string;

@@ -2,6 +2,8 @@ import { concatBytes, toHex, utf8, Writer } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { Env } from "../../runtime/env/env.ts";
 
+// Authenticated encryption with the unwrapped data keys, which never reach the disk.
+
 export const DATA_KEY_BYTES = 32;
 
 const SALT_BYTES = 16;

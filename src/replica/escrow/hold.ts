@@ -16,9 +16,10 @@ import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { WriteRequest } from "../types/records.ts";
 
-// A hold takes some of a counter with bounds for a while. It is a record with an end, written together with what it takes. A client ends it
-// by keeping it or giving it back, or a node does once its time is over. Whoever ends it writes, together with its removal, a request to
-// the counter that says what becomes of the amount. This request has the hold's name, so it counts once, though several nodes may make it.
+// Holds are reservations with a TTL: a hold takes some of a counter with bounds for a while. It is a record with an end, written together
+// with what it takes. A client ends it by keeping it or giving it back, or a node does once its time is over. Whoever ends it writes,
+// together with its removal, a request to the counter that says what becomes of the amount. This request has the hold's name, so it
+// counts once, though several nodes may make it.
 
 const HOLD_TYPE = "application/vnd.starling.hold+json";
 /** The type of a hold that was kept. */

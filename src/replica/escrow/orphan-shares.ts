@@ -5,6 +5,8 @@ import type { Store } from "../../storage/store.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
 import type { WorkingRow } from "../write/transaction.ts";
 
+// Garbage collection of escrow shares that a concurrent transfer has left behind after their counter was deleted.
+
 const GONE = { author: "starling", reason: "its counter was deleted" };
 /** Reads one entry, even the largest that there is. */
 const ENTRY = { limit: 1, maxBytes: 2 ** 26 };

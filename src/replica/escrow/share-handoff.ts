@@ -5,6 +5,8 @@ import type { Reading } from "../read/reader.ts";
 import type { Page } from "../types/records.ts";
 import { isPassing } from "../types/transient-errors.ts";
 
+// Handoff of escrow shares when a node is decommissioned.
+
 /** One counter with bounds, at a key or in a map. */
 export interface Counter extends RowKey {
   readonly path: readonly string[];

@@ -23,6 +23,8 @@ import { Outlived } from "./orphan-shares.ts";
 import { type Counter, HandingOn, type Passed } from "./share-handoff.ts";
 import { explained, shortageIn, sumOf, waitingIn } from "./shortage.ts";
 
+// Escrow transfers for counters with bounds (crdt/bounded.ts). A node may use only its own share, so it asks others for more.
+
 /** How long a write waits for what other nodes hold. Longer: more is sold while links are slow; shorter: refused clients know sooner. */
 const FIND_MS = 2_000;
 const ASK_MS = 1_000;

@@ -5,6 +5,8 @@ import { RefusedItem } from "../types/records.ts";
 import { NOBODY } from "../types/share-owners.ts";
 import type { Accepted } from "../write/jobs.ts";
 
+// Describes a write that the local escrow share can't cover, so that the client learns where the rest is.
+
 /** A write was refused because this node lacks some of a counter with bounds. */
 export interface Shortage {
   /** The index of the refused request among those that were made together. */

@@ -7,6 +7,8 @@ import { Unavailable } from "../types/unavailable.ts";
 import type { Lives } from "./expiry-filter.ts";
 import { dueBucket } from "./expiry-index.ts";
 
+// A startup barrier for TTLs: they are judged by the wall clock, which nobody has confirmed yet.
+
 /** With fewer peers nobody can tell whose clock is wrong. */
 const PEERS_MIN = 2;
 /** After this time since its start, a node goes on with its own clock, whoever still may answer. */

@@ -3,11 +3,13 @@ import { recordBeside } from "../rows/aux-rows.ts";
 import type { Lives } from "./expiry-filter.ts";
 import { dueBucket, dueFrom, dueMs } from "./expiry-index.ts";
 
+// Expiry writes nothing, so change feeds and SQL tables can't learn of it from commits. They ask here.
+
 const PAGE = { limit: 500, maxBytes: 2 ** 20 };
 /** A record that was prolonged may stand at its old end for this time, until the sweeper has moved it to the new one. */
 export const LATE_MS = 60_000;
 
-/** Tells those who keep copies of records which ones to look at again, because time has passed or a clock was set back. */
+/** Lists the keys that expire in a time range, or that show again because a clock was set back. */
 export class Ends {
   /** The present time (wall ms), by the clock that decides what reads show. */
   readonly nowMs: () => number;

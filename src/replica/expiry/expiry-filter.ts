@@ -6,6 +6,8 @@ import type { WriteRequest } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { dueMs, dueRows } from "./expiry-index.ts";
 
+// Enforces TTLs on reads (lazy expiry), so that an expired record is absent before anything has deleted it (I15).
+
 /** A row as it is shown: without its end, and without what is over. */
 export interface Shown {
   readonly row: Row;
@@ -27,8 +29,8 @@ export function withEnd<T extends object>(answer: T, { expiresMs, ended }: Shown
 /** Author and reason of the writes that remove records whose time is over. */
 export const OVER = { author: "starling", reason: "its time to live was over" };
 
-/** Judges by this node's clock which records are over. This hides records, and removes nothing (expiry-horizon.ts). All that is read or told
- *  passes through here, so nobody outside of replication meets a row that has an end in it. */
+/** Judges by this node's clock which records have expired. This hides records, and removes nothing (expiry-horizon.ts). All that is read
+ *  or told passes through here, so nobody outside of replication meets a row that has an end in it. */
 export class Lives {
   /** The present time (wall ms), as the cluster's clocks have it. */
   readonly nowMs: () => number;

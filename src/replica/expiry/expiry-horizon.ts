@@ -5,6 +5,8 @@ import type { Env } from "../../runtime/env/env.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
+// The expiry horizon: the time up to which expired records may be deleted, and not only hidden (I15).
+
 export interface SureOptions {
   readonly env: Pick<Env, "clock">;
   readonly owners: Pick<ReplicaSet, "others" | "notServing">;
@@ -22,9 +24,9 @@ const REACHED_MS = 3_000;
 /** An owner that is alive by gossip and silent here for so long has no link to this node. Gossip notices a death sooner. */
 const UNLINKED_MS = 10_000;
 
-/** Decides what may be removed because its time is over. A clock that nobody confirmed may hide records, as that can be taken back. To
- *  remove them takes two things more. The time must certainly have come. And each owner must have told all that it wrote before, so that
- *  a record that was prolonged behind a network cut is still whole when that is heard. */
+/** Decides which expired records may be removed. A clock that nobody confirmed may hide records, as that can be taken back. To remove
+ *  them takes two things more. The time must certainly have come. And each owner must have told all that it wrote before, so that a
+ *  record that was prolonged behind a network cut is still whole when that is heard. */
 export class Sure {
   /** Does gossip report this node as alive? That only keeps more values than would be kept without it (I11). */
   isAlive: (node: NodeId) => boolean = () => false;

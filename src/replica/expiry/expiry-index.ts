@@ -3,10 +3,10 @@ import { endsOf } from "../../../crdt/index.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import { besidePrefix } from "../rows/aux-rows.ts";
 
-// These rows beside records say when to look at which record, because some of it may be over. They are in the order of their times, and
-// written together with the records. Each node makes them from its own records, and never sends them. A record with an end has such a row
-// at its end or before: a row that is found too early is moved to the right time. So a record that is prolonged again and again costs no
-// more than another one. If a record ends part by part, each later part has a row of its own.
+// A secondary index by expiry time, so that expired records are found without a scan. Its rows lie beside the records. They are in the
+// order of their times, and written together with the records. Each node makes them from its own records, and never sends them. A record
+// with an end has such a row at its end or before: a row that is found too early is moved to the right time. So a record that is
+// prolonged again and again costs no more than another one. If a record ends part by part, each later part has a row of its own.
 
 export const dueBucket = "$due";
 

@@ -1,6 +1,8 @@
 import type { Env } from "../../runtime/env/env.ts";
 import type { Ends } from "./expired-keys.ts";
 
+// Expiry watermarks for the readers of change feeds, so that they miss no expiry when a clock jumps.
+
 export interface EndsToldOptions {
   readonly ends: Pick<Ends, "nowMs">;
   readonly clock: Pick<Env["clock"], "monotonicMs">;
@@ -18,8 +20,8 @@ export interface EndTimes {
  *  a clock hides is told late; less: records near their end are told twice. */
 const SET_MS = 1_000;
 
-/** By which times a reader was told which records are over. A clock that is ahead hides records that go on, and a clock that is behind
- *  shows records that are over. When the clock is right again, no commit tells that. */
+/** The clock readings up to which a reader was told of expired records. A clock that is ahead hides records that go on, and a clock that
+ *  is behind shows records that are over. When the clock is right again, no commit tells that. */
 export class EndsTold {
   readonly #o: EndsToldOptions;
   #times: EndTimes;

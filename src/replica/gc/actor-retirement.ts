@@ -6,6 +6,8 @@ import { type RunsSum, sumOfRuns } from "../types/actor-digest.ts";
 import type { AgreedRuns, EndedRuns } from "../types/retired-actors.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
+// Pruning of version vectors. Each restart adds an actor, so actors are retired once every owner has all their entries.
+
 /** Runs of one node on which the cluster can agree: they began before `beforeMs`, are over, and every owner has all their entries. */
 export interface RunsToEnd extends RunsSum {
   readonly node: string;

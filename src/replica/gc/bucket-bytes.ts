@@ -7,6 +7,8 @@ import type { BucketRules } from "../types/bucket-rules.ts";
 import type { Published } from "../write/pipeline.ts";
 import { pagesOf } from "./bucket-scopes.ts";
 
+// Usage accounting for quotas: an incremental count, corrected by a periodic scan.
+
 const STEP = { limit: 500, maxBytes: 2 ** 20 };
 /** After a count, a bucket rests this many times as long as the count took. So counting takes at most 2 % of the time for one bucket. */
 const REST_FACTOR = 50;

@@ -2,6 +2,8 @@ import type { KeyRange, RowRead, Store } from "../../storage/store.ts";
 import { receiptBuckets } from "../idempotency/receipts.ts";
 import { partsBucket } from "../rows/document-parts.ts";
 
+// The key ranges that make up a bucket, for work that must cover all of it: counting, encrypting and erasing.
+
 /** How many rows are read, and written, together. More: fewer commits; fewer: writes wait less behind one. */
 const STEP = { limit: 200, maxBytes: 2 ** 20 };
 

@@ -6,6 +6,8 @@ import type { RowKey, Store } from "../../storage/store.ts";
 import { commitOf, DiskFullError } from "../../storage/store.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
+// A data migration at startup that builds the conflict index where it is missing.
+
 const PAGE = { limit: 1_000, maxBytes: 4 * 2 ** 20 };
 
 export interface RestoreOptions {

@@ -6,6 +6,8 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import { pagesOf, scopesOf } from "./bucket-scopes.ts";
 
+// Cleanup after crypto-shredding: a bucket whose key is destroyed is unreadable, but its rows still take space.
+
 const ERASED = { author: "starling", reason: "the key of its bucket was destroyed" };
 
 export interface ErasingOptions {

@@ -15,6 +15,8 @@ import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import { EndedHolds, type EndedHoldsOptions } from "./hold-expiry.ts";
 
+// The TTL reaper (active expiry), which frees the space of expired records.
+
 /** How many records are looked at and removed together. More: fewer commits; fewer: writes wait less behind one. */
 const STEP = { limit: 200, maxBytes: 2 ** 20 };
 /** That a record is over is told at most LOOK_MS late. If the record can't be removed yet, it is looked at again after AGAIN_MS. */
@@ -43,7 +45,7 @@ export interface SweeperOptions {
   readonly onOver: (key: RowKey, partition: number, row: Row) => void;
 }
 
-/** Removes what is over, by ordinary writes that name what they saw. A record is over without that, because reads judge by the clock.
+/** Removes expired records, by ordinary writes that name what they saw. A record is over without that, because reads judge by the clock.
  *  When it may be removed is decided in replica/expiry/expiry-horizon.ts. */
 export class Sweeper {
   readonly #o: SweeperOptions;

@@ -6,6 +6,8 @@ import { ending, holdsIn } from "../escrow/hold.ts";
 import { Sure, type SureOptions } from "../expiry/expiry-horizon.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
+// Expiry of holds, so that a client that vanishes doesn't keep its part of a counter for ever.
+
 const OVER = { author: "starling", reason: "the time of its hold was over" };
 
 export interface EndedHoldsOptions extends Omit<SureOptions, "replication"> {

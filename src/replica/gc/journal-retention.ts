@@ -4,6 +4,8 @@ import type { Store } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
+// Retention of the conflict journal, which would otherwise grow without bound (I12).
+
 export interface JournalRoomOptions {
   readonly store: Pick<Store, "journalSize">;
   readonly env: Pick<Env, "clock" | "log">;

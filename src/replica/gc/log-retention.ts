@@ -8,6 +8,8 @@ import type { Partition } from "../rows/partitions.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { JournalRoom } from "./journal-retention.ts";
 
+// Truncation of the replication log. A peer that is behind the cut catches up by a snapshot.
+
 /** The part of the history, and of the limit in bytes, that is cut at once. All rows of a partition are read before its log is cut. With
  *  this part there are some eight readings in a history, however often this runs. */
 const PART = 1 / 8;

@@ -9,6 +9,8 @@ import { recordBeside } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
+// Garbage collection of idempotency receipts, once their keys are too old to be repeated.
+
 /** How many rows are looked at together; writes go on in between. */
 const STEP = { limit: 1_000, maxBytes: 2 ** 20 };
 
@@ -25,8 +27,8 @@ export interface ForgettingOptions extends Omit<SureOptions, "replication"> {
   readonly lives: Pick<Lives, "nowMs">;
 }
 
-/** Forgets requests that nobody may repeat any more. First everything must be here that any owner took until then: a copy that came
- *  later would count again. */
+/** Deletes the receipts of requests that nobody may repeat any more. First everything must be here that any owner took until then: a copy
+ *  that came later would count again. */
 export class Forgetting {
   readonly #o: ForgettingOptions;
   readonly #heard: Sure;

@@ -15,6 +15,8 @@ import type { Retention } from "./log-retention.ts";
 import { Forgetting, type ForgettingOptions } from "./receipt-gc.ts";
 import { StrandedEntries } from "./stranded-entries.ts";
 
+// The scheduler of a replica's background maintenance: garbage collection, repair and checkpoints.
+
 const SAVE_INTERVAL_MS = 30_000;
 /** When damage is healed after a start: links to peers are mostly up by then. */
 const FIRST_HEAL_MS = 1_000;

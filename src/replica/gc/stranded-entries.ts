@@ -4,6 +4,8 @@ import type { Partition } from "../rows/partitions.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
+// Garbage collection of the buffer for out-of-order entries, where a gap that never closes would hold memory for ever.
+
 export interface StrandedOptions {
   readonly env: Pick<Env, "clock" | "log">;
   readonly partitions: readonly Partition[];

@@ -3,9 +3,10 @@ import { compareDots, countingFor, dotKey, planRecord, slotTypeOf } from "../../
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { TakenCopy } from "./receipts.ts";
 
-// Below feature level 3, some members can't read which values are copies of each other. What was written there says too little about shares
-// of counters with bounds, even later. So if two nodes took one request, the node whose dot is greater takes its copy back once it hears of
-// the other one. What both wrote at level 3 or above is never taken back: it is one value.
+// Compensating writes for duplicate requests. Below feature level 3, some members can't read which values are copies of each other. What
+// was written there says too little about shares of counters with bounds, even later. So if two nodes took one request, the node whose
+// dot is greater takes its copy back once it hears of the other one. What both wrote at level 3 or above is never taken back: it is one
+// value.
 
 const LEVEL = 2;
 

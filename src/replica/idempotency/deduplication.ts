@@ -20,9 +20,9 @@ import type { WriteRequest } from "../types/records.ts";
 import type { Changed, Counted, Receipt, TakenCopy } from "./receipts.ts";
 import { receiptRow } from "./receipts.ts";
 
-// A request that names itself (`Idempotency-Key`) counts once, wherever it is repeated. Its entry carries the name, and each node that
-// applies the entry keeps a receipt beside the record, so that it doesn't take the request again. Nodes that could not know of each other
-// may all take the request. Then what they wrote are copies of one value (crdt/copies.ts).
+// Deduplication by idempotency key: a request with an `Idempotency-Key` counts once, wherever it is repeated. Its entry carries the name,
+// and each node that applies the entry keeps a receipt beside the record, so that it doesn't take the request again. Nodes that could not
+// know of each other may all take the request. Then what they wrote are copies of one value (crdt/copies.ts).
 
 /** Names a request at a record. The same name at another record is another request. */
 export function requestAt(record: RowKey, { id }: RequestMark): string {

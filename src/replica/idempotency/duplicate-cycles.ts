@@ -2,6 +2,8 @@ import type { CopiedValue, Dot, DotKey, OpenRow } from "../../../crdt/index.ts";
 import { dotKey, letStand, tanglesIn } from "../../../crdt/index.ts";
 import type { Receipt, TakenCopy } from "./receipts.ts";
 
+// Cycle detection among duplicate requests that replaced each other at different nodes, so that not all of their values vanish.
+
 /** How many receipts of a record are read to find out what replaced what. More: requests of busy records show less often beside what
  *  replaced them; but writers wait while the receipts are read. */
 export const RECEIPTS_MAX = 5_000;

@@ -7,6 +7,8 @@ import type { RowKey, StoredRow } from "../../storage/store.ts";
 import { besidePrefix } from "../rows/aux-rows.ts";
 import type { Place } from "../rows/row-ids.ts";
 
+// Idempotency receipts: the stored proof that a request was applied, with their keys and their encoding.
+
 export interface Receipt {
   readonly mark: RequestMark;
   /** The entries by which the request counted, in order of their dots. Mostly there is one. */

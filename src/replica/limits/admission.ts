@@ -5,6 +5,8 @@ import { isWellFormed, utf8Length } from "../../core/kernel/bytes.ts";
 import type { Limits } from "../../runtime/config/types.ts";
 import type { WriteRequest } from "../types/records.ts";
 
+// Admission control: the limits on keys, values and siblings. They refuse only local writes, because a merge never refuses (I3).
+
 const BUCKET = /^[a-z0-9._-]{1,64}$/;
 
 /** Refuses bad requests before a write is planned. A merge never refuses (I3). */

@@ -4,6 +4,8 @@ import type { WriteRequest } from "../types/records.ts";
 import type { RoomLevel } from "../types/status.ts";
 import { Unavailable } from "../types/unavailable.ts";
 
+// Watermarks of free disk space, so that a node refuses writes in steps before its disk is full.
+
 const MIB = 2 ** 20;
 
 /** A level begins below the smaller of its two marks (docs/internals/design.md, A full disk). With a share alone, 3 % of a large disk would be

@@ -13,6 +13,8 @@ import { planBeside, planEdits, planInstead, planRemoval } from "./plan.ts";
 import { type Carried, Source, type SourceOptions, STEP } from "./source.ts";
 import { valuesToCarry } from "./values.ts";
 
+// A replica's side of a bucket migration: the export from the old home, and the idempotent import into the new one.
+
 const MOVED = { author: "starling", reason: "its bucket lives in another home" };
 const NO_PARTS: ReadonlyMap<DotKey, Part> = new Map();
 

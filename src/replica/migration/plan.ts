@@ -16,7 +16,7 @@ import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
 import type { CarriedStep } from "../types/records.ts";
 import { NEVER, type Value } from "./values.ts";
 
-// Pure: the entries that write carried values into a row. Each value keeps its stamp, so authors and times stay.
+// Pure: plans the entries that write migrated values into a row. Each value keeps its stamp, so authors and times stay.
 
 /** An entry must fit into one frame to a peer. */
 const ADDS_MAX = 4_096;

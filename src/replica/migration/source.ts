@@ -25,6 +25,8 @@ import type { Partition } from "../rows/partitions.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
+// The source side of a bucket migration: its records page by page, and then their changes.
+
 /** What one replica has of a record, for another replica. */
 export interface Carried {
   readonly key: string;

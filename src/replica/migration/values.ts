@@ -17,8 +17,9 @@ import type { ActorId } from "../../core/kernel/ids.ts";
 import type { Receipt, TakenCopy } from "../idempotency/receipts.ts";
 import { NOBODY } from "../types/share-owners.ts";
 
-// Pure: what of a row is written to another replica. The dots stay behind, because the other replica's vector would cover dots that it
-// never had, and later arrivals from the same replica would look deleted. No clock is read: what is over moves too, with its end (I15).
+// Pure: extracts the values of a row that a migration writes to another replica. The dots stay behind, because the other replica's vector
+// would cover dots that it never had, and later arrivals from the same replica would look deleted. No clock is read: what is over moves
+// too, with its end (I15).
 
 export const NEVER: number = Number.POSITIVE_INFINITY;
 

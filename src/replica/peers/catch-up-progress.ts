@@ -3,6 +3,8 @@ import type { Partition } from "../rows/partitions.ts";
 import type { CatchUpStatus } from "../types/status.ts";
 import { lackedInAll } from "./lag.ts";
 
+// Progress reporting for a node that catches up.
+
 /** How far catching up has come, for people who wait for the data. What comes entry by entry is counted in entries. */
 export class Progress {
   readonly #clock: Env["clock"];

@@ -2,8 +2,10 @@ import type { VersionVector } from "../../../crdt/index.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
 
-/** What a peer had shown at one moment, as far as it isn't here yet. While others write, there may never be a moment at which nothing is
- *  missing. But what had been written by a past moment can always be caught up with. */
+// The catch-up target, which lets a node become ready although writes never stop.
+
+/** A peer's vectors at a fixed moment, as far as this node hasn't reached them. While others write, there may never be a moment at which
+ *  nothing is missing. But what had been written by a past moment can always be caught up with. */
 export class Goal {
   readonly #peer: NodeId;
   readonly #left: Map<Partition, VersionVector>;

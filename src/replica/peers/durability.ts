@@ -14,6 +14,8 @@ import type { Waiters, Waiting } from "../types/waiters.ts";
 import { isMet, type Level, type Placed } from "../types/write-levels.ts";
 import type { Peers } from "./peers.ts";
 
+// Tunable consistency: tracks the owners' acknowledgements, so that a request can wait for its consistency level.
+
 export interface DurabilityOptions {
   readonly env: Pick<Env, "clock" | "timers">;
   readonly store: Pick<Store, "readLogOf">;

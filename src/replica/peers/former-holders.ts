@@ -11,6 +11,8 @@ import { BulkLink } from "../sync/bulk-link.ts";
 import type { BulkSource, PeerHost } from "../sync/host.ts";
 import { copyOfferBody } from "../sync/messages.ts";
 
+// Recovery of writes that only a former holder of a shard has, by a snapshot from that node.
+
 /** The request by which a former holder offers its rows. */
 export const COPY_OFFER = "copy-offer";
 /** A former holder repeats its offer every few seconds for as long as the holders lack something. */

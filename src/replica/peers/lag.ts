@@ -3,6 +3,8 @@ import type { NodeId } from "../../core/kernel/ids.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
 
+// Replication lag in log entries, from the differences between version vectors.
+
 /** How many entries a peer has, as far as it told, and this node lacks. Null if it told nothing. */
 export function lackedHere(peer: NodeId, partitions: readonly Partition[]): number | null {
   return sumOf(partitions, ({ state, acks }) => acks.get(peer)?.missingFrom(state.vector));

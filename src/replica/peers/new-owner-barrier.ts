@@ -3,6 +3,8 @@ import type { Env } from "../../runtime/env/env.ts";
 import type { OutgoingPeer } from "../sync/outbound-peer.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
+// A barrier for new owners, so that a write that was acknowledged by all owners is never missing at one that just joined.
+
 /** How long a peer may take to push to a new owner. A peer that hasn't by then can't reach it, or doesn't hear what is agreed. */
 const PUSHED_WITHIN_MS = 15_000;
 

@@ -36,6 +36,8 @@ import type { Pipeline } from "../write/pipeline.ts";
 import { FormerHolders } from "./former-holders.ts";
 import { Levelled } from "./quorum-fence.ts";
 
+// The connection manager of replication: one outbound peer for each other owner, and the server for their requests.
+
 export interface PeersOptions {
   readonly config: Config;
   readonly owners: ReplicaSet;

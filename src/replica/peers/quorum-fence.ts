@@ -1,6 +1,8 @@
 import type { Partition } from "../rows/partitions.ts";
 import type { OutgoingPeer } from "../sync/outbound-peer.ts";
 
+// A fence that keeps a restarted node out of read quorums until it has caught up with a majority.
+
 /** Does this node's copy count for a read at a level? A write at `quorum` may have been answered when it was on this disk. Since then
  *  the disk may have been emptied, or an older copy put back, and nothing here tells. So after each start this node counts only when it
  *  has what more than half of the other owners showed it first: one of them has that write, too. It does not matter whether the copies

@@ -9,6 +9,8 @@ import { Progress } from "./catch-up-progress.ts";
 import { Goal } from "./catch-up-target.ts";
 import { Arrival } from "./new-owner-barrier.ts";
 
+// The readiness check of a replica, which keeps a restarted node from serving stale reads.
+
 /** Nodes that start together come up within this time, and a peer that does so may know more than this node. A peer that comes up later
  *  does so because a network cut heals, and both sides go on answering. */
 const STARTING_MS = 60_000;

@@ -7,6 +7,8 @@ import type { Waiting } from "../types/waiters.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import type { Peers } from "./peers.ts";
 
+// An on-demand round of synchronization with all owners, for escrow rights that wait until all owners know their request.
+
 /** The pause before a peer is asked again while a push is under way. Longer: the write that waits for the push takes longer; shorter:
  *  peers are asked more often. */
 const AGAIN_MS = 20;

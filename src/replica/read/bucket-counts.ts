@@ -4,6 +4,8 @@ import type { Store } from "../../storage/store.ts";
 import { isBeside } from "../rows/aux-rows.ts";
 import type { WorkingRow } from "../write/transaction.ts";
 
+// Record counts by bucket, maintained incrementally so that asking for them costs no scan.
+
 interface Parts {
   readonly store: Pick<Store, "buckets">;
   /** Runs a function between two transactions. */

@@ -7,6 +7,8 @@ import { rowId } from "../rows/row-ids.ts";
 import type { PartitionSeen } from "../types/records.ts";
 import { Ahead, type AheadOptions } from "./unreplicated-reads.ts";
 
+// The change feed of one reader. It coalesces changes by key, so a slow reader needs bounded memory.
+
 export interface ChangesOptions extends AheadOptions {
   readonly store: Pick<Store, "readLogOf">;
   readonly ends: Pick<Ends, "between" | "nowMs">;

@@ -11,6 +11,8 @@ import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
 import type { WorkingRow } from "../write/transaction.ts";
 
+// Reads the stored parts of collaborative documents, because a row holds only their dots.
+
 /** A record that is a document, with the parts that its live edits lead to. */
 export interface DocumentRead extends ReadResult {
   /** Each part comes after all parts that it extends. */

@@ -15,6 +15,8 @@ import type { Published } from "../write/pipeline.ts";
 import type { WorkingRow } from "../write/transaction.ts";
 import { thinnedOut } from "./documents.ts";
 
+// The replica's event bus (publish and subscribe), so that the write path doesn't have to know its listeners.
+
 export type ReplicaEvent =
   | {
       readonly kind: "committed";

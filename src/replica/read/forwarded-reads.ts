@@ -6,6 +6,8 @@ import type { PartitionSeen, WriteRequest } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Waiting } from "../types/waiters.ts";
 
+// Keeps writes causally after the reads that this node forwarded while it was catching up.
+
 /** How long a write waits for what was shown. Longer: fewer writes are refused while this node catches up; shorter: clients hear sooner
  *  that they have to ask again. */
 const LATE_MS = 4_000;

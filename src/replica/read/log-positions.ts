@@ -4,7 +4,8 @@ import type { LogRecord, Store } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { PartitionSeen } from "../types/records.ts";
 
-// One number for a place in a replica's past: how many dots its vectors covered then. The log leads back from that number to the vectors.
+// Scalar log positions: one number for a point in a replica's past, which is how many dots its vectors covered then. The log leads back
+// from that number to the vectors.
 
 const PAGE_RECORDS = 512;
 const PAGE_BYTES = 2 ** 20;

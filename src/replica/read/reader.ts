@@ -17,6 +17,8 @@ import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import type { BatchContext } from "../write/transaction.ts";
 
+// The read path: point reads and scans of committed rows, with read repair of damaged ones.
+
 export interface ReadingOptions extends BatchContext {
   readonly env: Env;
   readonly store: Store;

@@ -4,6 +4,8 @@ import type { Partition } from "../rows/partitions.ts";
 import type { PartitionSeen } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
+// For a change feed that resumes here after another node served it: that node may have been ahead of this one.
+
 export interface AheadOptions {
   readonly partitions: readonly Pick<Partition, "state" | "shown">[];
   readonly owners: Pick<ReplicaSet, "others">;

@@ -18,6 +18,8 @@ import type { Batch } from "../write/transaction.ts";
 import { type GarbledRow, takeBeside } from "./aux-row-sync.ts";
 import { type Repair, type RepairOptions, resum } from "./merkle-repair.ts";
 
+// The last resort of repair: accepting the loss of data that no owner can restore.
+
 const ROWS_TIMEOUT_MS = 30_000;
 /** The leaves of one transaction. */
 const LEAVES_AT_ONCE = 64;

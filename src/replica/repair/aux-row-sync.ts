@@ -11,6 +11,8 @@ import type { WireRow } from "../sync/messages.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import type { Batch } from "../write/transaction.ts";
 
+// Repair of auxiliary rows (rows/aux-rows.ts) by set union. No digest covers them, so they travel with their leaves.
+
 /** A row with a bad checksum. Its key may be garbled, too, and then says nothing about its slot. */
 export type GarbledRow = RowKey & { readonly slot: number };
 

@@ -13,6 +13,8 @@ import { partitionsWithoutSums } from "../rows/partitions.ts";
 import { rowPages } from "../rows/row-pages.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
+// Recovery of Merkle digests that the disk has lost, checked against the log so that damage isn't taken for the truth.
+
 /** A mark of damage that found no room on the disk. The next commit must write it, before the sums or together with them. */
 export interface UnsavedMark {
   readonly partition: number;

@@ -9,6 +9,8 @@ import { rowPages } from "../rows/row-pages.ts";
 import type { RowsAsked, RowsTold, WireRow } from "../sync/messages.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
+// The serving side of Merkle repair: it sends a peer the rows of the leaves that differ.
+
 /** An answer ends with the leaf that takes it to this size: writes wait while it is read, and a slow link must carry it in time. */
 const ANSWER_BYTES = 4 * 2 ** 20;
 /** The rows that one frame takes, with room for the rest of the frame. A larger leaf is never sent: it would break the link each time. */

@@ -15,6 +15,8 @@ import { ignorePassing } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
+// Repair of a damaged replication log by truncation, so that one bad record doesn't stop replication.
+
 /** After a repair that changed nothing, readers begin no other one for this long: each repair reads the whole log. */
 const BACKOFF_MS = 10_000;
 

@@ -38,6 +38,8 @@ import type { BatchContext, WorkingRow } from "../write/transaction.ts";
 import { type GarbledRow, takeBeside } from "./aux-row-sync.ts";
 import { answerRows } from "./leaf-server.ts";
 
+// Scrubbing and Merkle repair. They find what version vectors can't: rows that a disk has lost or garbled.
+
 const BULK_TIMEOUT_MS = 30_000;
 /** Leaves asked for in one request: a few rows each. */
 const LEAVES_PER_REQUEST = 64;

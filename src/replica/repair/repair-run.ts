@@ -8,6 +8,8 @@ import { isPassing } from "../types/transient-errors.ts";
 import type { LogRepair } from "./log-repair.ts";
 import type { Repair } from "./merkle-repair.ts";
 
+// A full repair on an operator's request, with its progress.
+
 export interface RepairRunOptions {
   readonly env: Env;
   readonly partitions: readonly Partition[];

@@ -13,6 +13,8 @@ import type { OpeningPlace, RowKey } from "../../storage/store.ts";
 import { type ReadResult, type ReplicaApi, StoreFailedError, Unavailable, type WriteRequest } from "../api.ts";
 import type { ConflictChange } from "../write/conflict-tracker.ts";
 
+// Automatic conflict resolution. A policy only chooses which sibling shows, so removing the others takes a write.
+
 export interface SettlerOptions {
   readonly replica: Pick<ReplicaApi, "node" | "owners" | "readiness" | "conflicts" | "read" | "writeAll" | "subscribe">;
   readonly policies: Policies;

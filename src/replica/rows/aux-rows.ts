@@ -1,10 +1,10 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import type { RowKey } from "../../storage/store.ts";
 
-// Some data belongs to a record but isn't part of its row: the bytes of documents, and receipts of requests. It is stored in rows of
-// buckets that no client can name, in the slot of its record. So everything that takes a slot's rows (copies, repair, the leaf check) takes
-// it along. These rows are facts, not state: no digest counts them, nothing that nodes send removes one, and a node that lacks one takes
-// it.
+// Auxiliary rows hold data that belongs to a record but isn't part of its row: the bytes of documents, and receipts of requests. That data is
+// stored in rows of buckets that no client can name, in the slot of its record. So everything that takes a slot's rows (copies, repair,
+// the leaf check) takes it along. These rows are facts, not state: no digest counts them, nothing that nodes send removes one, and a node
+// that lacks one takes it.
 
 export function isBeside({ bucket }: Pick<RowKey, "bucket">): boolean {
   return bucket.startsWith("$");

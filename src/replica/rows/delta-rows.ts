@@ -21,8 +21,9 @@ import { LargeRow } from "./large-row.ts";
 import { rowId } from "./row-ids.ts";
 import { rowPages } from "./row-pages.ts";
 
-// A row is one piece of bytes, and to store a large one takes long. So a row that has changed a little stays as it is in the store, and what
-// has changed since lies beside it, in a row of its own. Once that has cost as much as the whole row, the row is stored anew.
+// Delta encoding of large rows, against write amplification. A row is one piece of bytes, and to store a large one takes long. So a row
+// that has changed a little stays as it is in the store, and what has changed since lies beside it, in a row of its own. Once that has
+// cost as much as the whole row, the row is stored anew.
 
 const changesBucket = "$changes";
 

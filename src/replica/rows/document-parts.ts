@@ -3,7 +3,8 @@ import { decodePart, dotKey, encodePart, parseDotKey } from "../../../crdt/index
 import type { RowKey, RowRead, StoredRow } from "../../storage/store.ts";
 import { besidePrefix, recordBeside } from "./aux-rows.ts";
 
-// The bytes of documents are stored apart from their rows: in the row, each edit would write all of them anew.
+// The keys and rows under which the edits of documents are stored. The bytes of documents are stored apart from their rows: in the row,
+// each edit would write all of them anew.
 
 export const partsBucket = "$documents";
 

@@ -2,6 +2,8 @@ import type { Row } from "../../../crdt/index.ts";
 import { encodeRow } from "../../../crdt/index.ts";
 import type { RowKey, StoredRow } from "../../storage/store.ts";
 
+// Lazy encoding of large rows: delta-rows.ts usually stores only what has changed, and never needs the whole body.
+
 /** A large row on its way to the store. It is encoded only if somebody asks for its body. */
 export class LargeRow implements StoredRow {
   readonly bucket: string;

@@ -1,5 +1,7 @@
 import type { LogRecord } from "../../storage/store.ts";
 
+// A cache of the replication log's tail, for delta push.
+
 /** Keeps the newest log records in memory while somebody still has to push them, so that pushing what was just written reads no disk.
  *  Its size in bytes is limited: a peer that is further behind is served from the store. */
 export class LogTail {

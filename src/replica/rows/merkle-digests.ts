@@ -3,6 +3,8 @@ import { addDigest, digestDelta, NO_DIGEST, readSum } from "../../../crdt/index.
 import { assert } from "../../core/kernel/assert.ts";
 import { Reader, Writer } from "../../core/kernel/bytes.ts";
 
+// The leaves of the Merkle tree, as additive digests that a commit updates without reading other rows.
+
 /** The digest sums of a partition's leaves. They are derived state: each commit changes them by a difference, and now and then they are
  *  saved, with the log position that they include. They are never rebuilt from rows without a comparison with a peer, because that would
  *  make a loss look right. */

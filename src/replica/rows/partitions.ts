@@ -6,6 +6,8 @@ import type { LogRecord, Store, StoreState, VectorEntry } from "../../storage/st
 import { PartitionSums } from "./merkle-digests.ts";
 import { readCopyMark } from "./snapshot-checkpoint.ts";
 
+// The in-memory state of each partition (vectors, digests, damage), and its recovery from a checkpoint and the log.
+
 /** A partition as this node holds it, as of the last durable commit (I1: nothing later is shown to anyone). */
 export interface Partition {
   readonly id: number;

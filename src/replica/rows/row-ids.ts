@@ -5,6 +5,8 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isBeside, recordBeside } from "./aux-rows.ts";
 
+// Hash partitioning: from a key to its slot, partition and Merkle leaf, with a cache because each answer costs a hash.
+
 /** Where a key lives. */
 export interface Place extends RowKey {
   readonly keyHash: Uint8Array;

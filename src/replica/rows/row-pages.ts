@@ -1,6 +1,8 @@
 import { type Layout, slotsOf } from "../../../crdt/index.ts";
 import type { RowRead, SlotPlace, SlotRange, Store } from "../../storage/store.ts";
 
+// Paged iteration over the rows of slots, so that reading a partition takes bounded memory.
+
 /** How many bytes of rows are in memory at a time, and are read without a pause for other work. */
 const PAGE_BYTES = 2 ** 19;
 

@@ -3,6 +3,8 @@ import { VersionVector } from "../../../crdt/index.ts";
 import { fromBase64Url, Reader, toBase64Url, Writer } from "../../core/kernel/bytes.ts";
 import type { Commit } from "../../storage/store.ts";
 
+// The checkpoint of a snapshot installation, so that it resumes after a crash.
+
 const nameOf = (partition: number): string => `copy/${partition}`;
 
 /** What the next start must know of a copy that is being adopted: its vector, and the leaves that are done. */

@@ -12,6 +12,8 @@ import { ignorePassing, isPassing } from "../types/transient-errors.ts";
 import { Fetching } from "./fetch.ts";
 import { Adopting } from "./install.ts";
 
+// Schedules snapshot transfers for partitions in which this node is behind its peers' truncated logs.
+
 /** How many partitions are copied at a time. More: a slow peer holds up less; fewer: less memory and room on the disk. */
 const AT_ONCE = 4;
 const PAUSE_MS = { firstMs: 500, maxMs: 30_000 };

@@ -11,6 +11,8 @@ import { Unavailable } from "../types/unavailable.ts";
 import { SUM_BYTES, sumAt, UNKNOWN_SUM } from "./server.ts";
 import { encodeRows } from "./staged-rows.ts";
 
+// The resumable download of a partition's snapshot into a staging area.
+
 const ROWS_TIMEOUT_MS = 30_000;
 
 /** A partition as a peer has it at one vector. Leaves that are not staged are here already. */

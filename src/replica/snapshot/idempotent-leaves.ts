@@ -5,6 +5,8 @@ import type { Store } from "../../storage/store.ts";
 import { readReceipt, receiptBuckets } from "../idempotency/receipts.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
+// Finds the leaves that a snapshot must include although their rows are equal, because their idempotency receipts differ.
+
 const PAGE = { limit: 2_000, maxBytes: 2 ** 20 };
 const LOG_RECORDS = 2_000;
 /** For how long this is kept after the last copy. More: the next copy after a pause begins sooner; less: less memory is taken for

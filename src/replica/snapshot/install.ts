@@ -23,6 +23,8 @@ import { Removals } from "../write/removals.ts";
 import type { Fetched } from "./fetch.ts";
 import { decodeRows } from "./staged-rows.ts";
 
+// Installs a staged snapshot of a partition by merging it, without stopping the replica.
+
 /** A leaf as the copy has it: its rows by id; "alike": as it is here; or "lost": what was staged is gone. */
 type Copied = ReadonlyMap<string, { readonly key: RowKey; readonly row: Row }> | "alike" | "lost";
 

@@ -8,6 +8,8 @@ import { PartitionSums } from "../rows/merkle-digests.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { Unavailable } from "../types/unavailable.ts";
 
+// Consistent snapshots of the raw rows and the raw log, below decryption, as the source of backups.
+
 const MIB = 2 ** 20;
 /** The most bytes that one copy takes on this node's disk. A partition that is larger is copied alone. */
 const COPY_BYTES = 256 * MIB;

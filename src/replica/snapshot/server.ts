@@ -9,6 +9,8 @@ import type { CopiedRows, CopyOpen, CopyOpened, CopyRead } from "../sync/message
 import { Unavailable } from "../types/unavailable.ts";
 import { TakenLeaves } from "./idempotent-leaves.ts";
 
+// The serving side of snapshot transfer, for peers that the log can't bring up to date.
+
 /** The size of a leaf's inventory. Inventories are sent one after the other. */
 export const SUM_BYTES = 16;
 

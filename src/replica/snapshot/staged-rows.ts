@@ -2,6 +2,8 @@ import { assert } from "../../core/kernel/assert.ts";
 import { concatBytes, Reader, Writer } from "../../core/kernel/bytes.ts";
 import type { WireRow } from "../sync/messages.ts";
 
+// The encoding of a snapshot's rows in the staging area, between download and installation.
+
 /** A leaf's rows, in the form in which they wait to be adopted: the name and length of each row, then all bodies. */
 export function encodeRows(rows: readonly WireRow[]): Uint8Array {
   const names = new Writer().uint(rows.length);

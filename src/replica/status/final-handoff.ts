@@ -1,6 +1,8 @@
 import type { Env } from "../../runtime/env/env.ts";
 import type { Replica } from "../replica.ts";
 
+// The last handoff of a decommissioned node, so that writes that were in flight aren't lost with it.
+
 /** How long a node that is no longer a member waits until others have its last writes. */
 const HAND_OVER_MS = 10_000;
 const POLL_MS = 100;

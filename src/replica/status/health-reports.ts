@@ -9,6 +9,8 @@ import type { OutgoingPeer } from "../sync/outbound-peer.ts";
 import type { Condition, Told } from "../types/status.ts";
 import { LastHour } from "./load-history.ts";
 
+// The periodic exchange of health reports, so that any node can show the state of the whole cluster.
+
 /** How many heartbeats lie between two reports. Longer: problems elsewhere show later; shorter: more small messages, as many as there
  *  are pairs of nodes. */
 const TELL_EVERY = 5;

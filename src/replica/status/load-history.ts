@@ -1,6 +1,8 @@
 import type { Clock } from "../../runtime/env/env.ts";
 import type { Condition, HourView, Load, LoadFigure } from "../types/status.ts";
 
+// A short in-memory time series of each node's load, so that charts need no monitoring system.
+
 const STEP_MS = 20_000;
 const STEPS = 180;
 /** The same number of nodes as Conditions remembers. Above it, the one that was silent for longest is forgotten. */

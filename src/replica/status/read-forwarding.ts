@@ -8,6 +8,8 @@ import type { Replica } from "../replica.ts";
 import { readBody, readReply } from "../sync/messages.ts";
 import { ANSWER_BYTES_MAX, type ReadRequest } from "../types/records.ts";
 
+// Read forwarding, so that clients get answers from a node that is still catching up.
+
 /** How long the asked node waits for what this node has and it lacks: pushes arrive in a moment. */
 const LEVEL_MS = 500;
 const TIMEOUT_MS = 5_000;

@@ -7,6 +7,8 @@ import { type Link, LinkError } from "../../runtime/transport/link.ts";
 import type { PeerHost } from "./host.ts";
 import { rangeReply } from "./messages.ts";
 
+// The pull half of anti-entropy: it fetches the log entries that delta push has missed.
+
 const REQUEST_TIMEOUT_MS = 15_000;
 
 /** Asks one peer for what its log has and this node lacks. */

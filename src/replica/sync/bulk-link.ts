@@ -3,6 +3,8 @@ import type { Env } from "../../runtime/env/env.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
 import { Pauses, type Waiting } from "../types/backoff.ts";
 
+// A separate connection for bulk transfers, with exponential backoff, so that they don't delay pushes.
+
 /** Longer: an interrupted transfer goes on later; shorter: a connection that carries nothing large is tried more often. */
 const PAUSE_MS = { firstMs: 200, maxMs: 10_000 };
 /** A connection that lived this long has carried something, so the next pause is short again. */

@@ -12,6 +12,8 @@ import type { PeerHost } from "./host.ts";
 import { entriesReply } from "./messages.ts";
 import type { Receiver } from "./wan-compression.ts";
 
+// Delta push, the fast path of replication: a write goes to each peer right after its commit.
+
 /** How many bytes may be sent and not yet answered. More: a long link stays full; less: a slow peer costs less memory here. */
 const WINDOW_BYTES = 4 * 2 ** 20;
 /** The same limit in frames. While the peer is busy, new entries gather into larger frames. */

@@ -2,6 +2,8 @@ import type { Entry } from "../../../crdt/index.ts";
 import { decodeEntry } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 
+// Decodes and validates the log entries that peers send, in batches that don't hold up the event loop for long.
+
 const MAX_BUCKET_LENGTH = 64;
 const MAX_KEY_LENGTH = 65_536;
 /** How many removed dots are read and applied at once. More: fewer transactions when much is removed; but each million holds up the

@@ -12,6 +12,8 @@ import type { Traces } from "../types/traces.ts";
 import type { Received } from "../write/jobs.ts";
 import type { OtherRegions } from "./wan-compression.ts";
 
+// The interface from the peer links to their replica, so that they don't depend on its parts.
+
 /** A peer to fetch rows and copies from. */
 export interface BulkSource {
   readonly node: NodeId;

@@ -18,6 +18,8 @@ import {
 } from "./messages.ts";
 import type { Urgency } from "./wan-throttle.ts";
 
+// The server side of the replication protocol.
+
 /** What a replica answers to peers, in addition to what `PeerHost` gives. */
 export interface Answers {
   sync(message: SyncMessage): SyncMessage;

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { MAX_DEPTH } from "../../../crdt/index.ts";
 import { bytes, count, MAX_PARTITIONS, text } from "../../runtime/transport/frames.ts";
 
-// What peers tell and ask each other about data: bodies of requests and answers (src/runtime/transport/frames.ts).
+// The schemas of the replication protocol: bodies of requests and responses (src/runtime/transport/frames.ts).
 
 export const entriesBody = z.object({
   entries: z.array(bytes).max(4096),

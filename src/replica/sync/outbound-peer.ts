@@ -19,6 +19,8 @@ import { syncMessage, vectorsReply } from "./messages.ts";
 import { Pulse } from "./phi-accrual.ts";
 import { StandingOf } from "./vector-probe.ts";
 
+// The client side of the replication protocol, for one peer.
+
 const FIRST_RETRY_MS = 200;
 /** Longer: after a network cut has healed, the link is used later; shorter: a dead peer costs more connection attempts. */
 const MAX_RETRY_MS = 1_500;

@@ -1,6 +1,6 @@
-/** Reasons to ask other peers before one that lives. `silent`: its heartbeats are overdue; `slow`: it answers several times later than
- *  it used to; `lossy`: gossip's packets to or from it are lost. */
 import type { GrayReason } from "../types/status.ts";
+
+// A phi accrual failure detector. It notices a slow or silent peer long before gossip declares it dead.
 
 /** One in 10^8 pauses of a healthy peer is so long (Akka's default). Lower: ordinary jitter turns traffic away; higher: traffic goes to
  *  a peer that hangs for longer. With a heartbeat each second this is reached after some 2.4 s, before SWIM would have suspected a

@@ -7,6 +7,8 @@ import type { CopiedRows, CopyOpen, CopyOpened, WireRow } from "./messages.ts";
 import { copyOpenReply, copyReadReply } from "./messages.ts";
 import type { CopySizes } from "./snapshot-sizes.ts";
 
+// The client side of snapshot transfer: it reads the pages that snapshot/server.ts serves.
+
 /** A peer first copies its rows to a file, which takes a while for a large partition. A peer that is gone closes its link much earlier. */
 const OPEN_TIMEOUT_MS = 10 * 60_000;
 const READ_TIMEOUT_MS = 30_000;

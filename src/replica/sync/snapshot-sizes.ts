@@ -1,3 +1,5 @@
+// The batch sizes of snapshot transfer, which bound its memory.
+
 const MIB = 2 ** 20;
 
 /** How much of a copy is handled at a time. */

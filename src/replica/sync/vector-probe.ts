@@ -3,6 +3,8 @@ import type { Env } from "../../runtime/env/env.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { syncMessage } from "./messages.ts";
 
+// Probes a peer's version vectors with request coalescing (single flight), so that many readers cost one round trip.
+
 /** How to ask the peer. */
 export interface Asking {
   ask(op: string, body: unknown, timeoutMs: number): Promise<unknown>;
@@ -25,7 +27,7 @@ interface Question {
 const IN_FLIGHT_MAX = 64;
 const TIMEOUT_MS = 5_000;
 
-/** Asks one peer what it has, with one question for all who ask at once. */
+/** Fetches a peer's version vectors. Concurrent callers share one request. */
 export class StandingOf {
   readonly #env: Env;
   readonly #peer: Asking;

@@ -4,6 +4,8 @@ import { packed, READS_PACKED, WORTH_BYTES } from "../../runtime/transport/compr
 import { encodeBody } from "../../runtime/transport/frames.ts";
 import { RegionGate, type Urgency } from "./wan-throttle.ts";
 
+// Compression and throttling of replication traffic between regions.
+
 /** Who gets a message, as the handshake says. */
 export interface Receiver {
   readonly region: string;

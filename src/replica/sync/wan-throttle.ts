@@ -1,5 +1,7 @@
 import type { Env, Timer } from "../../runtime/env/env.ts";
 
+// A rate limiter with priorities for traffic between regions, so that a bulk transfer doesn't starve new writes.
+
 /** Pushes bring new writes, and leave before copies and other answers. */
 export type Urgency = "push" | "copy";
 

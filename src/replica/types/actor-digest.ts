@@ -1,6 +1,8 @@
 import type { Settled, VersionVector } from "../../../crdt/index.ts";
 import { type ActorId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
 
+// A digest of retired actors, by which a node checks that it has exactly the entries that the cluster agreed on.
+
 /** A sum of what some runs of one node wrote, in all partitions. */
 export interface RunsSum {
   /** 64 bits in hex, equal if the vectors are equal. The sum guards against chance, not against forgers: only members send such sums. */

@@ -1,5 +1,7 @@
 import { Unavailable } from "./unavailable.ts";
 
+// A startup gate that keeps a new node from serving before it knows where buckets live.
+
 /** A node with a new data directory has no agreed state yet. Once a peer has said that the cluster has homes, the node serves no client
  *  until it knows them: it would spread a home's records to all regions, and say that existing ones are missing. */
 export class AwaitedHomes {

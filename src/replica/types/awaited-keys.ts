@@ -1,5 +1,7 @@
 import { Unavailable } from "./unavailable.ts";
 
+// A gate that holds back replication until this node knows which buckets are encrypted.
+
 /** Compares how many bucket keys this node has with how many its peers report. Until this node has all of them, it takes no data: it
  *  would store some in plain text, not knowing that their bucket is encrypted. */
 export class AwaitedKeys {

@@ -1,5 +1,7 @@
 import type { Env } from "../../runtime/env/env.ts";
 
+// Exponential backoff by key, so that retries don't flood a peer that keeps failing.
+
 /** Why something waits, and since when (wall ms). */
 export interface Waiting {
   readonly reason: string;

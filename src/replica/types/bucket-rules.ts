@@ -1,3 +1,5 @@
+// A replica's local view of bucket settings, so that a write checks them without asking the control plane (I10).
+
 /** What the cluster has agreed on for one bucket. */
 export interface BucketRule {
   readonly type: string | null;

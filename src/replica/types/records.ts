@@ -15,6 +15,8 @@ import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Span } from "../../core/kernel/span.ts";
 import type { RowKey } from "../../storage/store.ts";
 
+// The types of a replica's requests and results, shared by its parts and its callers.
+
 export interface WriteRequest extends RowKey {
   readonly ops: readonly (Op | BackOp)[];
   /** What the writer had seen, and so what this write replaces. "blind": what this node shows. Dots: exactly those that the client saw.

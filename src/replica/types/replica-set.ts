@@ -9,6 +9,8 @@ import type { WriteRequest } from "./records.ts";
 import { EndedRuns } from "./retired-actors.ts";
 import { Unavailable } from "./unavailable.ts";
 
+// The replica set: the committed membership that replication and quorums go by, never that of gossip (I11).
+
 export interface Owner {
   readonly id: NodeId;
   readonly region: Region;

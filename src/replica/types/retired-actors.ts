@@ -3,6 +3,8 @@ import { type ActorId, nodeOfActor, startOfActor } from "../../core/kernel/ids.t
 import type { Commit } from "../../storage/store.ts";
 import { type RunsSum, sumOfRuns } from "./actor-digest.ts";
 
+// The set of retired actors, which keeps version vectors from growing with each restart.
+
 /** Runs of one node that began before `beforeMs`. They are over, and every owner has all their entries. */
 export interface RunsBefore {
   readonly node: string;

@@ -1,8 +1,8 @@
 import { decodeRow, runOf } from "../../../crdt/index.ts";
 import { type ActorId, parseActorId, startOfActor } from "../../core/kernel/ids.ts";
 
-// Pure: which shares of counters with bounds may be sold. A share doesn't show it: only the node of its run knows, and only in that
-// replica (replica/write/own-actors.ts). So a share that goes to another replica must take the verdict with it.
+// Pure: which escrow shares of counters with bounds may be used. A share doesn't show it: only the node of its run knows, and only in
+// that replica (replica/write/own-actors.ts). So a share that goes to another replica must take the verdict with it.
 
 /** The heir of shares that nobody may sell. No run starts at 0, so it is no node's run, whatever the nodes are called. */
 export const NOBODY: ActorId = parseActorId("nobody@0.00000000");

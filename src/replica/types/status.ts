@@ -4,7 +4,10 @@ import type { ActorId, NodeId, Region } from "../../core/kernel/ids.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Waiting } from "./backoff.ts";
 
-/** Why other peers are asked before this one. */
+// The types of the reports that a replica gives about itself and its peers.
+
+/** Why other peers are asked before one that lives. `silent`: its heartbeats are overdue; `slow`: it answers several times later than
+ *  it used to; `lossy`: gossip's packets to or from it are lost. */
 export type GrayReason = "silent" | "slow" | "lossy";
 
 export interface ReplicaStatus {

@@ -3,6 +3,8 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import { failedWith, type Span, type Spans } from "../../core/kernel/span.ts";
 import type { LogRecord } from "../../storage/store.ts";
 
+// Propagation of trace context through replication, so that a trace shows when a write reached each node.
+
 /** By the place in a frame of entries: the span that pushes the entry. */
 export type TracedEntries = readonly (readonly [index: number, context: string])[];
 

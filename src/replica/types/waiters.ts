@@ -3,6 +3,8 @@ import type { Env, Timer } from "../../runtime/env/env.ts";
 import type { PartitionSeen } from "./records.ts";
 import { Unavailable } from "./unavailable.ts";
 
+// Condition variables with timeouts, for requests that wait for replication.
+
 interface Waiter {
   readonly partitions: readonly number[];
   readonly isSo: () => boolean;

@@ -6,6 +6,8 @@ import { isHoldType } from "../escrow/hold.ts";
 import type { BucketRule } from "../types/bucket-rules.ts";
 import type { WriteRequest } from "../types/records.ts";
 
+// Enforces a bucket's settings and its quota on local writes.
+
 /** Throws InputError if the bucket's settings forbid this write of this node. Entries of other nodes never come here (I3).
  *  @param usedBytes the bytes of the whole bucket, as far as this replica knows them */
 export function checkBucketRule(request: WriteRequest, rule: BucketRule, usedBytes: number): void {

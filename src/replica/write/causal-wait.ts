@@ -6,6 +6,8 @@ import { Unavailable } from "../types/unavailable.ts";
 import type { Waiting } from "../types/waiters.ts";
 import type { Accepted } from "./jobs.ts";
 
+// Waits for the causal dependencies of a write, so that a short replication lag doesn't become the client's error.
+
 /** How long a request waits for the parts of its record that this node lacks. Longer: fewer values stand side by side behind a network
  *  cut; shorter: clients who write there get an answer sooner. */
 const LACKING_MS = 2_000;

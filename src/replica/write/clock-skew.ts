@@ -1,6 +1,8 @@
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { ClockExchange, Instant } from "../../runtime/transport/link.ts";
 
+// Estimates clock skew from round trips to peers, with error bounds. Timestamps and TTLs must not trust a clock that is off.
+
 export interface ClockSample {
   readonly peer: NodeId;
   /** The peer's wall time minus ours, as if the peer had looked at its clock at half the round trip. */

@@ -5,6 +5,8 @@ import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../core/kernel/by
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { JournalRecord } from "../../storage/store.ts";
 
+// The records of the conflict journal, an audit trail of how each conflict was opened, changed and resolved.
+
 /** What happened to a conflict, as the journal keeps it (docs/internals/design.md, Conflicts). JSON. */
 export interface JournalBody {
   readonly event: "opened" | "changed" | "settled";

@@ -7,6 +7,8 @@ import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import { type ConflictState, conflictState, journalRecord } from "./conflict-journal.ts";
 
+// Tracks conflicts inside a transaction, so that their index and journal commit together with the rows (I7).
+
 /** What a transaction did to the conflict of one record. */
 export interface ConflictChange extends RowKey {
   /** The conflict's id before and after the transaction; null if there was, or is, none. */

@@ -5,6 +5,8 @@ import { Unavailable } from "../types/unavailable.ts";
 import { type BatchJob, isFull, type Job, takeBatch } from "./jobs.ts";
 import type { Batch } from "./transaction.ts";
 
+// Pipelined group commit: many writes share one fsync.
+
 /** What the loop calls for the jobs that it takes. */
 export interface JobWork {
   /** Makes an empty batch: on top of `under`, whose commit is under way, or else on top of what is published. */

@@ -4,6 +4,8 @@ import type { Receipt } from "../idempotency/receipts.ts";
 import type { Place } from "../rows/row-ids.ts";
 import type { WriteRequest } from "../types/records.ts";
 
+// The queue items of the write pipeline, and the rule by which they are batched into transactions.
+
 /** The result of a write that was accepted. */
 export type Accepted = {
   readonly place: Place;

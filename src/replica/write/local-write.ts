@@ -48,6 +48,8 @@ import { checkBucketRule } from "./bucket-rules.ts";
 import { Lacking } from "./causal-wait.ts";
 import type { Batch, WorkingRow } from "./transaction.ts";
 
+// Turns clients' requests, atomic batches and migrated values into log entries of this node.
+
 /** The largest entry: what a frame to a peer holds, minus room for the rest of the frame. */
 const MAX_ENTRY_BYTES = MAX_FRAME_BYTES - 2 ** 20;
 

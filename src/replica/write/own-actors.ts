@@ -4,6 +4,8 @@ import type { Commit } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { NOBODY, type Selling } from "../types/share-owners.ts";
 
+// Fencing of the escrow shares of this node's earlier runs, so that a disk that was rolled back can't spend them twice.
+
 /** Another owner. `shownAtStart` is what it had when its link first came up in this run; null before that. */
 export interface Shower {
   readonly node: NodeId;

@@ -25,6 +25,8 @@ import { RunActor } from "./run-actor.ts";
 import type { BatchContext, Edit, WorkingRow } from "./transaction.ts";
 import { Batch } from "./transaction.ts";
 
+// The single-writer commit pipeline, through which every local and remote change passes.
+
 export interface PipelineOptions extends BatchContext {
   readonly owners: BatchContext["owners"] & Pick<ReplicaSet, "endedRuns" | "mustTakeEntries">;
   readonly node: NodeId;

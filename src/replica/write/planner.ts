@@ -32,6 +32,8 @@ import { type Author, takeBack, together, write } from "./local-write.ts";
 import type { OwnRuns } from "./own-actors.ts";
 import type { Batch, WorkingRow } from "./transaction.ts";
 
+// The planning stage of the write pipeline: it prefetches rows, and applies jobs to them in memory.
+
 const TAKEN_BACK = { author: "starling", reason: "a repeated request counts once" };
 
 /** For how many records the planner remembers the last request that another node took. More: an entry that comes long after such a

@@ -2,6 +2,8 @@ import type { Dot, DotKey, PartitionState, RemovedAbove } from "../../../crdt/in
 import { decodeEntry, dotKey, VersionVector } from "../../../crdt/index.ts";
 import type { Store } from "../../storage/store.ts";
 
+// An incremental index of the dots that the log removes, so that repair and snapshots don't bring deleted values back.
+
 /** Which dots do entries of this node's log above a vector remove? Later calls read only what came since. */
 export class Removals {
   readonly #store: Store;

@@ -7,6 +7,8 @@ import type { Place } from "../rows/row-ids.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { RowDigests, WorkingRow } from "./transaction.ts";
 
+// A cache of committed rows, so that hot keys are neither read nor decoded again.
+
 /** A commit with this many rows comes from an import or a catch-up, and few of its new rows are read soon. In the cache they would push
  *  out rows that are in use, and give the garbage collector more to do. */
 const BULK_ROWS = 128;

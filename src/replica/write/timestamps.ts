@@ -7,6 +7,8 @@ import type { ClockStatus } from "../types/status.ts";
 import type { ClockReading } from "./clock-skew.ts";
 import { ClockWatch, isOff, isSound, sampleOf, steppedMs } from "./clock-skew.ts";
 
+// Hybrid logical timestamps for local writes, which are marked as suspect while this node's clock is off.
+
 /** A warning ends after this time without suspicion, so that a clock at the edge doesn't fill the log. */
 const QUIET_MS = 10_000;
 /** If a clock is set ahead while there is no other clock to compare it with, it is believed after this time. Longer: after a correction,

@@ -35,6 +35,8 @@ import type { WriteRequest } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { ConflictBook } from "./conflict-tracker.ts";
 
+// The write set of a transaction, isolated from readers until it is durable (I1).
+
 /** What a row adds to the sums of its leaf. Both are the same object if the row has no stubs. */
 export interface RowDigests {
   readonly digest: Digest;

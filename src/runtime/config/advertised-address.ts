@@ -3,6 +3,8 @@ import { formatAddress } from "../env/env.ts";
 import { badConfig } from "./resolve.ts";
 import type { SettingName, Values } from "./settings.ts";
 
+// Detects the advertised address, because others can't dial a wildcard address.
+
 /** An IP address of this machine that is not on loopback. */
 export interface MachineAddress {
   readonly host: string;

@@ -1,7 +1,7 @@
 import { KEYS, READ_IF, STRANGE_VARIABLES, VARIABLES } from "./aliases.ts";
 import type { SettingName } from "./settings.ts";
 
-// Names of other systems that a configuration uses (aliases.ts): what they set, and what to tell whoever wrote them.
+// The aliases from other systems that a configuration uses (aliases.ts): what they set, and what to tell whoever wrote them.
 
 type Environment = ReadonlyMap<string, string>;
 

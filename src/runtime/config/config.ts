@@ -6,6 +6,8 @@ import { badConfig } from "./resolve.ts";
 import type { Values } from "./settings.ts";
 import type { ClusterConfig, ClusterStart, Config } from "./types.ts";
 
+// Builds the typed configuration from the settings, and validates their combinations before a node starts.
+
 /** The identity of a cluster that no setting names. A node saves it beside its data (cluster.json). */
 export interface OwnCluster {
   readonly id: string;

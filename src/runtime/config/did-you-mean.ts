@@ -1,3 +1,5 @@
+// Suggestions for misspelled settings, by edit distance.
+
 /** The known name that needs the fewest edits to become `name` (Levenshtein). `known` must not be empty. */
 export function nearestName(name: string, known: readonly string[]): string {
   let best = known[0] ?? "";

@@ -1,6 +1,8 @@
 import type { Values } from "./settings.ts";
 import { formatDuration } from "./units.ts";
 
+// The timeouts of Raft elections, and the check that all voters have the same.
+
 /** Times of the Raft group. All voters should have the same: one that waits less than the others calls elections that nobody needs. */
 export interface ElectionTimes {
   /** How often the leader sends heartbeats. Elections are counted in these ticks. */

@@ -1,6 +1,8 @@
 import { live, optional, setting } from "./setting.ts";
 import { address, duration, integer, networks, oneOf } from "./value-parsers.ts";
 
+// The part of the settings table (settings.ts) that belongs to the gateways.
+
 const PRIVATE_NETWORKS = "127.0.0.0/8,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,::1";
 
 /** The settings of the ports for other systems' clients. */

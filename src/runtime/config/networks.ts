@@ -1,5 +1,7 @@
 import { ipToBytes } from "../../../gossip/index.ts";
 
+// Parses and matches networks in CIDR notation, for settings that list allowed addresses.
+
 /** An IP address, or all addresses that begin with the same bits. */
 export interface Network {
   /** As it was written. */

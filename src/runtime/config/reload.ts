@@ -5,6 +5,8 @@ import type { Setting } from "./setting.ts";
 import { SETTING_NAMES, SETTINGS, type SettingName, toldValue, type Values } from "./settings.ts";
 import type { Changed, Config, Reloaded } from "./types.ts";
 
+// Applies a hot reload: all changed live settings, or none.
+
 /** The members of a configuration that contain live settings. */
 const LIVE_MEMBERS = ["settings", "client", "replication", "limits", "log"] as const;
 

@@ -6,6 +6,8 @@ import type { Setting } from "./setting.ts";
 import type { SettingName, Values } from "./settings.ts";
 import { environmentName, SETTING_NAMES, SETTINGS, shownValue } from "./settings.ts";
 
+// Layered configuration: it merges all sources by precedence, and remembers where each value came from.
+
 /** The sources of settings. Later ones win: the platform, the machine, variables as other systems have them, the data directory, the
  *  file, the environment, the flags. */
 export interface Sources {

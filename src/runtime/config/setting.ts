@@ -1,5 +1,7 @@
 import type { Kind } from "./value-parsers.ts";
 
+// The declaration of a setting, shared by the tables of settings.
+
 /** One key of the configuration. `fallback` is written as a user would write it. It is null if the value is derived from others
  *  (`derived` says how). */
 export interface Setting<T> {

@@ -27,6 +27,8 @@ import {
   webAddress,
 } from "./value-parsers.ts";
 
+// The table of all settings: the one source of their names, types, defaults and help texts.
+
 function ofProfile<T>(kind: Kind<T>, about: string): Setting<T | null> {
   return optional(kind, about, "gossip.profile");
 }

@@ -4,6 +4,8 @@ import type { Address, CertificateFiles } from "../env/env.ts";
 import type { Network } from "./networks.ts";
 import type { SettingName, Values } from "./settings.ts";
 
+// The types of the configuration, so that its users don't import its parsers.
+
 /** A node's effective configuration: parsed, with defaults, and checked. A reload changes the values of live settings in it
  *  (reload.ts), so read them where they are needed, and keep no copies. */
 export interface Config {

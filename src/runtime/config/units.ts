@@ -1,5 +1,7 @@
 import { InputError } from "../../core/kernel/assert.ts";
 
+// Parses and formats durations and sizes with units, without loss in a round trip.
+
 const MS_PER = new Map([
   ["ms", 1],
   ["s", 1000],

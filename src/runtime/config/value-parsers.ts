@@ -11,6 +11,8 @@ import { formatAddress } from "../env/env.ts";
 import { type Network, parseNetwork } from "./networks.ts";
 import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "./units.ts";
 
+// The parsers of the settings' value types, alike for TOML, environment variables and flags.
+
 /** A type of setting. `parse` takes a TOML value, or the text of an environment variable or flag. It throws InputError with a
  *  sentence that says what was expected. `show` returns the text that people see, without secrets. */
 export interface Kind<T> {

@@ -1,3 +1,5 @@
+// The interface of backup storage, so that backups work alike on a directory, on S3 and in a simulation.
+
 /** What backups need of the machine: places for their files, and compression. */
 export interface Archives {
   /** Opens the place that a text names: a directory (`/backups`, `file:///backups`) or a bucket of S3 (`s3://bucket/prefix`). Throws

@@ -1,3 +1,5 @@
+// The interface to the hashes and signatures that gateways and JWTs need, injected through the Env.
+
 export type HashName =
   | "md5"
   | "sha1"

@@ -11,6 +11,8 @@ import type { Store } from "../../storage/store.ts";
 import type { Archives } from "./backup-target.ts";
 import type { Cryptography } from "./cryptography.ts";
 
+// Dependency injection of all that is nondeterministic, so that the same node runs on a machine and in a deterministic simulation.
+
 /** Everything that a node gets from outside: time, randomness, network and disk. `node/node.ts` runs unchanged on the real Env and on a
  *  simulated one. Any call that bypasses the Env would make simulated runs unrepeatable. */
 export interface Env {

@@ -11,6 +11,8 @@ import {
 } from "./env.ts";
 import { ShapedStream, type Shaper } from "./shaped-stream.ts";
 
+// Fault injection for real networks, as a decorator of the Env.
+
 /** Rules for what this node's network lets through. Pairs of regions have no direction. Only pairs with our own region matter here. */
 export interface NetworkRules {
   /** Nothing passes between these regions, in either direction. */

@@ -1,6 +1,8 @@
 import { assert } from "../../core/kernel/assert.ts";
 import type { Address, Stream, StreamHandlers, Timers } from "./env.ts";
 
+// Injects latency and cuts into one stream, for network-shaping.ts.
+
 /** What a shaped stream needs to know about the current rules. */
 export interface Shaper {
   readonly timers: Timers;

@@ -1,6 +1,8 @@
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { Clock, Log } from "../env/env.ts";
 
+// Deduplication of log lines, so that a lasting fault doesn't flood the log.
+
 /** Events that repeat while a fault lasts, each with the fields that identify the fault. Other numbers don't make it a new fault:
  *  ports, delays and counts differ each time. */
 const LASTING: Readonly<Record<string, readonly string[]>> = {

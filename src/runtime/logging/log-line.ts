@@ -1,3 +1,5 @@
+// Parses and pretty-prints structured log lines, for people at a terminal.
+
 /** Turns a JSON log line into a readable one: time of day, level, event, `field=value`. Other text stays as it is. */
 export function prettyLine(line: string): string {
   const record = parseLogLine(line);

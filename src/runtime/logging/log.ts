@@ -3,6 +3,8 @@ import { pino } from "pino";
 import type { Log } from "../env/env.ts";
 import { prettyLine } from "./log-line.ts";
 
+// Structured logging with stable event names, which alerts can rely on.
+
 export interface LogOptions {
   readonly level: "debug" | "info" | "warn" | "error" | "silent";
   readonly format: "json" | "pretty";

@@ -1,3 +1,5 @@
+// A bounded in-memory tail of the log, for diagnostics.
+
 const LINES_MAX = 1_000;
 const CHARS_MAX = 512 * 1_024;
 

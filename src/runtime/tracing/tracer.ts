@@ -2,6 +2,8 @@ import { utf8 } from "../../core/kernel/bytes.ts";
 import type { Span, Spans } from "../../core/kernel/span.ts";
 import type { Env, Timer } from "../env/env.ts";
 
+// Sampled distributed tracing, with a small OTLP exporter.
+
 const CONTEXT = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/;
 const SAMPLED = 1;
 /** Spans of one request to the collector. */

@@ -4,8 +4,8 @@ import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
 import { bytes, count, FRAME, parseBody, text } from "./frames.ts";
 import { type Link, LinkError } from "./link.ts";
 
-// Many conversations on one link. The node that dialled opens each channel, and both sides send messages on it. A sender waits while
-// its receiver has too much unread, so a slow reader holds up only its own channel.
+// Multiplexing with flow control: many conversations on one link. The node that dialled opens each channel, and both sides send messages
+// on it. A sender waits while its receiver has too much unread, so a slow reader holds up only its own channel.
 
 /** Unread bytes of a channel at which its sender waits. More: faster over long distances; less: less memory for slow readers. */
 const WINDOW_BYTES = 2 ** 19;

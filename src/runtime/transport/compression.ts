@@ -2,7 +2,8 @@ import { InputError } from "../../core/kernel/assert.ts";
 import type { Env } from "../env/env.ts";
 import { decodeBody, encodeBody, MAX_FRAME_BYTES } from "./frames.ts";
 
-// A packed body is a compressed one. A node sends it only to nodes that announced in the handshake that they read it.
+// The framing of compressed message bodies. A packed body is a compressed one. A node sends it only to nodes that announced in the
+// handshake that they read it.
 
 /** Says in a hello or a welcome that the sender reads packed bodies. */
 export const READS_PACKED = "brotli";

@@ -3,6 +3,8 @@ import { type Address, type Env, formatAddress } from "../env/env.ts";
 import { encodeFrame, FRAME, type Hello, parseBody, refuseBody, type Welcome, welcomeBody } from "./frames.ts";
 import { Link, LinkError, type LinkHandlers } from "./link.ts";
 
+// The client side of the peer handshake.
+
 const DIAL_TIMEOUT_MS = 2_000;
 
 export interface DialOptions {

@@ -4,8 +4,8 @@ import { STOP_EARLY } from "../../core/kernel/abort-early.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes } from "../../core/kernel/bytes.ts";
 
-// A frame: u32 length (of what follows), u8 type, msgpack body. The length is checked before memory is allocated for it. A type
-// with the high bit set is optional: nodes that don't know it skip it.
+// The length-prefixed framing of the peer protocol. A frame: u32 length (of what follows), u8 type, msgpack body. The length is checked
+// before memory is allocated for it. A type with the high bit set is optional: nodes that don't know it skip it.
 
 export const FRAME = {
   hello: 1,

@@ -2,6 +2,8 @@ import { Writer } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { Hello } from "./frames.ts";
 
+// The hello message of the peer protocol, by which nodes of different clusters refuse each other.
+
 export const PROTOCOL = { min: 1, max: 1 } as const;
 export const USUAL_LEAF_BITS = 10;
 

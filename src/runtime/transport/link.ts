@@ -16,6 +16,8 @@ import {
   responseBody,
 } from "./frames.ts";
 
+// Bidirectional RPC between two nodes, on which all peer protocols run.
+
 /** This node's two clocks, read at the same moment. */
 export interface Instant {
   readonly wallMs: number;

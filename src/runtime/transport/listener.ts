@@ -5,6 +5,8 @@ import { FRAME, type Frame, type Hello, helloBody, MAX_HELLO_BYTES, parseBody, t
 import { PROTOCOL, USUAL_LEAF_BITS } from "./handshake.ts";
 import { Link, type LinkHandlers } from "./link.ts";
 
+// The server side of the peer handshake, so that all protocols between nodes share one port.
+
 /** Answers the links of one or more kinds of traffic. */
 export interface PeerService {
   /** Version vectors that are sent to a caller when its link is accepted. */

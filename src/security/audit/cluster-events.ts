@@ -11,6 +11,8 @@ import { Repeats } from "./repeat-limiter.ts";
 import { LOST_END } from "./verify.ts";
 import { Witness } from "./witness.ts";
 
+// Feeds cluster-wide events into the audit log, so that the nodes' logs vouch for each other.
+
 /** Interval at which the heads of other nodes' logs are written down. They are also written when a node goes or this one stops.
  *  Longer: somebody who rewrites a log and kills all other nodes has more time. Shorter: more lines without other information. */
 const WITNESS_MS = 3_600_000;

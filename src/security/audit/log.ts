@@ -4,6 +4,8 @@ import { type AuditEvent, type Head, NOTHING, readLine, timeText, writeLine } fr
 import { type Refusal, Repeats } from "./repeat-limiter.ts";
 import { LOST_END, TURNED } from "./verify.ts";
 
+// A tamper-evident audit log: append-only, hash-chained and bounded.
+
 export interface AuditBounds {
   readonly fileBytes: number;
   readonly files: number;

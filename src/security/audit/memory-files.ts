@@ -1,6 +1,8 @@
 import { concatBytes, fromUtf8 } from "../../core/kernel/bytes.ts";
 import type { LineFiles } from "../../runtime/env/env.ts";
 
+// The in-memory storage of the audit log.
+
 /** Files in memory, for nodes without their own disk: simulated ones. */
 export class MemoryFiles implements LineFiles {
   readonly files = new Map<string, Uint8Array>();

@@ -1,6 +1,8 @@
 import type { Timer, Timers } from "../../runtime/env/env.ts";
 import type { AuditEvent } from "./line.ts";
 
+// Rate limiting of audit events, so that a flood of refused requests can't push other events out of the log.
+
 export interface Refusal {
   readonly why: string;
   readonly by: string | null;

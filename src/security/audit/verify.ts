@@ -1,6 +1,8 @@
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { type Head, NOTHING, type ReadLine, readLine } from "./line.ts";
 
+// Verifies the hash chain of an audit log, to detect tampering.
+
 /** A fault in a log, and its place. */
 export interface Finding {
   readonly kind: "changed" | "missing" | "invented" | "rewritten";

@@ -1,5 +1,7 @@
 import type { Head } from "./line.ts";
 
+// Witnessing of other nodes' audit logs. A hash chain alone can't show that its end was cut off.
+
 /** Most nodes that are remembered. If there are more, the one that was heard least recently is forgotten. */
 const NODES_MAX = 256;
 /** Most heads that are remembered of each node. The longest alone isn't enough: a log that lost its end grows again, and its

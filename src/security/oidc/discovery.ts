@@ -3,6 +3,8 @@ import { type Issuer, keysPlaceOf } from "../../core/metadata/issuers.ts";
 import type { Jwk } from "../../runtime/env/cryptography.ts";
 import type { Network } from "../../runtime/env/env.ts";
 
+// OpenID Connect discovery: from an issuer's URL to its signing keys (JWKS).
+
 /** For each of the two requests. Callers whose key is unknown wait for both. */
 const TIMEOUT_MS = 4_000;
 /** Keys often come with their chains of certificates. */

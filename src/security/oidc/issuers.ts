@@ -5,6 +5,8 @@ import type { Jwk } from "../../runtime/env/cryptography.ts";
 import { IssuerKeys, sourceOf, type UsersEnv } from "./jwks.ts";
 import { FAULTS, issuerOf, type Jwt, type JwtClaims, JwtRefused, mustBeCurrent, readJwt } from "./jwt.ts";
 
+// Authentication by OpenID Connect. Tokens are verified locally, so a request doesn't depend on the issuer.
+
 /** A JWT whose signature is right. */
 export interface Verified {
   readonly claims: JwtClaims;

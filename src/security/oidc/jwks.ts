@@ -5,6 +5,8 @@ import type { Cryptography, Jwk } from "../../runtime/env/cryptography.ts";
 import type { Env, Network, Timer } from "../../runtime/env/env.ts";
 import { fetchKeys, jsonIn, usableKeys } from "./discovery.ts";
 
+// A persistent cache of an issuer's JWKS, refreshed because issuers rotate their keys.
+
 /** How often a node asks for the keys: tokens of a withdrawn key are accepted for this long. */
 export const REFRESH_MS = 300_000;
 /** The same after a failure. */

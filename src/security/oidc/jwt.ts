@@ -4,6 +4,8 @@ import { fromBase64Url, fromUtf8 } from "../../core/kernel/bytes.ts";
 import type { Issuer } from "../../core/metadata/issuers.ts";
 import { JWS_ALGORITHMS } from "../../runtime/env/cryptography.ts";
 
+// Parses JWTs and validates their issuer, audience and lifetime; issuers.ts verifies the signatures.
+
 /** Larger tokens don't fit into the headers that most proxies pass on. */
 export const JWT_CHARS_MAX = 16_384;
 

@@ -4,6 +4,8 @@ import { claimOf, elementsOf } from "../../core/kernel/jwt-claims.ts";
 import type { Issuer } from "../../core/metadata/issuers.ts";
 import type { JwtClaims } from "./jwt.ts";
 
+// Maps a verified JWT's claims to a principal: its name and its roles.
+
 /** As long as a token's label, so that limits can name a person. */
 const NAME_CHARS_MAX = 64;
 const HASH_BYTES = 16;

@@ -29,6 +29,8 @@ import { ipToBytes } from "../../../gossip/index.ts";
 import { InputError, InternalError } from "../../core/kernel/assert.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
 
+// The cluster's built-in certificate authority. It issues X.509 certificates, so that mutual TLS needs no outside PKI.
+
 /** Lifetime of an authority. No node's certificate outlives it. */
 const LIFE_MS = 3_650 * 86_400_000;
 /** Certificates become valid this long before they are made, because clocks of other machines may be behind. */

@@ -8,6 +8,8 @@ import type { Kept, Keychain } from "./keychain.ts";
 import type { Held } from "./reconcile.ts";
 import type { Secrets } from "./rpc.ts";
 
+// The credential store of a node, which rotation.ts keeps up to date.
+
 /** Most new keys that are remembered: other members use at most three, and pass on keys that they got. */
 const NEW_KEYS_MAX = 16;
 const NOTHING: Kept = {

@@ -11,6 +11,8 @@ import {
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes } from "../../core/kernel/bytes.ts";
 
+// Hybrid public-key encryption, so that a secret can pass through nodes that must not read it.
+
 /** Size of a public key on P-256 as DER. */
 const POINT_BYTES = 91;
 const TAG_BYTES = 16;

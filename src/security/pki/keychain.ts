@@ -1,3 +1,5 @@
+// The interface to a node's stored credentials, so that rotation doesn't depend on their files.
+
 /** What a node saves about its cluster's security, beside its data. All texts are PEM. */
 export interface Kept {
   /** The node's own certificate, and those that lead from its authority to older ones. */

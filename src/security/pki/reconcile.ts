@@ -1,6 +1,8 @@
 import type { MemberCertificate, Security } from "../../core/metadata/schemas.ts";
 import type { Lifetime } from "./certificates.ts";
 
+// The pure half of credential rotation: it compares what a node holds with the agreed state.
+
 /** The certificates and keys that a node has, by the hashes that the cluster uses for them. */
 export interface Held {
   /** Null: the node has none, or one from an authority that the cluster doesn't know. */

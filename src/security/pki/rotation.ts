@@ -16,6 +16,8 @@ import type { Keychain } from "./keychain.ts";
 import { type Duties, dutiesOf } from "./reconcile.ts";
 import { type Answer, type Ask, answerMembers, askMember, seal, unseal } from "./rpc.ts";
 
+// Automatic renewal of certificates and rotation of keys: the driver of the rules in reconcile.ts.
+
 const LOOK_MS = 1_000;
 /** Interval for asking a member that gossip doesn't reach: it may know what this node has missed. */
 const ASK_AWAY_MS = 5_000;

@@ -7,7 +7,7 @@ import { bytes, parseBody } from "../../runtime/transport/frames.ts";
 import type { PeerDoor } from "../../runtime/transport/listener.ts";
 import { openSealed, sealFor } from "./key-exchange.ts";
 
-// What members ask each other about certificates and keys. They use separate links, which even a member may open that missed
+// The RPC by which members get certificates and keys from each other. They use separate links, which even a member may open that missed
 // changes while it was off.
 
 const pem = z.string().max(16_384);

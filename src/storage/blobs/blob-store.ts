@@ -1,3 +1,5 @@
+// The interface of content-addressed blob storage, for bytes that are too large for rows.
+
 /** Files that are named by the SHA-256 of their bytes, in hex. The store doesn't check names against bytes: src/replica/chunks does. Methods
  *  reject with a BlobError if the disk doesn't do what it is asked. */
 export interface BlobStore {

@@ -1,5 +1,7 @@
 import { BlobError, type BlobStore } from "./blob-store.ts";
 
+// An in-memory blob store, for simulations.
+
 const DISK_BYTES = 2 ** 36;
 
 /** What a machine keeps of its blobs while its processes come and go. */

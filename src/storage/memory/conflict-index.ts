@@ -4,6 +4,8 @@ import { compareRowKeys } from "../key-order.ts";
 import type { Opening, OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../store.ts";
 import { LazySorted } from "./lazy-sorted.ts";
 
+// The conflict index of the in-memory store.
+
 export type MemoryOpening = Opening & RowKey;
 
 function compareAge(a: OpeningPlace, b: OpeningPlace): number {

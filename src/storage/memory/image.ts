@@ -3,6 +3,8 @@ import type { JournalRecord, LogRecord, StoredRow, StoreState, VectorEntry } fro
 import type { MemoryOpening } from "./conflict-index.ts";
 import type { StagedImage } from "./staging.ts";
 
+// The simulated disk of the in-memory store, which outlives a crash and takes injected faults.
+
 /** What a memory store has made durable, as an immutable value. A store that is opened from it and written to leaves it unchanged. */
 export interface StoreImage {
   readonly rows: ReadonlyMap<string, MemoryRow>;

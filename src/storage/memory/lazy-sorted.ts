@@ -1,3 +1,5 @@
+// A lazily sorted index, which keeps writes to the in-memory store cheap.
+
 // Changes that wait to be merged, when nobody reads. More: longer merges; fewer: more of them. Beyond it they grow with
 // the list, so that merging stays a constant share of each change.
 const PENDING_MIN = 1024;

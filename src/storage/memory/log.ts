@@ -5,6 +5,8 @@ import { damagedLog } from "../store-errors.ts";
 import type { MemoryLogRecord } from "./image.ts";
 import { LazySorted } from "./lazy-sorted.ts";
 
+// The replication log of the in-memory store.
+
 /** The log of a memory store, sorted by position, and by partition and actor. */
 export class MemoryLog {
   readonly #ordered = new LazySorted<MemoryLogRecord>((a, b) => a.pos - b.pos);

@@ -15,6 +15,8 @@ import {
 } from "../raft-records.ts";
 import { cannotCreate, type RaftIdentity, type RaftLoad, type RaftSave, type RaftStore } from "../raft-store.ts";
 
+// In-memory Raft storage, with the same records and checksums as on disk.
+
 /** What a memory store has made durable: an immutable value, which each write replaces. */
 export type RaftImage = RaftRecords;
 

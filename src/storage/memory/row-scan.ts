@@ -1,6 +1,8 @@
 import type { RowKey, RowRead } from "../store.ts";
 import type { MemoryRow } from "./image.ts";
 
+// Range scans over the indexes of the in-memory store.
+
 /** A row's place in the indexes. It stays the same when the row changes. */
 export interface Place extends RowKey {
   readonly slot: number;

@@ -1,6 +1,8 @@
 import { copyBytes } from "../../core/kernel/bytes.ts";
 import type { StagedLeaf, Staging } from "../store.ts";
 
+// The in-memory store's staging area for snapshots that are being downloaded.
+
 /** Staged leaves by partition, then by leaf. */
 export type StagedImage = ReadonlyMap<number, ReadonlyMap<number, StagedLeaf>>;
 

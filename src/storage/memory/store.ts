@@ -33,6 +33,8 @@ import { MemoryLog } from "./log.ts";
 import { type Place, readFrom, readOf, sizeOf } from "./row-scan.ts";
 import { MemoryStaging } from "./staging.ts";
 
+// The in-memory implementation of the store, for deterministic simulation. It passes the same contract tests as the SQLite store.
+
 export { damageLog, damageRow, damageSums, type StoreImage } from "./image.ts";
 
 export interface MemoryStoreOptions {

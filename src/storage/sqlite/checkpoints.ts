@@ -1,6 +1,8 @@
 import type { Commit } from "../store.ts";
 import { type Connection, sqliteCode } from "./connection.ts";
 
+// Background checkpoints of the WAL, so that commits don't stall for them.
+
 /** Pages at which the writer waits for a checkpoint (64 MiB). This bounds the WAL: a checkpoint beside a running writer
  *  never catches up quite, and the WAL can only start over when one has (seen: 1.4 GB). Larger: longer recovery and colder
  *  pages; smaller: commits wait for checkpoints more often. */

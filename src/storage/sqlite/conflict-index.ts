@@ -9,8 +9,8 @@ import type { Connection } from "./connection.ts";
 import { atMost, behindKey, behindPrefix } from "./reads.ts";
 import { decodeRow, type RowColumns } from "./row-codec.ts";
 
-// The table with which lists find conflicts. Like an index, it says nothing that the rows don't say. So it has no checksums, unlike all
-// other tables, and what is missing is made again from the rows.
+// The conflict index: the table with which lists find conflicts. Like an index, it says nothing that the rows don't say. So it has no
+// checksums, unlike all other tables, and what is missing is made again from the rows.
 
 /** Not one of the numbered migrations: versions that don't know this table still take the file, and leave it alone. What
  *  they changed meanwhile is in the journal, or shows in the marks of rows: here it is forgotten, and made again. */

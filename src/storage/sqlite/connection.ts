@@ -4,6 +4,8 @@ import { NotPreparedError, type OpenMode, type SqlFile, type SqlValue } from "./
 import { sqlEngine } from "./engines.ts";
 import { named } from "./errors.ts";
 
+// A serialized connection with a cache of prepared statements.
+
 export type { OpenMode, SqlValue } from "./engine.ts";
 export { isFull, sqliteCode } from "./errors.ts";
 

@@ -6,6 +6,8 @@ import { damagedCopy } from "../store-errors.ts";
 import { Connection } from "./connection.ts";
 import { decodeRow, type RowColumns } from "./row-codec.ts";
 
+// Snapshots of rows in separate database files, which a slow peer can read without holding a transaction open in the store.
+
 // Rows and bytes read at a time while a copy is checked: bounds what is in memory.
 const READ_ROWS_MAX = 1024;
 const CHECK_BYTES = 1 << 20;

@@ -3,6 +3,8 @@ import { open, rm, statfs } from "node:fs/promises";
 import { constants } from "node:os";
 import { join } from "node:path";
 
+// Probes the free space of a disk, so that a full disk can be told from a broken one.
+
 /** More bytes than SQLite writes at a time. */
 export const TRIED_BYTES: number = 2 ** 20;
 

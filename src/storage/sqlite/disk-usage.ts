@@ -2,6 +2,8 @@ import type { Store } from "../store.ts";
 import type { DiskSpace } from "./disk-space.ts";
 import { type DataFiles, dataBytes } from "./files.ts";
 
+// Cached disk usage, for admission control.
+
 // Admission asks for the disk's room with each write; asking the file system each time would cost more than some writes.
 const MAX_AGE_MS = 1000;
 

@@ -1,5 +1,7 @@
 import { InternalError } from "../../core/kernel/assert.ts";
 
+// The interface to a SQLite binding, so that the store runs on either of two.
+
 /** Values that a statement may get. Not bigint: node-sqlite3 binds a bigint as NULL without an error. */
 export type SqlValue = string | number | Uint8Array | null;
 

@@ -1,6 +1,8 @@
 import { dirname } from "node:path";
 import { hasRoomFor, isNoRoom, TRIED_BYTES } from "./disk-space.ts";
 
+// Classifies SQLite's result codes alike for both bindings. A full disk can be survived, and most other errors can't.
+
 /** By SQLite's result codes (sqlite.org/rescode.html). */
 const NAMES: Readonly<Record<number, string>> = {
   1: "ERROR",

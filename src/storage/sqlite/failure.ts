@@ -1,6 +1,8 @@
 import { damagedFile, unknownState, unreadable } from "../store-errors.ts";
 import { sqliteCode } from "./connection.ts";
 
+// The fail-stop latch of a store: after a failure it stays failed, and never answers from doubt.
+
 /** Whether a store has failed, and why (I13). */
 export class Failure {
   /** Why the state of the file is unknown. */

@@ -3,6 +3,8 @@ import { dirname, join } from "node:path";
 import { InputError } from "../../core/kernel/assert.ts";
 import { Connection, sqliteCode } from "./connection.ts";
 
+// The layout of a data directory, and the lock that keeps a second process out of it.
+
 /** The files of a data directory. */
 export interface DataFiles {
   readonly dataDir: string;

@@ -1,6 +1,8 @@
 import type { Connection } from "./connection.ts";
 import { checkStep, countKeys, TABLES, type Table } from "./indexes.ts";
 
+// Scrubbing of indexes; indexes.ts has the checks and the rebuild.
+
 /** The pause after a step in the background, in which 2,000 rows were checked. */
 const STEP_PAUSE_MS = 200;
 /** The pause between two passes over all indexes. */

@@ -2,8 +2,8 @@ import { DamagedError } from "../store-errors.ts";
 import { Connection, sqliteCode } from "./connection.ts";
 import { decodeRow } from "./row-codec.ts";
 
-// An index has no checksums, and SQLite takes a row whose entry is damaged for absent. But it holds nothing that its table doesn't, so it
-// can be compared with the table, and rebuilt from it.
+// Detects and rebuilds corrupt indexes. An index has no checksums, and SQLite takes a row whose entry is damaged for absent. But it holds
+// nothing that its table doesn't, so it can be compared with the table, and rebuilt from it.
 
 interface Index {
   readonly name: string;

@@ -3,6 +3,8 @@ import type { ActorId } from "../../core/kernel/ids.ts";
 import { DELTA_BYTES } from "../check-commit.ts";
 import type { LogRecord, VectorEntry } from "../store.ts";
 
+// The binary encoding of log records and vectors, many in one blob, because a SQL row for each costs too much.
+
 /** Actors by the numbers that stand for them in the file. */
 export type ActorNames = ReadonlyMap<number, ActorId>;
 export type ActorNumbers = ReadonlyMap<ActorId, number>;

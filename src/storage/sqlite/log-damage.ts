@@ -4,7 +4,8 @@ import { COLUMNS, type RunColumns, soundBodyOf } from "./log.ts";
 import { nameOf, placeName } from "./log-codec.ts";
 import type { Counters, WriterState } from "./writer-state.ts";
 
-// Damage may lie in any column of a run, and in the indexes of the log. So runs are found by their ids alone here.
+// Finds and removes corrupt parts of the replication log. Damage may lie in any column of a run, and in the indexes of the log. So runs
+// are found by their ids alone here.
 
 const PAGE_RUNS = 1_024;
 const PAGE_BYTES = 2 ** 20;

@@ -7,6 +7,8 @@ import type { Connection } from "./connection.ts";
 import { LOG_SQL, sortedRuns } from "./log.ts";
 import { encodeRecords, spansOf } from "./log-codec.ts";
 
+// The schema migration of the replication log, so that files of the first version open.
+
 // Schema version 1 kept a row for each log record. Its sealed column: CRC-32 (little-endian, as all), atMs (double), slot
 // (32 bits), recordDelta (a signed byte), two deltas, the body.
 const HEAD_BYTES = 8 + 4 + 1 + 2 * DELTA_BYTES;

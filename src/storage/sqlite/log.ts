@@ -8,6 +8,8 @@ import { type ActorNames, decodeRecords, nameOf, placeName, type RecordSpan, rec
 import type { RecentPart } from "./memtable.ts";
 import type { WriterState } from "./writer-state.ts";
 
+// The replication log on disk, as sorted runs into which the memtable (memtable.ts) is flushed.
+
 // The settled log: runs of one actor's records in one partition, one row each. Records that were settled together form
 // blocks of consecutive positions, so that a reader by position needs one block at a time.
 const BLOCK_RECORDS = 1_024;

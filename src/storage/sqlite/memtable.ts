@@ -16,6 +16,8 @@ import {
 } from "./log-codec.ts";
 import { decodeRows, encodeRows } from "./row-codec.ts";
 
+// A memtable for the log and the vectors, as in an LSM tree, against write amplification.
+
 // More: fewer and larger settlings, longer pauses for them, more that is read at a start. Bytes bound large records. To settle
 // in smaller parts gained nothing: each dirties the same pages again.
 const RECORDS_MAX = 2_048;

@@ -3,6 +3,8 @@ import { NotPreparedError } from "./engine.ts";
 import type { Answer, Job } from "./node-sqlite.worker.ts";
 import type { Held } from "./node-sqlite-alone.worker.ts";
 
+// The RPC client of the worker that runs `node:sqlite`.
+
 /** A thread or a process in which node-sqlite.worker.ts runs. */
 export interface Machine {
   /** Emits `message`, `error` and `exit`. */

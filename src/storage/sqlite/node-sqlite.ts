@@ -14,6 +14,8 @@ import {
 import { INTERRUPT, NOMEM, sqliteError } from "./errors.ts";
 import { Runner } from "./node-sqlite-runner.ts";
 
+// The binding for `node:sqlite`. That library is synchronous, so it runs in workers.
+
 // Beside this file, as a source, compiled, and in the package (bin/bundle.mjs).
 const THREAD = new URL(`./node-sqlite.worker${extname(import.meta.url)}`, import.meta.url);
 const PROCESS = new URL(`./node-sqlite-alone.worker${extname(import.meta.url)}`, import.meta.url);

@@ -2,6 +2,8 @@ import { join } from "node:path";
 import type { Closer } from "../close-all.ts";
 import type { StoreCopy } from "../store.ts";
 
+// Tracks a store's open snapshots (copy.ts), so that they are closed with it.
+
 /** The copies of a store that are being made or read, each in a file of its own. */
 export class OpenCopies {
   readonly #folder: string;

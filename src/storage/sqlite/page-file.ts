@@ -10,6 +10,8 @@ import {
   unusedInTree,
 } from "./unused-bytes.ts";
 
+// Raw access to the pages of a database file, for the secure deletion that SQL can't do.
+
 const ZEROS = Buffer.alloc(65_536);
 /** The pages of one read, which are looked at without a pause for other work. */
 const READ_PAGES = 256;

@@ -23,6 +23,8 @@ import { prepareDataDir, sizeOf, syncDirectory } from "./files.ts";
 import { PREPARE_SAVES, saveAtOnce } from "./raft-save.ts";
 import { Mark } from "./raft-write-counter.ts";
 
+// Raft's stable storage in a SQLite file of its own, apart from the data.
+
 const SCHEMA = `
   CREATE TABLE state (id INTEGER PRIMARY KEY, sealed BLOB NOT NULL) STRICT;
   CREATE TABLE snapshot (id INTEGER PRIMARY KEY, sealed BLOB NOT NULL) STRICT;

@@ -4,6 +4,8 @@ import { checksum } from "../checksum.ts";
 import { isNoRoom } from "./disk-space.ts";
 import { sizeOf } from "./files.ts";
 
+// Detects a truncated WAL, by which a Raft member would forget what it has acknowledged.
+
 const MARK_BYTES = 12;
 
 /** Counts the writes of the Raft log in a small file beside the database. If the end of a WAL is damaged, SQLite reads it as if it had

@@ -5,6 +5,8 @@ import { storeClosed } from "../store-errors.ts";
 import type { Connection } from "./connection.ts";
 import { readRows } from "./reads.ts";
 
+// A pool of read connections, with batching of point reads.
+
 // Reads that wait for a connection. More: a stall of the disk holds more memory and clients wait longer for an answer that
 // may come too late; fewer: a short stall refuses reads.
 const WAITING_READS_MAX = 10_000;

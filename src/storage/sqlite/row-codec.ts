@@ -2,6 +2,8 @@ import { Reader, Writer } from "../../core/kernel/bytes.ts";
 import { unseal } from "../checksum.ts";
 import type { RowRead, StoredRow } from "../store.ts";
 
+// Converts rows between the store's types, SQLite's columns and the memtable's bytes.
+
 export interface RowColumns {
   readonly bucket: string;
   readonly key: Buffer;

@@ -2,6 +2,8 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { type Connection, sqliteCode } from "./connection.ts";
 import { moveOldLog } from "./log-migration.ts";
 
+// The schema of the store and its migrations, so that files of earlier versions open.
+
 /** "Star" in ASCII: tells our files from other SQLite databases. */
 const APPLICATION_ID = 0x53746172;
 

@@ -4,6 +4,8 @@ import { type Connection, isFull, sqliteCode } from "./connection.ts";
 import { sizeOf } from "./files.ts";
 import { PageFile } from "./page-file.ts";
 
+// Secure deletion, so that erased values can't be read from the file's free space.
+
 /** The pause between two rounds (docs/operate/security.md, Erasure of deleted data). */
 export const ERASE_EVERY_MS = 60_000;
 /** A round that a reader was in the way of is repeated after this part of the pause. */

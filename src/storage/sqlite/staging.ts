@@ -6,6 +6,8 @@ import { DiskFullError, type StagedLeaf, type Staging } from "../store.ts";
 import { DamagedError, storeClosed } from "../store-errors.ts";
 import { Connection, sqliteCode } from "./connection.ts";
 
+// The staging area for snapshots that are being downloaded.
+
 const SQL = {
   // What is lost is fetched again, and a process that is killed loses nothing here: no fsync, and a journal that holds just
   // the pages that are overwritten.

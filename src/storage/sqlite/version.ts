@@ -1,5 +1,7 @@
 import { sqlEngine } from "./engines.ts";
 
+// Checks the version of SQLite against known bugs that endanger stored data.
+
 /** The version of SQLite that this process runs, and its known fault. */
 export async function sqliteFacts(): Promise<{ readonly version: string; readonly fault: string | null }> {
   const file = await (await sqlEngine()).open(":memory:", "create");

@@ -1,7 +1,8 @@
 import { type FileHandle, open } from "node:fs/promises";
 import { pathToFileURL } from "node:url";
 
-// SQLite keeps the places of pages in the WAL in a separate file beside it (`-shm`), which all processes map into memory.
+// Keeps SQLite's WAL index from failing on a full disk. SQLite keeps the places of pages in the WAL in a separate file beside it
+// (`-shm`), which all processes map into memory.
 
 /** It grows by so much for each so many pages of the WAL. */
 const STEP_BYTES = 32_768;

@@ -1,5 +1,7 @@
 import { LOG_SQL } from "./log.ts";
 
+// The SQL of a commit. Each statement writes many rows at once (batch.ts).
+
 /** The error of a statement of AT_ONCE_SQL if a row is stored with another slot. Nothing has changed then. */
 export const MOVED = "a row is stored with another slot";
 

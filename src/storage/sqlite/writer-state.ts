@@ -2,6 +2,8 @@ import type { ActorId } from "../../core/kernel/ids.ts";
 import type { HighWater } from "../check-commit.ts";
 import type { Recent } from "./memtable.ts";
 
+// The writer's cached state, in a file of its own so that the modules that share it form no cycle.
+
 /** What the writer knows besides the content of the tables. */
 export interface WriterState {
   readonly actorNames: Map<number, ActorId>;

@@ -5,6 +5,8 @@ import { type ArchiveEnv, KEY_BYTES, Sealing } from "./encryption.ts";
 import { type BackupFile, decodeManifest, encodeManifest, type Manifest, type StoredManifest } from "./manifest.ts";
 import { inTurns } from "./map-concurrently.ts";
 
+// A content-addressed backup repository. Files never change, so several nodes can write to it without a lock.
+
 /** The largest file, before and after compression. Rows and entries are joined up to 8 MiB, and one of them may have more than that. */
 export const FILE_BYTES_MAX: number = 64 * 2 ** 20;
 /** A terabyte has 16 chunks in each folder, so a backup finds out with one short listing whether a chunk is there. */

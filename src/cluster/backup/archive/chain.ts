@@ -5,6 +5,8 @@ import { type ActorId, nodeOfActor, startOfActor } from "../../../core/kernel/id
 import type { BackupFile, Manifest } from "./manifest.ts";
 import { newestConfigured } from "./newest-config.ts";
 
+// Backup chains: which full and incremental backups make up the data of a point in time, and where the log has gaps.
+
 /** The files from which the data of one moment can be made. */
 export interface Chain {
   readonly rows: readonly BackupFile[];

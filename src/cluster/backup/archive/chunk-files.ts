@@ -3,7 +3,7 @@ import type { Archive } from "./archive.ts";
 import type { BackupFile, Manifest } from "./manifest.ts";
 import { inTurns } from "./map-concurrently.ts";
 
-// Which chunks of objects the backups need (docs/reference/backup-format.md, Backup format).
+// The lists of the object chunks that backups need (docs/reference/backup-format.md, Backup format).
 
 const DAY_MS = 86_400_000;
 /** A chunk that no backup lists stays so long after it was stored: its backup may be under way. */

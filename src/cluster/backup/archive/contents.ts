@@ -4,7 +4,7 @@ import { fromUtf8, Reader, utf8, Writer } from "../../../core/kernel/bytes.ts";
 import type { StoredRow } from "../../../storage/store.ts";
 import { jsonIn } from "./manifest.ts";
 
-// What is in the files of a backup, before compression. docs/reference/backup-format.md describes the bytes.
+// The encoding of a backup's files (rows, log and configuration), before compression. docs/reference/backup-format.md describes the bytes.
 
 /** Rows of a partition, together with what lies beside them, all at one vector. A partition may go on in the next file. */
 export interface RowsSection {

@@ -1,6 +1,8 @@
 import { hasWritesUpTo } from "./chain.ts";
 import type { Manifest, OwnerThen } from "./manifest.ts";
 
+// Checks whether backups cover a point in time for all nodes, so that a restore can warn of writes that may be missing.
+
 /** Why the backups of one replica may lack writes from before a time. */
 export interface Shortfall {
   /** When the newest backup was made; null if there is none. */

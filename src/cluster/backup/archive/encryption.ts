@@ -5,6 +5,8 @@ import { Mac } from "../../../core/kernel/mac.ts";
 import type { Archives } from "../../../runtime/env/backup-target.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 
+// Deterministic encryption of backups, so that content addressing still finds equal files.
+
 /** What an archive needs of the machine. */
 export type ArchiveEnv = Pick<Env, "sha256" | "aead"> & { readonly archives: Archives };
 

@@ -2,6 +2,8 @@ import { z } from "zod";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
 
+// The manifest of a backup and its versioned encoding. Storing it is what commits the backup.
+
 /** The format that this version writes, and the only one that it reads. docs/reference/backup-format.md describes it. */
 const FORMAT = 1;
 

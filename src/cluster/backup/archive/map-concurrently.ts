@@ -1,3 +1,5 @@
+// A map with bounded concurrency, because a backup has many files and each request to its target takes long.
+
 /** How many files are read at the same time. */
 const READS = 8;
 

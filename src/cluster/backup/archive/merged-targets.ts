@@ -1,5 +1,7 @@
 import { type Target, TargetError } from "../../../runtime/env/backup-target.ts";
 
+// A read-only union of backup targets, for restores from backups that lie in several places.
+
 /** Several places as one, for reading. Files are named by their content, so it doesn't matter from which place one comes, and backups from
  *  two places join like those of two nodes. */
 export function allOf(targets: readonly Target[]): Target {

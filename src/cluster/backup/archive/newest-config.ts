@@ -1,5 +1,7 @@
 import type { Manifest } from "./manifest.ts";
 
+// Chooses the backup whose configuration is the latest, without trusting the nodes' clocks.
+
 /** Returns the place of the backup with the newest configuration. Times don't tell: a node whose clock was ahead made a backup that seems to
  *  be the newest for a long time. So the version of the configuration decides among the backups that no other one goes on from. Only among
  *  these, because versions go back when a cluster is recovered from a node that was behind.

@@ -3,6 +3,8 @@ import type { Archive } from "./archive.ts";
 import type { StoredManifest } from "./manifest.ts";
 import { inTurns } from "./map-concurrently.ts";
 
+// Reads an archive's manifests and collects errors, so that one damaged manifest doesn't hide the others.
+
 /** What is wrong with an archive. */
 export interface Finding {
   readonly kind: "missing" | "damaged" | "gap" | "wrong-key" | "other-data";

@@ -4,6 +4,8 @@ import { gapsIn } from "./chain.ts";
 import { CHUNK_STAYS_MS, filesOf, heldBy } from "./chunk-files.ts";
 import type { Manifest } from "./manifest.ts";
 
+// The retention policy of backups, and garbage collection of the files that none of them names.
+
 const DAY_MS = 86_400_000;
 const WEEK_MS = 7 * DAY_MS;
 

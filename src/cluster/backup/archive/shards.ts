@@ -4,6 +4,8 @@ import type { Manifest, StoredManifest } from "./manifest.ts";
 import { inTurns } from "./map-concurrently.ts";
 import { newestConfigured } from "./newest-config.ts";
 
+// Finds which shards have backups in some targets, so that a missing shard is noticed.
+
 /** A shard that has backups, with the newest one. Null if its manifest is damaged. */
 export interface FoundShard extends ShardBackups {
   readonly newest: StoredManifest | null;

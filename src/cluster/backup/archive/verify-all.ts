@@ -5,6 +5,8 @@ import { readAll } from "./read-manifests.ts";
 import { coverageOf, lackingText } from "./shards.ts";
 import { type DigestsOf, type Verified, verifyArchive } from "./verify.ts";
 
+// Verifies the backups of a whole cluster, over all its shards and targets.
+
 export interface VerifiedShard extends Pick<Verified, "backups" | "fromMs" | "toMs" | "lost"> {
   readonly shard: string;
   readonly number: number;

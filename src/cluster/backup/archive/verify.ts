@@ -9,6 +9,8 @@ import type { BackupFile, StoredManifest } from "./manifest.ts";
 import { inTurns } from "./map-concurrently.ts";
 import { type Finding, findingOf, readAll } from "./read-manifests.ts";
 
+// Verifies one archive, so that damage is found before a restore needs the files.
+
 export interface Verified {
   readonly backups: number;
   readonly files: number;

@@ -1,5 +1,7 @@
 import type { Env } from "../../../runtime/env/env.ts";
 
+// Detects the loss of a backup target, which would otherwise pass for a fresh start.
+
 /** The note that names the archive in which this replica has seen backups. */
 const NOTE = "backup.archive";
 /** How long a loss is reported, unless the archive comes back. */

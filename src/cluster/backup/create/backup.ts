@@ -15,6 +15,8 @@ import { FileWriter } from "./file-writer.ts";
 import { type ObjectParts, ObjectWriter } from "./objects.ts";
 import { Pace } from "./throttle.ts";
 
+// Takes one full or incremental backup of a running replica.
+
 /** How many bytes are read at a time. More: clients wait longer; less: more reads. */
 const READ_BYTES = 2 ** 20;
 const READ_ENTRIES = 512;

@@ -3,6 +3,8 @@ import { encodeState } from "../../../core/metadata/codec.ts";
 import type { ApiToken } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 
+// The part of the cluster's metadata that goes into a backup.
+
 /** The agreed configuration as backups have it. It leaves out what belongs to nodes and not to data: members and voters, and tokens with which
  *  nodes join. The certificates of the cluster's authority are in it, because they tell a restore that the new cluster needs an authority, too.
  *  No private key is part of the configuration. */

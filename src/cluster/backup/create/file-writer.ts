@@ -4,6 +4,8 @@ import type { Archive } from "../archive/archive.ts";
 import { encodeLog, encodeRows, type LoggedEntry, type RowsSection } from "../archive/contents.ts";
 import type { BackupFile } from "../archive/manifest.ts";
 
+// Buffers a backup's output, so that it needs neither much memory nor many small files.
+
 /** The size from which on a file is stored, before compression. Larger: fewer requests to the archive; smaller: less memory. */
 const FILE_BYTES = 8 * 2 ** 20;
 

@@ -10,6 +10,8 @@ import type { HeldShard } from "../../placement/shards/held-shard.ts";
 import { inTurns } from "../archive/map-concurrently.ts";
 import type { ShardMade, ShardsRun } from "./runner.ts";
 
+// Fans a request for a backup out to the shards, because only their holders have the data.
+
 export const BACKUP_QUESTION = "backup";
 
 export type HolderAnswer = { readonly made: ShardMade } | { readonly reason: string };

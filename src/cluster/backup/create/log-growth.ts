@@ -1,3 +1,5 @@
+// Measures the log's growth, so that a backup can run before the entries that it needs are truncated.
+
 /** Into how many steps the limit of the log is divided. More: more marks in memory; fewer: backups begin earlier than they must. */
 const STEPS = 64;
 

@@ -10,6 +10,8 @@ import type { BackupRun } from "./runner.ts";
 import { Backups, type BackupsView } from "./scheduler.ts";
 import { ShardBackups } from "./shard-backups.ts";
 
+// The composition root of backups in a node.
+
 export interface NodeParts extends Omit<ReplicaParts, "env"> {
   readonly env: Env;
   readonly placement: Placement;

@@ -12,6 +12,8 @@ import { CHUNK_YOUNG_MS, eachLine, putLines } from "../archive/chunk-files.ts";
 import type { BackedUpChunks } from "../archive/manifest.ts";
 import { inTurns } from "../archive/map-concurrently.ts";
 
+// Backs up the chunks of objects, which lie outside the rows and the log.
+
 export interface ObjectParts {
   readonly chunks: Pick<Chunks, "figures" | "shelf" | "supply">;
   readonly bucketKeys: Pick<BucketKeys, "openEntry" | "openRow">;

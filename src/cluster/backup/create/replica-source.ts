@@ -11,6 +11,8 @@ import type { Circumstances, NamedControl } from "./backup.ts";
 import { configurationOf } from "./configuration.ts";
 import type { BackupsOptions } from "./scheduler.ts";
 
+// Adapts a replica and the control plane to what the backup scheduler needs.
+
 export interface ReplicaParts extends Pick<BackupsOptions, "env"> {
   /** With this replica's portion of the room for logs. */
   readonly config: Config;

@@ -12,6 +12,8 @@ import { type Circumstances, makeBackup, type NamedControl, type Progress } from
 import type { ObjectParts } from "./objects.ts";
 import { lastOf } from "./schedule.ts";
 
+// Runs backups and keeps their progress and outcome; scheduler.ts decides when.
+
 const KEY_FILE_BYTES_MAX = 1_024;
 
 /** A backup that this node makes or made. */

@@ -1,5 +1,5 @@
-// When backups are made. Nodes agree on it without a leader and without a lock: all of them look at the newest backup, and each has a
-// time of its own at which it acts. Two backups at once do no harm.
+// The backup schedule, staggered among the nodes. Nodes agree on it without a leader and without a lock: all of them look at the newest
+// backup, and each has a time of its own at which it acts. Two backups at once do no harm.
 
 export interface Turn {
   readonly node: string;

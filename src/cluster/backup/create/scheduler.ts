@@ -9,6 +9,8 @@ import { LogGrowth } from "./log-growth.ts";
 import { type BackupRun, BackupRuns, type Ended, type NewestBackup, type RunOptions, reasonOf } from "./runner.ts";
 import { growthOfTurn, intervalOf, lateAfterMs, type Queued, turnOf } from "./schedule.ts";
 
+// The backup scheduler: the driver of the pure rules in schedule.ts.
+
 /** How often each node looks at the newest backup, at least: health and metrics show it. */
 const LOOK_MS = 60_000;
 /** After what part of the interval a node tries again that could not look, or could not make a backup. */

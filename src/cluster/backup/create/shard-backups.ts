@@ -10,6 +10,8 @@ import { onOtherText, optionsOf, type ReplicaParts } from "./replica-source.ts";
 import { intervalOf, lateAfterMs } from "./schedule.ts";
 import { Backups, type BackupsView } from "./scheduler.ts";
 
+// Backups of homes: one scheduler for each shard that this node holds.
+
 /** How many shards a node backs up at the same time. Each takes memory for its files, and room on the disk for a copy. */
 export const SHARDS_AT_ONCE = 2;
 

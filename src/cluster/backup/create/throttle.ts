@@ -1,5 +1,7 @@
 import type { Env } from "../../../runtime/env/env.ts";
 
+// An adaptive throttle that goes by the lag of the event loop, so that clients come before backups.
+
 /** How many bytes a backup reads between two rests. */
 const STEP_BYTES = 2 ** 19;
 /** For how many turns of the event loop it then rests. */

@@ -10,6 +10,8 @@ import { Survey } from "./bucket-locations.ts";
 import { type Receiver, replay } from "./log-replay.ts";
 import { type Ask, type ObjectRecord, offerChunks } from "./objects.ts";
 
+// Backfills a running cluster from the backed-up log, to recover writes that only a lost node had.
+
 export interface Offered {
   /** Changes that only the backups had. */
   readonly taken: number;

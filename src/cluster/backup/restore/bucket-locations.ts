@@ -16,6 +16,8 @@ import { type DatedPlan, planRestore, type Source, stateIn } from "./plan.ts";
 import { chainBefore, firstReturn } from "./returned-buckets.ts";
 import { type Around, type UnsureSettings, unsureSettings } from "./uncertain-config.ts";
 
+// Reconstructs the placement of buckets at a point in time, so that a restore reads each from the right shards.
+
 /** What a restore reads for one replica. */
 export interface ShardPlan extends DatedPlan {
   readonly shard: Shard;

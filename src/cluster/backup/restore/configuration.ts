@@ -2,7 +2,7 @@ import { homeOf } from "../../../core/metadata/homes.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { rightsAfterRestore } from "./rights.ts";
 
-// Pure: the agreed configuration of a restored cluster.
+// Pure: derives the first metadata of a restored cluster from that of a backup.
 
 /** Where a field of the restored configuration comes from.
  *  - `backup`: it is copied whole, so whatever is added to its entries later comes along.

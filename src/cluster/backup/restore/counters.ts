@@ -3,6 +3,8 @@ import type { ReadResult } from "../../../replica/api.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import type { RowKey } from "../../../storage/store.ts";
 
+// Reopens counters with bounds after a restore, because their escrow shares belong to the nodes of the old cluster.
+
 /** A counter with bounds, as it shows. */
 export interface BoundedCounter extends RowKey {
   /** The fields that lead to it; empty: the record itself. */

@@ -16,6 +16,8 @@ import { replay } from "./log-replay.ts";
 import type { Plan } from "./plan.ts";
 import { Moment } from "./point-in-time.ts";
 
+// Point-in-time recovery of one replica: it loads a snapshot of the rows, then replays the log.
+
 /** Rows that one transaction writes. */
 const ROWS_AT_ONCE = 2_000;
 

@@ -12,6 +12,8 @@ import { foundedState, foundWith } from "./init-cluster.ts";
 import { type ObjectRecord, objectsIn } from "./objects.ts";
 import type { Plan } from "./plan.ts";
 
+// Restores a whole cluster into a new data directory, with the folders of its shards.
+
 export interface DirectoryOptions extends Pick<Wishes<unknown>, "only" | "onRow" | "onEntry"> {
   /** Takes over the tokens of clients. */
   readonly withTokens?: boolean;

@@ -15,6 +15,8 @@ import { foundingOf } from "../../control-plane/init-cluster.ts";
 import { keptEntry } from "../../control-plane/state-cache.ts";
 import type { Place } from "./data.ts";
 
+// Bootstraps the Raft log of a restored cluster, so that its first node starts with the restored metadata.
+
 const INSTANCE_BYTES = 16;
 
 /** The state with which a node would found a cluster at its first start. */

@@ -3,6 +3,8 @@ import { present } from "../../../core/kernel/assert.ts";
 import { readableOf } from "../../../replica/encryption/envelope.ts";
 import type { LoggedEntry } from "../archive/contents.ts";
 
+// Replays backed-up log entries, and buffers those whose dependencies come later.
+
 /** How many entries the receiver gets at a time, and the bytes after which it gets fewer. */
 const ENTRIES_AT_ONCE = 500;
 const BYTES_AT_ONCE = 4 * 2 ** 20;

@@ -7,6 +7,8 @@ import type { Env } from "../../../runtime/env/env.ts";
 import { inTurns } from "../archive/map-concurrently.ts";
 import type { Source } from "./plan.ts";
 
+// Restores the chunks of objects, which the rows only name.
+
 /** Sends a request to a node of the living cluster. Rejects if the node refuses it. */
 export type Ask = (method: string, path: string, body?: Uint8Array) => Promise<Response>;
 

@@ -8,6 +8,8 @@ import type { Archive } from "../archive/archive.ts";
 import { type Chain, chainFor } from "../archive/chain.ts";
 import { decodeControl } from "../archive/contents.ts";
 
+// Plans a restore, so that backups that can't give the wanted time are refused before anything is written.
+
 export type Source = Pick<Archive, "get" | "getChunk" | "chunkName">;
 
 /** What a restore reads, found before anything is written. */

@@ -1,6 +1,8 @@
 import { decodeEntry } from "../../../../crdt/index.ts";
 import type { LoggedEntry } from "../archive/contents.ts";
 
+// The cutoff of point-in-time recovery, which keeps a prefix of each actor's log (I8).
+
 /** Tells the log entries of one moment from later ones. An entry's time doesn't always say that: a move writes values again with their old
  *  times. But an actor's entries in a partition are written in order, so whatever follows a later entry is later, too. */
 export class Moment {

@@ -2,6 +2,8 @@ import { present } from "../../../core/kernel/assert.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Address, Env, HttpHandler, Network } from "../../../runtime/env/env.ts";
 
+// An in-process node without a network, through which restored data is read with the ordinary API.
+
 /** Starts a node on an Env. */
 export type StartNode = (config: Config, env: Env) => Promise<{ stop(): Promise<void> }>;
 

@@ -28,6 +28,8 @@ import { type Plan, planOf, stateIn } from "./plan.ts";
 import { type PrivateNode, type StartNode, startPrivately } from "./private-node.ts";
 import { scratchEnv } from "./scratch-env.ts";
 
+// The entry point of restores, which hides archives, plans and temporary nodes from the CLI.
+
 /** Records of one bucket whose keys begin with the prefix. */
 export interface Scope {
   readonly bucket: string;

@@ -6,8 +6,9 @@ import type { Chain } from "../archive/chain.ts";
 import { shortfallOf } from "../archive/coverage.ts";
 import type { Manifest } from "../archive/manifest.ts";
 
-// Pure. A bucket that leaves a replica and returns is written there a second time, with the old times of its values. In the log these
-// entries look like late writes from before the restored moment. So the log must end before them.
+// Pure: cuts the replayed log before a bucket returns. A bucket that leaves a replica and returns is written there a second time, with
+// the old times of its values. In the log these entries look like late writes from before the restored moment.
+// So the log must end before them.
 
 export interface Return {
   /** Null: the configuration has forgotten so many moves that any bucket may have returned. */

@@ -3,8 +3,8 @@ import type { Issuer } from "../../../core/metadata/issuers.ts";
 import { type AccessRole, MAX } from "../../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 
-// Pure: who may do what in a restored cluster. A right counts only if it was given at the restored moment and still stands in the newest
-// backup. An operator may restore because a token has leaked: its revocation must hold, and what its thief granted later must not.
+// Pure: the access rights of a restored cluster. A right counts only if it was given at the restored moment and still stands in the
+// newest backup. An operator may restore because a token has leaked: its revocation must hold, and what its thief granted later must not.
 
 type Grant = AccessRole["grants"][number];
 type Rights = Pick<ControlState, "roles" | "apiTokens" | "issuers">;

@@ -3,6 +3,8 @@ import { EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { Store } from "../../../storage/store.ts";
 
+// Scratch storage with an ephemeral key, so that a restore leaves no readable values in temporary files.
+
 const KEY_BYTES = 32;
 
 type Change = (body: Uint8Array) => Uint8Array;

@@ -11,6 +11,8 @@ import { listed } from "./plan-warnings.ts";
 import { type Plan, plan } from "./planner.ts";
 import { type Scheduled, schedule, stepsOf } from "./schedule.ts";
 
+// The shard balancer: a reconciliation loop around the pure planner (planner.ts).
+
 /** Delay after a change of the state. Changes that come together are planned for once. */
 const SOON_MS = 100;
 const AGREE_TIMEOUT_MS = 3_000;

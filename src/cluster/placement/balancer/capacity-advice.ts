@@ -5,7 +5,7 @@ import { byZone, fairShares, sum } from "./fair-shares.ts";
 import { TAKES_ABOVE, type Tellings } from "./inputs.ts";
 import { staysMember } from "./planned-layout.ts";
 
-// Pure: says in advance when a home needs another node.
+// Pure: capacity planning. It says in advance when a home needs another node.
 
 /** With less free disk than this share, an operator should add a node, so that the node is there before shards can't move any more. */
 const WARNS_BELOW = 0.25;

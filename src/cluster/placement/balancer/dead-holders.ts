@@ -5,7 +5,7 @@ import { isAway, isLost } from "./inputs.ts";
 import { type Board, type Piece, type Site, staysMember } from "./planned-layout.ts";
 import { copiesIn, sitesOf, wantsAll } from "./required-transfers.ts";
 
-// What the planner does about changes that can't end, and about holders that don't answer.
+// The planner's failure handling: it cancels transfers that can't end, and gives up holders that stay silent.
 
 /** A step that takes effect at once, because nothing is copied or handed over. */
 export interface Correction {

@@ -1,4 +1,4 @@
-// Pure: how much of a home each node of a region should hold.
+// Pure: weighted fair shares, which say how much of a home each node of a region should hold.
 
 export interface Sharer {
   readonly id: string;

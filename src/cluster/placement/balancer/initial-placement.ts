@@ -4,6 +4,8 @@ import { withAllPresent } from "./inputs.ts";
 import { Board } from "./planned-layout.ts";
 import { addMissing, addToAll } from "./required-transfers.ts";
 
+// The initial placement of a new home's shards, by the balancer's own rules.
+
 /** No home can have this name. */
 const NEW_HOME = "";
 

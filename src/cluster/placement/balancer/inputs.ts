@@ -2,7 +2,7 @@ import { type Holders, nodesOf } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { NodeReport, ShardReport } from "../load/reports.ts";
 
-// What the planner knows of a cluster.
+// The planner's inputs, as plain data so that it stays pure: the agreed state, and the nodes' reports and liveness.
 
 /** Less free disk than this share of the whole: no shard comes to the node. */
 export const TAKES_ABOVE = 0.15;

@@ -6,6 +6,8 @@ import { type Shard, shardAt } from "../shard-map.ts";
 import { fairShares, sum } from "./fair-shares.ts";
 import { bytesOf, type Facts, isAway, isLiving, isLost, TAKES_ABOVE } from "./inputs.ts";
 
+// The planner's working model of the shard layout, in which each planned transfer counts for the next decision.
+
 /** Smaller shards count as this large. So empty shards are spread by their number, and not by the sizes of their files, which
  *  differ by some MiB of write-ahead log. */
 const SIZE_MIN_BYTES = 16 * 2 ** 20;
@@ -31,7 +33,7 @@ interface Measures {
   load: number;
 }
 
-/** A member on the board. */
+/** A member in the layout. */
 export interface Site extends Pick<Member, "id" | "region" | "zone" | "weight" | "state"> {
   readonly isLiving: boolean;
   /** The member is active, and lives or may be restarting. */
@@ -52,7 +54,7 @@ export interface Site extends Pick<Member, "id" | "region" | "zone" | "weight" |
   readonly over: Measures & { readonly inHome: number[] };
 }
 
-/** A shard on the board. */
+/** A shard in the layout. */
 export interface Piece extends Readonly<Measures> {
   readonly shard: Shard;
   readonly home: Readonly<Home>;

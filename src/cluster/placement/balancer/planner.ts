@@ -15,8 +15,8 @@ import {
   relieveDisk,
 } from "./required-transfers.ts";
 
-// Pure: the table, the members and their reports in; all that should change out. Equal facts give equal plans, because ties go to the
-// first name. The steward takes the first steps, and plans again.
+// Pure: plans shard transfers from the table of holders, the members and their reports. Equal facts give equal plans, because ties go to
+// the first name. The steward takes the first steps, and plans again.
 
 export interface Plan {
   readonly corrections: readonly Correction[];

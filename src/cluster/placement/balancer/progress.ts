@@ -7,7 +7,7 @@ import type { Transfer } from "./planned-layout.ts";
 import type { Plan } from "./planner.ts";
 import { schedule } from "./schedule.ts";
 
-// Pure: what moves and what will move, for operators.
+// Pure: the progress of running and planned shard transfers, with an estimate of the time left, for operators.
 
 export interface Moving extends Omit<Transfer, "cause"> {
   readonly state: "copying" | "handing-over" | "planned";

@@ -2,7 +2,7 @@ import { ASKED_MAX } from "../../../core/metadata/rebalancing.ts";
 import { type Board, best, crowd, type Piece, pressure, type Site } from "./planned-layout.ts";
 import { isMovable } from "./required-transfers.ts";
 
-// The transfers that make nodes even: for newcomers by themselves, and for all nodes when an operator asks.
+// Plans shard moves that balance bytes and load: automatically for new nodes, and for all nodes when an operator asks.
 
 /** A newcomer never gets more than this times its fair share. */
 export const BUDGET = 1.2;

@@ -2,7 +2,7 @@ import { isInside } from "../../../core/metadata/homes.ts";
 import { SHEDS_BELOW } from "./inputs.ts";
 import { type Board, best, crowd, type Piece, pressure, type Site, staysMember } from "./planned-layout.ts";
 
-// The transfers that a cluster needs. None of them moves a copy that could stay.
+// Plans the transfers that restore the replication factor, drain nodes and relieve full disks. None of them moves a copy that could stay.
 
 /** The member of the region to which the shard should come: in a zone without a copy if there is one, and furthest below its share. */
 export function takerOf(board: Board, piece: Piece, region: string, from: Site | null): Site | null {

@@ -1,7 +1,7 @@
 import { type HomeMap, type HomeSettings, homeOf, isInside } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 
-// Pure: what a change of homes does to the regions in which data is stored, in sentences for operators.
+// Pure: warnings about data residency. They tell operators how a change of homes changes the regions that store data.
 
 /** Null stands for `everywhere`. */
 type Place = Pick<HomeSettings, "regions"> | null;

@@ -6,7 +6,7 @@ import { type Facts, isLiving } from "./inputs.ts";
 import type { Transfer } from "./planned-layout.ts";
 import type { Plan } from "./planner.ts";
 
-// Pure: which transfers of a plan can begin now, and what the others wait for.
+// Pure: schedules the transfers of a plan. It says which can begin now, and what the others wait for.
 
 /** More copies at a time would share the node's disk and links, and none would end sooner. */
 export const COMING_MAX = 2;

@@ -14,6 +14,8 @@ import { Emptying } from "./purge.ts";
 import { Quotas } from "./quotas.ts";
 import { type Handlers, Questions } from "./rpc.ts";
 
+// Applies the agreed settings of buckets to the local replicas, and connects quotas and drops.
+
 export interface BucketsOptions {
   readonly env: Env;
   readonly self: string;

@@ -8,6 +8,8 @@ import { shardNumbered } from "../shard-map.ts";
 import { CLEAR_MS } from "./purge.ts";
 import type { Questions } from "./rpc.ts";
 
+// Coordinates the drop of a bucket, which is over only when no member has a record of it.
+
 const LEFT_MS = 5_000;
 const PROPOSE_MS = 5_000;
 /** The pause between two rounds, in which deletions reach the other holders. */

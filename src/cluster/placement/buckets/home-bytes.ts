@@ -1,6 +1,8 @@
 import { utf8 } from "../../../core/kernel/bytes.ts";
 import { fnv1a } from "../../../core/kernel/hashing.ts";
 
+// Aggregates usage over shards, because a quota applies to the whole bucket.
+
 /** The bytes of buckets in one shard, as a holder tells them. */
 export type Told = readonly (readonly [string, number])[];
 

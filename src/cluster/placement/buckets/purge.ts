@@ -12,6 +12,8 @@ import type { Here, Replicas } from "../migration/replicas.ts";
 import { shardsOfBucket } from "../shard-map.ts";
 import type { Answer, Ask } from "./rpc.ts";
 
+// Purges a dropped bucket from this node's replicas; drops.ts coordinates the nodes.
+
 const PAGE = { prefix: "", limit: 200, maxBytes: 2 ** 20 };
 /** How long a node waits for a newer state. */
 const LEARN_MS = 2_000;

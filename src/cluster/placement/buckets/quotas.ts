@@ -8,6 +8,8 @@ import { EVERYWHERE, holdersOf, type Shard, shardsOf, shardsOfBucket } from "../
 import { HomeBytes, markOf, type Told } from "./home-bytes.ts";
 import type { Answer, Ask, Questions } from "./rpc.ts";
 
+// Distributed quotas that need no coordination on the write path: shards go by each other's reported usage.
+
 /** The time between two sums over the shards of a home. Longer: a bucket grows further beyond its quota; shorter: more small messages. */
 export const SUM_EVERY_MS = 1_000;
 const ASK_MS = 2_000;

@@ -10,7 +10,7 @@ import { count, decodeBody, encodeBody, parseBody, text } from "../../../runtime
 import { LinkError } from "../../../runtime/transport/link.ts";
 import type { ClientLinks } from "../rpc/client-links.ts";
 
-// What nodes ask each other about whole buckets. No key and no value travels, so these questions may leave a home's regions.
+// RPC between nodes about whole buckets. No key and no value travels, so these questions may leave a home's regions.
 
 const CHANNEL = "buckets";
 

@@ -13,6 +13,8 @@ import { EVERYWHERE } from "../shard-map.ts";
 import type { Shards } from "../shards/shards.ts";
 import type { Reports } from "./reports.ts";
 
+// A scatter-gather count of buckets, for changes of homes that must know whether a bucket has records anywhere.
+
 const KIND = "census";
 const LEARN_MS = 2_000;
 const LOOK_MS = 50;

@@ -8,6 +8,8 @@ import type { PlaneApi } from "../../control-plane/api.ts";
 import type { HeldShard } from "../shards/held-shard.ts";
 import type { Shards } from "../shards/shards.ts";
 
+// The exchange of load reports, which are the input of the balancer and of the shards' health.
+
 const QUESTION = "shards";
 /** How many heartbeats lie between two reports. Longer: the steward and operators see changes later; shorter: more small messages. */
 const TELL_EVERY = 5;

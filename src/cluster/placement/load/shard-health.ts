@@ -3,7 +3,7 @@ import type { ControlState } from "../../../core/metadata/state.ts";
 import { type Shard, shardsOf } from "../shard-map.ts";
 import type { NodeReport, ShardReport } from "./reports.ts";
 
-// Pure: how each shard stands, by the table and by what its holders have reported.
+// Pure: the health of each shard, from the table of holders and from their reports.
 
 /** A node's recent report; undefined if the node is silent. */
 export type ReportOf = (node: string) => NodeReport | undefined;

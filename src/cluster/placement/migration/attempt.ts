@@ -12,6 +12,8 @@ import type { Told } from "./retired-actors.ts";
 import { allOf, type Calls, SHORT_MS } from "./rpc-client.ts";
 import { type Answer, type Ask, joinVectors, type Kind, type Progress, type Vectors } from "./rpc-messages.ts";
 
+// One attempt at a bucket migration. Attempts are numbered, so that a coordinator that was replaced is fenced off.
+
 const AGREE_TIMEOUT_MS = 2_000;
 /** How often a coordinator that waits looks whether its move has gone on. */
 const WAKE_MS = 100;

@@ -13,6 +13,8 @@ import { hasEnded } from "./retired-actors.ts";
 import { allOf } from "./rpc-client.ts";
 import { type Answer, type Ask, decodeVectors, type Packed, type Vectors } from "./rpc-messages.ts";
 
+// The data transfer of an online migration: a bulk copy, then rounds that catch up with the changes.
+
 /** Shards of the old home that are read together. Each answer may take a MiB, and all may go to one mover in one message. */
 const READS_AT_ONCE = 16;
 

@@ -19,6 +19,8 @@ import type { Progress } from "./rpc-messages.ts";
 import { Answers } from "./rpc-server.ts";
 import { Strays } from "./stray-records.ts";
 
+// The composition root of online bucket migration between homes.
+
 /** A bucket that has been closed for this long is opened again, whatever has become of its coordinator. Clients repeat a write after a
  *  second, so they wait less than five. */
 export const CLOSED_MS_MAX = 3_000;

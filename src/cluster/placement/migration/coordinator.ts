@@ -9,6 +9,8 @@ import { holding, serving, shardsNamed } from "./homes.ts";
 import { allOf } from "./rpc-client.ts";
 import type { Answer, Vectors } from "./rpc-messages.ts";
 
+// The coordinator of a bucket migration. Each phase is agreed in Raft, so another node can take over.
+
 /** The bucket is closed only after a round that took at most this long, because the last round is like it. */
 export const ROUND_MS_MAX = 1_500;
 /** During the first pass, changes are carried this often, before the old home's log forgets them. */

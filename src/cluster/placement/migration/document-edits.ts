@@ -2,6 +2,8 @@ import { decodeRow, dotKey, type Part, type Row } from "../../../../crdt/index.t
 import { LruMap } from "../../../core/kernel/lru-map.ts";
 import { type Packed, packed, unpacked } from "./rpc-messages.ts";
 
+// Incremental migration of collaborative documents.
+
 /** Dots that are remembered, of all documents together. A document that is forgotten is read whole at its next change. */
 const DOTS_MAX = 500_000;
 

@@ -3,7 +3,7 @@ import type { Move } from "../../../core/metadata/moves.ts";
 import { type ControlState, ownersOf, sorted } from "../../../core/metadata/state.ts";
 import { EVERYWHERE, holdersOf, type Shard, shardsOf } from "../shard-map.ts";
 
-// Pure: the shards and nodes of a home, where `everywhere` is a home like any other.
+// Pure: the shards and nodes between which a bucket migrates, where `everywhere` is a home like any other.
 
 export function shardsNamed({ homes }: HomeMap, home: string): Shard[] {
   const found = homes.get(home);

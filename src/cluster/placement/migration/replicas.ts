@@ -10,6 +10,8 @@ import { shardsFolder } from "../shards/folders.ts";
 import type { Shards } from "../shards/shards.ts";
 import { fenceOf } from "../shards/write-fence.ts";
 
+// Gives migrations one way to all local replicas, whether they are shards or the data that every node holds.
+
 export interface ReplicasOptions {
   readonly env: Env;
   readonly config: Config;

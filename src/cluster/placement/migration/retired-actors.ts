@@ -4,7 +4,7 @@ import { maySell, type Selling } from "../../../replica/types/share-owners.ts";
 import type { Shard } from "../shard-map.ts";
 import { holding, serving } from "./homes.ts";
 
-// Pure: the runs whose shares of counters with bounds nobody may sell. Their shares are carried without an heir that could.
+// Pure: finds the runs whose escrow shares nobody may use. Their shares are carried without an heir that could.
 
 /** What a node says of its runs in a shard. Null: it can't tell yet, or hasn't answered. Undefined: its version doesn't tell. */
 export type Told = Selling | null | undefined;

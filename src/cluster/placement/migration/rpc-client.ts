@@ -11,6 +11,8 @@ import { LinkError } from "../../../runtime/transport/link.ts";
 import type { ClientLinks } from "../rpc/client-links.ts";
 import { type Answer, type Ask, type Kind, QUESTIONS } from "./rpc-messages.ts";
 
+// The client side of the migration RPC.
+
 const CHANNEL = "move";
 /** How long a node that is asked waits for the newer state of the node that asks. */
 const LEARN_MS = 1_000;

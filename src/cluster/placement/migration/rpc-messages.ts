@@ -4,7 +4,7 @@ import { encodeReceipt, readReceipt } from "../../../replica/idempotency/receipt
 import type { Carried } from "../../../replica/migration/source.ts";
 import { bytes, count, text } from "../../../runtime/transport/frames.ts";
 
-// What nodes ask each other about moves and stray records, and the answers.
+// The schemas of the migration RPC, for bucket moves and stray records.
 
 /** Keys may be longer than other texts. */
 const key = z.string();

@@ -12,6 +12,8 @@ import type { Handlers } from "./rpc-client.ts";
 import { type Answer, type Ask, decodeVectors, encodeVectors, packed, unpacked, type Vectors } from "./rpc-messages.ts";
 import { Stops } from "./watermarks.ts";
 
+// The server side of the migration RPC.
+
 /** What is pushed to this node anyway is here after this time. */
 const PUSHED_MS = 30;
 /** How long a node waits for entries that it lacks, before it says so. */

@@ -13,6 +13,8 @@ import { hasEnded, type Told } from "./retired-actors.ts";
 import { allOf, SHORT_MS } from "./rpc-client.ts";
 import { type Packed, packed } from "./rpc-messages.ts";
 
+// Hands misplaced records over to their bucket's home, so that a write by an outdated routing table isn't lost.
+
 const CONFIRM_MS = 2_000;
 const MAJORITY = { among: "owners", amount: "majority" } as const;
 

@@ -3,6 +3,8 @@ import type { ControlState } from "../../../core/metadata/state.ts";
 import { type LocalState, Unavailable } from "../../../replica/api.ts";
 import type { Vectors } from "./rpc-messages.ts";
 
+// The cutover watermarks of migrations, which bound what may be deleted from the old home.
+
 const NOTE = "moves.stopped";
 
 /** Where all members stopped writing in one replica, for each move from there. Values above that were not carried: they are strays, and

@@ -5,6 +5,8 @@ import { dial } from "../../../runtime/transport/dial.ts";
 import { type Link, LinkError } from "../../../runtime/transport/link.ts";
 import type { PeerDoor } from "../../../runtime/transport/listener.ts";
 
+// A connection pool for forwarded requests.
+
 /** A link without channels is closed after this time, or at most twice this time. */
 const IDLE_MS = 60_000;
 

@@ -7,6 +7,8 @@ import { Pauses } from "../../../replica/types/backoff.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { Shard } from "../shard-map.ts";
 
+// Replica selection for forwarded requests: sticky while a holder is healthy, with backoff after failures.
+
 /** How long a node that has failed is asked last. */
 const PAUSE_MS = { firstMs: 500, maxMs: 8_000 };
 /** The order of a shard's holders is used again for this time: each request asks for it. */

@@ -12,6 +12,8 @@ import type { Shards } from "../shards/shards.ts";
 import type { ClientLinks } from "./client-links.ts";
 import type { HolderOrder } from "./replica-selector.ts";
 
+// Request routing to shards, with failover among holders and a refresh of a stale routing table.
+
 /** How long a request waits for a holder that is opening its shard, or for news of another holder. */
 const WAIT_MS = 3_000;
 const AGAIN_MS = 100;
@@ -68,7 +70,7 @@ export interface SendingOptions {
   readonly order: HolderOrder;
 }
 
-/** Brings a question about a shard to one of its holders. A question goes one hop, never two: a node that doesn't hold the shard refuses,
+/** Routes a request about a shard to one of its holders. A question goes one hop, never two: a node that doesn't hold the shard refuses,
  *  and the asking node learns the newer table from it. */
 export class SendingOn {
   readonly #o: SendingOptions;

@@ -6,6 +6,8 @@ import type { Agreement } from "../../../replica/encryption/bucket-keys.ts";
 import type { Closer } from "../../../storage/close-all.ts";
 import type { PlaneApi } from "../../control-plane/api.ts";
 
+// Which nodes need which encryption keys, so that a key is required only where its bucket can be stored.
+
 type Keys = ControlState["bucketKeys"];
 
 /** The agreed keys of one home's buckets. A node that holds nothing of a home needs none of its keys. But each node takes a destroyed

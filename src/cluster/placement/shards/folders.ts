@@ -3,7 +3,7 @@ import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { Shard } from "../shard-map.ts";
 
-// The folders of shards in a data directory. Each has the same files as the data directory itself.
+// The layout of shards on disk: one folder each in the data directory. Each has the same files as the data directory itself.
 
 /** The setting in a shard's store that says which shard it is: a folder that was put in another's place is refused. */
 export const SHARD_NOTE = "shard";

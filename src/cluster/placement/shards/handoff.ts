@@ -1,6 +1,8 @@
 import type { Holders } from "../../../core/metadata/homes.ts";
 import type { HeldShard } from "./held-shard.ts";
 
+// Shard handoff: the conditions under which a holder may join and leave without losing an acknowledged write.
+
 /** What is due for a shard at this node. */
 export type Due =
   | { readonly kind: "nothing" }

@@ -27,6 +27,8 @@ import { ShardLoad } from "./shard-load.ts";
 import { SoleHolder, type SoleHolderOptions } from "./sole-holder.ts";
 import { fenceOf } from "./write-fence.ts";
 
+// The composition root of one local shard.
+
 /** A node has many shards, so each compares less often. Pushes don't wait for comparisons. */
 const SYNC_SLOWER = 5;
 

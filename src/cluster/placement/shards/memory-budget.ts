@@ -1,5 +1,7 @@
 import type { Config } from "../../../runtime/config/types.ts";
 
+// The budgets of the row caches and logs of a node's replicas.
+
 /** Divides a node's memory for rows, and its room for logs, among its replicas. The data that every node holds keeps one half, and the
  *  shards share the other half. Without this, 16 shards would take 16 times what the settings allow. */
 export class Portions {

@@ -3,6 +3,8 @@ import { COPY_OFFER } from "../../../replica/peers/former-holders.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { ignorePassing } from "../../../replica/types/transient-errors.ts";
 
+// Non-blocking probes of a shard's other holders, which handoff.ts goes by.
+
 const QUESTION = "is-ready";
 const ASK_MS = 2_000;
 /** How long one try to hand over waits. The next look tries again. */

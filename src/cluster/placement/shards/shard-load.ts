@@ -1,3 +1,5 @@
+// Load statistics and heavy hitters of a shard, for the balancer and for operators.
+
 /** One request in this many is looked at for its key. */
 const SAMPLE_EVERY = 8;
 /** Keys that are counted at a time. A key with more than this part of the requests is sure to be among them. */

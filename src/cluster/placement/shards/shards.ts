@@ -15,6 +15,8 @@ import { HeldShard, roleIn, type ShardParts } from "./held-shard.ts";
 import type { Portions } from "./memory-budget.ts";
 import { fenceOf } from "./write-fence.ts";
 
+// The shard manager: a reconciliation loop that makes the local shards match the agreed table of holders.
+
 /** How often the node looks at its shards while one of them waits for something, and otherwise. */
 const BUSY_LOOK_MS = 250;
 const LOOK_MS = 2_000;

@@ -5,6 +5,8 @@ import { ignorePassing } from "../../../replica/types/transient-errors.ts";
 import type { PlaneApi } from "../../control-plane/api.ts";
 import type { Shard } from "../shard-map.ts";
 
+// Detects a rollback at a node that believes itself the only holder of a shard.
+
 const CONFIRM_MS = 2_000;
 
 export interface SoleHolderOptions {

@@ -4,6 +4,8 @@ import type { ControlState } from "../../../core/metadata/state.ts";
 import { type CarriedWrite, Unavailable, type WriteRequest } from "../../../replica/api.ts";
 import { type Hashing, type Shard, shardOfKey } from "../shard-map.ts";
 
+// A write fence: the last check that a write has reached the replica in which its key lives.
+
 /** Lets a replica refuse each write that belongs to another one, and each write to a bucket that is closed for its move. Requests are
  *  routed before they come here, so this catches the writes that were under way when a bucket got its home, and any way of writing that
  *  forgets to route. */

@@ -21,6 +21,8 @@ import { followAt, keysSent, type NamedState, runAt, type SentStatement, serveSt
 import { statusesIn } from "./statuses.ts";
 import { keepersOf, mayHaveMoved } from "./table-owners.ts";
 
+// Routes a SQL statement to a node that has all its tables.
+
 /** How long a list of tables waits for a keeper. */
 const STATES_MS = 2_000;
 

@@ -6,7 +6,7 @@ import type { SqlValue } from "../api.ts";
 import { sizeOf } from "../change-batch.ts";
 import type { TableRow } from "../rows.ts";
 
-// What a holder of a shard tells the keeper of a table, and how that travels on a channel.
+// The protocol by which a shard's holder streams rows to a node that keeps a table.
 
 /** The rows of one message, in characters. One change may take several messages. */
 const PART_SIZE = 2 ** 18;

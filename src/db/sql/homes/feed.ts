@@ -7,6 +7,8 @@ import { type KeeperParts, stateOf, type TableKeeper } from "../table-state.ts";
 import { markFrom, markText, seenOf } from "../watermarks.ts";
 import type { Resume, Told } from "./feed-messages.ts";
 
+// Change data capture at a shard, for a table that is materialized at another node or at this one.
+
 /** How long a holder waits for the changes up to a mark that another holder made. Without them it tells all rows anew. */
 const MARK_WAIT_MS = 2_000;
 

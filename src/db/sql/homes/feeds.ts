@@ -11,6 +11,8 @@ import { checkMark } from "../watermarks.ts";
 import { Feed, type FeedParts, mayFeed, reasonOf } from "./feed.ts";
 import { bodyOf, nextTold, type Resume, resumeSchema, sendTold, type Told } from "./feed-messages.ts";
 
+// The client and the server of the row feeds (feed.ts).
+
 const KIND = "table-rows";
 
 export interface FeedsParts extends FeedParts {

@@ -9,6 +9,8 @@ import { Progress } from "./progress.ts";
 import { ShardRows, type ShardRowsParts } from "./shard-rows.ts";
 import { SharedFile } from "./shared-file.ts";
 
+// A materialized view over a sharded bucket, so that a statement needs no distributed execution.
+
 /** How often the table looks for better holders, and how long it waits after its file has failed. */
 const LOOK_MS = 1_000;
 

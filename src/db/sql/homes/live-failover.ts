@@ -5,6 +5,8 @@ import { LinkError } from "../../../runtime/transport/link.ts";
 import { type LiveEvent, type LiveQuery, TableMissing } from "../api.ts";
 import { isPassingRefusal } from "./owner-search.ts";
 
+// Failover for live queries.
+
 /** How long a live result stays as it was while no keeper can answer. Then its reader is told. */
 const KEEPER_WITHIN_MS = 4_000;
 const AGAIN_MS = 500;

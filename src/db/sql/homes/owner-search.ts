@@ -9,6 +9,8 @@ import { LinkError } from "../../../runtime/transport/link.ts";
 import { LivesElsewhere, type Reads, sees, TableMissing } from "../api.ts";
 import { keepersOf } from "./table-owners.ts";
 
+// Finds the node for a statement by trial, without parsing SQL, and keeps values inside their home's regions.
+
 /** How long a statement waits for the state of a node that doesn't keep what it should. */
 const LEARN_MS = 1_000;
 /** Refusals that the next keeper may not have. If all keepers refuse, the caller gets the one that comes first here. */

@@ -2,7 +2,7 @@ import type { Notes } from "../backend.ts";
 import { checkMark } from "../watermarks.ts";
 import type { Resume } from "./feed-messages.ts";
 
-// Pure: how far a table has followed one shard.
+// Pure: the checkpoint of a table's feed from one shard, from which any holder can resume.
 
 /** The keys that are remembered for one shard, in characters. Beyond this the mark is dropped: if the holder is lost before the next
  *  mark, the shard's rows come anew. */

@@ -9,7 +9,7 @@ import { type LiveQuery, type Query, type QueryResult, TableMissing, type TableS
 import type { Queries } from "../queries.ts";
 import { bodyOf, progressShape, sqlValues } from "./feed-messages.ts";
 
-// How one node lets another one run a statement. That node uses only its own tables, so a statement goes one hop.
+// The RPC by which one node lets another one run a statement. That node uses only its own tables, so a statement goes one hop.
 
 const KINDS = { run: "statement", follow: "live-statement", states: "table-states" } as const;
 

@@ -12,6 +12,8 @@ import type { Feeds, Source } from "./feeds.ts";
 import type { Progress } from "./progress.ts";
 import type { SharedFile } from "./shared-file.ts";
 
+// The consumer of one shard's row feed, with failover among its holders.
+
 /** How long a table answers with the rows that it has, after it has lost the holder of a shard. */
 export const SILENCE_MS = 4_000;
 /** How long to wait before a holder is asked again, if none was found or the last one told nothing. */

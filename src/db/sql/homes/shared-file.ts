@@ -2,6 +2,8 @@ import { Turns } from "../../../storage/mutex.ts";
 import type { Notes, TableFile } from "../backend.ts";
 import type { TableRow } from "../rows.ts";
 
+// Group commit for the feeds that write to one table.
+
 /** Keys whose shards are computed in one turn of the event loop. */
 const PAGE_KEYS = 1_000;
 

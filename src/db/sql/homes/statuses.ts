@@ -6,6 +6,8 @@ import { stateOf } from "../table-state.ts";
 import type { NamedState } from "./rpc.ts";
 import { keepersOf } from "./table-owners.ts";
 
+// Gathers the status of tables from the nodes that keep them.
+
 const FURTHEST_FIRST: readonly KeeperState["state"][] = ["ready", "building", "failed", "unreachable"];
 
 /** Returns the tables that a node keeps; null if it can't be reached. */

@@ -5,7 +5,7 @@ import type { Member } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { KeptTable } from "../backend.ts";
 
-// Pure: which nodes keep the tables of a home.
+// Pure: the placement of materialized tables, which says which nodes keep the tables of a home.
 
 type Candidate = Pick<Member, "id" | "region" | "zone" | "state" | "joinedAtMs">;
 type Held = Pick<Home, "home" | "regions" | "holders">;

@@ -5,6 +5,8 @@ import type { Env } from "../../../runtime/env/env.ts";
 import type { Copied } from "../backend.ts";
 import type { Copying, CopyJob } from "./copies.worker.ts";
 
+// The initial load of a table, in a child process so that a large bucket doesn't slow the node down.
+
 // The worker lies beside this file: as a source, compiled, and in the package (bin/bundle.mjs).
 const WORKER = new URL(`./copies.worker${extname(import.meta.url)}`, import.meta.url);
 

@@ -11,6 +11,8 @@ import type { Answer, Job, RunJob } from "./queries.worker.ts";
 import type { TableSource } from "./reader.ts";
 import { rowsTableOf } from "./schema.ts";
 
+// The supervisor of the query process, which isolates clients' SQL from the node.
+
 // The worker lies beside this file: as a source, compiled, and in the package (bin/bundle.mjs).
 const WORKER = new URL(`./queries.worker${extname(import.meta.url)}`, import.meta.url);
 

@@ -1,8 +1,9 @@
 import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
 import type { RuleRange } from "../../../core/kernel/key-ranges.ts";
 
-// A caller who may read only some rows of a table gets a copy of these rows, and the table's file is closed before the statement is read.
-// A view or a filter would not do: SQLite may evaluate the caller's conditions first, and an error in one tells of another row.
+// Enforces row-level security. A caller who may read only some rows of a table gets a copy of these rows, and the table's file is closed
+// before the statement is read. A view or a filter would not do: SQLite may evaluate the caller's conditions first, and an error in one
+// tells of another row.
 
 /** The name under which a file is attached while rows are copied. No table has it. */
 export const SOURCE = "whole file";

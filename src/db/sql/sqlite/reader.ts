@@ -6,6 +6,8 @@ import type { BoundValue } from "../statement.ts";
 import { copyOf, SOURCE } from "./filtered-copy.ts";
 import { typeFrom } from "./schema.ts";
 
+// The sandbox in which clients' statements run.
+
 /** A statement whose columns are known. */
 export interface Prepared {
   readonly columns: readonly ResultColumn[];

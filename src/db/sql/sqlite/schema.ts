@@ -1,5 +1,7 @@
 import type { AgreedTable, Column } from "../../../core/metadata/tables.ts";
 
+// The DDL of materialized tables, made from their declarations.
+
 type Type = Column["type"];
 
 /** The column types as SQLite reports them for a result. The word TEXT makes SQLite store JSON as text. */

@@ -12,6 +12,8 @@ import { dataFileOf, fileOf, folderOf } from "./paths.ts";
 import { schemaOf } from "./schema.ts";
 import { SqliteRows } from "./table-rows.ts";
 
+// The life cycle of the files of materialized tables.
+
 /** The version of the file format. If it changes, all tables are built again. */
 const FORMAT = 2;
 /** Notes are the facts whose names begin with this. */

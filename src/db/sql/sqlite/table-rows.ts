@@ -5,6 +5,8 @@ import type { TableRow } from "../rows.ts";
 import type { BoundValue } from "../statement.ts";
 import { columnsOf, indexesOf, nameOf } from "./schema.ts";
 
+// The SQL that writes the rows of one materialized table.
+
 /** Rows for one statement. Each statement is a round trip to another thread, and SQLite takes at most 32,766 parameters. */
 const TOGETHER = [512, 64, 8, 1] as const;
 

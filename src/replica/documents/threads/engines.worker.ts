@@ -4,7 +4,7 @@ import { sha256 } from "../../../runtime/env/real/env.ts";
 import type { EngineName, OpenDocument, PastEdit } from "../engine.ts";
 import { engineOf } from "../engines.ts";
 
-// A thread in which the libraries run. It can be ended if a call never returns.
+// The worker thread of the document engines. It can be terminated if a call never returns.
 
 type Updates = readonly Uint8Array[];
 

@@ -5,6 +5,8 @@ import { withLargeWorkElsewhere } from "../offload.ts";
 import type { Question } from "./engines.worker.ts";
 import { Thread, type ThreadLimits } from "./thread.ts";
 
+// A pool of worker threads that isolates the document engines from the node's memory and event loop.
+
 const LIMITS: ThreadLimits = { callMs: 30_000, callBytes: 1.5 * 2 ** 30 };
 /** Documents that have a thread of their own because one of their calls had ended a thread. A thread takes 40 MB. */
 const ALONE_MAX = 4;

@@ -5,6 +5,8 @@ import type { Env, Timer } from "../../../runtime/env/env.ts";
 import { Unavailable } from "../../api.ts";
 import type { Answer, Job } from "./engines.worker.ts";
 
+// One worker thread with a watchdog, because a document can make an engine hang or use up memory.
+
 // The worker lies beside this file: as a source, compiled, and in the package (bin/bundle.mjs).
 const WORKER = new URL(`./engines.worker${extname(import.meta.url)}`, import.meta.url);
 const LOOK_MS = 250;

@@ -2,6 +2,8 @@ import { type CipherGCMTypes, createCipheriv, createDecipheriv } from "node:cryp
 import type { Aead } from "../../../core/kernel/aead.ts";
 import { concatBytes } from "../../../core/kernel/bytes.ts";
 
+// The real implementation of authenticated encryption (core/kernel/aead.ts).
+
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 

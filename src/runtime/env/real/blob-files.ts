@@ -6,6 +6,8 @@ import { BLOB_NAME, BlobError, type BlobStore } from "../../../storage/blobs/blo
 import { Turns } from "../../../storage/mutex.ts";
 import { directoryTarget, syncFolder } from "./backup-targets/directory.ts";
 
+// The blob store on a file system, with a file for each blob.
+
 /** 4,096 folders: a terabyte has 250 files in each. A second level would cost each of the first 65,536 blobs a folder of its own. */
 const FOLDER_DIGITS = 3;
 const NOTE = "note";

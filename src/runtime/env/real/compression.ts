@@ -3,6 +3,8 @@ import { brotliCompress, brotliDecompress, constants, crc32, deflateRawSync } fr
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { Gzip, Packing } from "../env.ts";
 
+// The real compressor for traffic between regions.
+
 const compress = promisify(brotliCompress) as (bytes: Uint8Array, options: object) => Promise<Buffer>;
 const decompress = promisify(brotliDecompress) as (bytes: Uint8Array, options: object) => Promise<Buffer>;
 

@@ -2,6 +2,8 @@ import { createHash, createPublicKey, type KeyObject, verify } from "node:crypto
 import { type Cryptography, JWS_ALGORITHMS } from "../cryptography.ts";
 import { CRCS } from "./crc.ts";
 
+// The implementation of ../cryptography.ts on `node:crypto`.
+
 /** Reading a key takes longer than checking a signature, and one key's signatures come one after the other. */
 const known = new WeakMap<Uint8Array, KeyObject>();
 

@@ -6,6 +6,8 @@ import { assert } from "../../../core/kernel/assert.ts";
 import type { Address, DatagramSocket, Log } from "../env.ts";
 import { bindError, isPort, localAddress, plainBytes, unmapped } from "./node-types.ts";
 
+// UDP sockets for the Env, with a receive buffer that outlasts a stall of the event loop.
+
 /** Room for what arrives while the event loop is held up (docs/internals/design.md, Traps of gossip). Less: packets are lost in a stall and live
  *  members are suspected. More: kernel memory. The kernel grants at most net.core.rmem_max. */
 const RECEIVE_BUFFER_BYTES = 4 * 1024 * 1024;

@@ -1,6 +1,8 @@
 import { writeSync } from "node:fs";
 import type { Socket } from "node:net";
 
+// A fast path for small responses that bypasses Node's streams.
+
 /** A socket as far as it is taken apart here. */
 interface Plain {
   readonly encrypted?: boolean;

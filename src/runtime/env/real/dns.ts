@@ -2,6 +2,8 @@ import { lookup, Resolver } from "node:dns/promises";
 import { setMaxListeners } from "node:events";
 import { formatAddress, type LookupLimits, type ResolveLimits } from "../env.ts";
 
+// DNS lookups of addresses and SRV records, for the discovery of seeds.
+
 /** c-ares asks again after a third of the time, and waits for that twice as long. */
 const DNS_TRIES = 2;
 

@@ -21,6 +21,8 @@ import { connectReal, listenReal } from "./streams.ts";
 import { Certificates } from "./tls.ts";
 import { type KeySource, wrappingKeysFrom } from "./wrapping-keys.ts";
 
+// Assembles the production Env from Node's clock, timers, sockets and files.
+
 export interface RealParts {
   readonly log: Log;
   /** If given, clients and peers are connected through TLS. */

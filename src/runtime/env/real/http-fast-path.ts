@@ -6,6 +6,8 @@ import { writeText } from "./direct-write.ts";
 import { WholeReader } from "./llhttp.ts";
 import { onOneBuffer } from "./shared-read-buffer.ts";
 
+// A fast path for small HTTP/1.1 requests, which bypasses Node's server and its cost for each request.
+
 /** What a WholeConnection needs from its server. */
 export interface WholeParts {
   readonly handler: BufferedHandler;

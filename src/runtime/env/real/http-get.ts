@@ -2,6 +2,8 @@ import { get as getPlain, type IncomingMessage, type RequestOptions } from "node
 import { get as getSecure } from "node:https";
 import { formatAddress, type HttpAnswer, type HttpGet } from "../env.ts";
 
+// The Env's HTTP client, for service registries and identity providers.
+
 /** For how much of a body that nobody wants, and for how long, its connection stays open. */
 const DROPPED_BYTES_MAX = 2 ** 16;
 const DROP_MS = 250;

@@ -1,6 +1,8 @@
 import { Agent, request as plain } from "node:http";
 import { Agent as SecureAgent, request as secure } from "node:https";
 
+// A small keep-alive HTTP client, for the export of traces.
+
 const TIMEOUT_MS = 5_000;
 
 /** Returns a function that sends bodies to a URL, over one connection. It resolves with true if the server took the body, and never

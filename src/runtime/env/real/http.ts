@@ -33,6 +33,8 @@ import { bindError, localAddress, unmapped } from "./node-types.ts";
 import type { Certificates } from "./tls.ts";
 import { takeSockets } from "./web-sockets.ts";
 
+// The Env's HTTP server on Node: connection limits, timeouts, streamed bodies and graceful shutdown.
+
 /** Shorter than a balancer's own (often 60 s), and it sends requests into closing connections; longer, and idle clients
  *  hold places in `limits.connections`. */
 const IDLE_MS = 65_000;

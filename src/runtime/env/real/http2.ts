@@ -12,6 +12,8 @@ import type { TLSSocket } from "node:tls";
 import type { HttpLimits } from "../env.ts";
 import type { Answering } from "./http-fast-path.ts";
 
+// HTTP/2 for the Env's server, behind the same handlers as HTTP/1.1.
+
 /** The protocols that TLS offers. With the first, browsers send all requests of a page over one connection; without it, they open six. */
 export const PROTOCOLS = ["h2", "http/1.1"];
 

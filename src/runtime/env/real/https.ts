@@ -1,6 +1,8 @@
 import type { Socket } from "node:net";
 import type { Server as TlsServer } from "node:tls";
 
+// Protocol sniffing, so that one port can tell TLS from plain text.
+
 /** What every TLS connection begins with. */
 const HANDSHAKE = 0x16;
 

@@ -3,6 +3,8 @@ import { mkdir, open, readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { LineFiles } from "../env.ts";
 
+// Append-only text files, for the audit log.
+
 const MADE_IF_NEED_BE = constants.O_RDWR | constants.O_CREAT;
 
 export function realLineFiles(folder: string): LineFiles {

@@ -4,6 +4,8 @@ import { remembering } from "../../../core/kernel/memoize-last.ts";
 import type { BufferedRequest, HeaderView } from "../env.ts";
 import { CHUNK_BYTES_MAX } from "./shared-read-buffer.ts";
 
+// A direct binding to the llhttp parser, for the fast path (http-fast-path.ts).
+
 /** What undici's build of llhttp exports, as far as it is used here (llhttp's README, "API"). */
 interface Llhttp {
   readonly memory: { readonly buffer: ArrayBuffer };

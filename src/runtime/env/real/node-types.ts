@@ -2,6 +2,8 @@ import type { AddressInfo, Socket } from "node:net";
 import { InputError, InternalError } from "../../../core/kernel/assert.ts";
 import { type Address, formatAddress } from "../env.ts";
 
+// Converts Node's buffers, addresses and errors to the Env's types, so that none of Node's leak out.
+
 /** Returns the same bytes as a plain Uint8Array. A Buffer's `slice` shares memory instead of copying it, and code outside these files
  *  should not have to know that. */
 export function plainBytes(buffer: Buffer): Uint8Array {

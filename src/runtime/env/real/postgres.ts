@@ -4,6 +4,8 @@ import type { Address, Listener, Log, Stream } from "../env.ts";
 import { HANDSHAKE_MS, listenWith, RealStream, TCP } from "./streams.ts";
 import type { Certificates } from "./tls.ts";
 
+// The listener for the Postgres protocol, which upgrades a connection to TLS on request.
+
 /** The length of this message, then the code that asks for TLS in place of a version. */
 const TLS_PLEASE = "0000000804d2162f";
 /** Answered to a client that doesn't ask for it. */

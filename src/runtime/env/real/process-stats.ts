@@ -4,6 +4,8 @@ import { monitorEventLoopDelay } from "node:perf_hooks";
 import { Histogram } from "../../../core/kernel/histogram.ts";
 import type { ProcessFigures } from "../env.ts";
 
+// Resource statistics of this process, for load reports and metrics.
+
 const LOOP_WINDOW_MS = 60_000;
 /** Each look wakes the process. At every 10 ms, the looks take a third of an idle node's processor time. */
 const LOOP_LOOK_MS = 20;

@@ -1,6 +1,8 @@
 import { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 
+// One read buffer for many sockets, which saves an allocation for each read.
+
 /** The most bytes that Node's sockets hand over at once. */
 export const CHUNK_BYTES_MAX = 65_536;
 

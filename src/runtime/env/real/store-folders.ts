@@ -1,6 +1,8 @@
 import { readdir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 
+// Lists and removes the directories of stores, safely across a crash.
+
 /** Ends the name of a directory that is being removed. */
 const REMOVED = ".removed";
 

@@ -7,6 +7,8 @@ import { greetSecurely } from "./https.ts";
 import { bindError, isPort, localAddress, plainBytes, remoteAddress } from "./node-types.ts";
 import { type Certificates, judgeOf, UNTRUSTED } from "./tls.ts";
 
+// TCP and mutual TLS as the Env's streams.
+
 /** How long a closed stream may still hand over what was written before: the reason for a refusal, for example.
  *  Longer: a peer that doesn't read holds a socket for longer. */
 const LINGER_MS = 1_000;

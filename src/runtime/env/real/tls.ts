@@ -6,6 +6,8 @@ import type { SecureContextOptions, Server, TLSSocket, TlsOptions } from "node:t
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { CertificateFiles, ClientCertificate, Log, OwnCertificates } from "../env.ts";
 
+// TLS credentials with hot reload, and the identity of a peer from its certificate.
+
 /** Files are compared so often. They are small, and a look costs less than a connection. */
 const LOOK_MS = 2_000;
 

@@ -4,6 +4,8 @@ import type { Duplex } from "node:stream";
 import { type RawData, WebSocket, WebSocketServer } from "ws";
 import type { BufferedRequest, BufferedResponse, HttpLimits, MessageSocket, SocketHandler } from "../env.ts";
 
+// WebSocket upgrades for the Env's HTTP server.
+
 const MESSAGE_BYTES = 2 ** 20;
 /** Proxies close what is quiet for a minute. Who doesn't answer one before the next is due is gone. */
 const PING_EVERY_MS = 25_000;

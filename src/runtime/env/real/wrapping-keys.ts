@@ -5,6 +5,8 @@ import { promisify } from "node:util";
 import { parseAesKey } from "../../../core/kernel/aead.ts";
 import type { WrappingKeys } from "../env.ts";
 
+// Loads the key-encryption keys of buckets, which are kept outside the data directory.
+
 /** The source of wrapping keys: a file with a line `BUCKET KEY` for each key, or a command that prints the keys of the bucket
  *  `$STARLING_BUCKET`. */
 export type KeySource = { readonly file: string } | { readonly command: string };

@@ -1,7 +1,8 @@
 import { InputError } from "../../../../core/kernel/assert.ts";
 import type { S3Keys } from "./s3-signature.ts";
 
-// How to reach S3, from the variables and files that AWS' own tools read ("AWS SDKs and Tools Reference Guide").
+// Resolves the credentials, region and endpoint of S3 from the variables and files that AWS' own tools read ("AWS SDKs and Tools
+// Reference Guide").
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 /** Returns null if there is no such file. */

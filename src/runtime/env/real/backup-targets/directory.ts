@@ -5,6 +5,8 @@ import { dirname, join, resolve } from "node:path";
 import { assert } from "../../../../core/kernel/assert.ts";
 import { type Target, TargetError } from "../../backup-target.ts";
 
+// The backup target for a file system. A file appears whole or not at all.
+
 /** What a file is called until it is whole. Retention removes those that were left (src/cluster/backup/archive/archive.ts). */
 const UNFINISHED = ".unfinished-";
 

@@ -1,6 +1,8 @@
 import { createHash, createHmac } from "node:crypto";
 import { setImmediate } from "node:timers/promises";
 
+// A SigV4 signer, so that backups reach S3 without AWS' SDK.
+
 /** Whose requests these are. */
 export interface S3Keys {
   readonly keyId: string;

@@ -10,6 +10,8 @@ import { badPlace } from "./errors.ts";
 import { elementIn, readList } from "./s3-responses.ts";
 import { digestsOf, type S3Request, signS3 } from "./s3-signature.ts";
 
+// The backup target for S3 and compatible servers: a small client with only the calls that backups need.
+
 /** A folder in a bucket of S3, or of a server that speaks the same protocol. */
 export interface S3Place extends AwsSettings {
   readonly bucket: string;

@@ -7,6 +7,8 @@ import { directoryTarget } from "./directory.ts";
 import { badPlace } from "./errors.ts";
 import { s3PlaceOf, s3Target } from "./s3.ts";
 
+// Chooses the backup target for a location, and supplies the compression of backups.
+
 const [zip, unzip] = [promisify(gzip), promisify(gunzip)];
 
 /** The places that this machine can reach. The thread pool compresses, so clients don't wait for that. */
