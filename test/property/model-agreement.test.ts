@@ -47,8 +47,8 @@ describe.skipIf("missing" in model)("our rules in the model's world", { timeout:
 });
 
 function lockstep(mine: ModelSearch, its: ModelSearch, steps: readonly ModelStep[], i: number): void {
-  const a = new mine.Env(sizeOf(i));
-  const b = new its.Env(sizeOf(i));
+  const a = new mine.World(sizeOf(i));
+  const b = new its.World(sizeOf(i));
   for (const [n, step] of steps.entries()) {
     a.step(step);
     b.step(step);

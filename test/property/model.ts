@@ -25,7 +25,7 @@ export interface ModelPart {
   readonly digests: ReadonlyMap<number, string | number>;
 }
 
-export interface ModelEnv {
+export interface ModelWorld {
   readonly nodes: readonly { readonly name: string; readonly part: ModelPart; readonly ready: boolean }[];
   readonly oracle: { readonly violations: readonly { kind: string; text: string }[] };
   step(step: ModelStep): void;
@@ -36,7 +36,7 @@ export interface ModelSearch {
   readonly FAULTS: readonly string[];
   randomSteps(seed: number, faults: readonly string[]): ModelStep[];
   runSchedule(steps: readonly ModelStep[], options: ModelOptions): { violations: { kind: string; text: string }[] };
-  readonly Env: new (options: ModelOptions) => ModelEnv;
+  readonly World: new (options: ModelOptions) => ModelWorld;
 }
 
 /** ../shared/model beside the repository, or $STARLING_MODEL. */
@@ -105,7 +105,7 @@ export function sizeOf(i: number): ModelOptions {
 
 /** All that must be equal under both rules, node by node; digests by which nodes with an undamaged leaf agree. (The
  *  model's digests add up per dot, ours per row: beside a row that vanished, ours tell more.) */
-export function pictureOf(env: ModelEnv): string {
+export function pictureOf(world: ModelWorld): string {
   const sorted = <T>(items: Iterable<T>): string => [...items].map(String).sort().join(" ");
   const vector = (v: ModelVector): string =>
     sorted([...v].filter(([, seq]) => seq > 0).map(([a, seq]) => `${a}:${seq}`));
@@ -113,7 +113,7 @@ export function pictureOf(env: ModelEnv): string {
     entries.map((e) => `${e.actor}.${e.first}-${e.last}`).join(" ");
   const row = ([key, { live, stubs }]: [number, ModelRow]): string =>
     `k${key} {${sorted([...live].map(([dot, value]: [ModelDot, string]) => `${dot}=${value}`))}} stubs {${sorted(stubs)}}`;
-  const nodes = env.nodes.map(
+  const nodes = world.nodes.map(
     ({ name, part, ready }) =>
       `${name}${ready ? " ready" : ""} at {${vector(part.vector)}} floor {${vector(part.floor)}} log ${names(part.log)}` +
       ` early ${[...new Set(names(part.early).split(" "))].sort().join(" ")} damaged ${sorted([...part.damaged].map(([leaf, at]) => `${leaf}@${vector(at)}`))}` +
@@ -121,8 +121,8 @@ export function pictureOf(env: ModelEnv): string {
   );
   const digest = (part: ModelPart, leaf: number): unknown =>
     part.damaged.has(leaf) ? part : (part.digests.get(leaf) ?? 0);
-  const equal = env.nodes.flatMap((a) =>
-    env.nodes.map((b) => [0, 1].map((leaf) => digest(a.part, leaf) === digest(b.part, leaf))),
+  const equal = world.nodes.flatMap((a) =>
+    world.nodes.map((b) => [0, 1].map((leaf) => digest(a.part, leaf) === digest(b.part, leaf))),
   );
   return `${nodes.join("\n")}\nequal digests ${equal.join(" ")}`;
 }
