@@ -45,8 +45,11 @@ const root = join(dirname(fileURLToPath(import.meta.url)), "..");
 const BINARY = join(root, "node_modules/sqlite3/build/Release/node_sqlite3.node");
 const forTests = process.argv.includes("--dev");
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+/** By folder, such as `node_modules/zod`. The entry with the empty name is package.json as it was locked. */
+const locked = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")).packages;
 
 checkNode();
+checkLock();
 installMissing();
 buildStale();
 writeBuildId(join(root, "dist/src"));
@@ -67,21 +70,31 @@ function checkNode() {
   fail(`Node ${process.versions.node} is too old: Starling needs ${manifest.engines.node} (https://nodejs.org)`);
 }
 
+/** npm would quietly choose a version for a range that is not locked. */
+function checkLock() {
+  const [now, then] = [manifest.devDependencies, locked[""].devDependencies];
+  const changed = Object.keys({ ...now, ...then }).filter((name) => now[name] !== then[name]);
+  if (changed.length > 0) fail(`package-lock.json differs from package.json in ${shortList(changed)}: npm run lock`);
+}
+
 function installMissing() {
   const missing = missingPackages();
   if (missing.length > 0) {
     say(`installing ${missing.length} packages (${shortList(missing)})`);
     npm(["install", ...installArguments(), "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"]);
+    const left = missingPackages();
+    if (left.length > 0) fail(`npm did not install the locked versions of ${shortList(left)}: remove node_modules`);
   }
   if (sqliteProblem() !== null) provideSqlite();
 }
 
-/** --no-save: a lock file made where some platform's optional packages are missing breaks `npm ci` elsewhere. */
+/** npm takes all versions from the lock file. `npm ci` does too, but it removes node_modules first and installs all or nothing. */
 function installArguments() {
   // What is there already is not taken away.
-  if (forTests || installedVersion("vitest") !== null) return ["--no-save", "--include=dev"];
+  if (forTests || installedVersion(folderOf("vitest")) !== null) return ["--no-save", "--include=dev"];
   // All are devDependencies, since the package that is installed has none: as others, these few come alone.
-  return ["--no-save", "--save-prod", "--omit=dev", ...wanted().map(([name, range]) => `${name}@${range}`)];
+  const exact = wanted().map((name) => `${name}@${locked[folderOf(name)].version}`);
+  return ["--no-save", "--save-prod", "--omit=dev", ...exact];
 }
 
 function provideSqlite() {
@@ -117,34 +130,32 @@ function shortList(names) {
   return names.length > 4 ? `${names.slice(0, 4).join(", ")}, …` : names.join(", ");
 }
 
-/** The packages of package.json that are needed now, with their ranges. */
+/** The names of the packages of package.json that are needed now. */
 function wanted() {
-  const without = forTests ? [] : FOR_TESTS;
-  return Object.entries(manifest.devDependencies).filter(([name]) => !without.includes(name));
+  return Object.keys(manifest.devDependencies).filter((name) => forTests || !FOR_TESTS.includes(name));
 }
 
-/** Names of those that node_modules lacks, or has in a version that doesn't fit. */
+function folderOf(name) {
+  return `node_modules/${name}`;
+}
+
+/** Names of the wanted packages that node_modules lacks, and of all that it has in another version than the locked one. */
 function missingPackages() {
-  return wanted().flatMap(([name, range]) => (fits(installedVersion(name), range) ? [] : [name]));
+  const needed = new Set(wanted().map(folderOf));
+  return Object.entries(locked).flatMap(([folder, { version }]) => {
+    if (folder === "") return [];
+    const installed = installedVersion(folder);
+    const isRight = installed === null ? !needed.has(folder) : installed === version;
+    return isRight ? [] : [folder.split("node_modules/").at(-1)];
+  });
 }
 
-function installedVersion(name) {
+function installedVersion(folder) {
   try {
-    return JSON.parse(readFileSync(join(root, "node_modules", name, "package.json"), "utf8")).version;
+    return JSON.parse(readFileSync(join(root, folder, "package.json"), "utf8")).version;
   } catch {
     return null; // not there: that is what we ask
   }
-}
-
-/** The two forms of range that package.json uses: exact, and ^ with a major above 0 (for 0.x the minor must be equal). */
-function fits(version, range) {
-  if (version === null) return false;
-  if (!range.startsWith("^")) return version === range;
-  const have = version.split(/[.+-]/).slice(0, 3).map(Number);
-  const want = range.slice(1).split(".").map(Number);
-  if (have[0] !== want[0] || (want[0] === 0 && have[1] !== want[1])) return false;
-  const difference = have[1] - want[1] || have[2] - want[2];
-  return difference >= 0;
 }
 
 /** Null when sqlite3's native part loads, and holds the SQLite that it should. */

@@ -290,6 +290,14 @@ describe("dependencies are few and chosen", () => {
     expect(Object.keys(PACKAGES).sort()).toEqual(wanted);
   });
 
+  it("the lock file has a checksum for each, and names no host (npm run lock)", () => {
+    const text = readFileSync(join(ROOT, "package-lock.json"), "utf8");
+    const { "": root, ...locked } = JSON.parse(text).packages as Record<string, Record<string, unknown>>;
+    expect(root?.devDependencies).toEqual(manifest.devDependencies);
+    expect(Object.keys(locked).filter((folder) => !locked[folder]?.integrity)).toEqual([]);
+    expect(text.match(/.*(?::\/\/|"resolved").*/g)).toBeNull();
+  });
+
   it("each may be used, changed and passed on by anybody", () => {
     const licences = ["MIT", "ISC", "BSD-3-Clause", "Apache-2.0", "MIT OR Apache-2.0", "MPL-2.0", "CC-BY-4.0"];
     const fileOf = (name: string): string => join(ROOT, "node_modules", name, "package.json");
