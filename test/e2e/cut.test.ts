@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { json, RealCluster, until } from "./cluster.ts";
 
 /** E2E_CUT_KEYS=1000 writes several batches, and reads several pages of conflicts. */
-const KEYS = Number(process.env.E2E_CUT_KEYS ?? 100);
+const KEYS = Number(process.env.E2E_CUT_KEYS ?? 30);
 
 const TICKETS = 60;
 

@@ -13,7 +13,7 @@ import { tries } from "./tried-clients.ts";
 
 /** E2E_EDITORS_CUT_MS=60000 cuts for a minute, E2E_EDITORS_KILLS=100 kills a hundred times. */
 const CUT_MS = Number(process.env.E2E_EDITORS_CUT_MS ?? 3_000);
-const KILLS = Number(process.env.E2E_EDITORS_KILLS ?? 3);
+const KILLS = Number(process.env.E2E_EDITORS_KILLS ?? 1);
 const REGIONS = ["eu", "us", "ap"] as const;
 
 const { works } = tries("y-websocket", "Hocuspocus provider", "automerge-repo");

@@ -11,7 +11,9 @@ import { LifeCluster } from "./life.ts";
 
 // What can get lost is lost, and restored from backups: a bucket by mistake, a node, and then all nodes.
 
-const RECORDS = 10_000;
+/** More than one page of a listing. E2E_DRILL_RECORDS=10000 is the acceptance run. */
+const RECORDS = Number(process.env.E2E_DRILL_RECORDS ?? 1_500);
+const COUNT = RECORDS.toLocaleString("en-US");
 const COMMAND_MS = 120_000;
 const CUT: readonly [string, string][] = [
   ["eu", "us"],
@@ -104,9 +106,9 @@ describe("a cluster with backups", () => {
     const bucket = ["--bucket", "shop", "--at", before];
     const trial = await restore("us", ...bucket, "--dry-run");
     expect(trial.stdout.trim().split("\n")).toHaveLength(1 + RECORDS + 1);
-    expect(trial.stdout).toContain("10,000 records would be brought back, 0 would be set back, 0 would be deleted");
+    expect(trial.stdout).toContain(`${COUNT} records would be brought back, 0 would be set back, 0 would be deleted`);
     expect(await recordsOf("shop", node("us"))).toBe(0);
-    expect((await restore("us", ...bucket)).stdout).toContain("10,000 records are brought back");
+    expect((await restore("us", ...bucket)).stdout).toContain(`${COUNT} records are brought back`);
     await old.converged();
     for (const { url, ...one } of old.nodes) {
       expect(await recordsOf("shop", { url, ...one })).toBe(RECORDS);

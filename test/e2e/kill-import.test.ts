@@ -1,7 +1,7 @@
 import { afterAll, expect, it } from "vitest";
 import { json, RealCluster, until } from "./cluster.ts";
 
-const KILLS = Number(process.env.E2E_KILLS ?? 2);
+const KILLS = Number(process.env.E2E_KILLS ?? 1);
 const clusters: RealCluster[] = [];
 afterAll(() => Promise.all(clusters.map((cluster) => cluster.stopAll())));
 

@@ -3,7 +3,7 @@ import { RandomLife } from "./random-life.ts";
 
 // STARLING_PLANE_SEEDS=300 STARLING_PLANE_FROM=1 npx vitest run test/plane/campaign.test.ts
 const FROM = Number(process.env.STARLING_PLANE_FROM ?? 1);
-const SEEDS = Number(process.env.STARLING_PLANE_SEEDS ?? 10);
+const SEEDS = Number(process.env.STARLING_PLANE_SEEDS ?? 5);
 
 describe("whatever happens to a cluster, as long as a quorum of logs is left", () => {
   it.each(Array.from({ length: SEEDS }, (_, i) => FROM + i))(

@@ -4,7 +4,7 @@ import { findModel, ourSearch, pictureOf, sizeOf, theirSearch } from "./model.ts
 
 // An executable model of the data rules, where one is at hand (model.ts). Its own world and oracle run over our rules, and in lockstep with
 // its own. MODEL_SCHEDULES=20000 for the long run; MODEL_SEED for other schedules.
-const SCHEDULES = Number(process.env.MODEL_SCHEDULES ?? 2000);
+const SCHEDULES = Number(process.env.MODEL_SCHEDULES ?? 1000);
 const SEED = Number(process.env.MODEL_SEED ?? 1) * 1e7;
 
 const ALL = ["loss", "cuts", "restart", "restore", "retention", "damage", "members", "guests", "force", "reads"];

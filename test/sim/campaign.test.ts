@@ -14,15 +14,8 @@ async function run(...args: string[]): Promise<{ code: number; lines: string[] }
 /** A run that ends early is enough for what the program prints. */
 const BRIEFLY = ["--small", "--homes", "no", "--moves", "no", "--until-ms", "3000"];
 
-// The same in another process: test/e2e/replay.test.ts.
+// That one seed gives one trace: test/e2e/replay.test.ts.
 describe("a seed", () => {
-  it("gives one trace, twice in one process", async () => {
-    const [first, second] = [await simulate({ seed: 3, small: true }), await simulate({ seed: 3, small: true })];
-    expect(first.events).toBeGreaterThan(1_000);
-    expect(second.traceHash).toBe(first.traceHash);
-    expect(second.events).toBe(first.events);
-  });
-
   it("other than before gives another trace", async () => {
     const hashOf = async (seed: number): Promise<string> =>
       (await simulate({ seed, small: true, untilMs: 3_000 })).traceHash;
