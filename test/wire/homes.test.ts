@@ -31,7 +31,7 @@ const at = (all: readonly Conversation[], step: string): Conversation[] => all.f
 test("the recording has each step, and each named call", () => {
   expect([...new Set(recorded.map(({ step }) => step))]).toEqual(STEPS);
   const names = recorded.map(({ opens, sent: [first] }) => {
-    const { kind = opens, head } = first?.head as ShardHead;
+    const { kind = opens, head } = (first?.head ?? {}) as ShardHead;
     return head?.route ?? head?.protocol ?? kind;
   });
   expect(names).toEqual(
