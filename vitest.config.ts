@@ -1,56 +1,22 @@
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
-import { defineConfig, type Plugin } from "vitest/config";
+import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
+import { ALONE, CAMPAIGNS, ISOLATED, LAST, PURE, QUICK, SIMULATIONS } from "./test/tiers.ts";
 
 /** Whether tests import dist/ in place of the sources. `npm test` and `npm run test:all` build it first. */
 const IS_BUILT = process.env.TEST_BUILT === "1" || /^test(?::all)?$/.test(process.env.npm_lifecycle_event ?? "");
 
-/** What `npm test` runs: at most 150 s on two cores. All other test files, new ones too, run in `npm run test:all` and in
- *  `.ci/run` only. Who adds a line here measures what it costs. */
-const QUICK = [
-  "test/tidy.test.ts",
-  "test/property/laws-*.test.ts",
-  "test/contract/!(raft-store|store-settling|world-http-whole).test.ts",
-  "test/sim/first-seeds.test.ts",
-  "test/e2e/cut.test.ts",
-];
-
-/** Tests that start processes, or measure their own: what such a test leaves behind ends with its file. */
-const APART = ["test/{e2e,mutants,fuzz,contract}/**/*.test.ts"];
-
-/** Long tests in virtual time. They take much longer while coverage is measured, so they are a project of their own. */
-const SIMULATIONS = [
-  "test/{sim,stories}/**/*.test.ts",
-  "test/gossip/{goals,pool}.test.ts",
-  "test/gateways/services.test.ts",
-  "test/homes/{tables,changes,backups,bucket-settings,moving,holders}.test.ts",
-  "test/homes/planning/members.test.ts",
-  "test/plane/{watchers,campaign,quorum}.test.ts",
-  "test/replication/{copies,lost-sums}.test.ts",
-  "test/control/{machine,autopilot-laws}.test.ts",
-  "test/consensus/{seeds,driver-seeds}.test.ts",
-];
-
-/** What counts how much a node bears. */
-const ALONE = ["test/e2e/flood.test.ts"];
-
-/** Long tests of the package and of the tools that test. CI runs them after the others. */
-const LAST = ["test/e2e/package.test.ts", "test/fuzz/fuzz.test.ts", "test/sim/{campaign,shrink}.test.ts"];
-
-/** The simulator's seeds after the first ones. CI runs them last. */
-const SEEDS = ["test/sim/seeds{,-2}.test.ts"];
-
 /** What takes longest begins first, so that no worker waits for another one at the end. */
 const SLOW =
-  /first-seeds|e2e\/(?:kinds-and-events\/table|upgrade-from-released|package|ledger|booking|secure|damage|damaged-file|cluster-life\S*|faults-torn|console|dev|serf|editors|discovery)\.|levels|fuzz/;
+  /seeds|mutants|object-store|readiness|import-export|e2e\/(?:cut|s3|fire-drill|restore-bucket|homes-disks|upgrade-run|kinds-and-events\/table|upgrade-from-released|package|ledger|booking|secure|damage|damaged-file|cluster-life\S*|faults-torn|console|dev|serf|editors|discovery)\.|levels|fuzz/;
 
 class SlowFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const sorted = await super.sort(files);
-    const projects = [...new Set(sorted.map(({ project }) => project.name))];
-    const place = ({ project, moduleId }: TestSpecification): number =>
-      2 * projects.indexOf(project.name) + (SLOW.test(moduleId) ? 0 : 1);
+    const projects = [...new Set(sorted.map((file) => file.project.name))];
+    const place = (file: TestSpecification): number =>
+      2 * projects.indexOf(file.project.name) + (SLOW.test(file.moduleId) ? 0 : 1);
     return sorted.sort((a, b) => place(a) - place(b));
   }
 }
@@ -86,41 +52,40 @@ function looksBesideItself(path: string): boolean {
   return path.startsWith("test/") && readFileSync(join(ROOT, path), "utf8").includes("import.meta");
 }
 
+const QUICK_ISOLATED = QUICK.filter((glob) => /^test\/(?:e2e|contract)\//.test(glob));
+
+function project(
+  name: string,
+  include: readonly string[],
+  exclude: readonly string[],
+  more: TestProjectInlineConfiguration["test"] = {},
+): TestProjectInlineConfiguration {
+  return { extends: true, test: { name, include: [...include], exclude: [...exclude], ...more } };
+}
+
 export default defineConfig({
   plugins: IS_BUILT ? [built()] : [],
   test: {
     server: { deps: { external: [IN_DIST] } },
     projects: [
-      { extends: true, test: { name: "quick", include: QUICK } },
       // One process for many files: loading the same modules again costs more than most of these tests.
-      {
-        extends: true,
-        test: {
-          name: "parts",
-          include: ["test/**/*.test.ts"],
-          exclude: [...QUICK, ...APART, ...SIMULATIONS],
-          isolate: false,
-        },
-      },
+      project("quick", QUICK, QUICK_ISOLATED, { isolate: false, env: { LAW_RUNS: process.env.LAW_RUNS ?? "25" } }),
+      project("quick-isolated", QUICK_ISOLATED, []),
+      project("parts", ["test/**/*.test.ts"], [...QUICK, ...ISOLATED, ...CAMPAIGNS, ...SIMULATIONS, ...PURE], {
+        isolate: false,
+      }),
+      // With the files of `quick` again, since that tries few cases of each law.
+      project("pure", PURE, SIMULATIONS, { isolate: false }),
       // A process simulates several times as fast once V8 has compiled the nodes' code.
-      {
-        extends: true,
-        test: { name: "simulations", include: SIMULATIONS, exclude: [...QUICK, ...LAST, ...SEEDS], isolate: false },
-      },
-      {
-        extends: true,
-        test: {
-          name: "rest",
-          include: APART,
-          exclude: [...QUICK, ...ALONE, ...LAST],
-          // Nodes wait for each other more than they work.
-          maxWorkers: 3,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      { extends: true, test: { name: "alone", include: ALONE, maxWorkers: 1, sequence: { groupOrder: 2 } } },
-      { extends: true, test: { name: "last", include: LAST, sequence: { groupOrder: 3 } } },
-      { extends: true, test: { name: "seeds", include: SEEDS, sequence: { groupOrder: 4 } } },
+      project("simulations", SIMULATIONS, [...QUICK, ...CAMPAIGNS], { isolate: false }),
+      project("campaigns", CAMPAIGNS, []),
+      // Nodes wait for each other more than they work.
+      project("rest", ISOLATED, [...QUICK, ...ALONE, ...LAST, ...CAMPAIGNS], {
+        maxWorkers: 3,
+        sequence: { groupOrder: 1 },
+      }),
+      project("last", LAST, [], { sequence: { groupOrder: 2 } }),
+      project("alone", ALONE, [], { maxWorkers: 1, sequence: { groupOrder: 3 } }),
     ],
     // More than two workers would share two cores with the nodes that the end-to-end tests start, and their time-outs would
     // measure that.

@@ -1,6 +1,6 @@
 // node .ci/clients.mjs COUNTS: compares docs/protocols/clients.md with what the tests of other systems' clients have just seen (dist/clients,
 // written by test/e2e/client-record.ts), and writes COUNTS as count.reporter.mjs does. `node .ci/clients.mjs --write` writes the page.
-// Newer releases of the same major version are no difference: packages come without a lock file. Each test file writes a record of
+// Newer releases of the same major version are no difference: Debian's packages are not pinned. Each test file writes a record of
 // its own for each client; a client's line joins them, and stays as it is until all files that try the client have run.
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 
@@ -16,6 +16,8 @@ these tests saw.
 const records = existsSync(RECORDS)
   ? readdirSync(RECORDS).map((name) => JSON.parse(readFileSync(`${RECORDS}/${name}`, "utf8")))
   : [];
+/** Why a client has no new line. */
+const untried = [];
 // No test writes the page's last section.
 const [tables, rest = ""] = (existsSync(PAGE) ? readFileSync(PAGE, "utf8") : "").split(
   /(?=\n## Results of s3-tests\n)/,
@@ -29,6 +31,7 @@ if (process.argv[2] === "--write") {
   // Who runs the tests of one client leaves the others as they are.
   const all = new Map([...before, ...now]);
   writeFileSync(PAGE, pageOf(all) + rest);
+  for (const why of untried) console.log(`${PAGE}: ${why}`);
   console.log(`${PAGE}: ${all.size} clients, ${now.size} of them from ${RECORDS}`);
 } else report();
 
@@ -42,14 +45,14 @@ function lineOf(key) {
   const [{ name, triedIn, differs }] = ofClient;
   const version = ofClient.find((record) => record.version !== null)?.version;
   if (version === undefined) {
-    console.log(`ci: ${name}: NOT CHECKED, it isn't installed`);
+    untried.push(`${name} is not installed`);
     return before.get(key);
   }
   // In the order of the list: files end in any order.
   const seen = triedIn.map((file) => ofClient.find((record) => record.file === file));
   const missing = triedIn.filter((_, i) => !seen[i]?.works.length);
   if (missing.length > 0) {
-    console.log(`ci: ${name}: NOT CHECKED, nothing worked in ${missing.join(", ")}, or it didn't run`);
+    untried.push(`nothing of ${name} worked in ${missing.join(", ")}, or that did not run`);
     return undefined;
   }
   const all = (of) => [...new Set(seen.flatMap((record) => record[of]))].join(", ");
@@ -90,7 +93,7 @@ function report() {
     (key) =>
       `${PAGE}: ${before.get(key) ?? "nothing"}, but the tests saw: ${now.get(key) ?? "nothing"} (node .ci/clients.mjs --write)`,
   );
-  for (const failure of failures) console.log(`ci: ${failure}`);
-  console.log(`ci: ${PAGE}: ${now.size} clients, ${failures.length} of them other than it says`);
+  failures.push(...untried.map((why) => `${PAGE}: ${why}`));
+  console.log(`ci: ${PAGE}: ${now.size} clients, ${differing.length} of them other than it says`);
   writeFileSync(process.argv[2], JSON.stringify({ passed: failures.length > 0 ? 0 : 1, failures }));
 }

@@ -1,7 +1,8 @@
 import { writeFileSync } from "node:fs";
 
-/** Writes what a run of vitest came to into the file that CI_COUNTS names, for summary.mjs: counts, and what failed with its
- *  first reason. What failed outside of tests counts too: a file or a hook that threw, an error that nobody caught. */
+/** Writes what a run of vitest came to into the file that CI_COUNTS names, for summary.mjs: what ran and what was skipped, how
+ *  long each file took, and what failed with its first reason. What failed outside of tests counts too: a file or a hook
+ *  that threw, an error that nobody caught. */
 export default class CountReporter {
   onTestRunEnd(modules, unhandledErrors) {
     const tests = modules.flatMap((module) => [...module.children.allTests()]);
@@ -12,8 +13,20 @@ export default class CountReporter {
       ...suites.filter((suite) => suite.errors().length > 0).map((suite) => line(suite, suite.errors())),
       ...unhandledErrors.map((error) => `outside of tests: ${error.message}`),
     ];
-    writeFileSync(process.env.CI_COUNTS, JSON.stringify({ passed, failures }));
+    const isRun = (test) => ["passed", "failed"].includes(test.result().state);
+    const ran = tests.filter(isRun).map(nameOf);
+    const skipped = tests.filter((test) => !isRun(test)).map(nameOf);
+    const files = modules.map((module) => ({ path: module.relativeModuleId, ms: timeOf(module.diagnostic()) }));
+    writeFileSync(process.env.CI_COUNTS, JSON.stringify({ passed, failures, ran, skipped, files }));
   }
+}
+
+function nameOf(test) {
+  return `${test.module.relativeModuleId} > ${test.fullName}`;
+}
+
+function timeOf({ collectDuration, duration }) {
+  return collectDuration + duration;
 }
 
 function line(entity, [error]) {

@@ -1,8 +1,10 @@
 // Makes a fresh clone ready to run: `npm start` and `npm test` call it first. Plain Node, no packages: there may be none.
 //   node bin/setup.mjs         what `npm start` and bin/bundle.mjs need: the packages that run or build it, dist/src, dist/pages
 //   node bin/setup.mjs --dev   what `npm test` needs: all packages, tests and benches built too
+//   --lint                     runs `npm run lint` beside the build, which leaves a core idle at times
 // Says a line for each thing it does, nothing when all is there.
-import { spawnSync } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import {
   existsSync,
   mkdirSync,
@@ -51,9 +53,11 @@ const locked = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8"))
 checkNode();
 checkLock();
 installMissing();
+const linted = process.argv.includes("--lint") ? lint() : null;
 buildStale();
 writeBuildId(join(root, "dist/src"));
 buildStalePages();
+if ((await linted) === false) fail("the linter has found faults (above)");
 
 function say(line) {
   console.log(`setup: ${line}`);
@@ -189,6 +193,12 @@ function toolsHint() {
   const absent = tools.filter((tool) => spawnSync(tool, ["--version"], { stdio: "ignore" }).status !== 0);
   if (absent.length === 0) return "";
   return `\nsetup: compiling sqlite3 lacks ${absent.join(", ")} (Debian: apt-get install python3 make g++); or use Node 22.13 or later, which has its own SQLite`;
+}
+
+/** Resolves with whether the linter has found nothing. */
+async function lint() {
+  const [status] = await once(spawn(...npmCommand(["run", "-s", "lint"]), { cwd: root, stdio: "inherit" }), "exit");
+  return status === 0;
 }
 
 function buildStale() {

@@ -11,10 +11,12 @@ import { inCycles, layerOf, wrongImports } from "./tidy/layers.ts";
 import { deadLinks, linksOf } from "./tidy/links.ts";
 import { PACKAGES } from "./tidy/packages.ts";
 import { codeOnly, importsOf, matchesGlob, packageOf, ROOT, readTree, type Source } from "./tidy/tree.ts";
+import { QUICK_BY_FOLDER } from "./tiers.ts";
 
 const tree = readTree();
 const byPath = new Map(tree.map((file) => [file.path, file]));
 const code = tree.filter(({ path }) => /\.tsx?$/.test(path) && !path.endsWith(".d.ts"));
+const targetsOf = new Map(code.map((file) => [file.path, importsOf(file).map(({ target }) => target)]));
 const product = code.filter(({ path }) => /^(?:src|crdt|gossip)\//.test(path) && !path.endsWith(".test-kit.ts"));
 
 type Rules = Readonly<Record<string, Readonly<Record<string, unknown>> | undefined>>;
@@ -261,6 +263,41 @@ describe("lists that are written several times name the same", () => {
   });
 });
 
+describe("`npm test` tries each folder of the product", () => {
+  /** With the programs that they start. */
+  const testsOf = (names: readonly string[]): Source[] => {
+    const pattern = new RegExp(`^test/(?:${names.join("|").replaceAll("*", "[^/]*")})\\.(?:test|child)\\.ts$`);
+    return code.filter(({ path }) => pattern.test(path));
+  };
+  const foldersOf = (paths: Iterable<string>): string[] => [...new Set([...paths].map((path) => dirname(path)))];
+  const folders = foldersOf(product.map(({ path }) => path));
+
+  it("tiers.ts names tests for each group, and for each folder of a group that has no files of its own", () => {
+    const needed = folders.flatMap((folder) => {
+      const [top = "", group, part] = folder.split("/");
+      if (top !== "src") return [top];
+      if (group === undefined) return [];
+      return folders.includes(`src/${group}`) ? [`src/${group}`] : [`src/${group}/${part}`];
+    });
+    expect([...new Set(needed)].filter((folder) => !QUICK_BY_FOLDER[folder]?.length)).toEqual([]);
+  });
+
+  it("each of those names finds a file, and the tests of a folder load code of it", () => {
+    const names = Object.values(QUICK_BY_FOLDER).flat().flatMap(withoutBraces);
+    expect(names.filter((name) => testsOf([name]).length === 0)).toEqual([]);
+    const strangers = Object.entries(QUICK_BY_FOLDER).filter(([folder, own]) => {
+      const loaded = reach(testsOf(own.flatMap(withoutBraces)));
+      return ![...loaded].some((path) => path.startsWith(`${folder}/`));
+    });
+    expect(strangers.map(([folder]) => folder)).toEqual([]);
+  });
+
+  it("they load code of each folder at any depth, but for what needs a browser", () => {
+    const loaded = foldersOf(reach(testsOf(Object.values(QUICK_BY_FOLDER).flat().flatMap(withoutBraces))));
+    expect(folders.filter((folder) => !loaded.includes(folder))).toEqual(["src/api/console/screens"]);
+  });
+});
+
 describe("tests say what they do", () => {
   const tests = code.filter(({ path }) => /\.test(?:-kit)?\.ts$/.test(path));
 
@@ -350,13 +387,19 @@ function reach(entries: readonly Source[]): Set<string> {
   const seen = new Set(entries.map(({ path }) => path));
   const open = [...entries];
   for (let file = open.pop(); file; file = open.pop())
-    for (const { target } of importsOf(file)) {
+    for (const target of targetsOf.get(file.path) ?? []) {
       const next = byPath.get(target);
       if (!next || seen.has(target)) continue;
       seen.add(target);
       open.push(next);
     }
   return seen;
+}
+
+/** `a/{b,c}` is `a/b` and `a/c`. */
+function withoutBraces(glob: string): string[] {
+  const [, before, choices] = /^(.*)\{(.*)\}$/.exec(glob) ?? [];
+  return choices?.split(",").map((choice) => `${before}${choice}`) ?? [glob];
 }
 
 /** The places of the last column: paths, and "test kits". Empty for tools, and for peers of other packages. */

@@ -5,7 +5,7 @@ import { simulate } from "./simulate.ts";
 // long seeds an hour, or 24,000 small ones (`npm run -s sim -- --small --seeds A..B` on the machine of docs/reference/benchmarks.md).
 
 /** Those of `npm test` (first-seeds.test.ts). */
-export const FIRST_SEEDS = 10;
+export const FIRST_SEEDS = 1;
 /** The whole suite goes on from there. More: SIM_SEEDS=2000 npx vitest run test/sim/seeds */
 export const SEEDS = Number(process.env.SIM_SEEDS ?? 100);
 const SEEDS_PER_TEST = 10;

@@ -200,8 +200,8 @@ describe("what breaks a wall fails the check", () => {
     expect(scripts.build).toMatch(/^tsc -b(?: && node bin\/build-id\.mjs)?$/);
     expect(scripts.lint).toMatch(/^biome check --error-on-warnings \.$/);
     expect(scripts.check).toBe("npm run -s build && npm run -s lint && vitest run");
-    expect(scripts.test).toMatch(/^node bin\/setup.mjs --dev && npm run -s lint && vitest run /);
-    expect(scripts["test:all"]).toMatch(/^node bin\/setup.mjs --dev && npm run -s lint && vitest run$/);
+    expect(scripts.test).toMatch(/^node bin\/setup.mjs --dev --lint && vitest run /);
+    expect(scripts["test:all"]).toMatch(/^node bin\/setup.mjs --dev --lint && vitest run$/);
   });
 });
 
