@@ -1,12 +1,12 @@
 import { describe, expect, it, vi } from "vitest";
 import * as Y from "yjs";
 import { jsonOf } from "../../src/api/http/openapi.ts";
-import { OPERATIONS } from "../../src/api/http/response-schemas.ts";
 import { markOf } from "../../src/cluster/placement/buckets/home-bytes.ts";
 import { Quotas, SUM_EVERY_MS } from "../../src/cluster/placement/buckets/quotas.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { dropOf } from "../../src/core/metadata/drops.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
+import { DECLARED } from "../http/declared-routes.ts";
 import { elected, inCluster } from "../plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, newestState, nodesIn, sendJson, setHome } from "../sim/homes.ts";
@@ -24,7 +24,7 @@ async function ask(c: SimCluster, node: string, route: string, body?: unknown, q
   const verb = method.toUpperCase();
   const response = await (body ? sendJson(c, node, verb, path, body) : c.request(node, { method: verb, path }));
   const answer = await response.json();
-  if (response.ok) expect(jsonOf(OPERATIONS[route], response.status)?.parse(answer)).toEqual(answer);
+  if (response.ok) expect(jsonOf(DECLARED[route], response.status)?.parse(answer)).toEqual(answer);
   return answer;
 }
 

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { jsonOf } from "../../src/api/http/openapi.ts";
-import { OPERATIONS } from "../../src/api/http/response-schemas.ts";
+import { DECLARED } from "../http/declared-routes.ts";
 import { inCluster } from "../plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, nodesIn, sendJson, setHome } from "../sim/homes.ts";
@@ -19,7 +19,7 @@ async function askAll(c: SimCluster): Promise<void> {
     const response = await (body ? sendJson(c, "eu1", method, path, body) : c.request("eu1", { method, path }));
     const answer = await response.json();
     // A member that the type doesn't name is left out by the type.
-    const typed = jsonOf(OPERATIONS[route], response.status)?.safeParse(answer);
+    const typed = jsonOf(DECLARED[route], response.status)?.safeParse(answer);
     expect([route, response.ok, typed?.error, typed?.data]).toEqual([route, true, undefined, answer]);
   }
 }

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
 import { wayOf } from "../../src/api/http/request/proxies.ts";
-import { RIGHTS } from "../../src/api/http/security/rights.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { type Network, parseNetwork } from "../../src/runtime/config/networks.ts";
 import type { MessageSocket } from "../../src/runtime/env/env.ts";
+import { RIGHTS } from "./declared-routes.ts";
 import { connectionFrom, exchange, type Json, makeNode, type Node, slugOf } from "./harness.ts";
 import { body } from "./life.ts";
 import { makeTestEnv } from "./test-world.ts";
@@ -51,7 +51,7 @@ async function everyRoute(): Promise<string[]> {
 describe("where clients must show a token", async () => {
   const routes = await everyRoute();
 
-  test("every route says what right it takes", () => {
+  test("/openapi.json lists every route that is served", () => {
     expect(Object.keys(RIGHTS).sort()).toEqual(routes.sort());
   });
 

@@ -3,12 +3,12 @@ import { describe, expect, test } from "vitest";
 import type { ClusterSecurity, HttpDeps } from "../../src/api/http/deps.ts";
 import { jsonOf } from "../../src/api/http/openapi.ts";
 import { QUERY, REQUEST_HEADERS } from "../../src/api/http/request/parameters.ts";
-import { OPERATIONS } from "../../src/api/http/response-schemas.ts";
 import type { BackupRun } from "../../src/cluster/backup/create/runner.ts";
 import type { QueriesApi } from "../../src/db/sql/api.ts";
 import { CALLS as ELSEWHERE } from "../../src/runtime/config/aliases.ts";
 import { CALLS_ABOUT_HOMES } from "../homes/described-calls.ts";
 import { ROUTES } from "./all-routes.ts";
+import { DECLARED } from "./declared-routes.ts";
 import { exchange, type Json, makeNode, type Node, slugOf, testConfig } from "./harness.ts";
 import { AP, body, tokenOf } from "./life.ts";
 
@@ -322,7 +322,7 @@ test("what routes answer is as their types say, with nothing that they don't nam
       .replace("PROOF", proof);
     const response = await node.call(method.toUpperCase(), real, given);
     const answer: Json = await response.json();
-    const schema = jsonOf(OPERATIONS[route], response.status);
+    const schema = jsonOf(DECLARED[route], response.status);
     // A member that the type doesn't name is left out by it.
     const typed = schema?.safeParse(answer);
     if (!isDeepStrictEqual(typed?.data, answer))
@@ -331,7 +331,7 @@ test("what routes answer is as their types say, with nothing that they don't nam
   }
   expect(wrong).toEqual([]);
   // Calls under names of other systems answer as ours do.
-  const own = Object.entries(OPERATIONS).filter(([route]) => !(route in ELSEWHERE));
+  const own = Object.entries(DECLARED).filter(([route]) => !(route in ELSEWHERE));
   const typed = own.filter(([, described]) => jsonOf(described, 200) || jsonOf(described, 202));
   expect(
     typed.map(([route]) => route).filter((route) => ![...seen].some((one) => one.startsWith(`${route} 2`))),

@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, test } from "vitest";
-import { RIGHTS } from "../../src/api/http/security/rights.ts";
+import { RIGHTS } from "../http/declared-routes.ts";
 import { EDITORS, type EditorRow, ROWS, type Row, type Whose, WITHOUT_ROW } from "./rows.ts";
 import { readUntil, Shop } from "./shop.ts";
 import { connect } from "./sockets.ts";

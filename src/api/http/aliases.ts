@@ -13,17 +13,32 @@ export function routesElsewhere(routes: readonly Route[]): Route[] {
   const own = new Map(routes.map((route) => [nameOf(route), route]));
   return Object.entries(CALLS).map(([name, it]): Route => {
     const [method, path] = name.split(" ") as [Method, string];
+    const id = idElsewhere(name);
     if ("instead" in it) {
       const handle = (): never => {
         throw new ProblemError("not-found", it.instead);
       };
-      return { method, path, summary: `There is no such thing: ${it.instead}`, answers: { 404: it.instead }, handle };
+      return {
+        method,
+        path,
+        id,
+        right: "known",
+        summary: `There is no such thing: ${it.instead}`,
+        answers: { 404: it.instead },
+        handle,
+      };
     }
     const route = present(own.get(it.as), `${it.as} is a call of ours`);
     const summary = `The same as ${route.method.toUpperCase()} ${route.path}`;
     const isNamed = route.path.includes("{id}") && !path.includes("{id}");
-    return { ...route, method, path, summary, ...(isNamed && withNode(route)) };
+    return { ...route, method, path, id, summary, ...(isNamed && withNode(route)) };
   });
+}
+
+/** `get /cluster/maintenance/status` → `getClusterMaintenanceStatusElsewhere`. */
+function idElsewhere(name: string): string {
+  const words = name.replaceAll(/[{}]/g, "").split(/[ /]+/);
+  return `${words.map((word, i) => (i === 0 ? word : `${word.charAt(0).toUpperCase()}${word.slice(1)}`)).join("")}Elsewhere`;
 }
 
 /** For calls that name no node in their path. Behind a balancer it would be chance which node is meant, so the caller names one. */

@@ -21,7 +21,7 @@ import { KV, kv, OPS, ops } from "./records/kv.ts";
 import { wayOf } from "./request/proxies.ts";
 import { type HttpRequest, openCall, openWhole, percentDecode } from "./request/request.ts";
 import { makeRoutes } from "./routes.ts";
-import { demand, RIGHTS } from "./security/rights.ts";
+import { demand } from "./security/rights.ts";
 import { makeSockets } from "./streams/sockets.ts";
 import { whileAllowed, whileCounted } from "./streams/stream-guard.ts";
 import { makeStreamSockets } from "./streams/stream-socket.ts";
@@ -35,6 +35,7 @@ export interface App {
   readonly answer: BufferedHandler;
   /** Listeners of other protocols use it too. */
   readonly api: Api;
+  readonly routes: readonly Route[];
   /** Handles clients that keep a connection open (WebSockets). */
   readonly sockets: SocketHandler;
   /** Answers a read that another node passed on for its client. */
@@ -112,6 +113,7 @@ export function makeApp(deps: HttpDeps): App {
   return {
     load: (status) => api.load.now(status),
     api,
+    routes,
     sockets: makeSockets(api, guard, streams, routing && makeHomeEditors(routing.calls)),
     fetch: (request, body, by) => fetch(request, body, by),
     async read({ target, headers }) {
@@ -163,9 +165,7 @@ function routeTable(api: Api, routes: readonly Route[]): Table {
   });
   for (const route of routes) {
     if (isUnder(KV, route.path)) continue;
-    const right = route.isPage
-      ? "open"
-      : present(RIGHTS[`${route.method} ${route.path}`], `${route.path} says what right it takes`);
+    const { right } = route;
     table.on(route.method.toUpperCase(), honoPath(route.path), async (c) => {
       c.env.route = route.path;
       if (right !== "open") {
@@ -226,6 +226,8 @@ function selfRoutes(api: Api, others: readonly Route[]): Route[] {
     {
       method: "get",
       path: "/metrics",
+      id: "getMetrics",
+      right: "known",
       summary: "Figures in Prometheus' text format",
       answers: { 200: "figures" },
       types: ["text/plain"],
@@ -240,6 +242,9 @@ function selfRoutes(api: Api, others: readonly Route[]): Route[] {
     {
       method: "get",
       path: "/openapi.json",
+      id: "getOpenApi",
+      right: "caller",
+      response: "records.anyJson",
       summary: "This API, described",
       answers: { 200: "OpenAPI 3.1" },
       handle: async (call) => {

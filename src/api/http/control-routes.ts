@@ -26,7 +26,7 @@ import {
 } from "./conflicts/policies.ts";
 import { simulatePolicy } from "./conflicts/simulate.ts";
 import type { Api } from "./handler/api.ts";
-import { change, get, REFUSED, type Route } from "./handler/route.ts";
+import { change, get, REFUSED, type Route, type RouteBase } from "./handler/route.ts";
 import {
   finalizeSchema,
   joinRequestSchema,
@@ -63,28 +63,49 @@ function consensusRoutes(api: Api): Route[] {
   return [
     {
       ...get("/cluster/leader", "Returns the leader that this node knows", (call) => getLeader(api, call)),
+      id: "getLeader",
+      right: "known",
+      response: "consensus.leader",
       answers: { 200: "leader, term and where clients reach it", 404: "`leader-unknown`" },
     },
-    get(
-      "/cluster/consensus",
-      "Returns the state of Raft as this node sees it: role, group, indexes, lag, figures, autopilot",
-      (call) => getConsensus(api, call),
-    ),
+    {
+      ...get(
+        "/cluster/consensus",
+        "Returns the state of Raft as this node sees it: role, group, indexes, lag, figures, autopilot",
+        (call) => getConsensus(api, call),
+      ),
+      id: "getConsensus",
+      right: "known",
+      response: "consensus.consensus",
+    },
     {
       ...get("/cluster/snapshot", "Saves the state of the configuration, so that its log can be shortened", (call) =>
         takeSnapshot(api, call),
       ),
+      id: "takeSnapshot",
+      right: "operate",
+      response: "consensus.snapshot",
       method: "post",
     },
-    change(
-      "put",
-      maintenance,
-      "Puts a member into maintenance: it keeps its data, and isn't ready for traffic",
-      (call, id) => setMaintenance(api, call, id, true),
-    ),
-    change("delete", maintenance, "Ends the maintenance of a member", (call, id) =>
-      setMaintenance(api, call, id, false),
-    ),
+    {
+      ...change(
+        "put",
+        maintenance,
+        "Puts a member into maintenance: it keeps its data, and isn't ready for traffic",
+        (call, id) => setMaintenance(api, call, id, true),
+      ),
+      id: "beginMaintenance",
+      right: "operate",
+      response: "cluster.memberChange",
+    },
+    {
+      ...change("delete", maintenance, "Ends the maintenance of a member", (call, id) =>
+        setMaintenance(api, call, id, false),
+      ),
+      id: "endMaintenance",
+      right: "operate",
+      response: "cluster.memberChange",
+    },
   ];
 }
 
@@ -100,6 +121,10 @@ function lifeRoutes(api: Api): Route[] {
   return [
     {
       ...change("post", "/cluster/join", "Lets a node join that has a join token", (call) => joinCluster(api, call)),
+      id: "joinCluster",
+      // A joining node shows its join token instead.
+      right: "open",
+      response: "cluster.joined",
       body: { [JSON_BODY]: joinRequestSchema },
       answers: {
         200: "the same request was answered before: the answer again",
@@ -112,6 +137,9 @@ function lifeRoutes(api: Api): Route[] {
     {
       method: "post",
       path: "/cluster/invite",
+      id: "inviteNode",
+      // The node that asks proves that it has the secret of cluster.secret_file.
+      right: "open",
       summary:
         "Answers a node that looks for its cluster, and lets it in, if it proves that it has the cluster's secret. Nobody else gets an answer",
       body: { [JSON_BODY]: questionSchema.extend({ mac: z.string() }) },
@@ -123,6 +151,10 @@ function lifeRoutes(api: Api): Route[] {
       ...change("post", "/cluster/leave", "Lets a member pass on its data and leave", (call) =>
         leaveCluster(api, call),
       ),
+      id: "leaveCluster",
+      right: "operate",
+      response: { 200: "cluster.memberChange", 202: "cluster.leaving" },
+      responseHeaders: ["Location"],
       body: { [JSON_BODY]: leaveSchema },
       answers: { 200: "it owned nothing: it left", 202: "it hands over: see Location", ...going },
     },
@@ -133,6 +165,9 @@ function lifeRoutes(api: Api): Route[] {
         "As POST /cluster/nodes/{id}/remove, the cluster as a parameter",
         (call, id) => removeByName(api, call, id),
       ),
+      id: "removeMember",
+      right: "operate",
+      response: "cluster.removal",
       query: ["cluster", "timeoutMs", "dryRun", "evenAlive"],
       answers: removal,
     },
@@ -143,11 +178,20 @@ function lifeRoutes(api: Api): Route[] {
         "Drains a member: it is no longer ready, passes on its data, and leaves",
         (call, id) => startLeaving(api, call, "drain", id),
       ),
+      id: "drainNode",
+      right: "operate",
+      response: { 200: "cluster.leavingTrial", 202: "cluster.leaving" },
+      responseHeaders: ["Location"],
       ...handover,
     },
-    change("delete", `${node}/drain`, "Cancels a drain or a decommission: the member stays", (call, id) =>
-      cancelDrain(api, call, id),
-    ),
+    {
+      ...change("delete", `${node}/drain`, "Cancels a drain or a decommission: the member stays", (call, id) =>
+        cancelDrain(api, call, id),
+      ),
+      id: "cancelDrain",
+      right: "operate",
+      response: "cluster.memberChange",
+    },
     {
       ...change(
         "post",
@@ -155,6 +199,10 @@ function lifeRoutes(api: Api): Route[] {
         "Decommissions a member: it is no longer ready, passes on its data, and is removed",
         (call, id) => startLeaving(api, call, "decommission", id),
       ),
+      id: "decommissionNode",
+      right: "operate",
+      response: { 200: "cluster.leavingTrial", 202: "cluster.leaving" },
+      responseHeaders: ["Location"],
       ...handover,
     },
     {
@@ -164,26 +212,43 @@ function lifeRoutes(api: Api): Route[] {
         "Removes a member that is lost, and says what may be lost with it",
         (call, id) => removeNode(api, call, id),
       ),
+      id: "removeNode",
+      right: "operate",
+      response: "cluster.removal",
       query: ["timeoutMs", "dryRun", "evenAlive"],
       body: { [JSON_BODY]: removeSchema },
       answers: removal,
     },
-    change("delete", "/v1/operations/{id}", "Cancels a drain or a deletion that is under way", (call, id) =>
-      cancelOperation(api, call, id),
-    ),
+    {
+      ...change("delete", "/v1/operations/{id}", "Cancels a drain or a deletion that is under way", (call, id) =>
+        cancelOperation(api, call, id),
+      ),
+      id: "cancelOperation",
+      // The operation may be a drain, or a deletion in a bucket.
+      right: "caller",
+      response: "cluster.cancelled",
+    },
   ];
 }
 
 function upgradeRoutes(api: Api): Route[] {
   const path = "/cluster/upgrade";
   return [
-    get(
-      path,
-      "Returns the feature level, the levels that each member knows, and the members that hold it back",
-      (call) => getUpgrade(api, call),
-    ),
+    {
+      ...get(
+        path,
+        "Returns the feature level, the levels that each member knows, and the members that hold it back",
+        (call) => getUpgrade(api, call),
+      ),
+      id: "getUpgrade",
+      right: "known",
+      response: "cluster.upgrade",
+    },
     {
       ...change("post", `${path}/finalize`, "Raises the feature level, for good", (call) => finalizeUpgrade(api, call)),
+      id: "finalizeUpgrade",
+      right: "operate",
+      response: "cluster.finalized",
       query: ["timeoutMs", "dryRun"],
       body: { [JSON_BODY]: finalizeSchema },
       answers: {
@@ -200,6 +265,10 @@ function configRoutes(api: Api): Route[] {
   return [
     {
       ...get("/v1/config", "Returns the agreed configuration, without secrets", makeConfigReader(api)),
+      id: "getConfig",
+      right: "read",
+      response: "config.config",
+      responseHeaders: ["ETag"],
       summary:
         "Returns the agreed configuration, without secrets. With ?watch, sends each version after `since` (or Last-Event-ID) once and in order, as SSE: `version` with the differences, or `reset` with the whole configuration",
       query: ["consistent", "timeoutMs", "watch", "since"],
@@ -209,6 +278,10 @@ function configRoutes(api: Api): Route[] {
     },
     {
       ...change("put", "/v1/config/autopilot", "Sets how autopilot chooses voters", (call) => putAutopilot(api, call)),
+      id: "putAutopilot",
+      right: "operate",
+      response: "config.autopilotSet",
+      responseHeaders: ["ETag"],
       body: { [JSON_BODY]: autopilotSchema },
     },
   ];
@@ -220,11 +293,23 @@ function textRoutes(api: Api): Route[] {
   const types = Object.values(TEXT_TYPES).map(([type]) => type);
   const text = z.string();
   return [
-    get(all, "Texts that applications agree on, such as their own configuration: who set each one, and when", (call) =>
-      listTexts(api, call),
-    ),
+    {
+      ...get(
+        all,
+        "Texts that applications agree on, such as their own configuration: who set each one, and when",
+        (call) => listTexts(api, call),
+      ),
+      id: "listTexts",
+      // A text belongs to no bucket, so the rights on texts must be for all buckets.
+      right: "read",
+      response: "config.texts",
+    },
     {
       ...get(path, "One of them", makeTextReader(api)),
+      id: "getText",
+      right: "read",
+      response: "records.anyJson",
+      responseHeaders: ["ETag"],
       summary:
         "A text as it came, or one of its last 16 versions. With ?watch every version after `since` (or Last-Event-ID) as SSE: `text`, or `deleted`",
       query: ["version", "consistent", "timeoutMs", "watch", "since"],
@@ -232,15 +317,27 @@ function textRoutes(api: Api): Route[] {
       answers: { 200: "the text", 304: "unchanged", 404: "`no-such-text`", ...REFUSED },
       types: [...types, "text/event-stream"],
     },
-    get(`${path}/history`, "Its last 16 versions, the newest first, without their texts", (call, id) =>
-      textHistory(api, call, id),
-    ),
+    {
+      ...get(`${path}/history`, "Its last 16 versions, the newest first, without their texts", (call, id) =>
+        textHistory(api, call, id),
+      ),
+      id: "getTextHistory",
+      right: "read",
+      response: "config.textHistory",
+    },
     {
       ...change("put", path, "Sets a text; YAML and JSON must be well-formed", (call, id) => putText(api, call, id)),
+      id: "putText",
+      right: "policy",
+      response: "config.textSet",
+      responseHeaders: ["ETag"],
       body: Object.fromEntries(types.map((type) => [type, text])),
     },
     {
       ...change("delete", path, "Deletes a text; its history stays", (call, id) => deleteText(api, call, id)),
+      id: "deleteText",
+      right: "policy",
+      responseHeaders: ["ETag"],
       answers: { 204: "it is gone", 404: "`no-such-text`", 412: "`version-mismatch`", ...REFUSED },
     },
   ];
@@ -250,12 +347,26 @@ function policyRoutes(api: Api): Route[] {
   const path = "/v1/policies/{bucket}";
   const ofCluster = "/cluster/conflicts/policies";
   const list = (call: HttpRequest): Response => listPolicies(api, call);
-  const of = (route: Route): Route => ({ ...route, query: ["prefix", ...(route.query ?? [])] });
+  const of = (route: RouteBase): RouteBase => ({ ...route, query: ["prefix", ...(route.query ?? [])] });
   return [
-    get("/v1/policies", "Lists the policies of buckets and of prefixes", list),
-    get(ofCluster, "The same as /v1/policies", list),
+    {
+      ...get("/v1/policies", "Lists the policies of buckets and of prefixes", list),
+      id: "listPolicies",
+      right: "read some",
+      response: "config.policies",
+    },
+    {
+      ...get(ofCluster, "The same as /v1/policies", list),
+      id: "listPoliciesOfCluster",
+      right: "read some",
+      response: "config.policies",
+    },
     {
       ...change("put", ofCluster, "Sets a policy", (call) => putPolicyOfCluster(api, call)),
+      id: "putPolicyOfCluster",
+      right: "policy some",
+      response: "config.policySet",
+      responseHeaders: ["ETag"],
       body: { [JSON_BODY]: setPolicySchema },
     },
     {
@@ -264,19 +375,32 @@ function policyRoutes(api: Api): Route[] {
           getPolicy(api, call, bucket),
         ),
       ),
+      id: "getPolicy",
+      right: "read",
+      response: "config.policy",
+      responseHeaders: ["ETag"],
       headers: ["If-None-Match"],
     },
-    of(
-      get(`${path}/history`, "Lists the last policies of a bucket, the newest first", (call, bucket) =>
-        policyHistory(api, call, bucket),
+    {
+      ...of(
+        get(`${path}/history`, "Lists the last policies of a bucket, the newest first", (call, bucket) =>
+          policyHistory(api, call, bucket),
+        ),
       ),
-    ),
+      id: "getPolicyHistory",
+      right: "read",
+      response: "config.policyHistory",
+    },
     {
       ...of(
         change("put", path, "Sets the policy of a bucket, or of keys with a prefix", (call, bucket) =>
           putPolicy(api, call, bucket),
         ),
       ),
+      id: "putPolicy",
+      right: "policy",
+      response: "config.policySet",
+      responseHeaders: ["ETag"],
       body: { [JSON_BODY]: policySchema },
     },
     {
@@ -285,11 +409,17 @@ function policyRoutes(api: Api): Route[] {
           deletePolicy(api, call, bucket),
         ),
       ),
+      id: "deletePolicy",
+      right: "policy",
+      responseHeaders: ["ETag"],
       answers: { 204: "the default is in force", 404: "`no-such-bucket`", 412: "`version-mismatch`", ...REFUSED },
     },
     {
       method: "post",
       path: `${path}/simulate`,
+      id: "simulatePolicy",
+      right: "read",
+      response: "config.simulated",
       summary: "Says what a policy would change, for the open conflicts and for those in the journal",
       query: ["prefix", "limit"],
       headers: ["Accept"],
@@ -305,11 +435,21 @@ function bucketKeyRoutes(api: Api): Route[] {
   const path = "/v1/buckets/{bucket}/key";
   const nodes = "what each node does with the bucket";
   return [
-    get(path, "Says for each node whether a bucket is encrypted", (call, bucket) => getBucketKey(api, call, bucket)),
+    {
+      ...get(path, "Says for each node whether a bucket is encrypted", (call, bucket) =>
+        getBucketKey(api, call, bucket),
+      ),
+      id: "getBucketKey",
+      right: "read",
+      response: "config.bucketKey",
+    },
     {
       ...change("put", path, "Encrypts a bucket, or wraps its key anew", (call, bucket) =>
         putBucketKey(api, call, bucket),
       ),
+      id: "putBucketKey",
+      right: "admin",
+      response: "config.bucketKey",
       answers: { 200: nodes, 400: "`no-bucket-key`", 410: "`key-destroyed`", ...REFUSED },
     },
     {
@@ -319,6 +459,9 @@ function bucketKeyRoutes(api: Api): Route[] {
         "Destroys the key of a bucket, so that nobody can read its values any more",
         (call, bucket) => destroyBucketKey(api, call, bucket),
       ),
+      id: "destroyBucketKey",
+      right: "admin",
+      response: "config.destroyedKey",
       query: ["timeoutMs", "dryRun"],
       answers: { 200: nodes, 409: "`wrong-key`: it isn't encrypted", ...REFUSED },
     },
@@ -328,14 +471,25 @@ function bucketKeyRoutes(api: Api): Route[] {
 function tokenRoutes(api: Api): Route[] {
   const path = "/cluster/tokens";
   return [
-    get(path, "Lists join tokens, without their secrets", (call) => listTokens(api, call)),
+    {
+      ...get(path, "Lists join tokens, without their secrets", (call) => listTokens(api, call)),
+      id: "listJoinTokens",
+      right: "admin",
+      response: "config.joinTokens",
+    },
     {
       ...change("post", path, "Makes a join token", (call) => createToken(api, call)),
+      id: "createJoinToken",
+      // Whoever can admit a node can get all data.
+      right: "admin",
+      response: "config.joinTokenMade",
       body: { [JSON_BODY]: joinTokenRequestSchema },
       answers: { 201: "the secret, shown this once", ...REFUSED },
     },
     {
       ...change("delete", `${path}/{id}`, "Revokes a join token", (call, id) => revokeToken(api, call, id)),
+      id: "revokeJoinToken",
+      right: "admin",
       answers: { 204: "it lets nobody in any more", 404: "`no-such-token`", ...REFUSED },
     },
   ];

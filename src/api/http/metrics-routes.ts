@@ -3,41 +3,95 @@ import { debugPage, debugPageOf } from "./cluster/debug.ts";
 import { lastHour } from "./cluster/load-history.ts";
 import { load, performance } from "./cluster/performance.ts";
 import type { Api } from "./handler/api.ts";
-import type { Route } from "./handler/route.ts";
+import type { Route, RouteBase } from "./handler/route.ts";
 
 /** Figures of all members, at any node. */
 export function figureRoutes(api: Api): Route[] {
-  const get = (path: string, summary: string, handle: Route["handle"]): Route => ({
-    ...{ method: "get", path, summary, handle },
+  const get = (path: string, summary: string, handle: Route["handle"]): RouteBase => ({
+    method: "get",
+    path,
+    summary,
+    handle,
     answers: { 200: summary, ...(path.endsWith("{id}") && { 503: "`node-silent`: this node can't ask it" }) },
   });
   const metrics = makeAllMetrics(api);
-  const texts = [
-    get("/cluster/metrics", "Returns the metrics of all members, each with a label `node`", (call) => metrics(call)),
-    get("/cluster/metrics/nodes/{id}", "Returns the metrics of one member", (call, id) => nodeMetrics(api, call, id)),
-    get(
-      "/cluster/metrics/replication",
-      "Returns those of all members' metrics that are about links and copies",
-      (call) => metrics(call, "replication"),
-    ),
-    get("/cluster/metrics/storage", "Returns those of all members' metrics that are about disks and records", (call) =>
-      metrics(call, "storage"),
-    ),
+  const texts: Route[] = [
+    {
+      ...get("/cluster/metrics", "Returns the metrics of all members, each with a label `node`", (call) =>
+        metrics(call),
+      ),
+      id: "getMetricsOfCluster",
+      right: "known",
+    },
+    {
+      ...get("/cluster/metrics/nodes/{id}", "Returns the metrics of one member", (call, id) =>
+        nodeMetrics(api, call, id),
+      ),
+      id: "getMetricsOfNode",
+      right: "known",
+    },
+    {
+      ...get(
+        "/cluster/metrics/replication",
+        "Returns those of all members' metrics that are about links and copies",
+        (call) => metrics(call, "replication"),
+      ),
+      id: "getMetricsOfReplication",
+      right: "known",
+    },
+    {
+      ...get(
+        "/cluster/metrics/storage",
+        "Returns those of all members' metrics that are about disks and records",
+        (call) => metrics(call, "storage"),
+      ),
+      id: "getMetricsOfStorage",
+      right: "known",
+    },
   ];
   return [
     ...texts.map((route) => ({ ...route, types: ["text/plain"] })),
-    get("/cluster/performance", "Returns how much each member does, and how fast it answers", (call) =>
-      performance(api, call),
-    ),
-    get("/cluster/load", "Returns how the requests are spread over the members, and how much room each has", (call) =>
-      load(api, call),
-    ),
-    get("/cluster/last-hour", "Returns the load of each node over the last hour, as the nodes reported it", (call) =>
-      lastHour(api, call),
-    ),
-    get("/cluster/debug", "Returns what helps to find a fault of this node, without secrets", (call) =>
-      debugPage(api, call),
-    ),
-    get("/cluster/debug/{id}", "Returns the same about another member", (call, id) => debugPageOf(api, call, id)),
+    {
+      ...get("/cluster/performance", "Returns how much each member does, and how fast it answers", (call) =>
+        performance(api, call),
+      ),
+      id: "getPerformance",
+      right: "known",
+      response: "load.performance",
+    },
+    {
+      ...get(
+        "/cluster/load",
+        "Returns how the requests are spread over the members, and how much room each has",
+        (call) => load(api, call),
+      ),
+      id: "getLoad",
+      right: "known",
+      response: "load.loadOfNodes",
+    },
+    {
+      ...get(
+        "/cluster/last-hour",
+        "Returns the load of each node over the last hour, as the nodes reported it",
+        (call) => lastHour(api, call),
+      ),
+      id: "getLastHour",
+      right: "known",
+      response: "load.lastHour",
+    },
+    {
+      ...get("/cluster/debug", "Returns what helps to find a fault of this node, without secrets", (call) =>
+        debugPage(api, call),
+      ),
+      id: "getDebugPage",
+      right: "operate",
+      response: "cluster.debug",
+    },
+    {
+      ...get("/cluster/debug/{id}", "Returns the same about another member", (call, id) => debugPageOf(api, call, id)),
+      id: "getDebugPageOfNode",
+      right: "operate",
+      response: "cluster.debug",
+    },
   ];
 }

@@ -8,7 +8,7 @@ import { problemSchema } from "./handler/schemas.ts";
 import { SIBLINGS_TYPE } from "./records/kv-read.ts";
 import * as data from "./records/schemas.ts";
 import { ANSWER_HEADERS, type AnswerHeader, parametersOf, QUERY, REQUEST_HEADERS } from "./request/parameters.ts";
-import { type Described, OPERATIONS } from "./response-schemas.ts";
+import { schemaNamed } from "./response-schemas.ts";
 
 /** Describes all routes in OpenAPI 3.1, with the same schemas that check requests. The text is made once, at the first request
  *  for it. */
@@ -50,12 +50,11 @@ const ELSEWHERE = "names of other systems";
 function documented(route: Route): Documented {
   const { method, path, summary, query, headers, body } = route;
   const params = [...path.matchAll(/\{(\w+)\}/g)].map((match) => match[1] ?? "");
-  const described = OPERATIONS[`${method} ${path}`];
   return {
     method,
     path,
     summary,
-    ...(described && { operationId: described.id }),
+    operationId: route.id,
     tags: [`${method} ${path}` in CALLS ? ELSEWHERE : (TAGS.find(([pattern]) => pattern.test(path))?.[1] ?? "cluster")],
     request: {
       ...(params.length > 0 && { params: z.object(Object.fromEntries(params.map((name) => [name, z.string()]))) }),
@@ -65,19 +64,20 @@ function documented(route: Route): Documented {
         body: { content: Object.fromEntries(Object.entries(body).map(([type, schema]) => [type, { schema }])) },
       }),
     },
-    responses: responsesOf(route, described),
+    responses: responsesOf(route),
   };
 }
 
 const PROBLEM = { [PROBLEM_TYPE]: { schema: problemSchema } };
 
-function responsesOf({ answers, types }: Route, described: Described | undefined): Responses {
-  const own = headerRefs([...ON_ALL, ...(described?.headers ?? [])]);
+function responsesOf(route: Route): Responses {
+  const { answers, types, responseHeaders = [] } = route;
+  const own = headerRefs([...ON_ALL, ...responseHeaders]);
   const onProblems = headerRefs([...ON_ALL, "Retry-After"]);
   const responses: Responses = { default: { description: "An error.", headers: onProblems, content: PROBLEM } };
   for (const [text, description] of Object.entries(answers)) {
     const status = Number(text);
-    const json = jsonOf(described, status);
+    const json = jsonOf(route, status);
     if (status >= 400 && !json) responses[text] = { description, headers: onProblems, content: PROBLEM };
     else if (status === 200 && types)
       responses[text] = {
@@ -91,11 +91,12 @@ function responsesOf({ answers, types }: Route, described: Described | undefined
 }
 
 /** The schema of an answer's JSON; null if the answer has none. */
-export function jsonOf(described: Described | undefined, status: number): z.ZodType | null {
-  const json = described?.json;
-  if (!json || status === 204 || (status >= 300 && status < 400)) return null;
-  if (json instanceof z.ZodType) return status < 300 ? json : null;
-  return json[status] ?? null;
+export function jsonOf(route: Route | undefined, status: number): z.ZodType | null {
+  const response = route?.response;
+  if (!response || status === 204 || (status >= 300 && status < 400)) return null;
+  if (typeof response === "string") return status < 300 ? schemaNamed(response) : null;
+  const name = response[status];
+  return name ? schemaNamed(name) : null;
 }
 
 function bodyOf(type: string, json: z.ZodType | null): { readonly schema: z.ZodType } {

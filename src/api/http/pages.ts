@@ -26,7 +26,16 @@ export function pageRoutes(api: Api): Route[] {
 }
 
 function pageRoute(path: string, handle: (call: HttpRequest) => Response): Route {
-  return { method: "get", path, summary: "A page", answers: { 200: "its file" }, isPage: true, handle };
+  return {
+    method: "get",
+    path,
+    id: "getPage",
+    right: "open",
+    summary: "A page",
+    answers: { 200: "its file" },
+    isPage: true,
+    handle,
+  };
 }
 
 /** `index.html` is served at the folder's own path, and other pages without `.html`. */

@@ -17,7 +17,7 @@ import { documentRoutes } from "./documents/routes.ts";
 import { type Api, toResponse } from "./handler/api.ts";
 import { opsSchema } from "./handler/ops.ts";
 import { read } from "./handler/read-forwarding.ts";
-import { get, ofShard, type Route } from "./handler/route.ts";
+import { get, HEADERS, ofShard, type Route } from "./handler/route.ts";
 import { backupSchema, batchSchema, gossipKeySchema, holdSchema, networkSchema } from "./handler/schemas.ts";
 import { figureRoutes } from "./metrics-routes.ts";
 import { moveRoutes } from "./placement/moves.ts";
@@ -86,10 +86,23 @@ function dataRoutes(api: Api): Route[] {
   const write = { path, query: VALUE_PARAMETERS, headers: WRITE_HEADERS, handle };
   const ops = { [OPS_TYPE]: opsSchema };
   return [
-    { method: "get", path: "/v1/kv", summary: "Lists buckets", answers: { 200: "buckets with their records" }, handle },
+    {
+      method: "get",
+      path: "/v1/kv",
+      id: "listBuckets",
+      right: "read keys",
+      response: "records.buckets",
+      summary: "Lists buckets",
+      answers: { 200: "buckets with their records" },
+      handle,
+    },
     {
       method: "get",
       path: "/v1/kv/{bucket}",
+      id: "listKeys",
+      right: "read keys",
+      response: "records.keyPage",
+      responseHeaders: [...HEADERS.session, "Starling-Staleness"],
       summary: "Lists keys in the order of their UTF-8 bytes",
       query: ["prefix", "delimiter", "limit", "cursor", "values", "partial", "r", "timeoutMs"],
       headers: ["Starling-Session"],
@@ -99,6 +112,10 @@ function dataRoutes(api: Api): Route[] {
     {
       method: "delete",
       path: "/v1/kv/{bucket}",
+      id: "deleteKeys",
+      right: "write keys",
+      response: { 200: "records.deletionTrial", 202: "cluster.operation" },
+      responseHeaders: ["Location"],
       summary:
         "Deletes the keys of a bucket, or those with a prefix, as this node has them now. Values that are written meanwhile stay",
       query: ["prefix", "all", "dryRun"],
@@ -109,6 +126,10 @@ function dataRoutes(api: Api): Route[] {
     {
       method: "get",
       path,
+      id: "getRecord",
+      right: "read key",
+      response: "records.readValue",
+      responseHeaders: HEADERS.read,
       summary: `Returns the value of a record that shows. ${TOKENS}`,
       query: ["view", "siblings", "int", "key64", "r", "timeoutMs"],
       headers: READ_HEADERS,
@@ -119,6 +140,9 @@ function dataRoutes(api: Api): Route[] {
     {
       method: "put",
       ...write,
+      id: "putRecord",
+      right: "write key",
+      responseHeaders: HEADERS.written,
       summary: "Replaces a record by a value",
       body: { "*/*": bytes },
       answers: { 204: "as durable as `w` asked for", 504: NOT_MET },
@@ -126,6 +150,9 @@ function dataRoutes(api: Api): Route[] {
     {
       method: "delete",
       ...write,
+      id: "deleteRecord",
+      right: "write key",
+      responseHeaders: HEADERS.written,
       query: WRITE_PARAMETERS,
       summary: "Deletes the values of a record that this node has, or that the context has seen",
       answers: { 204: "gone, or never there", 504: NOT_MET },
@@ -133,15 +160,33 @@ function dataRoutes(api: Api): Route[] {
     {
       method: "patch",
       ...write,
+      id: "patchRecord",
+      right: "write key",
+      response: "records.value",
+      responseHeaders: HEADERS.newValue,
       headers: VALUE_HEADERS,
       summary: "Changes a record by operations, or by a merge patch on a map or JSON value",
       body: { ...ops, [MERGE_PATCH_TYPE]: anything },
       answers: NEW_VALUE,
     },
-    { method: "post", ...write, ...opsRoute(api), body: { [JSON_BODY]: opsSchema, ...ops } },
+    {
+      method: "post",
+      ...write,
+      id: "applyOperations",
+      right: "write key",
+      response: "records.value",
+      responseHeaders: HEADERS.newValue,
+      ...opsRoute(api),
+      body: { [JSON_BODY]: opsSchema, ...ops },
+    },
     {
       method: "post",
       path: "/v1/holds/{bucket}/{key}",
+      id: "hold",
+      // To take from a counter, the caller also needs this right on the counter.
+      right: "write key",
+      response: "records.hold",
+      responseHeaders: HEADERS.written,
       summary:
         "Makes a hold: takes an amount from a counter with bounds for a time, and stores this in the record. When the hold ends, the counter gets the amount back, once",
       query: VALUE_PARAMETERS,
@@ -172,6 +217,10 @@ function recordRoutes(api: Api): Route[] {
     {
       method: "post",
       path: "/v1/batch",
+      id: "batch",
+      right: "caller",
+      response: "records.batchResults",
+      responseHeaders: [...HEADERS.session, "Preference-Applied"],
       summary: "Makes many puts, operations, deletes and gets. The writes are committed together",
       query: ["atomic", "w", "r", "timeoutMs"],
       headers: ["Idempotency-Key", "Starling-Session", "Starling-Reason", "Prefer"],
@@ -182,6 +231,9 @@ function recordRoutes(api: Api): Route[] {
     {
       method: "get",
       path: "/v1/receipts/{id}",
+      id: "getReceipt",
+      right: "caller",
+      response: "records.receipt",
       summary: "Says which owners have a write by now that was answered with 504 `level-not-met`. You can ask any node",
       query: ["timeoutMs"],
       answers: { 200: "who has it, and who did not say so yet" },
@@ -190,6 +242,9 @@ function recordRoutes(api: Api): Route[] {
     {
       method: "post",
       path: "/v1/import",
+      id: "importRecords",
+      right: "write keys",
+      response: "records.imported",
       summary:
         'Writes one record for each line: {"bucket","key","type"?,"value","contentType"?,"siblings"?,"ttl"?,"expires"?}. Counters are set to the number, sets and maps are replaced. Concurrent writes at other nodes stay',
       query: ["firstLine", "dryRun"],
@@ -201,6 +256,9 @@ function recordRoutes(api: Api): Route[] {
     {
       method: "get",
       path: "/v1/export",
+      id: "exportRecords",
+      right: "read keys",
+      responseHeaders: ["Starling-Left-Out"],
       summary: "Returns one record in each line, in the format of /v1/import. Concurrent values are in `siblings`",
       query: ["bucket", "prefix"],
       answers: { 200: "lines" },
@@ -210,6 +268,9 @@ function recordRoutes(api: Api): Route[] {
     {
       method: "get",
       path: "/v1/explain/{bucket}/{key}",
+      id: "explainRecord",
+      right: "read key",
+      response: "records.explained",
       summary: "Explains why a key shows its value at this node",
       query: ["key64"],
       answers: { 200: "live dots with their writers, the policy, the journal" },
@@ -218,6 +279,9 @@ function recordRoutes(api: Api): Route[] {
     {
       method: "get",
       path: "/v1/history/{bucket}/{key}",
+      id: "getRecordHistory",
+      right: "read key",
+      response: "conflicts.history",
       summary:
         "Lists who wrote which value when, and what it replaced, the newest first, as far back as this node's log goes",
       query: ["key64", "limit"],
@@ -233,6 +297,9 @@ function changeRoutes(api: Api): Route[] {
     {
       method: "get",
       path: "/v1/changes",
+      id: "streamChanges",
+      right: "read keys",
+      responseHeaders: ["Starling-Value-Bytes-Max", "Starling-Clock"],
       summary:
         "Sends the records of a bucket as they are now, and then each record that changes (SSE or NDJSON): `snapshot`, `record`, `deleted`, `token`, and for a device `mark`. Send such a token as `since` to any node to continue, or `now`",
       query: ["bucket", "prefix", "since", "device"],
@@ -247,54 +314,118 @@ function changeRoutes(api: Api): Route[] {
 function clusterRoutes(api: Api): Route[] {
   const events = makeEventStreams(api);
   return [
-    get("/cluster/status", "Returns the state of the cluster as this node sees it", (call) => clusterStatus(api, call)),
-    get("/cluster/nodes", "Lists members and owners", (call) => listNodes(api, call, "all")),
-    get("/cluster/peers", "Lists members and owners without this node", (call) => listNodes(api, call, "others")),
-    get("/cluster/nodes/{id}", "Returns one member", (call, id) => getNode(api, call, id)),
+    {
+      ...get("/cluster/status", "Returns the state of the cluster as this node sees it", (call) =>
+        clusterStatus(api, call),
+      ),
+      id: "getStatus",
+      right: "known",
+      response: "cluster.status",
+    },
+    {
+      ...get("/cluster/nodes", "Lists members and owners", (call) => listNodes(api, call, "all")),
+      id: "listNodes",
+      right: "known",
+      response: "cluster.nodes",
+    },
+    {
+      ...get("/cluster/peers", "Lists members and owners without this node", (call) => listNodes(api, call, "others")),
+      id: "listPeers",
+      right: "known",
+      response: "cluster.nodes",
+    },
+    {
+      ...get("/cluster/nodes/{id}", "Returns one member", (call, id) => getNode(api, call, id)),
+      id: "getNode",
+      right: "known",
+      response: "cluster.node",
+    },
     {
       ...get("/cluster/health", "Returns the health checks of this node", (call) => clusterHealth(api, call)),
+      id: "getHealth",
+      right: "known",
+      response: { 200: "cluster.health", 503: "cluster.health" },
       answers: { 200: "all hold", 503: "not all hold" },
     },
-    { ...get("/cluster/sync", "Runs anti-entropy with all peers now", (call) => runSync(api, call)), method: "post" },
-    ofShard(
-      get(
-        "/cluster/sync/status",
-        "Returns the digest and the number of records of this node, and how it stands with each peer",
-        (call) => syncStatus(api, call),
+    {
+      ...get("/cluster/sync", "Runs anti-entropy with all peers now", (call) => runSync(api, call)),
+      id: "syncNow",
+      right: "operate",
+      response: "cluster.sync",
+      method: "post",
+    },
+    {
+      ...ofShard(
+        get(
+          "/cluster/sync/status",
+          "Returns the digest and the number of records of this node, and how it stands with each peer",
+          (call) => syncStatus(api, call),
+        ),
       ),
-    ),
-    get("/cluster/reach", "Says which regions can reach each other, as members suspect each other", (call) =>
-      reach(api, call),
-    ),
+      id: "getSync",
+      right: "known",
+      response: "cluster.sync",
+    },
+    {
+      ...get("/cluster/reach", "Says which regions can reach each other, as members suspect each other", (call) =>
+        reach(api, call),
+      ),
+      id: "getReach",
+      right: "known",
+      response: "cluster.reach",
+    },
     {
       ...get("/cluster/rtt", "Estimates the round trip time between two members", (call) => roundTrip(api, call)),
+      id: "getRoundTrip",
+      right: "known",
+      response: "cluster.roundTrip",
       query: ["from", "to"],
     },
-    get("/cluster/gossip/keys", "Lists the fingerprints of the gossip keys that members have", (call) =>
-      listGossipKeys(api, call),
-    ),
+    {
+      ...get("/cluster/gossip/keys", "Lists the fingerprints of the gossip keys that members have", (call) =>
+        listGossipKeys(api, call),
+      ),
+      id: "listGossipKeys",
+      right: "operate",
+      response: "cluster.gossipKeys",
+    },
     {
       ...get("/cluster/gossip/keys", "Installs, uses or removes a gossip key on all members", (call) =>
         changeGossipKeys(api, call),
       ),
+      id: "changeGossipKeys",
+      // Whoever knows the gossip keys can get all data.
+      right: "admin",
+      response: "cluster.gossipKeys",
       method: "post",
       body: { [JSON_BODY]: gossipKeySchema },
     },
-    get("/cluster/gossip/seeds", "Lists the sources of first members, with their last answers", (call) =>
-      listSeedSources(api, call),
-    ),
+    {
+      ...get("/cluster/gossip/seeds", "Lists the sources of first members, with their last answers", (call) =>
+        listSeedSources(api, call),
+      ),
+      id: "listSeedSources",
+      right: "known",
+      response: "cluster.seedSources",
+    },
     {
       ...get(
         "/cluster/events",
         "Members, links, conflicts, damage, leaders, versions of the configuration as they happen (SSE)",
         events,
       ),
+      id: "streamEvents",
+      right: "known",
       types: ["text/event-stream"],
     },
     ...repairRoutes(api),
     {
       method: "post",
       path: "/cluster/offer",
+      id: "offerEntries",
+      // Whoever may send log entries can write under any name.
+      right: "admin",
+      response: "backup.offered",
       summary: "Takes log entries of this cluster, or a chunk of an object, as `starling restore` sends them",
       query: ["proof", "shard", "chunk", "wantedAfter"],
       body: { [OFFER_TYPE]: bytes },
@@ -304,15 +435,30 @@ function clusterRoutes(api: Api): Route[] {
       },
       handle: (call) => takeOffer(api, call),
     },
-    get(
-      "/v1/operations/{id}",
-      "Progress of long work: a repair or a deletion of this node, any member's drain",
-      (call, id) => getOperation(api, call, id),
-    ),
-    ofShard(
-      get("/v1/partitions", "Lists partitions with owners, vectors and digests", (call) => listPartitions(api, call)),
-    ),
-    ofShard(get("/v1/partitions/{id}", "Returns one partition", (call, id) => getPartition(api, call, id))),
+    {
+      ...get(
+        "/v1/operations/{id}",
+        "Progress of long work: a repair or a deletion of this node, any member's drain",
+        (call, id) => getOperation(api, call, id),
+      ),
+      id: "getOperation",
+      right: "caller",
+      response: "cluster.operation",
+    },
+    {
+      ...ofShard(
+        get("/v1/partitions", "Lists partitions with owners, vectors and digests", (call) => listPartitions(api, call)),
+      ),
+      id: "listPartitions",
+      right: "known",
+      response: "cluster.partitions",
+    },
+    {
+      ...ofShard(get("/v1/partitions/{id}", "Returns one partition", (call, id) => getPartition(api, call, id))),
+      id: "getPartition",
+      right: "known",
+      response: "cluster.partition",
+    },
   ];
 }
 
@@ -325,16 +471,27 @@ function ownRoutes(api: Api): Route[] {
         "This node reads its configuration file again. `changed` holds from now on, `waiting` after a restart",
         (call) => reloadSettings(api, call),
       ),
+      id: "reloadSettings",
+      right: "operate",
+      response: "cluster.reloaded",
       method: "post",
       answers: { 200: "the settings that differ", 400: "`bad-config`: what is wrong; nothing has changed" },
     },
-    get("/v1/dev/network", "In dev mode: returns which messages of this node are lost or delayed", (call) =>
-      getNetwork(api, call),
-    ),
+    {
+      ...get("/v1/dev/network", "In dev mode: returns which messages of this node are lost or delayed", (call) =>
+        getNetwork(api, call),
+      ),
+      id: "getNetwork",
+      right: "operate",
+      response: "cluster.network",
+    },
     {
       ...get("/v1/dev/network", "In dev mode: sets cuts, delays and losses; {} ends all of them", (call) =>
         putNetwork(api, call),
       ),
+      id: "putNetwork",
+      right: "operate",
+      response: "cluster.network",
       method: "put",
       body: { [JSON_BODY]: networkSchema },
     },
@@ -347,6 +504,11 @@ function backupRoutes(api: Api): Route[] {
     {
       method: "post",
       path,
+      id: "startBackup",
+      // A backup holds all data, the salt, and the hashes of tokens.
+      right: "admin",
+      response: "backup.run",
+      responseHeaders: ["Location"],
       summary: "Begins a backup of this node's data and of all shards, or joins the one that runs",
       body: { [JSON_BODY]: backupSchema },
       answers: { 202: "see Location", 409: "`backup-running`: a backup to another place" },
@@ -355,6 +517,9 @@ function backupRoutes(api: Api): Route[] {
     {
       method: "get",
       path,
+      id: "getBackup",
+      right: "admin",
+      response: "backup.backups",
       summary: "The cluster's newest backup, and the one that this node makes",
       answers: { 200: "both" },
       handle: (call) => getBackup(api, call),
@@ -363,21 +528,27 @@ function backupRoutes(api: Api): Route[] {
 }
 
 function healthRoutes(api: Api): Route[] {
-  const probes = (path: string, summary: string, handle: Route["handle"], query?: Route["query"]): Route => ({
+  const liveness: Omit<Route, "path" | "id"> = {
     method: "get",
-    path,
-    summary,
-    answers: { 200: "yes", ...(query && { 503: "not now" }) },
-    ...(query && { query }),
-    handle,
-  });
+    right: "open",
+    summary: "The event loop turns",
+    answers: { 200: "yes" },
+    types: ["text/plain"],
+    handle: (call) => live(api, call),
+  };
+  const readiness: Omit<Route, "path" | "id"> = {
+    method: "get",
+    right: "open",
+    summary: "This node may be sent requests",
+    query: ["for"],
+    answers: { 200: "yes", 503: "not now" },
+    response: { 200: "cluster.readiness", 503: "cluster.readiness" },
+    handle: (call) => ready(api, call),
+  };
   return [
-    ...["/health/live", "/livez"].map((path) => ({
-      ...probes(path, "The event loop turns", (call) => live(api, call)),
-      types: ["text/plain"],
-    })),
-    ...["/health/ready", "/readyz"].map((path) =>
-      probes(path, "This node may be sent requests", (call) => ready(api, call), ["for"]),
-    ),
+    { ...liveness, path: "/health/live", id: "isLive" },
+    { ...liveness, path: "/livez", id: "isLiveToo" },
+    { ...readiness, path: "/health/ready", id: "isReady" },
+    { ...readiness, path: "/readyz", id: "isReadyToo" },
   ];
 }

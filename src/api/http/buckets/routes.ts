@@ -12,19 +12,37 @@ export function bucketRoutes(api: Api): Route[] {
   const list = "Lists the buckets that were created or have records, with their settings, homes, records and bytes";
   const put = 'Creates a bucket, or changes its type, quota, history or ttl. With `If-Match: "0"` it only creates';
   return [
-    { ...get("/v1/buckets", list, (call) => listBuckets(api, call)), query: ["bucket", "bytes"] },
+    {
+      ...get("/v1/buckets", list, (call) => listBuckets(api, call)),
+      id: "listBucketsWithSettings",
+      right: "read some",
+      response: "buckets.list",
+      query: ["bucket", "bytes"],
+    },
     {
       ...get(PATH, "Returns the settings of a bucket", (call, bucket) => getBucketSettings(api, call, bucket)),
+      id: "getBucketSettings",
+      right: "read",
+      response: "buckets.bucket",
+      responseHeaders: ["ETag"],
       headers: ["If-None-Match"],
     },
     {
       ...change("put", PATH, put, (call, bucket) => putBucketSettings(api, call, bucket)),
+      id: "putBucketSettings",
+      // A change of the quota or of the history also needs `admin`.
+      right: "policy",
+      response: "buckets.bucket",
+      responseHeaders: ["ETag"],
       body: { "application/json": settingsRequest },
     },
     {
       ...change("delete", PATH, "Removes the settings of a bucket. Its records stay", (call, bucket) =>
         deleteBucketSettings(api, call, bucket),
       ),
+      id: "deleteBucketSettings",
+      right: "policy",
+      responseHeaders: ["ETag"],
       answers: { 204: "nothing is set", 404: "`no-such-bucket`", 412: "`version-mismatch`", ...REFUSED },
     },
     ...dropRoutes(api),
@@ -38,6 +56,9 @@ function dropRoutes(api: Api): Route[] {
   return [
     {
       ...start,
+      id: "dropBucket",
+      right: "admin",
+      response: { 200: "buckets.dropTrial", 202: "buckets.drop" },
       query: ["timeoutMs", "dryRun"],
       answers: {
         ...start.answers,
@@ -47,9 +68,21 @@ function dropRoutes(api: Api): Route[] {
         409: "`members-away`, `bucket-moves`, `level-not-final`",
       },
     },
-    get(path, "Shows how far the drop of a bucket is, or how it ended", (call, bucket) => getDrop(api, call, bucket)),
-    change("delete", path, "Cancels the drop of a bucket. Records that are deleted stay deleted", (call, bucket) =>
-      cancelDrop(api, call, bucket),
-    ),
+    {
+      ...get(path, "Shows how far the drop of a bucket is, or how it ended", (call, bucket) =>
+        getDrop(api, call, bucket),
+      ),
+      id: "getDrop",
+      right: "read",
+      response: "buckets.drop",
+    },
+    {
+      ...change("delete", path, "Cancels the drop of a bucket. Records that are deleted stay deleted", (call, bucket) =>
+        cancelDrop(api, call, bucket),
+      ),
+      id: "cancelDrop",
+      right: "admin",
+      response: "buckets.drop",
+    },
   ];
 }

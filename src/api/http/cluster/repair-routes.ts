@@ -1,27 +1,14 @@
-import { z } from "@hono/zod-openapi";
+import type { z } from "@hono/zod-openapi";
 import { type Loss, totalLoss } from "../../../replica/api.ts";
 import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
 import { get, type Route } from "../handler/route.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { repairStatus, startRepair } from "./operations.ts";
+import type { acceptedLoss } from "./schemas.ts";
 import { replicasOf } from "./shards.ts";
 
 /** The most records that each list of an answer names. Its counts and its buckets are complete in any case. */
 const NAMED_MAX = 10_000;
-
-const count = z.number().int().nonnegative();
-const records = z.object({ count, records: z.array(z.object({ bucket: z.string(), key: z.string() })) });
-export const acceptedLoss = z
-  .object({
-    dryRun: z.boolean(),
-    leaves: count,
-    lost: records,
-    fromPeers: records,
-    unnamed: count,
-    buckets: z.array(z.string()),
-    problems: z.array(z.string()),
-  })
-  .openapi("AcceptedLoss");
 
 export function repairRoutes(api: Api): Route[] {
   return [
@@ -29,13 +16,26 @@ export function repairRoutes(api: Api): Route[] {
       ...get("/cluster/repair", "Checks all stored rows, and compares them with all owners", (call) =>
         startRepair(api, call),
       ),
+      id: "startRepair",
+      right: "operate",
+      response: "cluster.operation",
+      responseHeaders: ["Location"],
       method: "post",
       answers: { 202: "see Location" },
     },
-    get("/cluster/repair", "Returns the progress of the last repair", (call) => repairStatus(api, call)),
+    {
+      ...get("/cluster/repair", "Returns the progress of the last repair", (call) => repairStatus(api, call)),
+      id: "getRepair",
+      right: "known",
+      response: "cluster.operation",
+    },
     {
       method: "post",
       path: "/cluster/repair/accept",
+      id: "acceptLoss",
+      // It gives up data, and names keys of any bucket.
+      right: "admin",
+      response: "cluster.acceptedLoss",
       summary: "Gives up what this node's damaged leaves have lost and no owner has, and names it",
       query: ["dryRun"],
       answers: { 200: "What is lost. `problems` says why leaves stay damaged." },
@@ -58,6 +58,6 @@ async function acceptLoss(api: Api, call: HttpRequest): Promise<Response> {
   return jsonResponse(api, call, { dryRun, leaves, ...lists, unnamed, buckets, problems });
 }
 
-function listOf(keys: Loss["lost"]): z.infer<typeof records> {
+function listOf(keys: Loss["lost"]): z.infer<typeof acceptedLoss>["lost"] {
   return { count: keys.length, records: keys.slice(0, NAMED_MAX).map(({ bucket, key }) => ({ bucket, key })) };
 }

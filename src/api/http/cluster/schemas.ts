@@ -275,6 +275,19 @@ export const operation = z
   })
   .openapi("Operation");
 
+const namedRecords = z.object({ count, records: z.array(z.object({ bucket: z.string(), key: z.string() })) });
+export const acceptedLoss = z
+  .object({
+    dryRun: z.boolean(),
+    leaves: count,
+    lost: namedRecords,
+    fromPeers: namedRecords,
+    unnamed: count,
+    buckets: z.array(z.string()),
+    problems: z.array(z.string()),
+  })
+  .openapi("AcceptedLoss");
+
 export const partition = z
   .object({
     partition: count,
@@ -305,6 +318,8 @@ export const reloaded = z
 export const memberChange = z.object({ node: z.string(), state: z.string(), version: count }).openapi("MemberChange", {
   description: "The change and the version of the configuration with which the cluster agreed on it.",
 });
+export const cancelled = z.union([memberChange, operation]);
+
 /** The answer to a request with `?dryRun`. */
 const trial = {
   node: z.string(),

@@ -1,6 +1,6 @@
 import type { Api } from "../handler/api.ts";
 import { read } from "../handler/read-forwarding.ts";
-import type { Route } from "../handler/route.ts";
+import { HEADERS, type Route } from "../handler/route.ts";
 import { bringBackSchema, resolveAllSchema, resolveSchema } from "../handler/schemas.ts";
 import { CONFLICT_FILTERS, getConflict, listConflicts, makeConflictEvents, summarizeConflicts } from "./conflicts.ts";
 import { resolveConflict, resolveConflicts } from "./resolve.ts";
@@ -12,10 +12,11 @@ const PAGE = ["order", "cursor", "limit"];
 /** The paths under /cluster answer the same: operators know such paths from other systems. */
 export function conflictRoutes(api: Api): Route[] {
   const events = makeConflictEvents(api);
-  return ["/v1/conflicts", "/cluster/conflicts"].flatMap((path) => [
-    ...lookingAt(api, path, events),
-    ...settling(api, path),
-  ]);
+  const at = (path: string): Route[] => [...lookingAt(api, path, events), ...settling(api, path)];
+  return [
+    ...at("/v1/conflicts"),
+    ...at("/cluster/conflicts").map((route) => ({ ...route, id: `${route.id}OfCluster` })),
+  ];
 }
 
 function lookingAt(api: Api, path: string, events: Route["handle"]): Route[] {
@@ -23,6 +24,9 @@ function lookingAt(api: Api, path: string, events: Route["handle"]): Route[] {
     {
       method: "get",
       path,
+      id: "listConflicts",
+      right: "read keys",
+      response: "conflicts.conflictPage",
       summary: "Lists records with concurrent values, by bucket and key, or the oldest conflict first",
       query: [...CONFLICT_FILTERS, ...PAGE],
       answers: { 200: "a page of conflicts; `cursor` goes on" },
@@ -31,6 +35,9 @@ function lookingAt(api: Api, path: string, events: Route["handle"]): Route[] {
     {
       method: "get",
       path: `${path}/summary`,
+      id: "summarizeConflicts",
+      right: "read keys",
+      response: "conflicts.conflictSummary",
       summary: "Counts the open conflicts",
       answers: { 200: "open, by bucket, and by the regions that their values were written in" },
       handle: read(api, (call) => summarizeConflicts(api, call)),
@@ -38,6 +45,8 @@ function lookingAt(api: Api, path: string, events: Route["handle"]): Route[] {
     {
       method: "get",
       path: `${path}/events`,
+      id: "streamConflicts",
+      right: "read keys",
       summary:
         "Sends conflicts as they open, change and are settled at this node (SSE). `open` says how many there are",
       query: ["bucket", "prefix"],
@@ -48,6 +57,9 @@ function lookingAt(api: Api, path: string, events: Route["handle"]): Route[] {
     {
       method: "get",
       path: `${path}/{id}`,
+      id: "getConflict",
+      right: "read keys",
+      response: "conflicts.oneConflict",
       summary:
         "Returns one conflict, with the value before it and the changes that only one side made. For an id that is outdated, the answer has the conflict as it is now",
       answers: { 200: "its values with their writers", 404: "`settled` or `unknown`" },
@@ -56,6 +68,9 @@ function lookingAt(api: Api, path: string, events: Route["handle"]): Route[] {
     {
       method: "get",
       path: `${path}/{id}/settled`,
+      id: "getSettledConflict",
+      right: "read keys",
+      response: "conflicts.settledConflict",
       summary: "Returns how a conflict was settled, and the removed values, which are stored for 7 days",
       answers: { 200: "who, when, why, and the values", 404: "`unknown`" },
       handle: read(api, (call, id) => getSettled(api, call, id)),
@@ -68,6 +83,9 @@ function settling(api: Api, path: string): Route[] {
     {
       method: "post",
       path: `${path}/resolve`,
+      id: "resolveConflicts",
+      right: "resolve keys",
+      response: "conflicts.resolvedAll",
       summary: "Settles all conflicts that the parameters select by one rule, one page at a time",
       query: [...CONFLICT_FILTERS, ...PAGE, "dryRun"],
       body: { [JSON_BODY]: resolveAllSchema },
@@ -77,6 +95,10 @@ function settling(api: Api, path: string): Route[] {
     {
       method: "post",
       path: `${path}/{id}/resolve`,
+      id: "resolveConflict",
+      right: "resolve keys",
+      response: "conflicts.resolved",
+      responseHeaders: HEADERS.written,
       summary: "Settles one conflict: replaces exactly the values that its id stands for",
       query: ["dryRun"],
       body: { [JSON_BODY]: resolveSchema },
@@ -90,6 +112,10 @@ function settling(api: Api, path: string): Route[] {
     {
       method: "post",
       path: `${path}/{id}/undo`,
+      id: "undoConflict",
+      right: "resolve keys",
+      response: "conflicts.undone",
+      responseHeaders: HEADERS.written,
       summary: "Brings back the values that were removed when this conflict was settled, by an ordinary write",
       query: ["dryRun"],
       body: { [JSON_BODY]: bringBackSchema },

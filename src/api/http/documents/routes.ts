@@ -3,7 +3,7 @@ import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, toResponse } from "../handler/api.ts";
 import { mustBeReadable, readOr } from "../handler/read-forwarding.ts";
-import type { Method, Route } from "../handler/route.ts";
+import { HEADERS, type Method, type Route } from "../handler/route.ts";
 import { undoSchema } from "../handler/schemas.ts";
 import { deleteKey } from "../records/kv-write.ts";
 import { WRITE_PARAMETERS } from "../records/writes.ts";
@@ -69,7 +69,7 @@ const ESCAPING = `in a key that ends in /${DOCUMENT_PARTS.join(", /")}, write th
 function described(): Omit<Route, "handle">[] {
   const update = z.string().openapi({ format: "binary" });
   const updates = Object.fromEntries(Object.values(UPDATE_TYPES).map((type) => [type, update]));
-  const route = (method: Method, path: string, more: Pick<Route, "summary" | "answers"> & Partial<Route>) => ({
+  const route = (method: Method, path: string, more: Omit<Route, "method" | "path" | "handle">) => ({
     method,
     path,
     ...more,
@@ -77,6 +77,10 @@ function described(): Omit<Route, "handle">[] {
   const write = { query: WRITE_PARAMETERS, headers: ["Starling-Session", "Starling-Reason"] };
   return [
     route("get", PATH, {
+      id: "getDocument",
+      right: "read key",
+      response: "documents.document",
+      responseHeaders: HEADERS.read,
       summary: `Returns a document, by the header Accept: as JSON, as the text of a ?field, or as an update of its library with the edits that ?since (a state vector) lacks. With ?at, the document is as it was at that time. ${ESCAPING}`,
       query: DOCUMENT_PARAMETERS,
       headers: ["Accept", "Starling-Session", "If-None-Match"],
@@ -90,6 +94,9 @@ function described(): Omit<Route, "handle">[] {
     }),
     route("post", PATH, {
       ...write,
+      id: "updateDocument",
+      right: "write key",
+      responseHeaders: HEADERS.written,
       summary: "Applies an update of the document's library",
       body: updates,
       answers: {
@@ -100,6 +107,9 @@ function described(): Omit<Route, "handle">[] {
       },
     }),
     route("put", PATH, {
+      id: "putDocument",
+      right: "write key",
+      responseHeaders: HEADERS.written,
       summary:
         "Replaces the text of a field, and changes only the parts that differ. With Starling-Context, the change is made to the text that the reader saw, so edits by others since then stay",
       query: [...WRITE_PARAMETERS, "field"],
@@ -109,23 +119,35 @@ function described(): Omit<Route, "handle">[] {
     }),
     route("delete", PATH, {
       ...write,
+      id: "deleteDocument",
+      right: "write key",
+      responseHeaders: HEADERS.written,
       summary: "Deletes the edits of a document that this node has, or that the context has seen",
       headers: ["Starling-Context", "If-Match", "If-None-Match", ...write.headers],
       answers: { 204: "gone, or never there" },
     }),
     route("get", `${PATH}/history`, {
+      id: "getDocumentHistory",
+      right: "read key",
+      response: "documents.history",
       summary: "Lists who edited a document and when, the newest first",
       query: HISTORY_PARAMETERS,
       answers: { 200: "a page of edits; `cursor` goes on" },
     }),
     route("post", `${PATH}/undo`, {
       ...write,
+      id: "undoInDocument",
+      right: "write key",
+      response: "documents.undone",
+      responseHeaders: HEADERS.written,
       summary: "Undoes the edits of one author in a span of time, by an edit that all open editors receive",
       query: [...WRITE_PARAMETERS, "dryRun"],
       body: { "application/json": undoSchema },
       answers: { 200: "how many edits, and what the document shows after it" },
     }),
     route("get", `${PATH}/events`, {
+      id: "streamDocumentEvents",
+      right: "read key",
       summary: "Sends each edit of a document as soon as it is on this node's disk (SSE)",
       query: ["key64"],
       answers: { 200: "events" },

@@ -1,19 +1,39 @@
 import type { z } from "@hono/zod-openapi";
+import type { Verb } from "../../../security/auth/principal.ts";
+import type { AnswerHeader } from "../request/parameters.ts";
 import type { HttpRequest } from "../request/request.ts";
+import type { SchemaName } from "../response-schemas.ts";
 
 export type Method = "get" | "put" | "post" | "patch" | "delete";
 
-/** One call of the API: its path, its input, its answers and its handler. The router and /openapi.json are both made from it. */
+/** The right that a call needs.
+ *  - `open`: none, not even a token. `caller`: any valid token. `known`: a token whose holder is told of the cluster (`knowsCluster`).
+ *  - A verb: that right on the whole bucket that the path or `?bucket` names, or on all buckets if none is named.
+ *  - `verb some`: that right on at least one whole bucket. The handler keeps to what the caller may do.
+ *  - `verb key`: that right on the key that the path names.
+ *  - `verb keys`: that right on at least one key, of the bucket if one is named. The handler keeps to the caller's keys. */
+export type Right = "open" | "caller" | "known" | Verb | `${Verb} ${"some" | "key" | "keys"}`;
+
+/** The one declaration of a call of the API: its path, its right, its input, its answers and its handler. The router and /openapi.json
+ *  are both made from it. */
 export interface Route {
   readonly method: Method;
   /** The path in OpenAPI's form. A `{key}` at its end takes the rest of the path. */
   readonly path: string;
+  /** The operation's id in OpenAPI: the name of its method in generated clients. */
+  readonly id: string;
+  readonly right: Right;
   readonly summary: string;
   readonly query?: readonly string[];
   readonly headers?: readonly string[];
   readonly body?: Readonly<Record<string, z.ZodType>>;
   /** The meaning of each status. */
   readonly answers: Readonly<Record<number, string>>;
+  /** The schema of the JSON answer, or one for each status if they differ. It is named, not imported, so that a node loads the schemas
+   *  only when it is asked for /openapi.json. */
+  readonly response?: SchemaName | Readonly<Record<number, SchemaName>>;
+  /** Headers that an answer may have besides the common ones. */
+  readonly responseHeaders?: readonly AnswerHeader[];
   /** Content types of a 200's body; JSON if absent. */
   readonly types?: readonly string[];
   /** The route serves a file for browsers that is the same for everybody. */
@@ -22,6 +42,29 @@ export interface Route {
   readonly handle: (call: HttpRequest, id: string) => Response | Promise<Response>;
 }
 
+/** What `get` and `change` fill in. No route gets an id or a right by default. */
+export type RouteBase = Omit<Route, "id" | "right">;
+
+const SESSION = ["Starling-Session", "Starling-Session-Omitted"] as const;
+const RECORD = [
+  "ETag",
+  "Starling-Type",
+  "Starling-Bounds",
+  "Starling-Conflict",
+  "Starling-Expires",
+  "Starling-Context",
+  "Starling-Context-Omitted",
+  ...SESSION,
+] as const;
+
+/** The response headers of calls on records. */
+export const HEADERS = {
+  session: SESSION,
+  read: [...RECORD, "Starling-Staleness"],
+  written: [...RECORD, "Starling-Durable"],
+  newValue: [...RECORD, "Starling-Durable", "Preference-Applied"],
+} as const;
+
 /** What a change of the configuration may be answered with. */
 export const REFUSED = {
   307: "with Starling-Forward: no, at a node that doesn't lead: the leader's address",
@@ -29,18 +72,18 @@ export const REFUSED = {
   504: "`outcome-unknown`: nobody can say whether it was done",
 };
 
-export function get(path: string, summary: string, handle: Route["handle"]): Route {
+export function get(path: string, summary: string, handle: Route["handle"]): RouteBase {
   return { method: "get", path, summary, answers: { 200: summary }, handle };
 }
 
 /** A route for a change. Its parameters and headers say how long it may take, why it is made, and which version it expects. */
-export function change(method: Method, path: string, summary: string, handle: Route["handle"]): Route {
+export function change(method: Method, path: string, summary: string, handle: Route["handle"]): RouteBase {
   const headers = ["If-Match", "Starling-Reason", "Starling-Forward"];
   const answers = { 200: summary, 412: "`version-mismatch`", ...REFUSED };
   return { method, path, summary, query: ["timeoutMs"], headers, answers, handle };
 }
 
 /** A route that can also answer about one shard of a home. */
-export function ofShard(route: Route): Route {
+export function ofShard(route: RouteBase): RouteBase {
   return { ...route, query: ["shard"] };
 }

@@ -44,11 +44,37 @@ export function moveRoutes(api: Api): Route[] {
     409: "`gateway-bucket`, `has-objects`, `bucket-moves`, `same-home`",
   };
   return [
-    get("/cluster/moves", "Lists the buckets that move, and the last moves that ended", (call) => listMoves(api, call)),
-    get(PATH, "Shows how far the move of a bucket is, or how it ended", (call, bucket) => getMove(api, call, bucket)),
-    { ...start, answers, body: { "application/json": moveRequest } },
-    ...(["pause", "resume", "cancel"] as const).map((step) =>
-      change("post", `${PATH}/${step}`, STEPS[step], (call, bucket) => changeMove(api, call, bucket, step)),
+    {
+      ...get("/cluster/moves", "Lists the buckets that move, and the last moves that ended", (call) =>
+        listMoves(api, call),
+      ),
+      id: "listMoves",
+      right: "read some",
+      response: "moves.moves",
+    },
+    {
+      ...get(PATH, "Shows how far the move of a bucket is, or how it ended", (call, bucket) =>
+        getMove(api, call, bucket),
+      ),
+      id: "getMove",
+      right: "read",
+      response: "moves.move",
+    },
+    {
+      ...start,
+      id: "moveBucket",
+      right: "admin",
+      response: "moves.moveOrTrial",
+      answers,
+      body: { "application/json": moveRequest },
+    },
+    ...(["pause", "resume", "cancel"] as const).map(
+      (step): Route => ({
+        ...change("post", `${PATH}/${step}`, STEPS[step], (call, bucket) => changeMove(api, call, bucket, step)),
+        id: `${step}Move`,
+        right: "admin",
+        response: "moves.move",
+      }),
     ),
   ];
 }

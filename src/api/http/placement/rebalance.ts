@@ -23,14 +23,27 @@ export function rebalanceRoutes(api: Api): Route[] {
   return [
     {
       ...change("post", "/cluster/rebalance", summary, (call) => beginRebalance(api, call)),
+      id: "rebalance",
+      right: "operate",
+      response: "rebalance.rebalance",
       body: { "application/json": rebalanceRequest },
     },
-    get("/cluster/rebalance/status", "Says which shards move, why, and for how long still", (call) => {
-      checkParameters(parseQuery(call.search), []);
-      return jsonResponse(api, call, statusView(api, outlook(api, false)));
-    }),
-    ...(["pause", "resume", "cancel"] as const).map((what) =>
-      change("post", `/cluster/rebalance/${what}`, ORDERS[what], (call) => steer(api, call, what)),
+    {
+      ...get("/cluster/rebalance/status", "Says which shards move, why, and for how long still", (call) => {
+        checkParameters(parseQuery(call.search), []);
+        return jsonResponse(api, call, statusView(api, outlook(api, false)));
+      }),
+      id: "getRebalance",
+      right: "known",
+      response: "rebalance.rebalance",
+    },
+    ...(["pause", "resume", "cancel"] as const).map(
+      (what): Route => ({
+        ...change("post", `/cluster/rebalance/${what}`, ORDERS[what], (call) => steer(api, call, what)),
+        id: `${what}Rebalance`,
+        right: "operate",
+        response: "rebalance.rebalance",
+      }),
     ),
   ];
 }

@@ -7,19 +7,39 @@ import { getRouting, putRouting, routingRequest } from "./routing.ts";
 /** The routes by which operators say where buckets live, and see who holds them. */
 export function placementRoutes(api: Api): Route[] {
   return [
-    get("/cluster/homes", "Lists the homes, and the holders of their shards", (call) => listHomes(api, call)),
+    {
+      ...get("/cluster/homes", "Lists the homes, and the holders of their shards", (call) => listHomes(api, call)),
+      id: "listHomes",
+      right: "known",
+      response: "placement.homes",
+    },
     {
       ...change("put", "/cluster/homes/{id}", "Makes a home, or changes it", (call, id) => putHome(api, call, id)),
+      id: "setHome",
+      // A home decides on whose disks data lies.
+      right: "admin",
+      response: "placement.homeSetOrTrial",
+      responseHeaders: ["ETag"],
       query: ["timeoutMs", "dryRun"],
       body: { "application/json": homeRequest },
     },
-    get("/cluster/homes/{id}", "Returns one home, with the holders of its shards", (call, id) =>
-      getHome(api, call, id),
-    ),
+    {
+      ...get("/cluster/homes/{id}", "Returns one home, with the holders of its shards", (call, id) =>
+        getHome(api, call, id),
+      ),
+      id: "getHome",
+      right: "known",
+      response: "placement.home",
+      responseHeaders: ["ETag"],
+    },
     {
       ...change("delete", "/cluster/homes/{id}", "Removes a home that has no records", (call, id) =>
         deleteHome(api, call, id),
       ),
+      id: "removeHome",
+      right: "admin",
+      response: "placement.homeTrial",
+      responseHeaders: ["ETag"],
       query: ["timeoutMs", "dryRun"],
       answers: {
         200: "?dryRun: where later writes to its buckets would go",
@@ -28,9 +48,17 @@ export function placementRoutes(api: Api): Route[] {
         ...REFUSED,
       },
     },
-    get("/cluster/routing", "Says to which holder a node sends reads", (call) => getRouting(api, call)),
+    {
+      ...get("/cluster/routing", "Says to which holder a node sends reads", (call) => getRouting(api, call)),
+      id: "getRouting",
+      right: "known",
+      response: "placement.routing",
+    },
     {
       ...change("put", "/cluster/routing", "Sets to which holder a node sends reads", (call) => putRouting(api, call)),
+      id: "setRouting",
+      right: "operate",
+      response: "placement.routing",
       body: { "application/json": routingRequest },
     },
   ];

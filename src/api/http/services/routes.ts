@@ -37,14 +37,24 @@ export function serviceRoutes(api: Api): Route[] {
         const instances = (await api.services?.(query.get("service") ?? null)) ?? [];
         return linesResponse(api, call, slicesOf(api, instances), { "content-type": "application/json" });
       }),
+      id: "listServices",
+      // The handlers ask for these rights on the buckets `services` and `locks`.
+      right: "read some",
+      response: "services.services",
       query: ["service"],
     },
     {
       ...get(LOCK, "Says who holds a lock", async (call, id) => json(call, await new Lock(api, call, id).claims())),
+      id: "getLock",
+      right: "read some",
+      response: "services.lock",
       query: LEVEL,
     },
     {
       ...{ method: "post", path: LOCK, summary: "Takes an advisory lock for a limited time", query: LEVEL },
+      id: "acquireLock",
+      right: "write some",
+      response: "services.lease",
       headers: ["Idempotency-Key"],
       body: { "application/json": acquireRequest },
       answers: { 200: "the lease", 409: "`lock-held`", ...NOT_MET },
@@ -52,12 +62,17 @@ export function serviceRoutes(api: Api): Route[] {
     },
     {
       ...{ method: "put", path: LOCK, summary: "Renews the lease of a lock", query: LEVEL },
+      id: "renewLock",
+      right: "write some",
+      response: "services.lease",
       body: { "application/json": renewRequest },
       answers: { 200: "the lease", 409: "`lease-lost`", ...NOT_MET },
       handle: async (call, id) => json(call, await new Lock(api, call, id).renew()),
     },
     {
       ...{ method: "delete", path: LOCK, summary: "Gives a lock back", query: ["lease", ...LEVEL] },
+      id: "releaseLock",
+      right: "write some",
       answers: { 204: "the lease has ended", ...NOT_MET },
       handle: async (call, id) => {
         await new Lock(api, call, id).release();

@@ -18,6 +18,10 @@ export function queryRoutes(api: Api): Route[] {
     {
       method: "post",
       path: "/v1/query",
+      id: "query",
+      // A caller sees only the rows that it may read.
+      right: "read keys",
+      response: "sql.result",
       summary:
         "Runs a SELECT of SQLite over the tables of buckets that you may read. With ?live, or as an event stream, the answer is a `snapshot` and then `changes`: remove the rows that these name, then insert the new rows at their places, in order",
       query: ["live"],
@@ -36,6 +40,9 @@ export function queryRoutes(api: Api): Route[] {
     {
       method: "get",
       path: "/v1/tables",
+      id: "listTables",
+      right: "read keys",
+      response: "sql.tables",
       summary: "Lists tables, and how far this node, or their keepers, have built them",
       answers: { 200: "tables" },
       handle: (call) => listTables(api, call),
@@ -43,6 +50,10 @@ export function queryRoutes(api: Api): Route[] {
     {
       method: "get",
       path,
+      id: "getTable",
+      right: "read keys",
+      response: "sql.table",
+      responseHeaders: ["ETag"],
       summary: "Returns one table",
       answers: { 200: "the table", 404: "`no-such-table`" },
       handle: (call, id) => getTable(api, call, id),
@@ -50,6 +61,11 @@ export function queryRoutes(api: Api): Route[] {
     {
       method: "put",
       ...change,
+      id: "putTable",
+      // The handler asks for the right on the table's bucket.
+      right: "policy some",
+      response: "sql.tableSet",
+      responseHeaders: ["ETag"],
       summary:
         "Declares a table that shows the records of a bucket as rows. Until it is built, its earlier version answers",
       body: { [JSON_BODY]: tableRequestSchema },
@@ -59,6 +75,9 @@ export function queryRoutes(api: Api): Route[] {
     {
       method: "delete",
       ...change,
+      id: "deleteTable",
+      right: "policy some",
+      responseHeaders: ["ETag"],
       summary: "Drops a table. Its records stay",
       answers: { 204: "dropped", 404: "`no-such-table`", 412: "`version-mismatch`" },
       handle: (call, id) => deleteTable(api, call, id),

@@ -4,9 +4,9 @@ import { grantsText, type Principal } from "../../../security/auth/principal.ts"
 import type { Looked } from "../auth/access.ts";
 import { charsOf, type Seat } from "../auth/stream-budget.ts";
 import type { Api } from "../handler/api.ts";
-import type { Route } from "../handler/route.ts";
+import type { Right, Route } from "../handler/route.ts";
 import type { HttpRequest } from "../request/request.ts";
-import { bucketOf, demand, type Right } from "../security/rights.ts";
+import { bucketOf, demand } from "../security/rights.ts";
 
 const STREAMS = /^(?:text\/event-stream|application\/x-ndjson)/;
 const NDJSON = "application/x-ndjson";
