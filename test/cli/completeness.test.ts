@@ -10,7 +10,10 @@ function nodeView(id: string, more: Partial<NodeView> = {}): NodeView {
     addresses: { client: null, gossip: null, peer: null },
     ...{ incarnation: 1, actor: null, since: null, rttMs: 1, estimatedRttMs: 1, phi: 0, accusers: [], version: "1" },
     lag: { link: "up", to: 0, from: 0 },
-    condition: { asOf: at(10), ready: true, behindEntries: 0, checks: [] },
+    condition: { asOf: at(10), ready: true, disk: "ample", behindEntries: 0, checks: [] },
+    afterDrain: null,
+    joinedAt: null,
+    directLoss: null,
     ...more,
   };
 }
@@ -22,7 +25,11 @@ const look = (us: Partial<NodeView>, since: string | undefined = at(9)): Look =>
 });
 const lag = (to: number, from = 0, link = "up"): NonNullable<NodeView["lag"]> => ({ link, to, from });
 const condition = (more: Partial<NonNullable<NodeView["condition"]>>): NonNullable<NodeView["condition"]> => ({
-  ...{ asOf: at(10), ready: true, behindEntries: 0, checks: [] },
+  asOf: at(10),
+  ready: true,
+  disk: "ample",
+  behindEntries: 0,
+  checks: [],
   ...more,
 });
 

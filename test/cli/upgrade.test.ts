@@ -37,7 +37,11 @@ it("a member that runs in another region than the agreed one speaks against an u
 it.each([
   [3, [], "`starling upgrade finalize` raises the cluster to it"],
   [2, [], "nothing to finalize"],
-  [2, [{ node: "eu2", message: "eu2 knows level 2" }], "`starling upgrade finalize` would be refused"],
+  [
+    2,
+    [{ node: "eu2", slug: "protocol-mismatch", message: "eu2 knows level 2" }],
+    "`starling upgrade finalize` would be refused",
+  ],
 ])("at level 2, with level %i known to all and the obstacles %j: %s", (knownToAll, obstacles, said) => {
   expect(levelsText({ featureLevel: 2, knownToAll, obstacles })).toContain(said);
 });
@@ -64,7 +68,10 @@ describe("a node of an earlier release", () => {
   ])("that answers %i %s (%s) is said to need the upgrade: %s", async (status, type, detail, isOld) => {
     problem = { status, type, detail };
     const client = new NodeClient(`127.0.0.1:${(server.address() as AddressInfo).port}`);
-    const message = await client.get<string>("/cluster/homes").catch((error: Error) => error.message);
+    const message = await client.get("/cluster/homes").then(
+      () => "",
+      (error: Error) => error.message,
+    );
     expect(message).toContain(detail);
     expect(message.includes(`${client.url} runs an earlier release than this command, and needs the upgrade`)).toBe(
       isOld,

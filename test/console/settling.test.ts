@@ -51,10 +51,18 @@ it("fields with any name, and values of any shape, come out as they went in", ()
 });
 
 it("a pick that gives one of the sides chooses it as it is, and a mixture is a new value of its place", () => {
-  const dotOf = (region: string) => ({ dot: `${region}:1`, node: region, region, author: "anonymous", time: "" });
+  const dotOf = (region: string) => ({
+    dot: `${region}:1`,
+    node: region,
+    region,
+    author: "anonymous",
+    time: "",
+    hlc: { ms: 0, counter: 0 },
+  });
   const place: PlaceView = {
     path: ["card"],
     kind: "siblings",
+    types: ["register"],
     shown: "us:1",
     siblings: [
       { type: "register", value: EU, contentType: "application/json", dots: [dotOf("eu")] },
@@ -80,13 +88,14 @@ it("a map that was edited travels as the fields that changed", () => {
 
 it("a list shows where the sides differ, and what stands beside what shows", () => {
   const side = (region: string, value: Json) => ({
-    type: "register",
+    type: "register" as const,
     value,
-    dots: [{ dot: `${region}:1`, node: region, region, author: "anonymous", time: "" }],
+    dots: [{ dot: `${region}:1`, node: region, region, author: "anonymous", time: "", hlc: { ms: 0, counter: 0 } }],
   });
   const place: PlaceView = {
     path: [],
     kind: "siblings",
+    types: ["register"],
     shown: "us:1",
     siblings: [side("eu", EU), side("us", US), side("ap", EU)],
   };

@@ -53,7 +53,9 @@ interface OrderProps {
 export function Order({ method, path, label, again, children }: OrderProps) {
   const action = useAction();
   const order = async (): Promise<void> => {
-    await action.run(() => send(method, path, {}));
+    await action.run(async () => {
+      await send(method, path, {});
+    });
     again();
   };
   return (

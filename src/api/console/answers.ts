@@ -1,115 +1,41 @@
+import type * as api from "../http/response-types.ts";
 import type { Json } from "./json.ts";
 
-// Types of the node's answers, with the members that the console shows (/openapi.json describes all).
+// The types of the node's answers, as its routes declare them. Stored values are `Json`, which keeps all digits.
 
-export interface NodeView {
-  readonly id: string;
-  readonly region: string | null;
-  readonly state: "alive" | "suspect" | "dead" | "left" | "unknown";
-  readonly self?: true;
-  readonly leader?: true;
-  readonly role: string;
-  readonly memberState: string;
-  readonly since: string | null;
-  readonly rttMs: number | null;
-  readonly version: string | null;
-  readonly accusers: readonly string[];
-  readonly addresses: { readonly client: string | null };
-  readonly lag?: { readonly link: string; readonly to: number | null; readonly from: number | null } | null;
-  /** The last state that the node reported about itself. */
-  readonly condition?: {
-    readonly asOf: string;
-    readonly checks: readonly { readonly name: string; readonly detail: string }[];
-  } | null;
-}
+export type ResponseOf<R extends api.RouteName> = api.ResponseOf<R, Json>;
+export type TrialOf<R extends api.RouteName> = api.TrialOf<R, Json>;
+export type ResponseAt<Method extends string, Path extends string, Data = undefined> = api.ResponseAt<
+  Method,
+  Path,
+  Data,
+  Json
+>;
 
-export interface Status {
-  readonly state: "healthy" | "degraded" | "unavailable";
-  /** True in dev mode, in which cuts between regions can be simulated. */
-  readonly dev?: true;
-  readonly cluster: { readonly id: string; readonly name: string };
-  readonly node: string;
-  readonly region: string;
-  readonly leader: string | null;
-  readonly term: number;
-  readonly records: number;
-  readonly digest: string;
-  readonly config: { readonly version: number };
-  readonly nodes: readonly NodeView[];
-  readonly checks: readonly {
-    readonly name: string;
-    readonly ok: boolean;
-    readonly warning?: true;
-    readonly detail: string;
-  }[];
-}
+export type NodeView = ResponseOf<"GET /cluster/nodes/{id}">;
+
+export type Status = ResponseOf<"GET /cluster/status">;
 
 /** By node: for each figure its values, the oldest first; null if not known. */
-export interface LastHour {
-  readonly until: string;
-  readonly stepSeconds: number;
-  readonly nodes: readonly {
-    readonly id: string;
-    readonly writesPerSecond: readonly (number | null)[];
-    readonly answeredMs: readonly (number | null)[];
-    readonly behindEntries: readonly (number | null)[];
-    readonly conflicts: readonly (number | null)[];
-    readonly diskFreeBytes: readonly (number | null)[];
-  }[];
-}
+export type LastHour = ResponseOf<"GET /cluster/last-hour">;
 
-export interface Reach {
-  readonly reach: readonly { readonly from: string; readonly to: string; readonly state: string }[];
-}
+export type Reach = ResponseOf<"GET /cluster/reach">;
 
-export interface DotView {
-  readonly dot: string;
-  readonly node: string;
-  readonly region: string | null;
-  readonly author: string;
-  readonly reason?: string;
-  readonly time: string;
-}
+export type DotView = SiblingView["dots"][number];
 
-export interface SiblingView {
-  readonly type: string;
-  readonly value: Json;
-  readonly contentType?: string;
-  readonly dots: readonly DotView[];
-}
+export type SiblingView = ListedConflict["places"][number]["siblings"][number];
 
-export interface PlaceView {
-  readonly path: readonly string[];
-  readonly kind: "siblings" | "clash";
-  /** The dot of the value that shows. Null if all values show, or a value that a policy made of them. */
-  readonly shown: string | null;
-  readonly siblings: readonly SiblingView[];
-  /** The value from which all sides started; null if it is no longer known. */
-  readonly base?: { readonly value: Json } | null;
-  /** Why there is no base. */
-  readonly why?: "nothing-before" | "log-cut" | "several" | "too-far";
-}
+type ListedConflict = ResponseOf<"GET /v1/conflicts">["conflicts"][number];
 
-export interface ConflictView {
-  readonly id: string;
-  readonly bucket: string;
-  readonly key: string;
-  readonly state: string;
-  readonly openedAt?: string;
-  readonly policy: { readonly name: string };
-  readonly shown: Json;
+/** Only the answer about a single conflict has `base`, `why` and `proposal`. */
+export type PlaceView = ListedConflict["places"][number] &
+  Partial<ResponseOf<"GET /v1/conflicts/{id}">["places"][number]>;
+
+export interface ConflictView extends Omit<ListedConflict, "places"> {
   readonly places: readonly PlaceView[];
 }
 
 /** A summary of all open conflicts. */
-export interface Summary {
-  readonly open: number;
-  readonly oldest: string | null;
-  readonly byBucket: Readonly<Record<string, number>>;
-  readonly groups: readonly { readonly regions: readonly string[] }[];
-}
+export type Summary = ResponseOf<"GET /v1/conflicts/summary">;
 
-export interface Asker {
-  readonly name: string;
-  readonly clients: "open" | "tokens";
-}
+export type Asker = ResponseOf<"GET /v1/login">;

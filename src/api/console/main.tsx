@@ -39,7 +39,7 @@ const ASKER_MS = 5_000;
 const SILENT_MS = 4_000;
 
 function App() {
-  const asker = useAsked<Asker>("/v1/login", ASKER_MS);
+  const asker = useAsked("/v1/login", ASKER_MS);
   return asker.problem?.type === "unauthorized" ? <Login /> : <Console asker={asker} />;
 }
 
@@ -47,9 +47,9 @@ function Console({ asker }: { asker: Watched<Asker> }) {
   const [screen = "", ...rest] = usePlace();
   // The names of a key and a folder can look the same, so folders have separate addresses.
   const current = screen === "folder" ? "data" : screen;
-  const status = useAsked<Status>("/cluster/status", STATUS_MS);
+  const status = useAsked("/cluster/status", STATUS_MS);
   // The summary is requested only here: for a hundred thousand conflicts, it costs the node more than a page of their list.
-  const summary = useAsked<Summary>("/v1/conflicts/summary", STATUS_MS).data;
+  const summary = useAsked("/v1/conflicts/summary", STATUS_MS).data;
   const main = useReached([screen, ...rest].join("/"));
   const name = SCREENS.find(([place]) => place === current)?.[1] ?? "Nothing here";
   useEffect(() => {

@@ -1,4 +1,5 @@
 import { useEffect, useRef, useState } from "preact/hooks";
+import type { ResponseAt } from "./answers.ts";
 import { type Json, parseJson } from "./json.ts";
 
 // The console gets all its data from the node that served it, by the public API.
@@ -34,7 +35,10 @@ export function nodeNowMs(): number {
   return Date.now() + clockOffsetMs;
 }
 
-export async function ask<T>(path: string, init: RequestInit = {}): Promise<Asked<T>> {
+export async function ask<P extends string, M extends string = "GET">(
+  path: P,
+  init: RequestInit & { readonly method?: M } = {},
+): Promise<Asked<ResponseAt<M, P>>> {
   let response: Response;
   let text: string;
   try {
@@ -52,13 +56,18 @@ export async function ask<T>(path: string, init: RequestInit = {}): Promise<Aske
   const isProblem = response.headers.get("content-type")?.startsWith("application/problem+json") ?? false;
   if (!response.ok && (isProblem || !isJson))
     throw new Problem(typeof data === "object" ? (data as { [name: string]: Json }) : {}, response.status);
-  return { data: data as T, headers: response.headers };
+  return { data: data as ResponseAt<M, P>, headers: response.headers };
 }
 
 /** The number of writes that are being sent. Meanwhile the console repeats no reads, because the shown data may change. */
 let sending = 0;
 
-export async function send<T>(method: string, path: string, body: unknown, reason = ""): Promise<T> {
+export async function send<M extends string, P extends string, const D>(
+  method: M,
+  path: P,
+  body: D,
+  reason = "",
+): Promise<ResponseAt<M, P, D>> {
   // Headers carry bytes: UTF-8, as the API reads it.
   const bytes = [...new TextEncoder().encode(reason)].map((byte) => String.fromCharCode(byte));
   const headers = { "content-type": "application/json", ...(reason && { "starling-reason": bytes.join("") }) };
@@ -66,7 +75,7 @@ export async function send<T>(method: string, path: string, body: unknown, reaso
   const init = { method, headers, signal, body: JSON.stringify(body) };
   sending += 1;
   try {
-    return (await ask<T>(path, init)).data;
+    return (await ask(path, init)).data as ResponseAt<M, P, D>;
   } finally {
     sending -= 1;
   }
@@ -82,7 +91,8 @@ export interface Watched<T> {
 }
 
 /** Sends a request at once, and again every `everyMs` while the page is visible. If the node stops answering, the last data stays. */
-export function useAsked<T>(path: string | null, everyMs?: number): Watched<T> {
+export function useAsked<P extends string>(path: P | null, everyMs?: number): Watched<ResponseAt<"GET", P>> {
+  type T = ResponseAt<"GET", P>;
   const [state, setState] = useState<{ path: string | null; data?: T; problem?: Problem; atMs: number }>({
     path,
     atMs: 0,
@@ -98,9 +108,9 @@ export function useAsked<T>(path: string | null, everyMs?: number): Watched<T> {
       if (!isRepeated || (!document.hidden && sending === 0)) await once(path);
       if (!isGone && everyMs !== undefined) timer = window.setTimeout(next, everyMs);
     };
-    const once = async (asked: string): Promise<void> => {
+    const once = async (asked: P): Promise<void> => {
       try {
-        const { data } = await ask<T>(asked);
+        const { data } = await ask(asked);
         if (!isGone) setState({ path: asked, data, atMs: Date.now() });
       } catch (problem) {
         if (!(problem instanceof Problem)) throw problem;
@@ -120,13 +130,18 @@ export function useAsked<T>(path: string | null, everyMs?: number): Watched<T> {
 }
 
 /** Returns the API path of a key. Slashes stay; keys that a URL would change are sent as `key64`. */
-export function keyPath(family: string, bucket: string, key: string): string {
-  const base = `${family}/${encodeURIComponent(bucket)}`;
+export function keyPath<Family extends string>(
+  family: Family,
+  bucket: string,
+  key: string,
+): `${Family}/${string}/${string}` {
+  const base = `${family}/${encodeURIComponent(bucket)}` as const;
   const segments = key.split("/");
   const isPlain = key !== "" && segments.every((segment) => !["", ".", ".."].includes(segment));
   if (isPlain) return `${base}/${segments.map(encodeURIComponent).join("/")}`;
   const bytes = new TextEncoder().encode(key);
   const binary = [...bytes].map((byte) => String.fromCharCode(byte)).join("");
   const text = btoa(binary).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
-  return `${base}?key64=${text}`;
+  // This path lacks its last segment, but it leads to the same route.
+  return `${base}?key64=${text}` as `${Family}/${string}/${string}`;
 }

@@ -76,7 +76,7 @@ export function Who({ dot }: { dot: Pick<DotView, "region" | "node" | "author" |
   );
 }
 
-export function pretty(value: Json): string {
+export function pretty(value: Json | undefined): string {
   return typeof value === "string" ? value : JSON.stringify(value, null, 2);
 }
 

@@ -20,7 +20,10 @@ export function tableOf(place: PlaceView): Table {
   );
   const isJson = place.kind === "siblings" && siblings.every(({ contentType }) => isJsonType(contentType));
   const values = siblings.map(({ value }) => value);
-  if (isJson) return { place, lines: compare(values, shown, base ? { value: base.value } : undefined) };
+  if (isJson) {
+    const sides = values.map((value) => value ?? null);
+    return { place, lines: compare(sides, shown, base ? { value: base.value ?? null } : undefined) };
+  }
   return { place, lines: [{ path: [], values, changedBy: "several", proposed: shown }] };
 }
 
@@ -73,7 +76,7 @@ export function wantedOf(table: Table, picks: Picks): Wanted {
 }
 
 /** Returns a value as text for an editor. `typedValue` reads this text. */
-export function editable(value: Json, contentType: string | undefined): string {
+export function editable(value: Json | undefined, contentType: string | undefined): string {
   return typeof value === "string" && !isJsonType(contentType) ? value : JSON.stringify(value, null, 2);
 }
 
@@ -82,7 +85,7 @@ export function typedValue(text: string, contentType: string | undefined): Wante
   return { kind: "value", value: isJsonType(contentType) ? parseJson(text) : text, contentType };
 }
 
-export function standing(wanted: Wanted): Json {
+export function standing(wanted: Wanted): Json | undefined {
   return wanted.kind === "side" ? wanted.sibling.value : wanted.value;
 }
 

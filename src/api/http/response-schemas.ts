@@ -43,6 +43,10 @@ type Schemas = typeof SCHEMAS;
 /** A subject and one of its schemas, such as `cluster.status`. */
 export type SchemaName = { [S in keyof Schemas]: `${S}.${keyof Schemas[S] & string}` }[keyof Schemas];
 
+export type SchemaNamed<Name> = Name extends `${infer S extends keyof Schemas}.${infer Member}`
+  ? Schemas[S][Member & keyof Schemas[S]]
+  : never;
+
 export function schemaNamed(name: SchemaName): z.ZodType {
   const [subject, member] = name.split(".") as [keyof Schemas, never];
   return SCHEMAS[subject][member];

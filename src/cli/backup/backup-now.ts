@@ -1,30 +1,13 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatBytes, formatCount, formatSpan } from "../output/format.ts";
 import { Progress } from "../output/progress.ts";
 
-export interface RunAnswer {
-  readonly id: string;
-  readonly state: "running" | "done" | "failed";
-  readonly to: string;
-  readonly started: string;
-  readonly finished: string | null;
-  readonly progress: { readonly done: number; readonly total: number };
-  readonly rows: number;
-  readonly entries: number;
-  readonly storedBytes: number;
-  readonly backup: { readonly name: string; readonly before: string | null } | null;
-  readonly without: readonly { readonly node: string; readonly since: string | null }[];
-  readonly reason: string | null;
-  readonly shards?: { readonly made: readonly ShardAnswer[] };
-}
+export type RunAnswer = ResponseOf<"POST /v1/backup">;
 
-interface ShardAnswer {
-  readonly to: string;
-  readonly storedBytes: number;
-  readonly without: readonly string[];
-}
+type ShardAnswer = NonNullable<RunAnswer["shards"]>["made"][number];
 
 const POLL_MS = 200;
 
@@ -54,7 +37,7 @@ export function backupNowCommand(): Command {
           );
         tellShards(context, run.shards?.made ?? []);
       });
-      const { trouble } = await context.client.get<{ trouble: string | null }>("/v1/backup");
+      const { trouble } = await context.client.get("/v1/backup");
       if (run.state === "done" && trouble !== null) out.note(trouble);
       if (run.state === "failed")
         throw new CliError(
@@ -71,7 +54,7 @@ export function backupNowCommand(): Command {
 
 /** Lets the node make a backup, and waits for its end. @param to by default, where `backup.to` says */
 export async function backUp(context: Context, to?: string): Promise<RunAnswer> {
-  return untilDone(context, await context.client.json<RunAnswer>("POST", "/v1/backup", to === undefined ? {} : { to }));
+  return untilDone(context, await context.client.json("POST", "/v1/backup", to === undefined ? {} : { to }));
 }
 
 function tellShards({ out }: Context, made: readonly ShardAnswer[]): void {
@@ -95,7 +78,7 @@ async function untilDone({ out, client }: Context, started: RunAnswer): Promise<
     let done = 0;
     while (run.state === "running") {
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-      const { run: newest } = await client.get<{ run: RunAnswer | null }>("/v1/backup");
+      const { run: newest } = await client.get("/v1/backup");
       if (newest?.id !== started.id)
         throw new CliError(EXIT.failed, `${client.url} no longer knows of this backup: see \`starling backup ls\``);
       run = newest;

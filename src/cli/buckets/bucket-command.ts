@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatCount } from "../output/format.ts";
@@ -6,15 +7,7 @@ import { writeHeaders } from "../records/write-options.ts";
 import { dropCommand } from "./bucket-drop.ts";
 import { createCommand, listAllCommand, setCommand } from "./bucket-settings.ts";
 
-interface KeyAnswer {
-  readonly bucket: string;
-  readonly nodes: readonly {
-    readonly node: string;
-    readonly state: "plain" | "encrypting" | "encrypted" | "destroyed" | "unknown";
-    readonly keyIsLeft: string | null;
-    readonly plainIsLeft: boolean;
-  }[];
-}
+type KeyAnswer = ResponseOf<"GET /v1/buckets/{bucket}/key">;
 
 const PLAIN_IS_LEFT = "its log has older values in plain text: see docs/operate/security.md";
 
@@ -46,15 +39,15 @@ function listCommand(): Command {
       const context = contextOf(self);
       const { out, client } = context;
       if (bucket !== undefined) {
-        show(context, await client.get<KeyAnswer>(pathOf(bucket)));
+        show(context, await client.get(pathOf(bucket)));
         return;
       }
-      const { config } = await client.get<{ config: { bucketKeys: Record<string, { state: string }> } }>("/v1/config");
+      const { config } = await client.get("/v1/config");
       const buckets = Object.entries(config.bucketKeys).map(([name, { state }]) => ({ bucket: name, state }));
       out.result({ buckets }, () =>
         out.table(
           ["bucket", "key"],
-          buckets.map((one) => [one.bucket, one.state]),
+          buckets.map((one) => [one.bucket, String(one.state)]),
         ),
       );
     });
@@ -82,7 +75,7 @@ function rewrapCommand(): Command {
     .option("--reason <text>", "the reason for the change, which is stored with it")
     .action(async (bucket: string, options: ReasonOption, self: Command) => {
       const context = contextOf(self);
-      const { nodes } = await context.client.get<KeyAnswer>(pathOf(bucket));
+      const { nodes } = await context.client.get(pathOf(bucket));
       if (nodes[0]?.state !== "encrypted")
         throw new CliError(EXIT.failed, `bucket ${bucket} is not encrypted: see starling bucket ls`);
       show(context, await put(context, bucket, options));
@@ -108,7 +101,7 @@ function destroyCommand(): Command {
       const context = contextOf(self);
       const { out, client } = context;
       if (options.dryRun) {
-        const trial = await client.json<{ records: number }>("DELETE", `${pathOf(bucket)}?dryRun`);
+        const trial = await client.json("DELETE", `${pathOf(bucket)}?dryRun`);
         out.result(trial, () => out.line(`${formatCount(trial.records)} records would be lost for good`));
         return;
       }
@@ -117,7 +110,7 @@ function destroyCommand(): Command {
           EXIT.usage,
           `this destroys all data of bucket ${bucket}: to confirm, add --confirm ${bucket}`,
         );
-      const answer = await client.json<KeyAnswer>("DELETE", pathOf(bucket), undefined, {
+      const answer = await client.json("DELETE", pathOf(bucket), undefined, {
         headers: writeHeaders(options),
       });
       show(context, answer);
@@ -135,10 +128,10 @@ function destroyCommand(): Command {
 }
 
 function put({ client }: Context, bucket: string, options: ReasonOption): Promise<KeyAnswer> {
-  return client.json<KeyAnswer>("PUT", pathOf(bucket), undefined, { headers: writeHeaders(options) });
+  return client.json("PUT", pathOf(bucket), undefined, { headers: writeHeaders(options) });
 }
 
-function pathOf(bucket: string): string {
+function pathOf(bucket: string): `/v1/buckets/${string}/key` {
   return `/v1/buckets/${encodeURIComponent(bucket)}/key`;
 }
 

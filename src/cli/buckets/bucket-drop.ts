@@ -1,4 +1,5 @@
 import { Command, Option } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatCount } from "../output/format.ts";
@@ -15,18 +16,7 @@ interface DropOptions {
   readonly reason?: string;
 }
 
-interface Drop {
-  readonly bucket: string;
-  readonly state: "running" | "done" | "cancelled";
-  readonly recordsLeft: number | null;
-  readonly waitsFor: readonly string[];
-  readonly kept: readonly string[];
-}
-
-interface Trial extends Pick<Drop, "kept"> {
-  readonly records: number;
-  readonly away: readonly string[];
-}
+type Drop = ResponseOf<"GET /v1/buckets/{bucket}/drop">;
 
 export function dropCommand(): Command {
   const cancel = new Option("--cancel", "stop a drop that runs; the records that it has deleted stay deleted");
@@ -48,9 +38,9 @@ export function dropCommand(): Command {
 
 async function drop(context: Context, bucket: string, options: DropOptions): Promise<void> {
   const { client, out } = context;
-  const path = `${bucketPath(bucket)}/drop`;
+  const path = `${bucketPath(bucket)}/drop` as const;
   if (options.dryRun) {
-    const trial = await client.json<Trial>("POST", `${path}?dryRun`);
+    const trial = await client.json("POST", `${path}?dryRun`);
     return out.result(trial, () => {
       out.line(`${formatCount(trial.records)} records would be deleted`);
       if (trial.away.length > 0) out.note(`the drop would be refused: no answer from ${trial.away.join(", ")}`);
@@ -60,8 +50,8 @@ async function drop(context: Context, bucket: string, options: DropOptions): Pro
   if (!options.cancel && options.confirm !== bucket)
     throw new CliError(EXIT.usage, `this deletes all records of bucket ${bucket}: to confirm, add --confirm ${bucket}`);
   const headers = writeHeaders(options);
-  let now = await client.json<Drop>(options.cancel ? "DELETE" : "POST", path, undefined, { headers });
-  for (let said = ""; now.state === "running" && options.wait; now = await client.get<Drop>(path)) {
+  let now = await client.json(options.cancel ? "DELETE" : "POST", path, undefined, { headers });
+  for (let said = ""; now.state === "running" && options.wait; now = await client.get(path)) {
     const waits = now.waitsFor.length > 0 ? `; the drop waits: ${now.waitsFor.join("; ")}` : "";
     const text = `${formatCount(now.recordsLeft ?? 0)} records are left${waits}`;
     if (text !== said) out.note(text);

@@ -1,5 +1,6 @@
 import { Command } from "commander";
 import { BUCKET_TYPES } from "../../../crdt/type-names.ts";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatBytes, formatCount } from "../output/format.ts";
@@ -9,26 +10,9 @@ const SETTINGS = ["type", "quota", "history", "ttl"] as const;
 type Setting = (typeof SETTINGS)[number];
 type SettingOptions = Partial<Record<Setting | "reason", string>>;
 
-interface Settings extends Readonly<Record<Setting, string | null>> {
-  readonly bucket: string;
-  readonly version: number;
-}
+type Listed = ResponseOf<"GET /v1/buckets">["buckets"][number];
 
-interface Listed extends Settings {
-  readonly home: string;
-  readonly state: string;
-  readonly records: number | null;
-  readonly bytes: number | null;
-  readonly quotaBytes: number | null;
-}
-
-interface List {
-  readonly buckets: readonly Listed[];
-  readonly missing?: readonly string[];
-  readonly leftOut?: readonly string[];
-}
-
-export function bucketPath(bucket: string): string {
+export function bucketPath(bucket: string): `/v1/buckets/${string}` {
   return `/v1/buckets/${encodeURIComponent(bucket)}`;
 }
 
@@ -85,7 +69,7 @@ async function put(
   const named = SETTINGS.filter((name) => options[name] !== undefined);
   const body = Object.fromEntries(named.map((name) => [name, options[name] === "none" ? null : options[name]]));
   const headers = { ...writeHeaders(options), ...condition };
-  const answer = await client.json<Settings>("PUT", bucketPath(bucket), body, { headers });
+  const answer = await client.json("PUT", bucketPath(bucket), body, { headers });
   out.result(answer, () =>
     out.table(["bucket", ...SETTINGS], [[bucket, ...SETTINGS.map((name) => answer[name] ?? "")]]),
   );
@@ -99,7 +83,7 @@ export function listAllCommand(): Command {
     .action(async (bucket: string | undefined, options: { bytes?: boolean }, self: Command) => {
       const { client, out } = contextOf(self);
       const query = new URLSearchParams({ ...(bucket && { bucket }), ...(options.bytes && { bytes: "true" }) });
-      const answer = await client.get<List>(`/v1/buckets?${query}`);
+      const answer = await client.get(`/v1/buckets?${query}`);
       if (bucket && answer.buckets.length === 0 && !answer.missing && !answer.leftOut)
         throw new CliError(EXIT.notFound, `there is no bucket ${bucket}: it has neither records nor settings`);
       out.result(answer, () => {

@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import type { Lacking, ResponseOf } from "../../api/http/response-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { type NodeView, roleText } from "../framework/node-discovery.ts";
@@ -11,37 +12,8 @@ export function clusterCommands(): Command[] {
   return [statusCommand("status"), healthCommand("health"), syncCommand(), repairCommand(), waitCommand()];
 }
 
-interface Check {
-  readonly name: string;
-  readonly ok: boolean;
-  readonly warning?: boolean;
-  readonly detail: string;
-}
-
-interface HealthAnswer {
-  readonly state: string;
-  /** Absent in answers of older nodes. */
-  readonly version?: string;
-  readonly checks: readonly Check[];
-}
-
-interface StatusAnswer {
-  readonly state: string;
-  readonly cluster: { readonly id: string; readonly name: string };
-  readonly node: string;
-  readonly region: string;
-  readonly version: string;
-  readonly leader: string | null;
-  readonly term: number;
-  readonly config: { readonly version: number | null };
-  readonly nodes: readonly NodeView[];
-  readonly records: number;
-  readonly digest: string;
-  readonly converged: boolean;
-  /** Absent in answers of older nodes, which have only `converged`. */
-  readonly sameData?: { readonly answer: boolean | null; readonly since?: string | null };
-  readonly checks: readonly Check[];
-}
+type StatusAnswer = Lacking<ResponseOf<"GET /cluster/status">, "sameData">;
+type HealthAnswer = Lacking<ResponseOf<"GET /cluster/health">, "version">;
 
 /** @param line the command as it is typed after `starling` */
 export function statusCommand(line: string): Command {
@@ -49,7 +21,7 @@ export function statusCommand(line: string): Command {
     .description("show the state of the cluster, as one node sees it")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const status = await client.get<StatusAnswer>("/cluster/status");
+      const status: StatusAnswer = await client.get("/cluster/status");
       out.result(status, () => {
         out.table(
           ["cluster", "node", "region", "state", "leader", "term", "config", "records", "digest", "converged"],
@@ -119,7 +91,7 @@ export function healthCommand(line: string): Command {
     .description("show the node's health checks; exit code 1 if one fails, but not for a warning")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const health = await client.json<HealthAnswer>("GET", "/cluster/health", undefined, { allow: [503] });
+      const health: HealthAnswer = await client.json("GET", "/cluster/health", undefined, { allow: [503] });
       out.result(health, () => {
         out.table(
           ["check", "ok", "detail"],
@@ -136,24 +108,6 @@ export function healthCommand(line: string): Command {
   return withExamples(command, ["in a script", `${line} --json >health.json || echo 'look at it'`]);
 }
 
-interface SyncAnswer {
-  readonly digest: string;
-  readonly records: number;
-  readonly converged: boolean;
-  readonly peers: readonly {
-    readonly node: string;
-    readonly link: string;
-    readonly reason?: string;
-    readonly lastSync: string | null;
-    /** Null until the first comparison has ended. */
-    readonly differences: number | null;
-    readonly sumDifferences: number | null;
-    readonly lag: { readonly to: number | null; readonly from: number | null } | null;
-    readonly sentBytes: number;
-    readonly receivedBytes: number;
-  }[];
-}
-
 /** The node answers after all its peers have answered. It waits up to 15 s for each of them. */
 const SYNC_PATIENCE_MS = 30_000;
 
@@ -162,7 +116,7 @@ function syncCommand(): Command {
     .description("compare this node's data with all nodes that it can reach now, and show what was different")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.json<SyncAnswer>("POST", "/cluster/sync", undefined, {
+      const answer = await client.json("POST", "/cluster/sync", undefined, {
         patienceMs: SYNC_PATIENCE_MS,
       });
       out.result(answer, () => {

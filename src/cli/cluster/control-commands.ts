@@ -1,8 +1,9 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { bucketCommand } from "../buckets/bucket-command.ts";
 import { policyCommand } from "../conflicts/policy-command.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
-import { type NodeView, roleText } from "../framework/node-discovery.ts";
+import { roleText } from "../framework/node-discovery.ts";
 import { initCommand, joinCommand } from "../node/join-commands.ts";
 import { formatBytes } from "../output/format.ts";
 import { type Output, stateText } from "../output/output.ts";
@@ -63,7 +64,7 @@ function peersCommand(): Command {
     .description("list the other members, with what the configuration and gossip say about them")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<{ nodes: readonly NodeView[] }>("/cluster/peers");
+      const answer = await client.get("/cluster/peers");
       out.result(answer, () =>
         out.table(
           ["node", "region", "member", "role", "gossip", "client", "rtt"],
@@ -82,19 +83,12 @@ function peersCommand(): Command {
   return withExamples(command, ["as us sees them", "cluster peers --node http://127.0.0.1:7011"]);
 }
 
-interface LeaderAnswer {
-  readonly leader: string;
-  readonly term: number;
-  readonly region: string | null;
-  readonly client: string | null;
-}
-
 function leaderCommand(): Command {
   const command = new Command("leader")
     .description("show the leader of the Raft group; exit code 3 if the asked node knows none")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<LeaderAnswer>("/cluster/leader");
+      const answer = await client.get("/cluster/leader");
       out.result(answer, () =>
         out.table(["leader", "term", "region", "client"], [[answer.leader, answer.term, answer.region, answer.client]]),
       );
@@ -102,50 +96,16 @@ function leaderCommand(): Command {
   return withExamples(command, ["in a script", "cluster leader --json"]);
 }
 
-interface Times {
-  readonly count: number;
-  readonly p50Ms: number | null;
-  readonly p99Ms: number | null;
-}
+type Times = ConsensusAnswer["figures"]["saveMs"];
 
-interface ConsensusAnswer {
-  readonly node: string;
-  readonly state: string;
-  readonly reason: string | null;
-  readonly role: string;
-  readonly term: number;
-  readonly leader: string | null;
-  readonly voters: readonly string[];
-  readonly learners: readonly string[];
-  readonly indexes: {
-    readonly last: number;
-    readonly committed: number;
-    readonly applied: number;
-    readonly snapshot: number;
-  };
-  readonly followers: readonly { readonly node: string; readonly state: string; readonly lagEntries: number }[];
-  readonly links: readonly {
-    readonly node: string;
-    readonly isUp: boolean;
-    readonly rttMs: number | null;
-    readonly reason: string | null;
-  }[];
-  readonly figures: {
-    readonly terms: number;
-    readonly leaders: number;
-    readonly proposalMs: Times;
-    readonly saveMs: Times;
-  };
-  readonly autopilot: { readonly on: boolean; readonly advice: string | null } | null;
-  readonly config: { readonly version: number | null; readonly hash: string | null };
-}
+type ConsensusAnswer = ResponseOf<"GET /cluster/consensus">;
 
 function consensusCommand(): Command {
   const command = new Command("consensus")
     .description("show the Raft group as the asked node sees it: role, voters, indexes, lag, links, times, autopilot")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<ConsensusAnswer>("/cluster/consensus");
+      const answer = await client.get("/cluster/consensus");
       out.result(answer, () => showConsensus(out, answer));
     });
   return withExamples(
@@ -201,10 +161,7 @@ function snapshotCommand(): Command {
     .description("let a node replace its Raft log by a snapshot of the state now")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.json<{ node: string; index: number; bytes: number; isNew: boolean }>(
-        "POST",
-        "/cluster/snapshot",
-      );
+      const answer = await client.json("POST", "/cluster/snapshot");
       out.result(answer, () =>
         out.line(
           answer.isNew
@@ -228,9 +185,9 @@ function maintenanceCommand(line: string): Command {
       .option("--reason <text>", "the reason for the change, which is stored with it")
       .action(async (node: string, options: { reason?: string }, self: Command) => {
         const { out, client } = contextOf(self);
-        const path = `/cluster/nodes/${encodeURIComponent(node)}/maintenance`;
+        const path = `/cluster/nodes/${encodeURIComponent(node)}/maintenance` as const;
         const headers = writeHeaders(options);
-        const answer = await client.json<{ state: string; version: number }>(method, path, undefined, { headers });
+        const answer = await client.json(method, path, undefined, { headers });
         const state = answer.state === "maintenance" ? "in maintenance" : answer.state;
         out.result(answer, () => out.line(`${node} is ${state} (version ${answer.version})`));
       });

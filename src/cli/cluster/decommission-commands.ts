@@ -1,25 +1,13 @@
 import { Command } from "commander";
+import type { ResponseOf, TrialOf } from "../../api/http/response-types.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { writeHeaders } from "../records/write-options.ts";
 
-interface Obstacle {
-  readonly slug: string;
-  readonly message: string;
-}
+type DryRun = Omit<TrialOf<"POST /cluster/nodes/{id}/drain">, "outcome">;
 
-interface DryRun {
-  readonly possible: boolean;
-  readonly obstacles: readonly Obstacle[];
-}
-
-interface Operation {
-  readonly id?: string;
-  readonly state?: "running" | "done" | "failed";
-  readonly problems?: readonly string[];
-  readonly version: number;
-}
+type Operation = ResponseOf<"GET /v1/operations/{id}">;
 
 interface GoingOptions {
   readonly cluster?: string;
@@ -71,12 +59,7 @@ export function leaveCommand(line: string): Command {
       const { out, client } = contextOf(self);
       const headers = writeHeaders(options);
       const asked = { node, cluster: options.cluster };
-      const answer = await client.json<Operation | { state: "left"; version: number }>(
-        "POST",
-        "/cluster/leave",
-        asked,
-        { headers },
-      );
+      const answer = await client.json("POST", "/cluster/leave", asked, { headers });
       out.result(answer, () =>
         out.line(
           answer.state === "left"
@@ -86,11 +69,6 @@ export function leaveCommand(line: string): Command {
       );
     });
   return withExamples(command, ["the node us-1", `${line} us-1 --cluster birds`]);
-}
-
-interface Removal {
-  readonly mayBeLost: { readonly sentence: string };
-  readonly version: number;
 }
 
 export function removeCommand(line: string): Command {
@@ -104,15 +82,17 @@ export function removeCommand(line: string): Command {
     .action(async (node: string, options: GoingOptions & { evenAlive?: boolean }, self: Command) => {
       const { out, client } = contextOf(self);
       const { cluster } = options;
-      const flags = [...(options.dryRun ? ["dryRun"] : []), ...(options.evenAlive ? ["evenAlive"] : [])];
-      const path = `${pathOf(node)}/remove?${flags.join("&")}`;
-      const answer = await client.json<Removal & DryRun>("POST", path, { cluster }, { headers: writeHeaders(options) });
+      const base = `${pathOf(node)}/remove` as const;
+      const path = options.dryRun
+        ? (`${base}?dryRun${options.evenAlive ? "&evenAlive" : ""}` as const)
+        : (`${base}?${options.evenAlive ? "evenAlive" : ""}` as const);
+      const answer = await client.json("POST", path, { cluster }, { headers: writeHeaders(options) });
       out.result(answer, () => {
-        if (!options.dryRun) out.line(`${node} is removed (version ${answer.version})`);
+        if (!("dryRun" in answer)) out.line(`${node} is removed (version ${answer.version})`);
         else dryText({ out, client }, node, answer);
         out.line(answer.mayBeLost.sentence);
       });
-      if (options.dryRun) mustBePossible(node, answer);
+      if ("dryRun" in answer) mustBePossible(node, answer);
     });
   return withExamples(
     command,
@@ -138,16 +118,16 @@ async function go(context: Context, node: string, way: "drain" | "decommission",
   const timeoutMs = parseDurationMs(options.timeout);
   const headers = writeHeaders(options);
   const asked = { ...(cluster !== undefined && { cluster }) };
-  const path = `${pathOf(node)}/${way}`;
+  const path = `${pathOf(node)}/${way}` as const;
   if (dryRun) {
-    const answer = await client.json<DryRun & { outcome: string }>("POST", `${path}?dryRun`, asked, { headers });
+    const answer = await client.json("POST", `${path}?dryRun`, asked, { headers });
     out.result(answer, () => {
       dryText(context, node, answer);
       out.line(answer.outcome);
     });
     return mustBePossible(node, answer);
   }
-  const begun = await client.json<Operation>("POST", path, asked, { headers });
+  const begun = await client.json("POST", path, asked, { headers });
   const ended = wait ? await waitUntilGone(context, node, begun, timeoutMs) : begun;
   out.result(ended, () =>
     out.line(wait ? `${node} has handed over and is no member any more` : handsOver(node, begun.version, client.url)),
@@ -156,13 +136,13 @@ async function go(context: Context, node: string, way: "drain" | "decommission",
 
 async function cancel({ out, client }: Context, node: string, options: GoingOptions): Promise<void> {
   const headers = writeHeaders(options);
-  const answer = await client.json<{ state: string; version: number }>("DELETE", `${pathOf(node)}/drain`, undefined, {
+  const answer = await client.json("DELETE", `${pathOf(node)}/drain`, undefined, {
     headers,
   });
   out.result(answer, () => out.line(`${node} stays: it is ${answer.state} (version ${answer.version})`));
 }
 
-function pathOf(node: string): string {
+function pathOf(node: string): `/cluster/nodes/${string}` {
   return `/cluster/nodes/${encodeURIComponent(node)}`;
 }
 
@@ -188,7 +168,7 @@ async function waitUntilGone(
       );
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     try {
-      operation = await client.get<Operation>(`/v1/operations/drain-${encodeURIComponent(node)}`);
+      operation = await client.get(`/v1/operations/${encodeURIComponent(`drain-${node}`)}`);
     } catch (error) {
       throw error instanceof CliError ? whyNotKnown(error, node) : error;
     }

@@ -51,13 +51,6 @@ function remarks({ state, gray = [], accusers }: NodeView): string[] {
   return state === "alive" && gray.length > 0 ? [...found, `gray: ${gray.join(", ")}`] : found;
 }
 
-interface RttAnswer {
-  readonly from: string;
-  readonly to: string;
-  readonly estimatedMs: number | null;
-  readonly measuredMs: number | null;
-}
-
 function rttCommand(): Command {
   const command = new Command("rtt")
     .description("estimate the round trip time between two members, from their network coordinates")
@@ -66,7 +59,7 @@ function rttCommand(): Command {
     .action(async (to: string, from: string | undefined, _options, self: Command) => {
       const { out, client } = contextOf(self);
       const query = new URLSearchParams(from === undefined ? { to } : { to, from });
-      const answer = await client.get<RttAnswer>(`/cluster/rtt?${query}`);
+      const answer = await client.get(`/cluster/rtt?${query}`);
       const text = (ms: number | null): string => (ms === null ? "unknown" : `${ms.toFixed(1)} ms`);
       out.result(answer, () =>
         out.table(
@@ -78,25 +71,12 @@ function rttCommand(): Command {
   return withExamples(command, ["between two others", "rtt us ap"]);
 }
 
-interface ReachAnswer {
-  readonly node: string;
-  readonly note?: string;
-  readonly reach: readonly {
-    readonly from: string;
-    readonly to: string;
-    readonly state: string;
-    readonly members: number;
-    readonly accused: readonly string[];
-    readonly accusers: readonly string[];
-  }[];
-}
-
 function reachCommand(): Command {
   const command = new Command("reach")
     .description("show which regions can reach which; concluded from which members suspect which")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<ReachAnswer>("/cluster/reach");
+      const answer = await client.get("/cluster/reach");
       out.result(answer, () => {
         out.table(
           ["from", "to", "state", "accused", "by"],

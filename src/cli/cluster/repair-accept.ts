@@ -1,21 +1,11 @@
+import type { TrialOf } from "../../api/http/response-types.ts";
 import type { Context } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatCount } from "../output/format.ts";
 
-interface Records {
-  readonly count: number;
-  readonly records: readonly { readonly bucket: string; readonly key: string }[];
-}
+type Records = LossAnswer["lost"];
 
-interface LossAnswer {
-  readonly dryRun: boolean;
-  readonly leaves: number;
-  readonly lost: Records;
-  readonly fromPeers: Records;
-  readonly unnamed: number;
-  readonly buckets: readonly string[];
-  readonly problems: readonly string[];
-}
+type LossAnswer = TrialOf<"POST /cluster/repair/accept">;
 
 /** `starling repair --accept`.
  *  @param ask asks the operator; null without a terminal */
@@ -24,8 +14,7 @@ export async function acceptLoss(
   isDryRun: boolean,
   ask: ((question: string) => Promise<string>) | null,
 ): Promise<void> {
-  const post = (dryRun: boolean): Promise<LossAnswer> =>
-    client.json<LossAnswer>("POST", `/cluster/repair/accept?dryRun=${dryRun}`);
+  const post = (dryRun: boolean): Promise<LossAnswer> => client.json("POST", `/cluster/repair/accept?dryRun=${dryRun}`);
   let loss = await post(isDryRun || ask !== null);
   if (!isDryRun && ask && loss.leaves > 0) {
     for (const line of linesOf(loss)) out.note(line);

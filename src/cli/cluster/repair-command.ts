@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatCount, formatSpan } from "../output/format.ts";
@@ -6,18 +7,7 @@ import { Progress } from "../output/progress.ts";
 import { terminal } from "../output/prompt.ts";
 import { acceptLoss } from "./repair-accept.ts";
 
-interface RepairAnswer {
-  readonly id: string;
-  readonly state: "running" | "done" | "failed";
-  readonly started: string;
-  readonly finished: string | null;
-  readonly progress: { readonly done: number; readonly total: number };
-  readonly damagedLeaves: number;
-  readonly healedLeaves: number;
-  readonly repairedRows: number;
-  readonly problems: readonly string[];
-  readonly note?: string;
-}
+type RepairAnswer = ResponseOf<"GET /cluster/repair">;
 
 const POLL_MS = 200;
 
@@ -36,16 +26,17 @@ export function repairCommand(): Command {
       const context = contextOf(self);
       if (options.accept) return acceptLoss(context, options.dryRun === true, terminal());
       const { out, client } = context;
-      let repair = await client.json<RepairAnswer>("POST", "/cluster/repair");
+      let repair = await client.json("POST", "/cluster/repair");
       if (options.wait) repair = await waitForRepair(context, repair);
       out.result(repair, () => {
         if (repair.state === "running") {
           out.line(`repair ${repair.id} is running: GET ${client.url}/v1/operations/${repair.id}`);
           return;
         }
-        const tookMs = Date.parse(repair.finished ?? repair.started) - Date.parse(repair.started);
+        const { started, finished } = repair;
+        const tookMs = started && finished ? Date.parse(finished) - Date.parse(started) : 0;
         out.line(
-          `${repair.progress.done} of ${repair.progress.total} partitions in ${formatSpan(tookMs)}: ${repair.damagedLeaves} damaged leaves found, ${repair.healedLeaves} healed, ${formatCount(repair.repairedRows)} rows repaired`,
+          `${repair.progress.done} of ${repair.progress.total} partitions in ${formatSpan(tookMs)}: ${repair.damagedLeaves} damaged leaves found, ${repair.healedLeaves} healed, ${formatCount(repair.repairedRows ?? 0)} rows repaired`,
         );
         for (const problem of repair.problems) out.note(problem);
         if (repair.note !== undefined) out.note(repair.note);
@@ -62,16 +53,21 @@ export function repairCommand(): Command {
 }
 
 async function waitForRepair({ out, client }: Context, started: RepairAnswer): Promise<RepairAnswer> {
-  const bar = { total: started.progress.total, unit: "partitions" as const, shown: !out.json && process.stderr.isTTY };
+  const bar = {
+    total: started.progress.total ?? 0,
+    unit: "partitions" as const,
+    shown: !out.json && process.stderr.isTTY,
+  };
   const progress = new Progress(bar);
   try {
     let repair = started;
     let shown = 0;
     while (repair.state === "running") {
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-      repair = await client.get<RepairAnswer>(`/v1/operations/${started.id}`);
-      progress.add(repair.progress.done - shown, repair.progress.done - shown);
-      shown = repair.progress.done;
+      repair = await client.get(`/v1/operations/${started.id}`);
+      const { done = shown } = repair.progress;
+      progress.add(done - shown, done - shown);
+      shown = done;
     }
     return repair;
   } finally {

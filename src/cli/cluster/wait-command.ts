@@ -76,6 +76,6 @@ async function lookAt(client: NodeClient, node: string, completeness: Completene
 async function lookOf(client: NodeClient): Promise<Look> {
   const nodes = await nodeViews(client);
   const path = "/cluster/sync/status";
-  const { peers } = await client.get<{ peers: readonly { node: string; since?: string }[] }>(path);
+  const { peers } = await client.get(path);
   return { nodes, linkedSince: new Map(peers.map(({ node, since }) => [node, since])) };
 }

@@ -13,12 +13,6 @@ interface GetOptions {
   readonly events?: string;
 }
 
-interface ConfigAnswer {
-  readonly version: number;
-  readonly hash: string | null;
-  readonly config: unknown;
-}
-
 interface Change {
   readonly path: readonly string[];
   readonly before?: unknown;
@@ -54,7 +48,7 @@ export function configGetCommand(): Command {
       if (options.since !== undefined || options.events !== undefined)
         throw new CliError(EXIT.usage, "--since and --events can only be used with --watch");
       const query = options.consistent ? "?consistent" : "";
-      const answer = await context.client.get<ConfigAnswer>(`/v1/config${query}`);
+      const answer = await context.client.get(`/v1/config${query}`);
       context.out.result(answer, () => context.out.jsonLine(exactText(answer.config, 2)));
       if (!context.out.json) context.out.note(`version ${answer.version}, hash ${answer.hash ?? "unknown"}`);
     });
@@ -71,7 +65,7 @@ async function watch(context: Context, { since, events, consistent }: GetOptions
     throw new CliError(EXIT.usage, "--watch follows a single node, which --consistent doesn't: leave --consistent out");
   let left = events === undefined ? Number.POSITIVE_INFINITY : positive(events, "--events", EVENTS_MAX);
   const after = since === undefined ? "" : `&since=${encodeURIComponent(since)}`;
-  const path = `/v1/config?watch${after}`;
+  const path = `/v1/config?watch${after}` as const;
   const { body } = await context.client.request("GET", path, { patienceMs: WATCH_PATIENCE_MS });
   if (!body) throw new CliError(EXIT.unavailable, `${context.client.url} answered without a stream of events`);
   for await (const { name, data } of eventsOf(body, context.client.url)) {

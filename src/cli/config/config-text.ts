@@ -1,4 +1,5 @@
 import { Command, Option } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { bytesIfThere } from "../framework/text-file.ts";
@@ -7,15 +8,7 @@ import { type Output, preview } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { eventsOf, WATCH_PATIENCE_MS } from "./config-get.ts";
 
-interface TextView {
-  readonly name?: string;
-  readonly version: number;
-  readonly format: "yaml" | "json" | null;
-  readonly bytes: number;
-  readonly by: string;
-  readonly reason: string | null;
-  readonly at: string;
-}
+type TextView = ResponseOf<"GET /v1/config/texts">["texts"][number];
 
 /** `starling config text`: an application's own configuration or policies, on which the cluster agrees. */
 export function configTextCommand(): Command {
@@ -31,14 +24,14 @@ export function configTextCommand(): Command {
 
 const ALL = "/v1/config/texts";
 
-function pathOf(name: string): string {
+function pathOf(name: string): `${typeof ALL}/${string}` {
   return `${ALL}/${encodeURIComponent(name)}`;
 }
 
 function listCommand(): Command {
   const command = new Command("ls").description("list the texts").action(async (_options, self: Command) => {
     const { out, client } = contextOf(self);
-    const answer = await client.get<{ texts: readonly TextView[] }>(ALL);
+    const answer = await client.get(ALL);
     out.result(answer, () => showVersions(out, answer.texts));
   });
   return withExamples(command, ["all of them", "config text ls"]);
@@ -118,7 +111,7 @@ function setCommand(): Command {
       const format = options.format ?? (file.endsWith(".json") ? "json" : "yaml");
       const headers = { "content-type": `application/${format}`, ...conditionOf(options) };
       const response = await client.request("PUT", pathOf(name), { body, headers });
-      const answer = (await response.json()) as { version: number };
+      const answer = (await response.json()) as ResponseOf<"PUT /v1/config/texts/{id}">;
       out.result(answer, () => out.line(`${name} has version ${answer.version}`));
     });
   return withExamples(
@@ -146,7 +139,7 @@ function historyCommand(): Command {
     .argument("<name>")
     .action(async (name: string, _options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<{ history: readonly TextView[] }>(`${pathOf(name)}/history`);
+      const answer = await client.get(`${pathOf(name)}/history`);
       out.result(answer, () =>
         showVersions(
           out,
@@ -165,7 +158,7 @@ function watchCommand(): Command {
     .action(async (name: string, { since }: { since?: string }, self: Command) => {
       const { out, client } = contextOf(self);
       const after = since === undefined ? "" : `&since=${encodeURIComponent(since)}`;
-      const path = `${pathOf(name)}?watch${after}`;
+      const path = `${pathOf(name)}?watch${after}` as const;
       const { body } = await client.request("GET", path, { patienceMs: WATCH_PATIENCE_MS });
       if (!body) throw new CliError(EXIT.unavailable, `${client.url} answered without a stream of events`);
       for await (const event of eventsOf(body, client.url)) out.jsonLine(event.data);

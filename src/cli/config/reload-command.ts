@@ -1,17 +1,8 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 
-interface Changed {
-  readonly name: string;
-  readonly before: string;
-  readonly after: string;
-}
-
-interface ReloadAnswer {
-  readonly node: string;
-  readonly changed: readonly Changed[];
-  readonly waiting: readonly Changed[];
-}
+type Changed = ResponseOf<"POST /v1/reload">["changed"][number];
 
 /** `starling reload`: lets a running node read its settings again. */
 export function reloadCommand(): Command {
@@ -21,7 +12,7 @@ export function reloadCommand(): Command {
     )
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.json<ReloadAnswer>("POST", "/v1/reload");
+      const answer = await client.json("POST", "/v1/reload");
       const { node, changed, waiting } = answer;
       const rows = (list: readonly Changed[], holds: string): string[][] =>
         list.map(({ name, before, after }) => [name, before || "none", after || "none", holds]);

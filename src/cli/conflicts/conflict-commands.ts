@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import type { Lacking, ResponseOf } from "../../api/http/response-types.ts";
 import { positive } from "../framework/arguments.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { keyPath, type NodeClient } from "../framework/http-client.ts";
@@ -63,7 +64,7 @@ export async function listConflicts(
   const query = queryOf(filter);
   do {
     query.set("limit", String(Math.min(1000, limit - conflicts.length)));
-    const page: { conflicts: ConflictView[]; cursor?: string } = await client.get(`/v1/conflicts?${query}`);
+    const page: ResponseOf<"GET /v1/conflicts"> = await client.get(`/v1/conflicts?${query}`);
     conflicts.push(...page.conflicts);
     if (page.cursor === undefined) return { conflicts, more: false };
     query.set("cursor", page.cursor);
@@ -90,7 +91,7 @@ function showCommand(): Command {
     .argument("<id>")
     .action(async (id: string, _options, self: Command) => {
       const { out, client } = contextOf(self);
-      const conflict = await client.get<ConflictView>(`/v1/conflicts/${encodeURIComponent(id)}`);
+      const conflict = await client.get(`/v1/conflicts/${encodeURIComponent(id)}`);
       out.result(conflict, () => showConflict(out, conflict));
     });
   return withExamples(command, ["all sides", "conflicts show AbC…"]);
@@ -144,31 +145,7 @@ function distinct(dots: readonly DotView[], of: (dot: DotView) => string): strin
   return [...new Set(dots.map(of))].join(", ");
 }
 
-export interface ExplainAnswer {
-  readonly bucket: string;
-  readonly key: string;
-  readonly node: string;
-  readonly partition: number;
-  readonly policy: { readonly name: string };
-  readonly shown: unknown;
-  readonly type: string | null;
-  readonly conflict: string | null;
-  readonly dots: readonly (DotView & { path?: readonly string[]; value?: unknown; shown: boolean; why: string })[];
-  readonly deletion: { readonly author: string; readonly node: string; readonly time: string } | null;
-  /** Absent in answers of older nodes. */
-  readonly held?: readonly {
-    readonly path: readonly string[];
-    readonly node: string;
-    readonly down: number | string | null;
-    readonly up: number | string | null;
-  }[];
-  readonly journal: readonly {
-    readonly time: string;
-    readonly event: string;
-    readonly by?: { author: string; reason?: string };
-    readonly lost: readonly { readonly path: readonly string[]; readonly value?: unknown }[];
-  }[];
-}
+export type ExplainAnswer = Lacking<ResponseOf<"GET /v1/explain/{bucket}/{key}">, "held">;
 
 export function explainCommand(): Command {
   const command = new Command("explain")
@@ -179,7 +156,7 @@ export function explainCommand(): Command {
     .argument("<key>")
     .action(async (bucket: string, key: string, _options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<ExplainAnswer>(keyPath("/v1/explain", bucket, key));
+      const answer = await client.get(keyPath("/v1/explain", bucket, key));
       out.result(answer, () => showExplanation(out, answer));
     });
   return withExamples(command, ["who wrote what", "explain demo greeting"]);

@@ -1,34 +1,17 @@
 import type { Command } from "commander";
 import { TYPE_NAMES } from "../../../crdt/type-names.ts";
+import type { Lacking, ResponseOf } from "../../api/http/response-types.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
-import type { DotView, SiblingView } from "../records/kv-command.ts";
 
-/** A conflict, as `GET /v1/conflicts` and `/v1/conflicts/{id}` return it. */
-export interface ConflictView {
-  readonly id: string;
-  readonly bucket: string;
-  readonly key: string;
-  readonly state: string;
-  readonly policy: { readonly name: string };
-  readonly shown: unknown;
+type Listed = Lacking<ResponseOf<"GET /v1/conflicts">["conflicts"][number], "openedAt">;
+type Single = ResponseOf<"GET /v1/conflicts/{id}">;
+
+/** A conflict from a list, or a single one, which has more. */
+export interface ConflictView extends Omit<Listed, "places">, Pick<Single, "outdated"> {
   readonly places: readonly PlaceView[];
-  /** Absent in answers of older nodes. */
-  readonly openedAt?: string;
-  /** The id that was asked for, if the siblings have changed since then. */
-  readonly outdated?: string;
 }
 
-export interface PlaceView {
-  readonly path: readonly string[];
-  readonly kind: "siblings" | "clash";
-  /** The dot of the value that shows. Null if all values show, or a value that a policy made of them. */
-  readonly shown: string | null;
-  readonly siblings: readonly SiblingView[];
-  /** The value before the conflict, or why it is unknown. Only in the answer for a single conflict. */
-  readonly base?: (DotView & { readonly value?: unknown }) | null;
-  readonly why?: string;
-  readonly proposal?: { readonly value: unknown; readonly contested: readonly (readonly string[])[] } | null;
-}
+export type PlaceView = Listed["places"][number] & Partial<Single["places"][number]>;
 
 /** Filters that choose the conflicts to list, or to settle together. */
 export interface ConflictFilter {

@@ -1,4 +1,5 @@
 import { Command, Option } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { POLICY_NAMES } from "../../core/conflicts/policy-names.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";
@@ -6,23 +7,11 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
 
-interface Policy {
-  readonly show: string;
-  readonly regions?: readonly string[];
-  readonly w?: string;
-  readonly r?: string;
-  readonly settle?: boolean;
-}
+type FullPolicy = Extract<ResponseOf<"GET /v1/policies/{bucket}">["policy"], { show: "region-order" }>;
+/** Any policy, also one that a person has typed and no node has checked yet. */
+type Policy = { readonly show: string } & Partial<Omit<FullPolicy, "show">>;
 
-interface PolicyAnswer {
-  readonly bucket: string;
-  readonly prefix?: string;
-  readonly version: number;
-  readonly policy: Policy | null;
-  readonly by: string | null;
-  readonly reason: string | null;
-  readonly at: string | null;
-}
+type PolicyAnswer = ResponseOf<"GET /v1/policies">["policies"][number];
 
 /** `starling policy`: chooses which of several concurrent values a bucket shows. */
 export function policyCommand(): Command {
@@ -40,7 +29,7 @@ function listCommand(): Command {
     .description("list the buckets and the prefixes of keys that have their own policy")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<{ policies: readonly PolicyAnswer[] }>("/v1/policies");
+      const answer = await client.get("/v1/policies");
       out.result(answer, () => showPolicies(out, answer.policies));
     });
   return withExamples(command, ["all of them", "policy ls"]);
@@ -53,7 +42,7 @@ function getCommand(): Command {
     .addOption(prefixOption())
     .action(async (bucket: string, { prefix }: OfKeys, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<PolicyAnswer>(pathOf(bucket, prefix));
+      const answer = await client.get(pathOf(bucket, prefix));
       out.result(answer, () => showPolicies(out, [answer]));
     });
   return withExamples(command, ["version 0 is the default", "policy get carts"]);
@@ -132,7 +121,7 @@ function setCommand(): Command {
         ...(options.w !== undefined && { w: options.w }),
         ...(options.r !== undefined && { r: options.r }),
       };
-      const answer = await client.json<{ version: number }>("PUT", path, policy, { headers });
+      const answer = await client.json("PUT", path, policy, { headers });
       out.result(answer, () => out.line(`${keys} has policy ${textOf(policy)} (version ${answer.version})`));
     });
   return withExamples(
@@ -146,17 +135,7 @@ function setCommand(): Command {
   );
 }
 
-interface Tally {
-  readonly conflicts: number;
-  readonly changes: number;
-  readonly unknown?: number;
-}
-
-interface Simulated {
-  readonly open: Tally;
-  readonly past: Tally;
-  readonly changes: readonly { key: string; at?: string; before: unknown; after: unknown }[];
-}
+type Simulated = ResponseOf<"POST /v1/policies/{bucket}/simulate">;
 
 function simulateCommand(): Command {
   const command = withPolicy(new Command("simulate"), POLICIES)
@@ -166,8 +145,8 @@ function simulateCommand(): Command {
       const { out, client } = contextOf(self);
       const query = new URLSearchParams({ limit: options.limit });
       if (options.prefix !== undefined) query.set("prefix", options.prefix);
-      const path = `${pathOf(bucket)}/simulate?${query}`;
-      const answer = await client.json<Simulated>("POST", path, policyFrom(show, options));
+      const path = `${pathOf(bucket)}/simulate?${query}` as const;
+      const answer = await client.json("POST", path, policyFrom(show, options));
       out.result(answer, () => showSimulated(out, answer));
     });
   return withExamples(command, ["before it is set", "policy simulate carts union"]);
@@ -196,8 +175,8 @@ function historyCommand(): Command {
     .addOption(prefixOption())
     .action(async (bucket: string, { prefix }: OfKeys, self: Command) => {
       const { out, client } = contextOf(self);
-      const path = `${pathOf(bucket)}/history${queryOf(prefix)}`;
-      const answer = await client.get<{ history: readonly PolicyAnswer[] }>(path);
+      const path = `${pathOf(bucket)}/history${queryOf(prefix)}` as const;
+      const answer = await client.get(path);
       out.result(answer, () =>
         showPolicies(
           out,
@@ -208,11 +187,11 @@ function historyCommand(): Command {
   return withExamples(command, ["newest first", "policy history carts"]);
 }
 
-function pathOf(bucket: string, prefix?: string): string {
+function pathOf(bucket: string, prefix?: string): `/v1/policies/${string}` {
   return `/v1/policies/${encodeURIComponent(bucket)}${queryOf(prefix)}`;
 }
 
-function queryOf(prefix: string | undefined): string {
+function queryOf(prefix: string | undefined): "" | `?${string}` {
   return prefix === undefined ? "" : `?prefix=${encodeURIComponent(prefix)}`;
 }
 

@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { parseExact, sendable } from "../framework/exact-json.ts";
@@ -7,7 +8,7 @@ import type { NodeClient } from "../framework/http-client.ts";
 import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import { valueText } from "../records/kv-command.ts";
-import { type ConflictFilter, type ConflictView, queryOf, withFilters } from "./conflict-views.ts";
+import { type ConflictFilter, queryOf, withFilters } from "./conflict-views.ts";
 
 interface ResolveOptions extends ConflictFilter {
   readonly choose?: string[];
@@ -56,7 +57,7 @@ export function resolveCommand(): Command {
 }
 
 async function resolveOne(out: Output, client: NodeClient, id: string, options: ResolveOptions): Promise<void> {
-  const answer = await client.json<{ settled: boolean; shown: unknown; bucket: string; key: string }>(
+  const answer = await client.json(
     "POST",
     `/v1/conflicts/${encodeURIComponent(id)}/resolve${options.dryRun ? "?dryRun=true" : ""}`,
     await resolveBody(client, id, options),
@@ -83,7 +84,7 @@ async function resolveBody(
   const because = reason === undefined ? {} : { reason };
   if (take !== undefined) return { take: ruleOf(take), ...because };
   if (value === undefined) return { choose, values: set?.map(fieldValue), ...because };
-  const { places } = await client.get<ConflictView>(`/v1/conflicts/${encodeURIComponent(id)}`);
+  const { places } = await client.get(`/v1/conflicts/${encodeURIComponent(id)}`);
   const types = new Set(places.flatMap(({ siblings }) => siblings.map(({ contentType }) => contentType)));
   return { value: valueLike(value, types.size === 1 ? [...types][0] : undefined), ...because };
 }
@@ -99,11 +100,7 @@ function fieldValue(text: string): { path: string[]; value: unknown } {
   return { path: text.slice(0, at).split("."), value: valueLike(text.slice(at + 1), undefined) };
 }
 
-interface BulkAnswer {
-  readonly settled: readonly { readonly bucket: string; readonly key: string; readonly shown: unknown }[];
-  readonly left: readonly { id: string; bucket: string; key: string; why: string; detail: string }[];
-  readonly cursor?: string;
-}
+type BulkAnswer = ResponseOf<"POST /v1/conflicts/resolve">;
 
 async function resolveAll(out: Output, client: NodeClient, options: ResolveOptions): Promise<void> {
   const { take, reason, dryRun } = options;
@@ -145,14 +142,8 @@ export function undoCommand(): Command {
     .option("--dry-run", "only show the result, without changing anything")
     .action(async (id: string, { reason, dryRun }: { reason?: string; dryRun?: boolean }, self: Command) => {
       const { out, client } = contextOf(self);
-      const path = `/v1/conflicts/${encodeURIComponent(id)}/undo${dryRun ? "?dryRun=true" : ""}`;
-      const answer = await client.json<{
-        bucket: string;
-        key: string;
-        values: number;
-        place: "instead" | "beside";
-        conflict?: string | null;
-      }>("POST", path, reason === undefined ? {} : { reason });
+      const path = `/v1/conflicts/${encodeURIComponent(id)}/undo${dryRun ? "?dryRun=true" : ""}` as const;
+      const answer = await client.json("POST", path, reason === undefined ? {} : { reason });
       out.result(answer, () => {
         const { bucket, key, values, place, conflict } = answer;
         const where = place === "instead" ? "in place of what settled it" : "beside what was written since";

@@ -1,9 +1,7 @@
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { NodeClient } from "../framework/http-client.ts";
 
-export interface NodeState {
-  readonly digest: string;
-  readonly records: number;
-}
+export type NodeState = Pick<ResponseOf<"GET /cluster/sync/status">, "digest" | "records">;
 
 export interface Convergence {
   readonly states: readonly NodeState[];
@@ -17,7 +15,7 @@ const POLL_MS = 100;
 export function statesOf(urls: readonly string[]): Promise<NodeState[]> {
   return Promise.all(
     urls.map(async (url) => {
-      const { digest, records } = await new NodeClient(url).get<NodeState>("/cluster/sync/status");
+      const { digest, records } = await new NodeClient(url).get("/cluster/sync/status");
       return { digest, records };
     }),
   );

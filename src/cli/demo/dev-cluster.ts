@@ -2,6 +2,7 @@ import type { ChildProcess } from "node:child_process";
 import { spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { parseLogLine, prettyLine } from "../../runtime/logging/log-line.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { writeSecretFile } from "../node/cluster-file.ts";
@@ -60,7 +61,7 @@ export async function checkNotRunning(plan: DevPlan): Promise<void> {
 async function clusterIdAt(url: string): Promise<string | null> {
   try {
     const response = await fetch(`${url}/cluster/status`, { signal: AbortSignal.timeout(1000) });
-    const status = (await response.json()) as { cluster?: { id?: string } };
+    const status = (await response.json()) as Partial<ResponseOf<"GET /cluster/status">>;
     return status.cluster?.id ?? null;
   } catch {
     return null; // nobody, or somebody else: the check of ports says so

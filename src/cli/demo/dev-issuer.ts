@@ -1,3 +1,5 @@
+import type { ResponseAt } from "../../api/http/response-types.ts";
+import type { Problem } from "../framework/http-client.ts";
 import { DEV_HOST, type DevPlan } from "./dev-plan.ts";
 import { type ServedIssuer, serveTrialIssuer, TRIAL_AUDIENCE } from "./trial-issuer.ts";
 
@@ -21,19 +23,23 @@ export function startDevIssuer({ basePort, salt }: DevPlan): Promise<ServedIssue
 /** Lets the dev cluster accept the issuer's tokens. What its user has changed of the issuer or the role stays. Rejects with an Error that
  *  says why not. */
 export async function nameDevIssuer({ basePort }: DevPlan, url: string): Promise<void> {
-  const ask = async <T>(method: string, path: string, data?: object): Promise<T> => {
+  const ask = async <M extends string, P extends string>(
+    method: M,
+    path: P,
+    data?: object,
+  ): Promise<ResponseAt<M, `/v1/${P}`>> => {
     const response = await fetch(`http://${DEV_HOST}:${basePort}/v1/${path}`, {
       method,
       signal: AbortSignal.timeout(TIMEOUT_MS),
       ...(data && { headers: { "content-type": "application/json" }, body: JSON.stringify(data) }),
     });
-    const answer = (await response.json()) as T & { detail?: string };
-    if (!response.ok) throw new Error(answer.detail);
-    return answer;
+    const answer: unknown = await response.json();
+    if (!response.ok) throw new Error((answer as Problem).detail);
+    return answer as ResponseAt<M, `/v1/${P}`>;
   };
-  const { issuers } = await ask<{ issuers: { issuer: string; url: string; roles: string[] }[] }>("GET", "issuers");
+  const { issuers } = await ask("GET", "issuers");
   if (issuers.some((one) => one.url === url)) return;
-  const { roles } = await ask<{ roles: { role: string }[] }>("GET", "roles");
+  const { roles } = await ask("GET", "roles");
   if (!roles.some(({ role }) => role === ROLE)) await ask("PUT", `roles/${ROLE}`, { grants: GRANTS });
   const before = issuers.find(({ issuer }) => issuer === ISSUER);
   await ask("PUT", `issuers/${ISSUER}`, { url, audiences: [TRIAL_AUDIENCE], roles: before?.roles ?? [ROLE] });

@@ -1,12 +1,9 @@
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { CliError, EXIT, type ExitCode } from "../framework/exit.ts";
 import { NodeClient } from "../framework/http-client.ts";
 
 /** The cuts and delays that a node simulates in dev mode. `PUT /v1/dev/network` replaces all of them. */
-export interface NetworkRules {
-  readonly cut: readonly RegionPair[];
-  readonly delayMs: Readonly<Record<string, number>>;
-  readonly lossPercent: Readonly<Record<string, number>> | number;
-}
+export type NetworkRules = ResponseOf<"GET /v1/dev/network">;
 
 export type RegionPair = readonly [string, string];
 
@@ -33,7 +30,7 @@ export async function changeRules(
   change: (rules: NetworkRules) => NetworkRules,
 ): Promise<RulesChange> {
   const before = await Promise.all(
-    urls.map((url) => unless([EXIT.unreachable, EXIT.notFound], () => new NodeClient(url).get<NetworkRules>(PATH))),
+    urls.map((url) => unless([EXIT.unreachable, EXIT.notFound], () => new NodeClient(url).get(PATH))),
   );
   const notInDevMode = urls.filter((_url, at) => before[at] === EXIT.notFound);
   const first = before.find((answer) => typeof answer === "object");
@@ -41,7 +38,7 @@ export async function changeRules(
   const rules = change(first);
   const others = urls.filter((url) => !notInDevMode.includes(url));
   const after = await Promise.all(
-    others.map((url) => unless([EXIT.unreachable], () => new NodeClient(url).json<NetworkRules>("PUT", PATH, rules))),
+    others.map((url) => unless([EXIT.unreachable], () => new NodeClient(url).json("PUT", PATH, rules))),
   );
   return { rules, unreachable: others.filter((_url, at) => after[at] === EXIT.unreachable), notInDevMode };
 }

@@ -78,9 +78,7 @@ async function importPlan({ narrator }: TourStage, plan: readonly RegionImport[]
 }
 
 async function citiesAt(url: string): Promise<number> {
-  const { buckets } = await new NodeClient(url).get<{ buckets: readonly { bucket: string; records: number }[] }>(
-    "/v1/kv",
-  );
+  const { buckets } = await new NodeClient(url).get("/v1/kv");
   return buckets.find(({ bucket }) => bucket === CITIES_BUCKET)?.records ?? 0;
 }
 
@@ -114,7 +112,7 @@ async function showOneCity(stage: TourStage, cities: readonly City[], writtenAt:
   const path = keyPath("/v1/kv", CITIES_BUCKET, cityKey(city));
   narrator.say(`written in ${writtenAt.region}, read in ${home.region}:`);
   narrator.command(`curl -s '${home.url}${path}'`);
-  const value = await new NodeClient(home.url).get<{ name?: string }>(path);
+  const value = (await new NodeClient(home.url).get(path)) as Partial<City>;
   narrator.say(JSON.stringify(value));
   narrator.claim(`${home.region} has ${city.name}, which ${writtenAt.region} took`, value.name === city.name, value);
 }

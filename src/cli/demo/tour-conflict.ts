@@ -1,4 +1,4 @@
-import { type ExplainAnswer, listConflicts, showConflict, showExplanation } from "../conflicts/conflict-commands.ts";
+import { listConflicts, showConflict, showExplanation } from "../conflicts/conflict-commands.ts";
 import type { ConflictView } from "../conflicts/conflict-views.ts";
 import { keyPath, NodeClient } from "../framework/http-client.ts";
 import { nodeViews, type ReachableNode } from "../framework/node-discovery.ts";
@@ -198,7 +198,7 @@ export async function settleConflict(stage: TourStage): Promise<void> {
   narrator.command(`starling conflicts show ${conflict.id} --node ${home.url}`);
   narrator.show((out) => showConflict(out, conflict));
   narrator.command(`starling explain ${BUCKET} motto --node ${home.url}`);
-  const why = await new NodeClient(home.url).get<ExplainAnswer>(keyPath("/v1/explain", BUCKET, "motto"));
+  const why = await new NodeClient(home.url).get(keyPath("/v1/explain", BUCKET, "motto"));
   narrator.show((out) => showExplanation(out, why));
   await resolveAt(stage, conflict);
 }

@@ -1,3 +1,4 @@
+import type { ResponseAt } from "../../api/http/response-types.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
 import { whyNotNow } from "../node/clock-check.ts";
@@ -69,8 +70,13 @@ export class NodeClient {
     return answer;
   }
 
-  /** Returns the JSON of the answer, with all digits of its numbers. The caller names the type, which the API guarantees. */
-  async json<T>(method: string, path: string, data?: unknown, options: RequestOptions = {}): Promise<T> {
+  /** Returns the JSON of the answer, with all digits of its numbers. Its type is the one that the route declares. */
+  async json<M extends string, P extends string, const D = undefined>(
+    method: M,
+    path: P,
+    data?: D,
+    options: RequestOptions = {},
+  ): Promise<ResponseAt<M, P, D>> {
     const headers = { accept: "application/json", ...options.headers };
     const response = await this.request(
       method,
@@ -79,10 +85,10 @@ export class NodeClient {
         ? { ...options, headers }
         : { ...options, body: exactText(data), headers: { "content-type": "application/json", ...headers } },
     );
-    return parseExact(await response.text()) as T;
+    return parseExact(await response.text()) as ResponseAt<M, P, D>;
   }
 
-  get<T>(path: string): Promise<T> {
+  get<P extends string>(path: P): Promise<ResponseAt<"GET", P>> {
     return this.json("GET", path);
   }
 
@@ -151,15 +157,16 @@ function parseProblem(text: string): Problem | null {
 
 /** Returns a path that ends in a key, such as `/v1/kv/{bucket}/{key…}`. A URL would change the path of some keys (empty keys, and keys with
  *  `.` or `..` segments): these are sent as `?key64=`. */
-export function keyPath(
-  family: string,
+export function keyPath<Family extends string>(
+  family: Family,
   bucket: string,
   key: string,
   query: Readonly<Record<string, string>> = {},
-): string {
+): `${Family}/${string}/${string}` {
   const segments = key.split("/");
   const plain = key !== "" && !segments.some((segment) => segment === "." || segment === "..");
   const path = `${family}/${encodeURIComponent(bucket)}${plain ? `/${segments.map(encodeURIComponent).join("/")}` : ""}`;
   const params = new URLSearchParams(plain ? query : { key64: toBase64Url(utf8(key)), ...query });
-  return params.size === 0 ? path : `${path}?${params}`;
+  // With `key64` the path lacks its last segment, but it leads to the same route.
+  return (params.size === 0 ? path : `${path}?${params}`) as `${Family}/${string}/${string}`;
 }

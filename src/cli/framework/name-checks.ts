@@ -1,8 +1,8 @@
 import type { Command } from "commander";
+import type { ResponseAt } from "../../api/http/response-types.ts";
 import { contextOf } from "./context.ts";
 import { CliError, EXIT, type ExitCode } from "./exit.ts";
 import type { NodeClient } from "./http-client.ts";
-import type { NodeView } from "./node-discovery.ts";
 
 // Many commands may name a bucket that has no record yet, or a region that has no node yet. A mistyped name looks the same, so these
 // commands note on standard error that there is none. Their result and their exit code stay as they are.
@@ -70,11 +70,9 @@ export async function runWithNotes(program: Command, argv: readonly string[]): P
 async function noteUnknown(command: Command): Promise<void> {
   const { out, client } = contextOf(command);
   const [bucket, regions] = [bucketOf(command), regionsOf(command)];
-  const list = bucket
-    ? await tryGet<{ absent?: true }>(client, `/v1/buckets?bucket=${encodeURIComponent(bucket)}`)
-    : null;
+  const list = bucket ? await tryGet(client, `/v1/buckets?bucket=${encodeURIComponent(bucket)}`) : null;
   if (list?.absent) out.note(`there is no bucket ${bucket} so far: it has neither records nor settings`);
-  const view = regions.length > 0 ? await tryGet<{ nodes?: readonly NodeView[] }>(client, "/cluster/nodes") : null;
+  const view = regions.length > 0 ? await tryGet(client, "/cluster/nodes") : null;
   const known = [...new Set(view?.nodes?.flatMap(({ region }) => region ?? []))].sort();
   for (const region of known.length > 0 ? regions : [])
     if (!known.includes(region)) out.note(`no node is in region ${region}; the regions are ${known.join(", ")}`);
@@ -94,9 +92,9 @@ function regionsOf(command: Command): string[] {
 }
 
 /** Null if the node doesn't answer, or if the caller may not ask this. */
-async function tryGet<T>(client: NodeClient, path: string): Promise<T | null> {
+async function tryGet<P extends string>(client: NodeClient, path: P): Promise<ResponseAt<"GET", P> | null> {
   try {
-    return await client.json<T>("GET", path, undefined, { patienceMs: PATIENCE_MS });
+    return await client.json("GET", path, undefined, { patienceMs: PATIENCE_MS });
   } catch (error) {
     if (error instanceof CliError) return null;
     throw error;

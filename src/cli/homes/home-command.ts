@@ -1,32 +1,14 @@
 import { Command, Option } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatBytes, formatCount } from "../output/format.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { type ConfirmOptions, type Consequences, confirm, showConsequences, YES } from "./home-confirm.ts";
 
-interface ShardView {
-  readonly shard: string;
-  readonly holds: readonly string[];
-  readonly ready: readonly string[];
-  readonly wanted: number;
-  readonly converged: boolean | null;
-  readonly bytes: number;
-  readonly records: number;
-  readonly change?: { readonly kind: string; readonly node: string; readonly waits: string | null };
-}
+type ShardView = HomeView["holders"][number];
 
-interface HomeView {
-  readonly home: string;
-  readonly buckets: readonly string[];
-  readonly moved: readonly string[];
-  readonly regions: Readonly<Record<string, number | "all">>;
-  readonly shards: number;
-  readonly outside: string;
-  readonly bytes: number;
-  readonly records: number;
-  readonly holders: readonly ShardView[];
-}
+type HomeView = ResponseOf<"GET /cluster/homes/{id}">;
 
 interface SetOptions extends ConfirmOptions {
   readonly regions?: string;
@@ -52,7 +34,7 @@ export function homeCommand(): Command {
     .addCommand(loadCommand());
 }
 
-const pathOf = (home: string): string => `/cluster/homes/${encodeURIComponent(home)}`;
+const pathOf = (home: string): `/cluster/homes/${string}` => `/cluster/homes/${encodeURIComponent(home)}`;
 
 function listCommand(): Command {
   const command = new Command("ls")
@@ -62,14 +44,14 @@ function listCommand(): Command {
       const context = contextOf(self);
       const { out, client } = context;
       if (home !== undefined) {
-        const view = await client.get<HomeView & { advice?: readonly string[] }>(pathOf(home));
+        const view = await client.get(pathOf(home));
         out.result(view, () => {
           showShards(context, view);
           for (const line of view.advice ?? []) out.note(line);
         });
         return;
       }
-      const answer = await client.get<{ homes: readonly HomeView[]; advice: readonly string[] }>("/cluster/homes");
+      const answer = await client.get("/cluster/homes");
       out.result(answer, () => {
         showHomes(context, answer.homes);
         for (const line of answer.advice) out.note(line);
@@ -78,13 +60,13 @@ function listCommand(): Command {
   return withExamples(command, ["all of them", "home ls"], ["shard by shard", "home ls eu"]);
 }
 
-function regionsText({ regions }: HomeView): string {
+function regionsText({ regions = {} }: HomeView): string {
   return Object.entries(regions)
     .map(([region, copies]) => `${region}=${copies}`)
     .join(",");
 }
 
-function bucketsText({ buckets, moved }: HomeView): string {
+function bucketsText({ buckets = [], moved }: HomeView): string {
   return [...buckets.map((prefix) => `${prefix}*`), ...moved].join(" ") || "none";
 }
 
@@ -149,12 +131,12 @@ function setCommand(): Command {
 
 async function setHome(context: Context, home: string, options: SetOptions): Promise<void> {
   const { out, client } = context;
-  const [path, asked] = [`${pathOf(home)}?timeoutMs=${SET_MS}`, requestOf(options)];
+  const [path, asked] = [`${pathOf(home)}?timeoutMs=${SET_MS}` as const, requestOf(options)];
   const more = { headers: writeHeaders(options), patienceMs: 2 * SET_MS };
-  const trial = client.json<Consequences>("PUT", `${path}&dryRun`, asked, more);
+  const trial = client.json("PUT", `${path}&dryRun`, asked, more);
   if (options.dryRun) return showTrial(context, `home ${home} can be set so`, await trial);
   await confirm(context, trial, options);
-  const view = await client.json<HomeView & { waitingFor: readonly string[] }>("PUT", path, asked, more);
+  const view = await client.json("PUT", path, asked, more);
   out.result(view, () => {
     out.line(
       `home ${view.home} has the buckets ${bucketsText(view)}, in ${view.shards} shards with copies ${regionsText(view)}`,
@@ -207,7 +189,7 @@ function removeCommand(): Command {
       const context = contextOf(self);
       const { out, client } = context;
       const more = { headers: writeHeaders(options) };
-      const trial = client.json<Consequences>("DELETE", `${pathOf(home)}?dryRun`, undefined, more);
+      const trial = client.json("DELETE", `${pathOf(home)}?dryRun`, undefined, more);
       if (options.dryRun) return showTrial(context, `home ${home} can be removed`, await trial);
       await confirm(context, trial, options);
       await client.request("DELETE", pathOf(home), more);
@@ -216,31 +198,29 @@ function removeCommand(): Command {
   return withExamples(command, ["once its buckets are empty", "home rm eu"]);
 }
 
-interface LoadView {
-  readonly shards?: readonly (Pick<ShardView, "shard" | "holds" | "bytes"> &
-    Record<"readsPerSecond" | "writesPerSecond", number>)[];
-  readonly hotKeys?: readonly { readonly path: string; readonly shard: string; readonly requestsPerSecond: number }[];
-}
-
 function loadCommand(): Command {
   const command = new Command("load")
     .description("list the busiest shards and keys of the last seconds")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const { shards = [], hotKeys = [] } = await client.get<LoadView>("/cluster/load");
+      const { shards = [], hotKeys = [] } = await client.get("/cluster/load");
       out.result({ shards, hotKeys }, () => {
         out.table(
           ["shard", "holders", "reads/s", "writes/s", "size"],
           shards.map((one) => [
             ...[one.shard, one.holds.join(" ")],
-            ...[formatCount(one.readsPerSecond), formatCount(one.writesPerSecond), formatBytes(one.bytes)],
+            ...[
+              formatCount(one.readsPerSecond ?? 0),
+              formatCount(one.writesPerSecond ?? 0),
+              formatBytes(one.bytes ?? 0),
+            ],
           ]),
         );
         if (hotKeys.length === 0) return;
         out.line();
         out.table(
           ["key", "shard", "requests/s, at least"],
-          hotKeys.map(({ path, shard, requestsPerSecond }) => [path, shard, formatCount(requestsPerSecond)]),
+          hotKeys.map(({ path, shard, requestsPerSecond }) => [path, shard, formatCount(requestsPerSecond ?? 0)]),
         );
       });
     });

@@ -1,3 +1,4 @@
+import type { TrialOf } from "../../api/http/response-types.ts";
 import type { Context } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { terminal } from "../output/prompt.ts";
@@ -5,10 +6,7 @@ import { terminal } from "../output/prompt.ts";
 // Before a change of homes, the command asks the node what the change would do to the regions of the data.
 
 /** The part of a dry run's answer that an operator should read first. Nodes of earlier versions send neither list. */
-export interface Consequences {
-  readonly regionChanges?: readonly string[];
-  readonly warnings?: readonly string[];
-}
+export type Consequences = Partial<Pick<TrialOf<"PUT /cluster/homes/{id}">, "regionChanges" | "warnings">>;
 
 export interface ConfirmOptions {
   readonly dryRun?: boolean;

@@ -1,9 +1,10 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatCount, formatSpan } from "../output/format.ts";
 import { writeHeaders } from "../records/write-options.ts";
-import { type ConfirmOptions, type Consequences, confirm, showConsequences, YES } from "./home-confirm.ts";
+import { type ConfirmOptions, confirm, showConsequences, YES } from "./home-confirm.ts";
 
 interface MoveOptions extends ConfirmOptions {
   readonly to?: string;
@@ -11,24 +12,7 @@ interface MoveOptions extends ConfirmOptions {
   readonly reason?: string;
 }
 
-interface Places {
-  readonly bucket: string;
-  readonly from: string;
-  readonly to: string;
-}
-
-interface Move extends Places {
-  readonly state: "running" | "paused" | "done" | "cancelled";
-  readonly phase: "preparing" | "copying" | "closing" | "clearing" | "cancelling" | null;
-  readonly progress: { readonly done: number; readonly total: number | null } | null;
-  readonly lastRoundMs: number | null;
-  readonly waitsFor: string | null;
-}
-
-interface Trial extends Places, Consequences {
-  readonly records: number | null;
-  readonly unreachable: readonly string[];
-}
+type Move = ResponseOf<"GET /v1/buckets/{bucket}/move">;
 
 const POLL_MS = 500;
 /** While only the count of records changes, a line is printed this often. */
@@ -40,7 +24,7 @@ const STEPS = {
   cancel: "keep the bucket where it is, and remove what was copied",
 } as const;
 
-const pathOf = (bucket: string): string => `/v1/buckets/${encodeURIComponent(bucket)}/move`;
+const pathOf = (bucket: string): `/v1/buckets/${string}/move` => `/v1/buckets/${encodeURIComponent(bucket)}/move`;
 
 /** `starling move`: moves a bucket to another home while clients use it. */
 export function moveCommand(): Command {
@@ -61,13 +45,13 @@ export function moveCommand(): Command {
     .description("move a bucket to another home while clients use it")
     .addCommand(withExamples(start, ["into a home", "move start orders --to eu"]), { isDefault: true })
     .addCommand(withExamples(status, ["of one bucket", "move status orders"]));
-  for (const [step, about] of Object.entries(STEPS)) {
+  for (const step of ["pause", "resume", "cancel"] as const) {
     const one = new Command(step)
-      .description(about)
+      .description(STEPS[step])
       .argument("<bucket>")
       .action(async (bucket: string, _: unknown, self: Command) => {
         const { out, client } = contextOf(self);
-        const move = await client.json<Move>("POST", `${pathOf(bucket)}/${step}`);
+        const move = await client.json("POST", `${pathOf(bucket)}/${step}`);
         out.result(move, () => out.line(lineOf(move)));
       });
     command.addCommand(withExamples(one, ["for one bucket", `move ${step} orders`]));
@@ -84,7 +68,7 @@ async function startMove(context: Context, bucket: string, options: MoveOptions)
   const { out, client } = context;
   const { to, dryRun, wait } = options;
   const [path, headers] = [pathOf(bucket), writeHeaders(options)];
-  const tried = client.json<Trial>("POST", path, { to, dryRun: true }, { headers });
+  const tried = client.json("POST", path, { to, dryRun: true }, { headers });
   if (dryRun) {
     const trial = await tried;
     const { records, from, unreachable } = trial;
@@ -97,9 +81,9 @@ async function startMove(context: Context, bucket: string, options: MoveOptions)
     });
   }
   await confirm(context, tried, options);
-  let move = await client.json<Move>("POST", path, { to }, { headers });
+  let move = await client.json("POST", path, { to }, { headers });
   if (wait) out.note(`the move goes on if this command ends; \`starling move cancel ${bucket}\` cancels it`);
-  for (let told = { what: "", atMs: 0 }; wait && move.phase !== null; move = await client.get<Move>(path)) {
+  for (let told = { what: "", atMs: 0 }; wait && move.phase !== null; move = await client.get(path)) {
     const what = `${move.state} ${move.phase} ${move.waitsFor?.replaceAll(/\d+ ms/g, "")}`;
     if (
       what !== told.what ||
@@ -115,7 +99,7 @@ async function startMove(context: Context, bucket: string, options: MoveOptions)
 }
 
 async function showMoves({ out, client }: Context, bucket: string | undefined): Promise<void> {
-  const answer = await client.get<Move | { moves: Move[] }>(bucket === undefined ? "/cluster/moves" : pathOf(bucket));
+  const answer = await client.get(bucket === undefined ? "/cluster/moves" : pathOf(bucket));
   const moves = "moves" in answer ? answer.moves : [answer];
   out.result(answer, () => {
     for (const move of moves) out.line(lineOf(move));

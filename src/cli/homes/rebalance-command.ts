@@ -1,28 +1,12 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatBytes, formatCount, formatSpan } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
 
-interface Transfer {
-  readonly shard: string;
-  readonly from: string | null;
-  readonly to: string | null;
-  readonly state: string;
-  readonly why: string;
-  readonly waits: string | null;
-  readonly bytesLeft: number;
-}
-
-interface Rebalance {
-  readonly state: keyof typeof STATES;
-  readonly dryRun?: boolean;
-  readonly transfers: readonly Transfer[];
-  readonly bytesLeft: number;
-  readonly leftMs: number | null;
-  readonly notes: readonly string[];
-}
+type Rebalance = ResponseOf<"GET /cluster/rebalance/status">;
 
 interface Options {
   readonly dryRun?: boolean;
@@ -54,27 +38,29 @@ export function rebalanceCommand(): Command {
     .action(async (options: Options, self: Command) => {
       const { out, client } = contextOf(self);
       const asked = { dryRun: options.dryRun === true };
-      show(out, await client.json<Rebalance>("POST", PATH, asked, { headers: writeHeaders(options) }));
+      show(out, await client.json("POST", PATH, asked, { headers: writeHeaders(options) }));
     });
   const status = new Command("status")
     .description("print which shards move, why, what they wait for, and for how long still")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      show(out, await client.get<Rebalance>(`${PATH}/status`));
+      show(out, await client.get(`${PATH}/status`));
     });
   command.addCommand(withExamples(status, ["while a node joins or drains", "rebalance status"]));
-  for (const [order, [about, example]] of Object.entries(ORDERS))
+  for (const order of ["pause", "resume", "cancel"] as const) {
+    const [about, example] = ORDERS[order];
     command.addCommand(withExamples(orderCommand(order).description(about), [example, `rebalance ${order}`]));
+  }
   return withExamples(command, ["what would move", "rebalance --dry-run"], ["move it", "rebalance"]);
 }
 
-function orderCommand(order: string): Command {
+function orderCommand(order: "pause" | "resume" | "cancel"): Command {
   return new Command(order).option("--reason <text>", REASON).action(async (_options, self: Command) => {
     const { out, client } = contextOf(self);
     // The parent takes the options that it knows, also after the name of a subcommand.
     const options = self.optsWithGlobals<Options>();
     if (options.dryRun) throw new CliError(EXIT.usage, `rebalance ${order} has no dry run: leave --dry-run out`);
-    show(out, await client.json<Rebalance>("POST", `${PATH}/${order}`, undefined, { headers: writeHeaders(options) }));
+    show(out, await client.json("POST", `${PATH}/${order}`, undefined, { headers: writeHeaders(options) }));
   });
 }
 

@@ -1,3 +1,4 @@
+import type { Lacking, ResponseOf } from "../../api/http/response-types.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import type { Piece } from "./partitioner.ts";
@@ -30,14 +31,7 @@ const TRIES_MAX = 8;
 const RETRY_MS = 1000;
 
 /** The answer of `POST /v1/import`. */
-interface ImportAnswer {
-  readonly written: number;
-  /** Absent in answers of older nodes. */
-  readonly empty?: number;
-  readonly refused: number;
-  readonly errors: readonly { readonly line: number; readonly slug: string; readonly detail: string }[];
-  readonly dryRun?: boolean;
-}
+type ImportAnswer = Lacking<ResponseOf<"POST /v1/import">, "empty">;
 
 export interface ImportRequest {
   readonly client: NodeClient;

@@ -1,3 +1,4 @@
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { DEFAULT_NAME, type OwnCluster } from "../../runtime/config/config.ts";
 import type { Values } from "../../runtime/config/settings.ts";
 import { address as addressKind } from "../../runtime/config/value-parsers.ts";
@@ -25,18 +26,7 @@ export async function foundCluster(
   return { own: keepOwnCluster(dataDir, makeOwnCluster(named)), authority };
 }
 
-interface Welcome {
-  readonly cluster: { readonly id: string; readonly name: string; readonly salt: string; readonly label: string };
-  readonly seeds: readonly string[];
-  readonly version: number;
-  readonly lostShards?: readonly string[];
-  /** Only if the cluster has its own authority. */
-  readonly security?: {
-    readonly certificate: string;
-    readonly authority: string;
-    readonly gossipKeys: readonly string[];
-  };
-}
+type Welcome = ResponseOf<"POST /cluster/join">;
 
 export interface Entry {
   /** The client address of a member: host:port, or a URL. */

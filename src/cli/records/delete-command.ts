@@ -11,13 +11,6 @@ interface DeleteOptions extends WriteOptions {
   readonly dryRun?: boolean;
 }
 
-interface Deletion {
-  readonly id: string;
-  readonly state: "running" | "done" | "failed" | "cancelled";
-  readonly progress: { readonly done: number };
-  readonly problems: readonly string[];
-}
-
 const POLL_MS = 200;
 
 /** `starling kv del`: deletes one record, or all records whose keys begin with a prefix. */
@@ -53,20 +46,20 @@ export function deleteCommand(): Command {
 async function deleteMany({ out, client }: Context, bucket: string, options: DeleteOptions): Promise<void> {
   const { prefix, all, dryRun } = options;
   const query = new URLSearchParams({ ...(prefix !== undefined && { prefix }), ...(all && { all: "true" }) });
-  const path = `/v1/kv/${encodeURIComponent(bucket)}?${query}`;
+  const path = `/v1/kv/${encodeURIComponent(bucket)}?${query}` as const;
   if (dryRun) {
-    const trial = await client.json<{ records: number }>("DELETE", `${path}&dryRun`);
+    const trial = await client.json("DELETE", `${path}&dryRun`);
     out.result(trial, () => out.line(`${formatCount(trial.records)} records would be deleted`));
     return;
   }
-  let deletion = await client.json<Deletion>("DELETE", path, undefined, { headers: writeHeaders(options) });
-  const where = `/v1/operations/${deletion.id}`;
+  let deletion = await client.json("DELETE", path, undefined, { headers: writeHeaders(options) });
+  const where = `/v1/operations/${deletion.id}` as const;
   if (deletion.state === "running") out.note(`DELETE ${client.url}${where} cancels it`);
   while (deletion.state === "running") {
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-    deletion = await client.get<Deletion>(where);
+    deletion = await client.get(where);
   }
   const { state, progress, problems } = deletion;
-  out.result(deletion, () => out.line(`${formatCount(progress.done)} records deleted`));
+  out.result(deletion, () => out.line(`${formatCount(progress.done ?? 0)} records deleted`));
   if (state !== "done") throw new CliError(EXIT.failed, problems.join("; ") || `the deletion was ${state}`);
 }

@@ -1,5 +1,6 @@
 import { Command } from "commander";
 import { structuredPatch } from "diff";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
 import { eventsOf } from "../config/config-get.ts";
 import { positive } from "../framework/arguments.ts";
@@ -27,19 +28,21 @@ export function docCommand(): Command {
 }
 
 /** Returns the path of a document. Slashes in the key are escaped, because what follows the key names a part of the document. */
-function documentPath(
+function documentPath<Part extends string>(
   bucket: string,
   key: string,
-  part: string,
+  part: Part,
   query: Readonly<Record<string, string | undefined>>,
-): string {
+): `/v1/documents/${string}/${string}${Part}` {
   const params = new URLSearchParams();
   for (const [name, value] of Object.entries(query)) if (value !== undefined) params.set(name, value);
   // URLs drop such segments.
   const isPlain = key !== "" && key !== "." && key !== "..";
   if (!isPlain) params.set("key64", toBase64Url(utf8(key)));
-  const path = `/v1/documents/${encodeURIComponent(bucket)}${isPlain ? `/${encodeURIComponent(key)}` : ""}${part}`;
-  return params.size === 0 ? path : `${path}?${params}`;
+  const path =
+    `/v1/documents/${encodeURIComponent(bucket)}${isPlain ? `/${encodeURIComponent(key)}` : ""}${part}` as const;
+  // The type names the route, and leaves the query out.
+  return (params.size === 0 ? path : `${path}?${params}`) as `/v1/documents/${string}/${string}${Part}`;
 }
 
 const MOMENT = "a time, or how long ago: 2026-11-30T09:00:00Z, 90m";
@@ -131,18 +134,7 @@ function putCommand(): Command {
 
 // ---- history, undo
 
-interface EditView {
-  /** Null if the edit is too old: then it may stand for the edits of several authors. */
-  readonly author: string | null;
-  readonly node: string | null;
-  readonly region: string | null;
-  readonly from: string;
-  readonly to: string;
-  readonly edits: number;
-  readonly bytes: number;
-  readonly reason?: string;
-  readonly undone?: boolean;
-}
+type EditView = ResponseOf<"GET /v1/documents/{bucket}/{key}/history">["edits"][number];
 
 interface HistoryOptions {
   readonly author?: string;
@@ -179,9 +171,7 @@ function historyCommand(): Command {
       let cursor: string | undefined;
       do {
         const page = { ...query, cursor, limit: String(Math.min(1_000, limit - edits.length)) };
-        const answer = await client.get<{ edits: readonly EditView[]; cursor?: string }>(
-          documentPath(bucket, key, "/history", page),
-        );
+        const answer = await client.get(documentPath(bucket, key, "/history", page));
         edits.push(...answer.edits);
         cursor = answer.cursor;
       } while (cursor !== undefined && edits.length < limit);
@@ -206,13 +196,6 @@ function historyCommand(): Command {
     ["who wrote what today", "doc history notes today --from 1d"],
     ["one author's edits, one by one", "doc history notes today --author ann --each"],
   );
-}
-
-interface UndoAnswer {
-  readonly edits: number;
-  readonly from: string;
-  readonly to: string;
-  readonly shown: unknown;
 }
 
 interface UndoOptions {
@@ -242,9 +225,9 @@ function undoCommand(): Command {
         to: understood(out, "--to", options.to),
         reason,
       };
-      const before = await client.get<unknown>(documentPath(bucket, key, "", {}));
+      const before = await client.get(documentPath(bucket, key, "", {}));
       const path = documentPath(bucket, key, "/undo", { dryRun: dryRun ? "true" : undefined });
-      const answer = await client.json<UndoAnswer>("POST", path, body);
+      const answer = await client.json("POST", path, body);
       out.result(answer, () => {
         showChange(out, textOf(before), textOf(answer.shown));
         const edits = `${formatCount(answer.edits)} edits of ${preview(author)} from ${answer.from} to ${answer.to}`;

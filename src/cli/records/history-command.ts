@@ -1,16 +1,11 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { positive } from "../framework/arguments.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { keyPath } from "../framework/http-client.ts";
-import { type DotView, valueText } from "./kv-command.ts";
+import { valueText } from "./kv-command.ts";
 
-interface HistoryAnswer {
-  readonly writes: readonly (DotView & {
-    readonly values: readonly { readonly path?: readonly string[]; readonly value?: unknown }[];
-    readonly replaced: readonly string[];
-  })[];
-  readonly end: "beginning" | "log-cut" | "limit";
-}
+type HistoryAnswer = ResponseOf<"GET /v1/history/{bucket}/{key}">;
 
 const END: Readonly<Record<HistoryAnswer["end"], string>> = {
   beginning: "nothing was there before",
@@ -27,7 +22,7 @@ export function historyCommand(): Command {
     .action(async (bucket: string, key: string, { limit }: { limit: string }, self: Command) => {
       const { out, client } = contextOf(self);
       const query = { limit: String(positive(limit, "--limit", 1_000)) };
-      const answer = await client.get<HistoryAnswer>(keyPath("/v1/history", bucket, key, query));
+      const answer = await client.get(keyPath("/v1/history", bucket, key, query));
       out.result(answer, () => {
         out.table(
           ["time", "region", "author", "wrote", "dot", "in place of"],

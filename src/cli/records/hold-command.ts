@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { keyPath } from "../framework/http-client.ts";
@@ -90,8 +91,7 @@ async function ask(
   const response = await client.request("POST", path, { body: JSON.stringify(body), headers });
   const text = await response.text();
   const expires = response.headers.get("starling-expires");
-  const hold =
-    text === "" ? null : (JSON.parse(text) as { readonly state: "held" | "kept"; readonly by: number | string });
+  const hold = text === "" ? null : (JSON.parse(text) as ResponseOf<"POST /v1/holds/{bucket}/{key}">);
   out.result({ hold, expires }, () => {
     if (hold === null) out.line("given back");
     else out.line(hold.state === "held" ? `${hold.by} held until ${expires}` : `${hold.by} kept`);

@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import type { BodyOf, ResponseOf } from "../../api/http/response-types.ts";
 import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
 import { positive } from "../framework/arguments.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
@@ -42,7 +43,9 @@ function getCommand(): Command {
         return;
       }
       if (options.siblings) {
-        showSiblings(contextOf(self), await client.get<RecordView>(keyPath("/v1/kv", bucket, key, { view: "record" })));
+        // The route answers with any stored value, but with this view it is a record.
+        const record = (await client.get(keyPath("/v1/kv", bucket, key, { view: "record" }))) as RecordView;
+        showSiblings(contextOf(self), record);
         return;
       }
       const response = await client.request("GET", keyPath("/v1/kv", bucket, key, { int: "string" }));
@@ -63,29 +66,11 @@ function getCommand(): Command {
 }
 
 /** The parts of a `?view=record` answer that are shown here. */
-interface RecordView {
-  readonly type: string;
-  readonly shown: unknown;
-  readonly conflict: string | null;
-  readonly siblings: readonly SiblingView[];
-}
+type RecordView = BodyOf<"records.record">;
 
-export interface SiblingView {
-  readonly path?: readonly string[];
-  readonly type: string;
-  readonly value: unknown;
-  readonly contentType?: string;
-  readonly dots: readonly DotView[];
-}
+export type SiblingView = BodyOf<"records.sibling">;
 
-export interface DotView {
-  readonly dot: string;
-  readonly node: string;
-  readonly region: string | null;
-  readonly author: string;
-  readonly reason?: string;
-  readonly time: string;
-}
+export type DotView = BodyOf<"records.dot">;
 
 export function valueText(value: unknown): string {
   return preview(wholeText(value));
@@ -165,17 +150,7 @@ export function putValue(value: string | undefined, { file, type }: PutOptions):
   return fileValue(file ?? 0, bytes, type ?? null);
 }
 
-interface ListPage {
-  readonly items: readonly {
-    readonly key: string;
-    readonly type: string;
-    /** Absent for a document, unless values were asked for. */
-    readonly sizeBytes?: number;
-    readonly conflict?: string;
-    readonly value?: unknown;
-  }[];
-  readonly cursor?: string;
-}
+type ListPage = ResponseOf<"GET /v1/kv/{bucket}">;
 
 function listCommand(): Command {
   const command = new Command("ls")
@@ -222,18 +197,12 @@ function listCommand(): Command {
   );
 }
 
-interface BucketList {
-  readonly buckets: readonly { readonly bucket: string; readonly records: number }[];
-  readonly missing?: readonly string[];
-  readonly leftOut?: readonly string[];
-}
-
 function bucketsCommand(): Command {
   const command = new Command("buckets")
     .description("list the buckets, with the number of records in each")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<BucketList>("/v1/kv");
+      const answer = await client.get("/v1/kv");
       const { missing, leftOut } = answer;
       if (missing) out.note(`the counts lack shard ${missing.join(", ")}: no holder answers`);
       if (leftOut)

@@ -1,13 +1,9 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { writeHeaders } from "./write-options.ts";
 
-interface BucketAnswer {
-  readonly bucket: string;
-  readonly version: number;
-  readonly ttl: string | null;
-  readonly [setting: string]: unknown;
-}
+type BucketAnswer = ResponseOf<"GET /v1/buckets/{bucket}">;
 
 /** A DELETE removes all settings of the bucket. It is the only way that nodes of feature level 2 know, which have no other settings. */
 function hasOnlyTtl({ bucket: _bucket, version: _version, ttl: _ttl, ...others }: BucketAnswer): boolean {
@@ -23,12 +19,11 @@ export function ttlCommand(): Command {
     .option("--reason <text>", "the reason for the change, which is stored with it")
     .action(async (bucket: string, time: string | undefined, options: { reason?: string }, self: Command) => {
       const { out, client } = contextOf(self);
-      const path = `/v1/buckets/${encodeURIComponent(bucket)}`;
+      const path = `/v1/buckets/${encodeURIComponent(bucket)}` as const;
       const headers = writeHeaders(options);
-      if (time === "none" && hasOnlyTtl(await client.get<BucketAnswer>(path)))
-        await client.send("DELETE", path, headers);
+      if (time === "none" && hasOnlyTtl(await client.get(path))) await client.send("DELETE", path, headers);
       else if (time !== undefined) await client.json("PUT", path, { ttl: time === "none" ? null : time }, { headers });
-      const answer = await client.get<BucketAnswer>(path);
+      const answer = await client.get(path);
       out.result(answer, () => out.line(answer.ttl ?? "for ever"));
     });
   return withExamples(

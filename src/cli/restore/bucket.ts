@@ -1,6 +1,7 @@
 import { join, resolve } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import type { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import type { ObjectRecord } from "../../cluster/backup/restore/objects.ts";
 import type { Past, Restoring, Scope } from "../../cluster/backup/restore/restorer.ts";
 import type { UnsureSettings } from "../../cluster/backup/restore/uncertain-config.ts";
@@ -102,7 +103,7 @@ async function freshen(job: Job, atMs: number): Promise<void> {
 
 /** A place has a folder for each cluster and key, and a restore reads one of them. */
 async function whyHidden({ client, cluster, places }: Job, to: string): Promise<string | null> {
-  const { cluster: living } = await client.get<Pick<OpenedArchive, "cluster">>("/cluster/status");
+  const { cluster: living } = await client.get("/cluster/status");
   if (living.id !== cluster.id)
     return (
       `these backups are of another cluster (id ${cluster.id}) than the living one (id ${living.id}), whose fresh backup adds nothing to them. ` +
@@ -179,7 +180,7 @@ function differingText(keys: readonly string[]): string {
 /** Backups of another cluster are right after `restore --into`, or to fill a test cluster. They are also an easy mistake. */
 async function mustMeanCluster({ options, out, client, cluster }: Job, { counts }: Changes): Promise<void> {
   const response = await client.request("GET", "/cluster/status", { allow: [FORBIDDEN] });
-  const { cluster: living } = (await response.json()) as Partial<Pick<OpenedArchive, "cluster">>;
+  const { cluster: living } = (await response.json()) as Partial<ResponseOf<"GET /cluster/status">>;
   if (living?.id === cluster.id) return;
   const theirs = `these backups are of the cluster ${cluster.name} (id ${cluster.id})`;
   if (!living) return out.note(`${theirs}; this token may not ask whether the node belongs to it`);

@@ -32,9 +32,10 @@ export async function restoreSettings(
   const settings = Object.fromEntries(named);
   const command = ["starling bucket create", bucket, ...flagsOf(named)].join(" ");
   try {
-    const now = await client.get<BucketView>(bucketPath(bucket));
+    const now = await client.get(bucketPath(bucket));
     if (now.version > 0) {
-      const others = Object.entries(all).filter(([name, value]) => (now[name] ?? null) !== value);
+      const current = new Map<string, unknown>(Object.entries(now));
+      const others = Object.entries(all).filter(([name, value]) => (current.get(name) ?? null) !== value);
       const setting = ["starling bucket set", bucket, ...flagsOf(others)].join(" ");
       return others.length === 0 ? null : { outcome: "kept", settings, command: setting };
     }

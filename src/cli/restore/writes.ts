@@ -1,3 +1,4 @@
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import type { Scope } from "../../cluster/backup/restore/restorer.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
@@ -54,7 +55,7 @@ function targetOf(client: NodeClient, { bucket, prefix }: Scope, reason: string)
     async write(body, idempotencyKey) {
       const headers = { ...common, "idempotency-key": idempotencyKey };
       const response = await requestPatiently(client, "POST", "/v1/import", { body, headers });
-      const { errors } = (await response.json()) as { readonly errors: readonly { readonly detail: string }[] };
+      const { errors } = (await response.json()) as ResponseOf<"POST /v1/import">;
       return errors[0]?.detail ?? null;
     },
     async *read() {
@@ -74,9 +75,9 @@ async function sendItems(
   const headers = { ...writeHeaders({ reason }), "content-type": "application/json" };
   for await (const batch of batchesOf(items)) {
     const response = await client.request("POST", "/v1/batch", { body: `{"items":[${batch.join(",")}]}`, headers });
-    const { results } = (await response.json()) as { results: readonly { status: number; detail?: string }[] };
+    const { results } = (await response.json()) as ResponseOf<"POST /v1/batch">;
     const refused = results.find(({ status }) => status >= 400 && status !== 404);
-    if (refused) throw new CliError(EXIT.failed, `${failure}: ${refused.detail ?? refused.status}`);
+    if (refused) throw new CliError(EXIT.failed, `${failure}: ${refused.status}`);
   }
 }
 

@@ -9,7 +9,6 @@ import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
-import type { NodeView } from "../framework/node-discovery.ts";
 import { understood } from "../framework/time-options.ts";
 
 const sha256 = (bytes: Uint8Array): Uint8Array => new Uint8Array(createHash("sha256").update(bytes).digest());
@@ -99,7 +98,7 @@ function verifyCommand(): Command {
       const context = contextOf(self);
       const isNodeNamed = self.getOptionValueSourceWithGlobals("node") !== "default";
       const files = path === undefined ? null : filesIn(path);
-      const node = files ? nodeOf(files) : (await context.client.get<{ node: string }>("/cluster/status")).node;
+      const node = files ? nodeOf(files) : (await context.client.get("/cluster/status")).node;
       // Asked before the log itself, which goes on meanwhile.
       const told = files && !isNodeNamed ? { lines: new Map(), by: [] } : await toldOf(context.client, node);
       const log = files ?? (await logOf(context));
@@ -154,7 +153,7 @@ function nodeOf(log: readonly LogFile[]): string {
 /** Returns what the other nodes know about a log. Each node writes down what the others tell it. */
 async function toldOf(client: NodeClient, subject: string): Promise<Told> {
   const told: Told = { lines: new Map(), by: [] };
-  const { nodes } = await client.get<{ nodes: readonly NodeView[] }>("/cluster/nodes");
+  const { nodes } = await client.get("/cluster/nodes");
   const { protocol } = new URL(client.url);
   for (const { id, addresses } of nodes) {
     if (id === subject || !addresses.client) continue;
@@ -175,10 +174,7 @@ async function askWitness(witness: NodeClient, subject: string, { lines }: Told)
     if (!Array.isArray(heads)) continue;
     for (const { node, line: number, hash } of heads) if (node === subject) lines.set(number, hash);
   }
-  interface Condition {
-    readonly condition?: { readonly audit?: { readonly line: number; readonly hash: string } } | null;
-  }
-  const { condition } = await witness.get<Condition>(`/cluster/nodes/${encodeURIComponent(subject)}`);
+  const { condition } = await witness.get(`/cluster/nodes/${encodeURIComponent(subject)}`);
   if (condition?.audit && condition.audit.line > 0) lines.set(condition.audit.line, condition.audit.hash);
 }
 

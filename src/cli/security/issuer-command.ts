@@ -5,16 +5,6 @@ import { serveTrialIssuer, TRIAL_AUDIENCE, TRIAL_WARNING } from "../demo/trial-i
 import { contextOf, outputOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 
-interface IssuerView {
-  readonly issuer: string;
-  readonly url: string;
-  readonly audiences: readonly string[];
-  readonly roles: readonly string[];
-  readonly rolesClaim?: string;
-  readonly skewMs: number;
-  readonly keys: { readonly ids: readonly string[]; readonly problem: string | null };
-}
-
 interface SetOptions {
   readonly url: string;
   readonly audience: readonly string[];
@@ -34,14 +24,14 @@ export function issuerCommand(): Command {
     .addCommand(trialCommand());
 }
 
-const pathOf = (name: string): string => `/v1/issuers/${encodeURIComponent(name)}`;
+const pathOf = (name: string): `/v1/issuers/${string}` => `/v1/issuers/${encodeURIComponent(name)}`;
 
 function listCommand(): Command {
   const command = new Command("ls")
     .description("list the issuers, and the keys that the asked node has of each")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<{ issuers: readonly IssuerView[] }>("/v1/issuers");
+      const answer = await client.get("/v1/issuers");
       out.result(answer, () =>
         out.table(
           ["issuer", "url", "audiences", "roles", "skew", "keys"],
@@ -82,7 +72,7 @@ function setCommand(): Command {
       const { out, client } = contextOf(self);
       const skewMs = skew === undefined ? undefined : parseDurationMs(skew);
       const asked = { url, audiences: audience, roles: role, rolesClaim, keysUrl, skewMs };
-      const answer = await client.json<IssuerView>("PUT", pathOf(name), asked);
+      const answer = await client.json("PUT", pathOf(name), asked);
       const { ids, problem } = answer.keys;
       out.result(answer, () => out.line(`persons of ${url} are now ${name}:<sub>; keys known: ${ids.length}`));
       if (problem !== null) out.note(`the node can't fetch the issuer's keys, and goes on trying: ${problem}`);

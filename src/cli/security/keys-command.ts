@@ -1,17 +1,10 @@
 import { randomBytes } from "node:crypto";
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 
-interface KeysAnswer {
-  readonly key?: string;
-  readonly complete: boolean;
-  readonly members: number;
-  readonly answered: number;
-  readonly silent: readonly string[];
-  readonly refused: readonly { readonly node: string; readonly reason: string }[];
-  readonly keys: readonly { readonly key: string; readonly members: number; readonly using: number }[];
-}
+type KeysAnswer = ResponseOf<"GET /cluster/gossip/keys">;
 
 const KEY_BYTES = 32;
 
@@ -44,7 +37,7 @@ function listCommand(): Command {
     .description("list the keys that members hold, by their fingerprints")
     .action(async (_options, self: Command) => {
       const context = contextOf(self);
-      show(context, await context.client.get<KeysAnswer>("/cluster/gossip/keys"));
+      show(context, await context.client.get("/cluster/gossip/keys"));
     });
   return withExamples(command, ["which members still have the old key", "keys list"]);
 }
@@ -55,7 +48,7 @@ function changeCommand(operation: "install" | "use" | "remove", about: string): 
     .argument("<key>", "base64, as `starling keys generate` prints it")
     .action(async (key: string, _options, self: Command) => {
       const context = contextOf(self);
-      show(context, await context.client.json<KeysAnswer>("POST", "/cluster/gossip/keys", { operation, key }));
+      show(context, await context.client.json("POST", "/cluster/gossip/keys", { operation, key }));
     });
   return withExamples(command, ["a rotation is install, use, remove", `keys ${operation} "$KEY"`]);
 }

@@ -1,15 +1,10 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { formatSize, parseSizeBytes } from "../../runtime/config/units.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 
-interface Limits {
-  readonly reads?: number;
-  readonly writes?: number;
-  readonly streams?: number;
-  readonly bytes?: number;
-  readonly connections?: number;
-}
+type Limits = Omit<ResponseOf<"GET /v1/limits">["limits"][number], "who">;
 
 /** `starling limits`: limits the requests and connections of each client. */
 export function limitsCommand(): Command {
@@ -25,7 +20,7 @@ function listCommand(): Command {
     .description("list the limits that apply")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<{ limits: readonly (Limits & { who: string })[] }>("/v1/limits");
+      const answer = await client.get("/v1/limits");
       out.result(answer, () =>
         out.table(
           ["who", "reads", "writes", "bytes", "streams", "connections"],
@@ -69,7 +64,7 @@ function setCommand(): Command {
       const said = Object.entries(options)
         .map(([name, value]) => `${name} ${value}`)
         .join(", ");
-      const answer = await client.json<object>("PUT", `/v1/limits/${encodeURIComponent(who)}`, limits);
+      const answer = await client.json("PUT", `/v1/limits/${encodeURIComponent(who)}`, limits);
       out.result(answer, () => out.line(`${who} is now limited at each node: ${said}`));
     });
   return withExamples(

@@ -1,3 +1,4 @@
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { readIfThere } from "../node/cluster-file.ts";
 import type { Output } from "../output/output.ts";
@@ -12,14 +13,7 @@ export interface Case {
   readonly expect?: string;
 }
 
-export interface Verdict {
-  readonly as?: string;
-  readonly verb: string;
-  readonly record: string;
-  readonly decision: "allow" | "deny";
-  readonly passed?: boolean;
-  readonly rights: readonly { readonly right: string; readonly allows: boolean; readonly why: string }[];
-}
+export type Verdict = ResponseOf<"POST /v1/roles/{id}/try">["cases"][number];
 
 /** A name that comes twice is a list. */
 export function claimsOf(words: readonly string[], where = "--claim"): Case["claims"] {

@@ -27,12 +27,7 @@ function listCommand(): Command {
     .description("list the roles and their rights")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      interface Role {
-        readonly role: string;
-        readonly builtIn: boolean;
-        readonly grants: readonly Grant[];
-      }
-      const answer = await client.get<{ roles: readonly Role[] }>("/v1/roles");
+      const answer = await client.get("/v1/roles");
       out.result(answer, () =>
         out.table(
           ["role", "built in", "rights"],
@@ -57,7 +52,7 @@ function grantText({ verb, bucketPrefix, keyPattern }: Grant): string {
   return bucketPrefix === "" ? verb : `${verb}:${bucketPrefix}`;
 }
 
-const pathOf = (role: string): string => `/v1/roles/${encodeURIComponent(role)}`;
+const pathOf = (role: string): `/v1/roles/${string}` => `/v1/roles/${encodeURIComponent(role)}`;
 
 interface SetOptions {
   readonly ifVersion?: string;
@@ -107,9 +102,8 @@ async function setRole(
     ...writeHeaders({ ...(reason !== undefined && { reason }) }),
     ...(ifVersion !== undefined && { "if-match": `"${ifVersion}"` }),
   };
-  type Changed = { readonly version: number; readonly added?: readonly string[]; readonly removed?: readonly string[] };
-  const path = `${pathOf(role)}${dryRun ? "?dryRun" : ""}`;
-  const answer = await client.json<Changed>("PUT", path, { grants, cases }, { headers });
+  const path = `${pathOf(role)}${dryRun ? "?dryRun" : ""}` as const;
+  const answer = await client.json("PUT", path, { grants, cases }, { headers });
   out.result(answer, () => {
     if (cases) out.line(`all ${cases.length} cases hold`);
     if (!dryRun) return out.line(`${role} may ${grants.map(grantText).join(", ")} (version ${answer.version})`);
@@ -189,23 +183,13 @@ function tryCommand(): Command {
   );
 }
 
-interface History {
-  readonly history: readonly {
-    readonly version: number;
-    readonly grants: readonly Grant[];
-    readonly by: string | null;
-    readonly reason: string | null;
-    readonly at: string | null;
-  }[];
-}
-
 function historyCommand(): Command {
   const command = new Command("history")
     .description("list the last versions of a role: who set them, and why")
     .argument("<role>", "its name")
     .action(async (role: string, _options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<History>(`${pathOf(role)}/history`);
+      const answer = await client.get(`${pathOf(role)}/history`);
       const rows = answer.history.map(({ version, at, by, reason, grants }) => [
         String(version),
         at ?? "",
@@ -225,7 +209,7 @@ function revertCommand(): Command {
     .argument("[version]", "by default the one before the present one")
     .action(async (role: string, wanted: string | undefined, options: SetOptions, self: Command) => {
       const context = contextOf(self);
-      const [now, ...past] = (await context.client.get<History>(`${pathOf(role)}/history`)).history;
+      const [now, ...past] = (await context.client.get(`${pathOf(role)}/history`)).history;
       const old = past.find(({ version }) => wanted === undefined || String(version) === wanted);
       if (!now || !old)
         throw new CliError(

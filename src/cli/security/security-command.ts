@@ -1,20 +1,9 @@
 import { Argument, Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { writeHeaders } from "../records/write-options.ts";
 
-interface SecurityAnswer {
-  readonly fingerprint: string;
-  readonly authorities: readonly { readonly key: string; readonly trusted: boolean }[];
-  readonly gossipKeys: { readonly now: string; readonly next: string | null; readonly last: string | null };
-  readonly plain: boolean;
-  readonly nodes: readonly {
-    readonly id: string;
-    readonly alive: boolean;
-    readonly current: boolean;
-    readonly authority: string | null;
-    readonly expiresAt: string | null;
-  }[];
-}
+type SecurityAnswer = ResponseOf<"GET /cluster/security">;
 
 const PATH = "/cluster/security";
 
@@ -35,7 +24,7 @@ function statusCommand(): Command {
     )
     .action(async (_options, self: Command) => {
       const context = contextOf(self);
-      show(context, await context.client.get<SecurityAnswer>(PATH));
+      show(context, await context.client.get(PATH));
     });
   return withExamples(command, ["when certificates end", "security status"]);
 }
@@ -59,7 +48,7 @@ function rotateCommand(): Command {
     .action(async (what: string, options: { reason?: string }, self: Command) => {
       const context = contextOf(self);
       const headers = writeHeaders(options);
-      show(context, await context.client.json<SecurityAnswer>("POST", `${PATH}/rotate`, { what }, { headers }));
+      show(context, await context.client.json("POST", `${PATH}/rotate`, { what }, { headers }));
     });
   return withExamples(
     command,
@@ -82,11 +71,11 @@ interface ClusterOptions {
   readonly reason?: string;
 }
 
-async function postFor(path: string, { cluster, ...options }: ClusterOptions, self: Command): Promise<void> {
+async function postFor(path: "" | "/finalize", { cluster, ...options }: ClusterOptions, self: Command): Promise<void> {
   const context = contextOf(self);
   const asked = { ...(cluster !== undefined && { cluster }) };
   const headers = writeHeaders(options);
-  show(context, await context.client.json<SecurityAnswer>("POST", PATH + path, asked, { headers }));
+  show(context, await context.client.json("POST", `${PATH}${path}`, asked, { headers }));
 }
 
 function show({ out }: Context, answer: SecurityAnswer): void {

@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import { positive } from "../framework/arguments.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
@@ -31,14 +32,6 @@ interface CreateOptions {
   readonly ttl?: string;
 }
 
-interface Created {
-  readonly token: string;
-  readonly secret: string;
-  readonly uses: number;
-  readonly region: string | null;
-  readonly expiresAt: string;
-}
-
 function createCommand(): Command {
   const command = new Command("create")
     .description("make a token and print its secret, which can't be shown again")
@@ -63,9 +56,9 @@ function createCommand(): Command {
       if (options.role !== undefined) {
         const { role, label, certificate } = options;
         const asked = { roles: role.split(","), label, certificate, ...lifeOf(options) };
-        return tellMade(out, await client.json<Made>("POST", "/v1/tokens", asked), options);
+        return tellMade(out, await client.json("POST", "/v1/tokens", asked), options);
       }
-      const answer = await client.json<Created>("POST", "/cluster/tokens", {
+      const answer = await client.json("POST", "/cluster/tokens", {
         uses: positive(options.uses, "--uses", USES_MAX),
         ttlMs: parseDurationMs(options.ttl ?? "1h"),
         ...(options.region !== undefined && { region: options.region }),
@@ -89,15 +82,7 @@ function createCommand(): Command {
   );
 }
 
-interface Made {
-  readonly token: string;
-  /** Absent if the client uses a certificate. */
-  readonly secret?: string;
-  readonly s3Secret?: string;
-  readonly label: string;
-  readonly roles: readonly string[];
-  readonly expiresAt: string;
-}
+type Made = ResponseOf<"POST /v1/tokens">;
 
 function lifeOf({ ttl }: { readonly ttl?: string }): { readonly ttlMs?: number } {
   return ttl === undefined ? {} : { ttlMs: parseDurationMs(ttl) };
@@ -123,37 +108,20 @@ function renewCommand(): Command {
     .option("--s3", S3_HELP)
     .action(async (token: string, options: Pick<CreateOptions, "ttl" | "s3">, self: Command) => {
       const { out, client } = contextOf(self);
-      const path = `/v1/tokens/${encodeURIComponent(token)}/renew`;
-      tellMade(out, await client.json<Made>("POST", path, lifeOf(options)), options);
+      const path = `/v1/tokens/${encodeURIComponent(token)}/renew` as const;
+      tellMade(out, await client.json("POST", path, lifeOf(options)), options);
     });
   return withExamples(command, ["for as long again", "token renew 1f0c6a5be2d94b07"]);
 }
 
-interface ClientTokenView {
-  readonly token: string;
-  readonly label: string;
-  readonly roles: readonly string[];
-  readonly state: string;
-  readonly expiresAt: string;
-  readonly by: string;
-}
-
-interface TokenView {
-  readonly token: string;
-  readonly state: string;
-  readonly uses: number;
-  readonly usesLeft: number;
-  readonly region: string | null;
-  readonly expiresAt: string;
-  readonly by: string;
-}
+type ClientTokenView = ResponseOf<"GET /v1/tokens">["tokens"][number];
 
 function listCommand(): Command {
   const command = new Command("ls")
     .description("list the tokens of clients and for joining, without their secrets")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<{ tokens: readonly TokenView[] }>("/cluster/tokens");
+      const answer = await client.get("/cluster/tokens");
       const clients = await clientTokens(client);
       out.result({ ...answer, clients }, () => {
         out.table(
@@ -187,7 +155,7 @@ function listCommand(): Command {
 /** Returns an empty list if the node's version has no such tokens. */
 async function clientTokens(client: NodeClient): Promise<readonly ClientTokenView[]> {
   const answer = await client.request("GET", "/v1/tokens", { allow: [404] });
-  const { tokens = [] } = (await answer.json()) as { tokens?: readonly ClientTokenView[] };
+  const { tokens = [] } = (await answer.json()) as Partial<ResponseOf<"GET /v1/tokens">>;
   return tokens;
 }
 

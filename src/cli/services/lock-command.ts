@@ -3,10 +3,11 @@ import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command, Option } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
-import type { NodeClient } from "../framework/http-client.ts";
+import type { NodeClient, Problem } from "../framework/http-client.ts";
 
 interface LockOptions {
   readonly ttl: string;
@@ -48,7 +49,7 @@ class Lease {
   /** The lease lasts at least until this monotonic time. It counts from before the request, so no clock needs to be right. */
   untilMs = 0;
   readonly #client: NodeClient;
-  readonly #path: string;
+  readonly #path: `/v1/locks/${string}?${string}`;
   readonly #options: LockOptions;
   #id = "";
 
@@ -65,13 +66,11 @@ class Lease {
       const askedMs = performance.now();
       const asking = { headers: { "idempotency-key": randomUUID() }, allow: wait ? [409] : [] };
       const body = { ttl, holder: `${hostname()}, process ${process.pid}` };
-      const answer = await this.#client.json<{ lease?: string; type?: string; detail?: string }>(
-        "POST",
-        this.#path,
-        body,
-        asking,
-      );
-      if (answer.lease !== undefined) {
+      // The 409 that is allowed comes with a problem.
+      const answer = (await this.#client.json("POST", this.#path, body, asking)) as
+        | ResponseOf<"POST /v1/locks/{id}">
+        | Problem;
+      if ("lease" in answer) {
         [this.#id, this.untilMs] = [answer.lease, askedMs + this.ttlMs];
         return;
       }

@@ -1,19 +1,9 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import type { Output } from "../output/output.ts";
 
-interface Instance {
-  readonly service: string;
-  readonly id: string;
-  readonly datacenter: string;
-  readonly address: string;
-  readonly port: number;
-  readonly tags: readonly string[];
-  readonly status: "passing" | "warning" | "critical";
-  readonly node: string;
-  readonly nodeIs: "up" | "down" | "doubtful" | "cut";
-  readonly checks: readonly { readonly status: string; readonly output: string }[];
-}
+type Instance = ResponseOf<"GET /v1/services">["instances"][number];
 
 const NODE_IS = {
   up: "",
@@ -29,8 +19,8 @@ export function servicesCommand(): Command {
     .argument("[service]", "only this service")
     .action(async (service: string | undefined, _: unknown, self: Command) => {
       const { out, client } = contextOf(self);
-      const query = service === undefined ? "" : `?service=${encodeURIComponent(service)}`;
-      const answer = await client.get<{ instances: readonly Instance[] }>(`/v1/services${query}`);
+      const query = service === undefined ? "" : (`?service=${encodeURIComponent(service)}` as const);
+      const answer = await client.get(`/v1/services${query}`);
       out.result(answer, () => show(out, answer.instances));
     });
   return new Command("services")

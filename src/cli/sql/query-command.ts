@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { eventsOf } from "../config/config-get.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { parseExact } from "../framework/exact-json.ts";
@@ -8,10 +9,7 @@ import type { Output } from "../output/output.ts";
 type Value = string | number | null | { readonly $b64: string };
 type Row = readonly Value[];
 
-interface Answer {
-  readonly columns: readonly { readonly name: string }[];
-  readonly rows: readonly Row[];
-}
+type Answer = ResponseOf<"POST /v1/query", Value>;
 
 interface LiveRow {
   readonly id: string;
@@ -41,7 +39,8 @@ export function queryCommand(): Command {
       if (csv && (live || context.out.json))
         throw new CliError(EXIT.usage, "--csv can't be used together with --live or --json");
       if (live) return follow(context, { sql, params });
-      const answer = await context.client.json<Answer>("POST", "/v1/query", { sql, params });
+      // The schema allows any JSON in a cell; SQLite has only these values.
+      const answer = (await context.client.json("POST", "/v1/query", { sql, params })) as Answer;
       if (csv) for (const row of csvOf(answer)) context.out.data(row);
       else context.out.result(answer, () => show(context.out, answer));
     });

@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatCount } from "../output/format.ts";
@@ -11,21 +12,7 @@ interface Column {
   readonly path: readonly string[];
 }
 
-interface Table {
-  readonly table: string;
-  readonly version: number;
-  readonly bucket: string;
-  readonly prefix?: string;
-  readonly columns: readonly Column[];
-  readonly indexes: readonly (readonly string[])[];
-  readonly state: "building" | "ready" | "failed";
-  readonly done?: number;
-  readonly total?: number;
-  readonly behind?: number;
-  readonly problem?: string | null;
-  /** Only for a bucket in a home. */
-  readonly keepers?: readonly { readonly node: string; readonly state: string }[];
-}
+type Table = ResponseOf<"GET /v1/tables/{id}">;
 
 /** `starling table`: declares tables, which show records as rows for `starling query`. */
 export function tableCommand(): Command {
@@ -76,7 +63,7 @@ function setCommand(): Command {
         indexes: options.index.map((index) => index.split(",")),
       };
       const headers = writeHeaders({ ...(reason !== undefined && { reason }) });
-      const answer = await client.json<Table>("PUT", pathOf(table), declaration, { headers });
+      const answer = await client.json("PUT", pathOf(table), declaration, { headers });
       out.result(answer, () =>
         out.line(`table ${table} shows the records of ${bucket} (version ${answer.version}); it is being built now`),
       );
@@ -106,7 +93,7 @@ function listCommand(): Command {
     .description("list the tables, and how far the node has built them")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const answer = await client.get<{ tables: readonly Table[] }>("/v1/tables");
+      const answer = await client.get("/v1/tables");
       out.result(answer, () =>
         out.table(
           ["table", "bucket", "columns", "version", "state"],
@@ -141,7 +128,7 @@ function showCommand(): Command {
     .argument("<table>")
     .action(async (name: string, _options, self: Command) => {
       const { out, client } = contextOf(self);
-      const table = await client.get<Table>(pathOf(name));
+      const table = await client.get(pathOf(name));
       out.result(table, () => showTable(out, table));
     });
   return withExamples(command, ["where each comes from", "table show cities"]);
@@ -171,6 +158,6 @@ function dropCommand(): Command {
   return withExamples(command, ["nobody asks for it any more", "table drop cities"]);
 }
 
-function pathOf(table: string): string {
+function pathOf(table: string): `/v1/tables/${string}` {
   return `/v1/tables/${encodeURIComponent(table)}`;
 }

@@ -60,7 +60,7 @@ function finalizeCommand(): Command {
       const asked = { ...(cluster !== undefined && { cluster }) };
       const headers = writeHeaders(options);
       const path = "/cluster/upgrade/finalize";
-      const answer = await client.json<{ featureLevel: number; version: number }>("POST", path, asked, { headers });
+      const answer = await client.json("POST", path, asked, { headers });
       out.result(answer, () =>
         out.line(`the cluster is at feature level ${answer.featureLevel} (version ${answer.version})`),
       );

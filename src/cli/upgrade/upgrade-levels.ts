@@ -1,25 +1,15 @@
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import type { NodeClient } from "../framework/http-client.ts";
-import type { NodeView } from "../framework/node-discovery.ts";
 
 // The feature levels that members support, and what follows from them for `starling upgrade finalize`.
 
 /** The answer of `GET /cluster/upgrade`. */
-export interface UpgradeAnswer {
-  readonly featureLevel: number;
-  readonly knownToAll: number;
-  readonly knownToSome: number;
-  readonly obstacles: readonly { readonly node: string; readonly message: string }[];
-  readonly nodes: readonly (Pick<NodeView, "id" | "region" | "state" | "version"> & {
-    /** Only if `node.region` isn't the agreed region. Earlier releases don't say. */
-    readonly configuredRegion?: string;
-    readonly protocol: { readonly min: number; readonly max: number };
-  })[];
-}
+export type UpgradeAnswer = ResponseOf<"GET /cluster/upgrade">;
 
 type Levels = Pick<UpgradeAnswer, "featureLevel" | "knownToAll" | "obstacles">;
 
 export function levelsAt(client: NodeClient): Promise<UpgradeAnswer> {
-  return client.get<UpgradeAnswer>("/cluster/upgrade");
+  return client.get("/cluster/upgrade");
 }
 
 export function mayFinalize({ featureLevel, knownToAll }: Levels): boolean {

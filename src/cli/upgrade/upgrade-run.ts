@@ -85,7 +85,7 @@ async function incompleteOf({ client, out }: Context, { steps, done }: Plan): Pr
 /** Empty at a node of a release that has no homes. */
 async function shardsAt(client: NodeClient): Promise<ShardHolders[]> {
   try {
-    const { homes } = await client.get<{ homes: readonly { holders: readonly ShardHolders[] }[] }>("/cluster/homes");
+    const { homes } = await client.get("/cluster/homes");
     return homes.flatMap(({ holders }) => holders);
   } catch (error) {
     if (error instanceof CliError && error.exitCode === EXIT.notFound) return [];
@@ -199,7 +199,7 @@ async function upgrade(context: Context, node: NodeView, options: RunOptions): P
 
 /** Repeats the request if the voters don't answer in time, as during an election. It changes nothing the second time. */
 async function setMaintenance(client: NodeClient, id: string, method: "PUT" | "DELETE"): Promise<void> {
-  const path = `/cluster/nodes/${encodeURIComponent(id)}/maintenance`;
+  const path = `/cluster/nodes/${encodeURIComponent(id)}/maintenance` as const;
   const headers = writeHeaders({ reason: "starling upgrade run" });
   const endMs = performance.now() + AGREED_MS;
   for (;;)

@@ -1,55 +1,23 @@
 import { useState } from "preact/hooks";
 import { Refusal, useAction } from "../action.tsx";
+import type { ResponseOf } from "../answers.ts";
 import { send, useAsked } from "../node.ts";
 import { Ago, Field, grouped, Meter, Table, Terminal, Waiting } from "../parts.tsx";
 import { sizeText } from "./last-hour.tsx";
 
-interface Run {
-  readonly state: "running" | "done" | "failed";
-  readonly to: string;
-  readonly finished: string | null;
-  readonly progress: { readonly done: number; readonly total: number };
-  readonly storedBytes: number;
-  readonly without: readonly { readonly node: string }[];
-  readonly reason: string | null;
-  readonly shards?: {
-    readonly count: number;
-    readonly made: readonly ShardMade[];
-    readonly failed: readonly { readonly shard: string; readonly reason: string }[];
-  };
-}
+type Run = ResponseOf<"POST /v1/backup">;
 
-interface ShardMade {
-  readonly shard: string;
-  readonly node: string;
-  readonly to: string;
-  readonly without: readonly string[];
-}
+type ShardMade = NonNullable<Run["shards"]>["made"][number];
 
-interface ShardBackup {
-  readonly shard: string;
-  readonly at: string | null;
-  readonly late: boolean;
-}
+type ShardBackup = NonNullable<BackupsView["shards"]>["all"][number];
 
-interface BackupsView {
-  readonly node: string;
-  readonly to: string | null;
-  readonly every: string;
-  readonly keep: string;
-  readonly newest: { readonly at: string } | null;
-  readonly shards?: { readonly all: readonly ShardBackup[] };
-  readonly late: boolean;
-  readonly trouble: string | null;
-  readonly failures: number;
-  readonly run: Run | null;
-}
+type BackupsView = ResponseOf<"GET /v1/backup">;
 
 const PATH = "/v1/backup";
 const BACKUPS_MS = 2_000;
 
 export function Backups() {
-  const { data, problem, again } = useAsked<BackupsView>(PATH, BACKUPS_MS);
+  const { data, problem, again } = useAsked(PATH, BACKUPS_MS);
   if (!data) return <Waiting problem={problem} title="Backups" />;
   const { node, to, trouble, shards, run } = data;
   return (

@@ -1,16 +1,17 @@
 import { useEffect, useState } from "preact/hooks";
 import { BUCKET_TYPES } from "../../../../crdt/type-names.ts";
 import { Refusal, useAction } from "../action.tsx";
+import type { TrialOf } from "../answers.ts";
 import { send, useAsked } from "../node.ts";
 import { Choice, Field, grouped, Terminal, Waiting } from "../parts.tsx";
 import { placeOf } from "../place.ts";
-import { BUCKETS_MS, type BucketList, type BucketView, Gaps, Quota } from "./buckets.tsx";
+import { BUCKETS_MS, type BucketView, Gaps, Quota } from "./buckets.tsx";
 import { Moves, movePath, useMoves } from "./moves.tsx";
 
 /** One bucket: its figures, its settings, and its moves. */
 export function Bucket({ bucket }: { bucket: string }) {
-  const path = `/v1/buckets?bucket=${encodeURIComponent(bucket)}`;
-  const { data, problem, again } = useAsked<BucketList>(path, BUCKETS_MS);
+  const path = `/v1/buckets?bucket=${encodeURIComponent(bucket)}` as const;
+  const { data, problem, again } = useAsked(path, BUCKETS_MS);
   const list = useMoves(data !== undefined);
   const moves = list.moves.filter((move) => move.bucket === bucket);
   const phase = moves[0]?.phase;
@@ -102,32 +103,23 @@ function Settings({ view, again }: { view: BucketView; again: () => void }) {
   );
 }
 
-interface Trial {
-  readonly from: string;
-  readonly to: string;
-  readonly records: number | null;
-  readonly unreachable: readonly string[];
-}
-
-interface HomeList {
-  readonly homes: readonly { readonly home: string; readonly regions: Readonly<Record<string, unknown>> }[];
-}
+type Trial = TrialOf<"POST /v1/buckets/{bucket}/move">;
 
 /** A move may take data out of a region, so it can begin only after a dry run has said where the data goes. */
 function NewMove({ view: { bucket, home }, again }: { view: BucketView; again: () => void }) {
-  const homes = useAsked<HomeList>("/cluster/homes").data?.homes ?? [];
+  const homes = useAsked("/cluster/homes").data?.homes ?? [];
   const [chosen, setChosen] = useState("");
   const [trial, setTrial] = useState<Trial>();
   const action = useAction();
   const places = [
-    ...homes.map((one) => ({ name: one.home, where: Object.keys(one.regions).join(", ") })),
+    ...homes.map((one) => ({ name: one.home, where: Object.keys(one.regions ?? {}).join(", ") })),
     { name: "everywhere", where: "all regions" },
   ].filter(({ name }) => name !== home);
   const target = places.find(({ name }) => name === chosen) ?? places[0];
   if (!target) return null;
   const to = target.name;
   const tried = trial?.to === to && trial.from === home ? trial : undefined;
-  const tryIt = async (): Promise<void> => setTrial(await send<Trial>("POST", movePath(bucket), { to, dryRun: true }));
+  const tryIt = async (): Promise<void> => setTrial(await send("POST", movePath(bucket), { to, dryRun: true }));
   const begin = async (): Promise<void> => {
     await send("POST", movePath(bucket), { to });
     setTrial(undefined);

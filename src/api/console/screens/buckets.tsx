@@ -1,37 +1,21 @@
 import { useState } from "preact/hooks";
+import type { ResponseOf } from "../answers.ts";
 import { useAsked } from "../node.ts";
 import { Field, grouped, Meter, Pager, Table, Terminal, Waiting } from "../parts.tsx";
 import { placeOf } from "../place.ts";
 import { sizeText } from "./last-hour.tsx";
 import { Moves, useMoves } from "./moves.tsx";
 
-export interface BucketView {
-  readonly bucket: string;
-  readonly ttl: string | null;
-  readonly type: string | null;
-  readonly quota: string | null;
-  readonly history: string | null;
-  readonly home: string;
-  readonly state: "open" | "moving" | "dropping";
-  /** Null if a shard of the bucket has not answered. */
-  readonly records: number | null;
-  /** Known only of buckets with a quota. */
-  readonly bytes: number | null;
-  readonly quotaBytes: number | null;
-}
+export type BucketView = ResponseOf<"GET /v1/buckets">["buckets"][number];
 
-export interface BucketList {
-  readonly buckets: readonly BucketView[];
-  readonly missing?: readonly string[];
-  readonly leftOut?: readonly string[];
-}
+export type BucketList = ResponseOf<"GET /v1/buckets">;
 
 /** The node counts the records of all buckets for each answer. */
 export const BUCKETS_MS = 10_000;
 const PAGE_ROWS = 100;
 
 export function Buckets() {
-  const { data, problem } = useAsked<BucketList>("/v1/buckets", BUCKETS_MS);
+  const { data, problem } = useAsked("/v1/buckets", BUCKETS_MS);
   const { moves, again } = useMoves(data !== undefined);
   const [typed, setTyped] = useState("");
   const [after, setAfter] = useState<readonly string[]>([]);

@@ -1,6 +1,5 @@
 import { useState } from "preact/hooks";
-import type { ConflictView } from "../answers.ts";
-import type { Json } from "../json.ts";
+import type { ConflictView, ResponseOf } from "../answers.ts";
 import { Problem, send } from "../node.ts";
 import { Choice, Field, grouped, Table, Value } from "../parts.tsx";
 
@@ -9,15 +8,7 @@ const RULES = [
   ["proposal", "the changes of all sides, where none collide"],
 ] as const;
 
-interface Named {
-  readonly id: string;
-  readonly bucket: string;
-  readonly key: string;
-}
-interface Outcome {
-  readonly settled: readonly (Named & { readonly shown: Json })[];
-  readonly left: readonly (Named & { readonly detail: string })[];
-}
+type Outcome = Pick<ResponseOf<"POST /v1/conflicts/resolve">, "settled" | "left">;
 
 /** How many conflicts a preview lists. */
 const LISTED = 20;
@@ -115,12 +106,12 @@ async function settleEach(chosen: readonly ConflictView[], body: object, isDryRu
   const settled: Outcome["settled"][number][] = [];
   const left: Outcome["left"][number][] = [];
   for (const conflict of chosen) {
-    const path = `/v1/conflicts/${encodeURIComponent(conflict.id)}/resolve${isDryRun ? "?dryRun" : ""}`;
+    const path = `/v1/conflicts/${encodeURIComponent(conflict.id)}/resolve${isDryRun ? "?dryRun" : ""}` as const;
     try {
-      settled.push({ ...conflict, ...(await send<{ shown: Json }>("POST", path, body)) });
+      settled.push({ ...conflict, ...(await send("POST", path, body)) });
     } catch (error) {
       if (!(error instanceof Problem) || error.type === "no-answer") throw error;
-      left.push({ ...conflict, detail: error.message });
+      left.push({ ...conflict, why: error.type, detail: error.message });
     }
   }
   return { settled, left };
@@ -133,7 +124,7 @@ async function settleAll(filter: Props["filter"], body: object, isDryRun: boolea
     const query = new URLSearchParams([...filter.map(([name, value]) => [name, value]), ["limit", "500"]]);
     if (isDryRun) query.set("dryRun", "true");
     if (cursor !== undefined) query.set("cursor", cursor);
-    const page = await send<Outcome & { cursor?: string }>("POST", `/v1/conflicts/resolve?${query}`, body);
+    const page = await send("POST", `/v1/conflicts/resolve?${query}`, body);
     all.settled.push(...page.settled);
     all.left.push(...page.left);
     cursor = page.cursor;

@@ -26,8 +26,8 @@ import { Timeline } from "./timeline.tsx";
 /** The screen of one conflict: the value of each side, the value before, and the value that will replace them. */
 export function Conflict({ id }: { id: string }) {
   const [done, setDone] = useState<Outcome>();
-  const path = `/v1/conflicts/${encodeURIComponent(id)}`;
-  const { data, problem } = useAsked<ConflictView>(done ? null : path, 1_000);
+  const path = `/v1/conflicts/${encodeURIComponent(id)}` as const;
+  const { data, problem } = useAsked(done ? null : path, 1_000);
   const [first, setFirst] = useState<ConflictView>();
   useEffect(() => {
     if (data && !first) setFirst(data);
@@ -295,11 +295,11 @@ function Decision(props: DecisionProps) {
   } catch {
     return <p role="alert">What you wrote is no JSON: put text in quotes.</p>;
   }
-  const path = `/v1/conflicts/${encodeURIComponent(id)}/resolve`;
+  const path = `/v1/conflicts/${encodeURIComponent(id)}/resolve` as const;
   const settle = async (isDryRun: boolean): Promise<void> => {
     setProblem("");
     try {
-      const outcome = await send<Omit<Outcome, "id">>("POST", isDryRun ? `${path}?dryRun` : path, body);
+      const outcome = await send("POST", isDryRun ? `${path}?dryRun` : path, body);
       if (isDryRun) setPreview({ of: JSON.stringify(body), shown: outcome.shown });
       else onDone({ ...outcome, id });
     } catch (error) {

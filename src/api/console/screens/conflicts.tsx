@@ -19,11 +19,6 @@ const HEADS = ["choose", "record", "shows", "beside it", "written in", "opened"]
 /** How many differences of one record are shown. The rest are only counted. */
 const LINES_MAX = 4;
 
-interface Page {
-  readonly conflicts: readonly ConflictView[];
-  readonly cursor?: string;
-}
-
 type Filter = Readonly<Record<string, string>>;
 
 /** The inbox: the open conflicts, the oldest first. */
@@ -35,8 +30,8 @@ export function Conflicts({ summary }: { summary: Summary | undefined }) {
   const cursor = after.at(-1);
   const query = new URLSearchParams([...wanted, ["order", "age"], ["limit", String(PAGE)]]);
   if (cursor !== undefined) query.set("cursor", cursor);
-  const path = `/v1/conflicts?${query}`;
-  const page = useAsked<Page>(path, 1_000);
+  const path = `/v1/conflicts?${query}` as const;
+  const page = useAsked(path, 1_000);
   const open = summary?.open;
   const regions = [...new Set(summary?.groups.flatMap((group) => group.regions))].sort();
   const conflicts = page.data?.conflicts ?? [];

@@ -1,17 +1,15 @@
 import { useState } from "preact/hooks";
-import type { NodeView } from "../answers.ts";
+import type { NodeView, ResponseOf } from "../answers.ts";
 import { useAsked } from "../node.ts";
 
 type Pair = readonly [string, string];
-interface Rules {
-  readonly cut: readonly Pair[];
-}
+type Rules = ResponseOf<"GET /v1/dev/network">;
 
 const PATH = "/v1/dev/network";
 
 /** In dev mode: cuts regions off from each other, and heals the cuts. */
 export function Cuts({ nodes }: { nodes: readonly NodeView[] }) {
-  const rules = useAsked<Rules>(PATH, 2_000);
+  const rules = useAsked(PATH, 2_000);
   const [problem, setProblem] = useState("");
   const regions = [...new Set(nodes.map(({ region }) => region ?? ""))].sort();
   const pairs = regions.flatMap((a, i) => regions.slice(i + 1).map((b): Pair => [a, b]));
@@ -42,7 +40,7 @@ export function Cuts({ nodes }: { nodes: readonly NodeView[] }) {
 }
 
 /** Sends the cuts to all nodes, because each node drops the messages from the other side by itself. */
-async function tellAll(nodes: readonly NodeView[], rules: Rules): Promise<string> {
+async function tellAll(nodes: readonly NodeView[], rules: Partial<Rules>): Promise<string> {
   const init = { method: "PUT", headers: { "content-type": "application/json" }, body: JSON.stringify(rules) };
   const told = nodes.map(async ({ id, self, addresses }) => {
     const at = self ? PATH : `${location.protocol}//${addresses.client}${PATH}`;

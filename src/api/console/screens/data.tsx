@@ -1,18 +1,12 @@
 import { useState } from "preact/hooks";
-import type { Json } from "../json.ts";
+import type { ResponseOf } from "../answers.ts";
 import { useAsked } from "../node.ts";
 import { Field, grouped, Pager, Table, Terminal, Trail, Value, Waiting } from "../parts.tsx";
 import { placeOf } from "../place.ts";
 import { quoted } from "../settling.ts";
 import { Record } from "./record.tsx";
 
-interface Item {
-  readonly key: string;
-  readonly type: string;
-  readonly sizeBytes: number;
-  readonly conflict?: string;
-  readonly value?: Json;
-}
+type Item = ResponseOf<"GET /v1/kv/{bucket}">["items"][number];
 
 export function Data({ bucket, recordKey }: { bucket: string | undefined; recordKey: string | undefined }) {
   if (!bucket) return <Buckets />;
@@ -21,7 +15,7 @@ export function Data({ bucket, recordKey }: { bucket: string | undefined; record
 }
 
 function Buckets() {
-  const { data, problem } = useAsked<{ buckets: readonly { bucket: string; records: number }[] }>("/v1/kv", 4_000);
+  const { data, problem } = useAsked("/v1/kv", 4_000);
   if (!data) return <Waiting problem={problem} />;
   return (
     <>
@@ -42,12 +36,6 @@ function Buckets() {
   );
 }
 
-interface Page {
-  readonly folders: readonly string[];
-  readonly items: readonly Item[];
-  readonly cursor?: string;
-}
-
 /** Lists the records and folders directly inside a folder. @param within the beginning of the keys; empty for the whole bucket */
 export function Folder({ bucket, within }: { bucket: string; within: string }) {
   const [typed, setTyped] = useState("");
@@ -56,8 +44,9 @@ export function Folder({ bucket, within }: { bucket: string; within: string }) {
   const query = new URLSearchParams({ prefix, delimiter: "/", values: "true", limit: "100" });
   const cursor = after.at(-1);
   if (cursor !== undefined) query.set("cursor", cursor);
-  const path = `/v1/kv/${encodeURIComponent(bucket)}?${query}`;
-  const { data, problem } = useAsked<Page>(path, 4_000);
+  const path = `/v1/kv/${encodeURIComponent(bucket)}?${query}` as const;
+  const { data, problem } = useAsked(path, 4_000);
+  const folders = data?.folders ?? [];
   return (
     <>
       <Trail bucket={bucket} to={within} />
@@ -73,10 +62,10 @@ export function Folder({ bucket, within }: { bucket: string; within: string }) {
         }}
       />
       {!data && <Waiting problem={problem} />}
-      {data && data.items.length + data.folders.length === 0 && <p>No record here{typed !== "" && " begins so"}.</p>}
-      {data && data.items.length + data.folders.length > 0 && (
+      {data && data.items.length + folders.length === 0 && <p>No record here{typed !== "" && " begins so"}.</p>}
+      {data && data.items.length + folders.length > 0 && (
         <Table heads={["key", "type", "bytes", "value"]} numbers={["bytes"]} label={`Records of ${bucket}`}>
-          {data.folders.map((folder) => (
+          {folders.map((folder) => (
             <tr key={folder}>
               <th scope="row" class="record">
                 <a href={placeOf("folder", bucket, folder)}>

@@ -1,49 +1,20 @@
-import type { Status } from "../answers.ts";
+import type { ResponseOf, Status } from "../answers.ts";
 import { useAsked, type Watched } from "../node.ts";
 import { grouped, Table, Terminal, Waiting } from "../parts.tsx";
 import { sizeText } from "./last-hour.tsx";
 import { Moves, useMoves } from "./moves.tsx";
 import { PausedRebalancing } from "./warnings.tsx";
 
-interface ShardView {
-  readonly shard: string;
-  readonly holds: readonly string[];
-  readonly ready: readonly string[];
-  readonly wanted: number;
-  readonly bytes: number;
-  readonly records: number;
-  readonly change?: { readonly kind: "coming" | "going"; readonly node: string; readonly waits: string | null };
-}
-
-interface HomeView {
-  readonly home: string;
-  readonly buckets: readonly string[];
-  readonly moved: readonly string[];
-  readonly regions: Readonly<Record<string, number | "all">>;
-  readonly outside: "send-on" | "refuse";
-  readonly bytes: number;
-  readonly records: number;
-  readonly holders: readonly ShardView[];
-}
-
-interface LoadView {
-  readonly shards?: readonly {
-    readonly shard: string;
-    readonly readsPerSecond: number;
-    readonly writesPerSecond: number;
-  }[];
-  readonly hotKeys?: readonly { readonly path: string; readonly shard: string; readonly requestsPerSecond: number }[];
-}
+type HomeView = ResponseOf<"GET /cluster/homes/{id}">;
+type ShardView = HomeView["holders"][number];
+type LoadView = Pick<ResponseOf<"GET /cluster/load">, "shards" | "hotKeys">;
 
 const HOMES_MS = 2_000;
 const LOAD_MS = 5_000;
 
 export function Homes({ status }: { status: Watched<Status> }) {
-  const { data, problem } = useAsked<{ homes: readonly HomeView[]; advice: readonly string[] }>(
-    "/cluster/homes",
-    HOMES_MS,
-  );
-  const load = useAsked<LoadView>("/cluster/load", LOAD_MS).data ?? {};
+  const { data, problem } = useAsked("/cluster/homes", HOMES_MS);
+  const load: LoadView = useAsked("/cluster/load", LOAD_MS).data ?? {};
   const { moves, again } = useMoves(!!data?.homes.length);
   if (!data) return <Waiting problem={problem} />;
   const { homes } = data;
@@ -82,12 +53,11 @@ export function Homes({ status }: { status: Watched<Status> }) {
 }
 
 function Home({ home, nodes, load }: { home: HomeView; nodes: Status["nodes"]; load: LoadView }) {
-  const inside = nodes
-    .filter(({ region }) => region !== null && Object.hasOwn(home.regions, region))
-    .map(({ id }) => id);
+  const { regions = {}, buckets: prefixes = [] } = home;
+  const inside = nodes.filter(({ region }) => region !== null && Object.hasOwn(regions, region)).map(({ id }) => id);
   const columns = [...new Set([...inside, ...home.holders.flatMap(({ holds }) => holds)])];
-  const buckets = [...home.buckets.map((prefix) => `${prefix}*`), ...home.moved].join(", ") || "none";
-  const copies = Object.entries(home.regions).map(([region, count]) => `${count} in ${region}`);
+  const buckets = [...prefixes.map((prefix) => `${prefix}*`), ...home.moved].join(", ") || "none";
+  const copies = Object.entries(regions).map(([region, count]) => `${count} in ${region}`);
   const figures = ["records", "size", "requests/s"];
   return (
     <>
@@ -109,7 +79,9 @@ function Home({ home, nodes, load }: { home: HomeView; nodes: Status["nodes"]; l
               ))}
               <td class="number">{grouped(shard.records)}</td>
               <td class="number">{sizeText(shard.bytes)}</td>
-              <td class="number">{busy ? grouped(Math.round(busy.readsPerSecond + busy.writesPerSecond)) : "–"}</td>
+              <td class="number">
+                {busy ? grouped(Math.round((busy.readsPerSecond ?? 0) + (busy.writesPerSecond ?? 0))) : "–"}
+              </td>
             </tr>
           );
         })}
@@ -138,7 +110,7 @@ function HotKeys({ keys }: { keys: NonNullable<LoadView["hotKeys"]> }) {
           <tr key={path}>
             <th scope="row">{path}</th>
             <td>{shard}</td>
-            <td class="number">{grouped(Math.round(requestsPerSecond))}</td>
+            <td class="number">{grouped(Math.round(requestsPerSecond ?? 0))}</td>
           </tr>
         ))}
       </Table>

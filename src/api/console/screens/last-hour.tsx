@@ -30,7 +30,7 @@ const COLUMNS: readonly Column[] = [
 
 /** Shows the load of each node over the last hour, as small curves. */
 export function LastHourOf({ nodes }: { nodes: readonly string[] }) {
-  const { data } = useAsked<LastHour>("/cluster/last-hour", ASK_MS);
+  const { data } = useAsked("/cluster/last-hour", ASK_MS);
   if (!data) return null;
   const known = new Map(data.nodes.map((node) => [node.id, node]));
   const steps = shownSteps(data);

@@ -1,20 +1,10 @@
 import { Order } from "../action.tsx";
+import type { ResponseOf } from "../answers.ts";
 import { useAsked } from "../node.ts";
 import { Ago, grouped, Meter, Table } from "../parts.tsx";
 import { placeOf } from "../place.ts";
 
-export interface MoveView {
-  readonly id: string;
-  readonly bucket: string;
-  readonly from: string;
-  readonly to: string;
-  readonly state: "running" | "paused" | "done" | "cancelled";
-  /** Null once the move has ended. */
-  readonly phase: "preparing" | "copying" | "closing" | "clearing" | "cancelling" | null;
-  readonly started: string;
-  readonly progress: { readonly done: number; readonly total: number | null } | null;
-  readonly waitsFor: string | null;
-}
+export type MoveView = ResponseOf<"GET /v1/buckets/{bucket}/move">;
 
 export interface MoveList {
   /** Those under way come first. Only buckets that the token may read are among them. */
@@ -25,11 +15,11 @@ export interface MoveList {
 const MOVES_MS = 2_000;
 
 export function useMoves(isWanted = true): MoveList {
-  const { data, again } = useAsked<Pick<MoveList, "moves">>(isWanted ? "/cluster/moves" : null, MOVES_MS);
+  const { data, again } = useAsked(isWanted ? "/cluster/moves" : null, MOVES_MS);
   return { moves: data?.moves ?? [], again };
 }
 
-export function movePath(bucket: string): string {
+export function movePath(bucket: string): `/v1/buckets/${string}/move` {
   return `/v1/buckets/${encodeURIComponent(bucket)}/move`;
 }
 

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { NodeView, Reach, Status } from "../answers.ts";
+import type { NodeView, Status } from "../answers.ts";
 import { send, useAsked, type Watched } from "../node.ts";
 import { Ago, grouped, Table, Terminal, Waiting } from "../parts.tsx";
 import { Cuts } from "./cuts.tsx";
@@ -134,7 +134,7 @@ function Maintenance({ node, again }: { node: NodeView; again: () => void }) {
 
 /** Shows which regions can reach which, as far as this node knows from gossip. */
 function Matrix() {
-  const reach = useAsked<Reach>("/cluster/reach", 2_000).data?.reach ?? [];
+  const reach = useAsked("/cluster/reach", 2_000).data?.reach ?? [];
   const regions = [...new Set(reach.map(({ from }) => from))];
   if (regions.length < 2) return null;
   const tones: Readonly<Record<string, string>> = { reachable: "good", unreachable: "bad" };

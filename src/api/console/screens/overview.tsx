@@ -6,7 +6,7 @@ import { placeOf } from "../place.ts";
 import { Warnings } from "./warnings.tsx";
 
 export function Overview({ status, summary }: { status: Watched<Status>; summary: Summary | undefined }) {
-  const reach = useAsked<Reach>("/cluster/reach", 2_000).data?.reach ?? [];
+  const reach = useAsked("/cluster/reach", 2_000).data?.reach ?? [];
   const { data } = status;
   if (!data) return <Waiting problem={status.problem} />;
   const regions = [...groupBy(data.nodes, ({ region }) => region ?? "?")];

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Json } from "../json.ts";
+import type { ResponseOf } from "../answers.ts";
 import { Problem, send, useAsked } from "../node.ts";
 import { Ago, Choice, Field, grouped, Table, Terminal, Value, Waiting } from "../parts.tsx";
 
@@ -16,39 +16,12 @@ const SHOWS = [
   ["region-order", "the value of the first region that has one"],
 ] as const;
 
-interface Policy {
-  readonly show: string;
-  readonly settle?: boolean;
-  readonly regions?: readonly string[];
-  /** The default level for writes: which nodes must have a write on disk. */
-  readonly w?: string;
-  readonly r?: string;
-}
-interface Set {
-  readonly bucket: string;
-  readonly prefix?: string;
-  readonly version: number;
-  readonly policy: Policy;
-  readonly by: string | null;
-  readonly reason: string | null;
-  readonly at: string | null;
-}
-interface Counts {
-  readonly conflicts: number;
-  readonly changes: number;
-  readonly unknown?: number;
-  readonly complete: boolean;
-}
-interface Tried {
-  readonly open: Counts;
-  readonly past: Counts;
-  readonly changes: readonly {
-    readonly key: string;
-    readonly at?: string;
-    readonly before: Json;
-    readonly after: Json;
-  }[];
-}
+type FullPolicy = Extract<ResponseOf<"GET /v1/policies/{bucket}">["policy"], { show: "region-order" }>;
+/** Any policy, also one that a person has typed and no node has checked yet. */
+type Policy = { readonly show: string } & Partial<Omit<FullPolicy, "show">>;
+type Set = Omit<ResponseOf<"GET /v1/policies">["policies"][number], "policy"> & { readonly policy: Policy | null };
+type Counts = Tried["open"] & Partial<Tried["past"]>;
+type Tried = ResponseOf<"POST /v1/policies/{bucket}/simulate">;
 
 /** The choice that removes a policy. */
 const NOTHING = ["default", "no policy of its own: remove this policy"] as const;
@@ -56,7 +29,7 @@ const NOTHING = ["default", "no policy of its own: remove this policy"] as const
 const textOfShow = (show: string): string => SHOWS.find(([name]) => name === show)?.[1] ?? show;
 
 export function Policies() {
-  const { data, problem, again } = useAsked<{ policies: readonly Set[] }>("/v1/policies", 4_000);
+  const { data, problem, again } = useAsked("/v1/policies", 4_000);
   if (!data) return <Waiting problem={problem} />;
   return (
     <>
@@ -67,16 +40,16 @@ export function Policies() {
       </p>
       {data.policies.length > 0 && (
         <Table heads={["keys that begin with", "readers see", "settles by itself", "set by", "when"]} label="Policies">
-          {data.policies.map(({ bucket, prefix, policy, by, reason, at }) => (
+          {data.policies.map(({ bucket, prefix, policy, by, reason, at }: Set) => (
             <tr key={`${bucket}/${prefix ?? ""}`}>
               <th scope="row" class="record">
                 <bdi>{`${bucket}/${prefix ?? ""}`}</bdi>
               </th>
               <td>
-                {textOfShow(policy.show)}
-                {policy.regions && `: ${policy.regions.join(", ")}`}
+                {policy && textOfShow(policy.show)}
+                {policy?.regions && `: ${policy.regions.join(", ")}`}
               </td>
-              <td>{policy.settle ? "yes" : "no"}</td>
+              <td>{policy?.settle ? "yes" : "no"}</td>
               <td>
                 {by}
                 {reason !== null && (
@@ -130,9 +103,9 @@ function Change({ policies, again }: { policies: readonly Set[]; again: () => vo
   const [around] = policies
     .filter((one) => one.bucket === bucket && (one.prefix ?? "") !== prefix && prefix.startsWith(one.prefix ?? ""))
     .sort((a, b) => (b.prefix ?? "").length - (a.prefix ?? "").length);
-  const body = policyOf(draft, before, around?.policy);
-  const query = prefix === "" ? "" : `?prefix=${encodeURIComponent(prefix)}`;
-  const path = `/v1/policies/${encodeURIComponent(bucket)}`;
+  const body = policyOf(draft, before ?? undefined, around?.policy ?? undefined);
+  const query = prefix === "" ? "" : (`?prefix=${encodeURIComponent(prefix)}` as const);
+  const path = `/v1/policies/${encodeURIComponent(bucket)}` as const;
   const of = JSON.stringify(draft);
   const run = async (what: () => Promise<void>): Promise<void> => {
     setMessage("");
@@ -145,7 +118,7 @@ function Change({ policies, again }: { policies: readonly Set[]; again: () => vo
   };
   const tryIt = async (): Promise<void> => {
     const { w: _, r: __, ...shown } = body;
-    setTried({ of, result: await send<Tried>("POST", `${path}/simulate${query}`, shown) });
+    setTried({ of, result: await send("POST", `${path}/simulate${query}`, shown) });
   };
   const set = async (): Promise<void> => {
     await send(draft.show === NOTHING[0] ? "DELETE" : "PUT", `${path}${query}`, body, reason);

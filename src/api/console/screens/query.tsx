@@ -1,23 +1,11 @@
 import { useEffect, useState } from "preact/hooks";
 import { lastingLines } from "../../../client/reconnect.ts";
+import type { ResponseOf } from "../answers.ts";
 import { type Json, parseJson } from "../json.ts";
 import { ask, Problem, useAsked } from "../node.ts";
 import { grouped, Table, Terminal, Value, Waiting } from "../parts.tsx";
 
-interface TableView {
-  readonly table: string;
-  readonly bucket: string;
-  readonly columns: readonly { readonly name: string; readonly type: string }[];
-  readonly state: "building" | "ready" | "failed";
-  readonly done?: number;
-  readonly total?: number;
-  readonly problem?: string | null;
-}
-
-interface Result {
-  readonly columns: readonly { readonly name: string }[];
-  readonly rows: readonly (readonly Json[])[];
-}
+type Result = ResponseOf<"POST /v1/query">;
 
 interface Answered {
   readonly data?: Result;
@@ -101,7 +89,7 @@ export function Query() {
 }
 
 function Tables() {
-  const { data, problem } = useAsked<{ tables: readonly TableView[] }>("/v1/tables", 2_000);
+  const { data, problem } = useAsked("/v1/tables", 2_000);
   if (!data) return <Waiting problem={problem} />;
   if (data.tables.length === 0)
     return (
@@ -210,7 +198,7 @@ function changed(before: readonly LiveRow[], changes: readonly LiveRow[]): reado
 async function answerTo(sql: string): Promise<Answered> {
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   try {
-    return { data: (await ask<Result>(PATH, { method: "POST", headers, body: JSON.stringify({ sql }), signal })).data };
+    return { data: (await ask(PATH, { method: "POST", headers, body: JSON.stringify({ sql }), signal })).data };
   } catch (problem) {
     if (!(problem instanceof Problem)) throw problem;
     return { problem };

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { DotView } from "../answers.ts";
+import type { ResponseOf } from "../answers.ts";
 import { type Json, mergePatch, parseJson } from "../json.ts";
 import { ask, keyPath, Problem, useAsked } from "../node.ts";
 import { Ago, pretty, Table, Terminal, Trail, Value, Waiting, Who } from "../parts.tsx";
@@ -7,35 +7,12 @@ import { placeOf } from "../place.ts";
 import { editable, isJsonType } from "../settling.ts";
 import { Undo } from "./settled.tsx";
 
-interface Explained {
-  readonly node: string;
-  readonly type: string | null;
-  readonly shown: Json;
-  readonly conflict: string | null;
-  readonly policy: { readonly name: string };
-  readonly deletion: { readonly author: string; readonly node: string; readonly time: string } | null;
-  readonly dots: readonly (DotView & {
-    readonly path?: readonly string[];
-    readonly type: string;
-    readonly value?: Json;
-    readonly contentType?: string;
-    readonly shown: boolean;
-    readonly why: string;
-  })[];
-  readonly journal: readonly {
-    readonly time: string;
-    readonly event: string;
-    /** The id of the conflict that the record had before. */
-    readonly before: string | null;
-    readonly by?: { readonly author: string; readonly reason?: string };
-    readonly lost: readonly { readonly path?: readonly string[]; readonly value?: Json }[];
-  }[];
-}
+type Explained = ResponseOf<"GET /v1/explain/{bucket}/{key}">;
 
 /** The screen of one record: its value, who wrote it, its history, and an editor. */
 export function Record({ bucket, recordKey }: { bucket: string; recordKey: string }) {
   const path = keyPath("/v1/explain", bucket, recordKey);
-  const { data, problem, again } = useAsked<Explained>(path, 2_000);
+  const { data, problem, again } = useAsked(path, 2_000);
   if (!data) return <Waiting problem={problem} />;
   const { type, shown, conflict, policy, deletion, dots, journal } = data;
   return (
@@ -123,7 +100,7 @@ function Journal({ entries }: { entries: Explained["journal"] }) {
                 </div>
               ))}
             </td>
-            <td>{event === "settled" && before !== null && lost.length > 0 && <Undo id={before} />}</td>
+            <td>{event === "settled" && typeof before === "string" && lost.length > 0 && <Undo id={before} />}</td>
           </tr>
         ))}
       </Table>
@@ -161,7 +138,7 @@ function Editor({ bucket, recordKey, value, type, isFixed, again }: EditorProps)
   const [problem, setProblem] = useState("");
   const path = keyPath("/v1/kv", bucket, recordKey);
   const begin = async (): Promise<void> => {
-    const { data, headers } = await ask<Json>(path);
+    const { data, headers } = await ask(path);
     const contentType = headers.get("content-type") ?? "application/json";
     setDraft({ text: editable(data, contentType), read: data, context: headers.get("starling-context"), contentType });
   };

@@ -1,27 +1,18 @@
+import type { ResponseOf } from "../answers.ts";
 import { useAsked } from "../node.ts";
 import { Table, Terminal, Waiting } from "../parts.tsx";
 import { placeOf } from "../place.ts";
 
-interface Instance {
-  readonly service: string;
-  readonly id: string;
-  readonly datacenter: string;
-  readonly address: string;
-  readonly port: number;
-  readonly tags: readonly string[];
-  readonly status: keyof typeof LOOK;
-  readonly node: string;
-  readonly nodeIs: keyof typeof NODE_IS;
-  readonly checks: readonly { readonly check: string; readonly status: string; readonly output: string }[];
-}
+type Instance = ResponseOf<"GET /v1/services">["instances"][number];
 
 const LOOK = { passing: "good", warning: "unsure", critical: "bad" } as const;
 const NODE_IS = { up: "", down: "is down", doubtful: "can't be reached", cut: "is in a region that can't be reached" };
 const ASK_MS = 2_000;
 
 export function Services({ service }: { service: string | undefined }) {
-  const path = service === undefined ? "/v1/services" : `/v1/services?service=${encodeURIComponent(service)}`;
-  const { data, problem } = useAsked<{ instances: readonly Instance[] }>(path, ASK_MS);
+  const path =
+    service === undefined ? "/v1/services" : (`/v1/services?service=${encodeURIComponent(service)}` as const);
+  const { data, problem } = useAsked(path, ASK_MS);
   if (!data) return <Waiting problem={problem} />;
   return (
     <>

@@ -1,17 +1,12 @@
 import { useEffect, useState } from "preact/hooks";
-import type { ConflictView } from "../answers.ts";
-import type { Json } from "../json.ts";
+import type { ResponseOf } from "../answers.ts";
 import { Problem, send, useAsked } from "../node.ts";
 import { pretty } from "../parts.tsx";
 import { placeOf } from "../place.ts";
 
-export interface Outcome {
+export interface Outcome extends ResponseOf<"POST /v1/conflicts/{id}/resolve"> {
   /** The conflict's id when it was settled. The id changes with each new value. */
   readonly id: string;
-  readonly bucket: string;
-  readonly key: string;
-  readonly settled: boolean;
-  readonly shown: Json;
 }
 
 export function Gone({ problem }: { problem: Problem }) {
@@ -52,7 +47,7 @@ export function Settled({ outcome }: { outcome: Outcome }) {
 
 /** Links to the next conflict, and to the list. */
 function Next() {
-  const { data } = useAsked<{ conflicts: readonly ConflictView[] }>("/v1/conflicts?order=age&limit=1", 2_000);
+  const { data } = useAsked("/v1/conflicts?order=age&limit=1", 2_000);
   const next = data?.conflicts[0];
   if (!next)
     return (
@@ -75,19 +70,15 @@ function Next() {
 type Undone =
   | { readonly kind: "possible" }
   | { readonly kind: "refused"; readonly why: string }
-  | { readonly kind: "done"; readonly place: "instead" | "beside"; readonly conflict: string | null };
+  | ({ readonly kind: "done" } & ResponseOf<"POST /v1/conflicts/{id}/undo">);
 
 /** The button that undoes a settled conflict. If that isn't possible, it says why. */
 export function Undo({ id }: { id: string }) {
   const [state, setState] = useState<Undone>();
-  const path = `/v1/conflicts/${encodeURIComponent(id)}/undo`;
+  const path = `/v1/conflicts/${encodeURIComponent(id)}/undo` as const;
   const run = async (isDryRun: boolean): Promise<void> => {
     try {
-      const answer = await send<Omit<Extract<Undone, { kind: "done" }>, "kind">>(
-        "POST",
-        isDryRun ? `${path}?dryRun` : path,
-        {},
-      );
+      const answer = await send("POST", isDryRun ? `${path}?dryRun` : path, {});
       setState(isDryRun ? { kind: "possible" } : { kind: "done", ...answer });
     } catch (error) {
       if (!(error instanceof Problem)) throw error;
@@ -107,7 +98,7 @@ export function Undo({ id }: { id: string }) {
       {state?.kind === "refused" && `No undo: ${state.why}`}
       {state?.kind === "done" &&
         `Undone: the values are back${state.place === "instead" ? "" : ", beside what was written since"}. `}
-      {state?.kind === "done" && state.conflict !== null && (
+      {state?.kind === "done" && typeof state.conflict === "string" && (
         <a href={placeOf("conflicts", state.conflict)}>It is in conflict again</a>
       )}
     </span>

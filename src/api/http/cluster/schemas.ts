@@ -205,12 +205,13 @@ export const reach = z
       z.object({
         from: z.string(),
         to: z.string(),
-        state: z.enum(["reachable", "partly", "unreachable"]),
+        state: z.enum(["reachable", "partly", "unreachable", "unknown"]),
         members: count,
         accused: z.array(z.string()),
         accusers: z.array(z.string()),
       }),
     ),
+    note: z.string().optional().openapi({ description: "Names the pairs of regions whose state is unknown." }),
   })
   .openapi("Reach");
 export const roundTrip = z

@@ -96,7 +96,7 @@ export const deletionTrial = z
   .object({ bucket: z.string(), prefix: z.string(), dryRun: z.boolean(), records: count })
   .openapi("DeletionTrial");
 
-const record = z
+export const record = z
   .object({
     bucket: z.string(),
     key: z.string(),
