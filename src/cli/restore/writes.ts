@@ -77,7 +77,7 @@ async function sendItems(
     const response = await client.request("POST", "/v1/batch", { body: `{"items":[${batch.join(",")}]}`, headers });
     const { results } = (await response.json()) as ResponseOf<"POST /v1/batch">;
     const refused = results.find(({ status }) => status >= 400 && status !== 404);
-    if (refused) throw new CliError(EXIT.failed, `${failure}: ${refused.status}`);
+    if (refused) throw new CliError(EXIT.failed, `${failure}: ${refused.problem?.detail ?? refused.status}`);
   }
 }
 
