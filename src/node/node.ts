@@ -1,8 +1,8 @@
 import type { GossipHost } from "../../gossip/drivers/gossip-host.ts";
 import { startGossip } from "../../gossip/drivers/gossip-host.ts";
 import { Gateways } from "../api/gateway/gateways.ts";
+import { conditionOf } from "../api/health/checks.ts";
 import { type App, makeApp } from "../api/http/app.ts";
-import { conditionOf } from "../api/http/cluster/health.ts";
 import type { HttpDeps, Others } from "../api/http/deps.ts";
 import { serveClients } from "../api/http/listener.ts";
 import { servePostgres } from "../api/postgres/listener.ts";

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
+import { CHECK_NAMES } from "../../src/api/health/checks.ts";
 import { makeApp } from "../../src/api/http/app.ts";
-import { CHECK_NAMES } from "../../src/api/http/cluster/health.ts";
 import type { NodeId } from "../../src/core/kernel/ids.ts";
 import { exchange, type Json, makeNode, memberOf, type Node, OWNERS, SEED_SOURCES, slugOf, until } from "./harness.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { reachOf } from "../../src/api/http/cluster/reachability.ts";
+import { reachOf } from "../../src/api/health/reachability.ts";
 import type { MemberView } from "../../src/api/http/deps.ts";
 import type { NodeId, Region } from "../../src/core/kernel/ids.ts";
 import { makeNode, memberOf } from "./harness.ts";

@@ -7,7 +7,7 @@ import { makeEventStreams } from "./cluster/events.ts";
 import { listSeedSources } from "./cluster/gossip-seeds.ts";
 import { clusterHealth, live, ready } from "./cluster/health.ts";
 import { getNetwork, getOperation, getPartition, listPartitions, putNetwork } from "./cluster/operations.ts";
-import { reach } from "./cluster/reachability.ts";
+import { reach } from "./cluster/reach.ts";
 import { reloadSettings } from "./cluster/reload.ts";
 import { repairRoutes } from "./cluster/repair-routes.ts";
 import { explainKey } from "./conflicts/explain.ts";

@@ -4,7 +4,6 @@ import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { formatDuration } from "../../../runtime/config/units.ts";
-import type { HttpDeps } from "../deps.ts";
 import { type Api, jsonResponse, noteAct, rfc3339 } from "../handler/api.ts";
 import { readSmallJsonIfAny } from "../handler/control.ts";
 import { backupSchema } from "../handler/schemas.ts";
@@ -96,18 +95,4 @@ function withoutWhom(owners: readonly OwnerThen[]): View {
   return owners
     .filter(({ isLinked, behindEntries }) => !isLinked || (behindEntries ?? 0) > 0)
     .map(({ node, heardMs }) => ({ node, since: heardMs === null ? null : rfc3339(heardMs) }));
-}
-
-/** The health check `backup`. Null if no backups are made on schedule. */
-export function backupFinding({ backups }: Pick<HttpDeps, "backups">): { ok: boolean; detail: string } | null {
-  const view = backups?.view();
-  if (!view || view.to === "") return null;
-  const last = view.newest ? `the newest backup is from ${rfc3339(view.newest.atMs)}` : "there is no backup yet";
-  const { shard, atMs = null } = view.shards?.oldest ?? {};
-  const ofShard =
-    atMs === null
-      ? `no backup of shard ${shard} is known`
-      : `shard ${shard} has waited longest, since ${rfc3339(atMs)}`;
-  const details = [last, ...(shard === undefined ? [] : [ofShard]), ...(view.trouble === null ? [] : [view.trouble])];
-  return { ok: !view.isLate && !view.isLost, detail: details.join("; ") };
 }

@@ -3,13 +3,13 @@ import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Member } from "../../../core/metadata/schemas.ts";
 import type { View } from "../../../db/values/json.ts";
 import type { CatchUpStatus, PeerSync, ReplicaStatus, Told, Waiting } from "../../../replica/api.ts";
+import { checksOf, stateOf } from "../../health/checks.ts";
+import { agreementOf, agreementView } from "../../health/convergence.ts";
+import { ownShardsView, replicasOf, shardsSummary } from "../../health/shards.ts";
 import type { MemberView } from "../deps.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
-import { agreementOf, agreementView } from "./convergence.ts";
 import { departureOf } from "./decommission.ts";
-import { checksOf, stateOf } from "./health.ts";
-import { ownShardsView, replicasOf, shardsSummary } from "./shards.ts";
 
 /** The Raft voters, and whether they have a quorum. */
 function quorumView({ voters, leader }: RaftStatus): View {
@@ -21,7 +21,7 @@ function quorumView({ voters, leader }: RaftStatus): View {
 export async function clusterStatus(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const status = api.replica.status();
-  const checks = await checksOf(api, status, call);
+  const checks = await checksOf(api, status, call.caller);
   const agreement = agreementOf(api, status);
   const homes = shardsSummary(api);
   const raft = api.plane.status();

@@ -4,8 +4,8 @@ import { nodesOf } from "../../../core/metadata/homes.ts";
 import { mayLoseQuorumWrites } from "../../../core/metadata/quorum-overlap.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
+import { reportsAt } from "../../health/shards.ts";
 import type { Api } from "../handler/api.ts";
-import { reportsAt } from "./shards.ts";
 import { outlook, transferView } from "./transfers.ts";
 
 // What the calls about a leaving member say of its shards. Without homes they say nothing.

@@ -1,202 +1,15 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { View } from "../../../db/values/json.ts";
-import type { Condition, Load, ReplicaStatus } from "../../../replica/api.ts";
-import type { Owner } from "../../../replica/types/replica-set.ts";
-import { differingVoters } from "../../../runtime/config/election.ts";
-import type { HttpDeps, MemberView } from "../deps.ts";
-import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
+import { asideFor, checksOf, stateOf, withProgress } from "../../health/checks.ts";
+import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
-import { backupFinding } from "./backup.ts";
-import { certificateFinding } from "./certificate.ts";
-import { type Finding, found, type MayRead } from "./finding.ts";
-import { objectsFinding } from "./objects.ts";
-import { repairAdvice } from "./repair-advice.ts";
-import { homesFinding, shardsFinding } from "./shards.ts";
-import { maintenanceFinding, movesFinding, rebalanceFinding } from "./warnings.ts";
 
-type HealthCheck =
-  /** A check that only the node itself can make. If it fails, the node tells the others. */
-  | { readonly isOwn: true; readonly look: (api: HttpDeps, status: ReplicaStatus, mayRead: MayRead) => Finding | null }
-  /** A check of what all nodes can see. */
-  | {
-      readonly isOwn: false;
-      readonly look: (api: HttpDeps, status: ReplicaStatus) => Finding | null | Promise<Finding | null>;
-    };
-
-/** All health checks, in the order in which people read them; docs/operate/monitoring.md explains each, and `/metrics` has a line for each.
- *  `look` returns null if there is nothing to check at this node. */
-const CHECKS: { readonly [name: string]: HealthCheck } = {
-  storage: { isOwn: true, look: (_, { failed, disk }) => found(failed === undefined, failed ?? STORAGE[disk.level]) },
-  ready: { isOwn: true, look: readiness },
-  consensus: { isOwn: true, look: consensus },
-  disk: { isOwn: true, look: (_, { disk }) => found(disk.level === "ample", DISK[disk.level]) },
-  clock: { isOwn: true, look: clock },
-  members: { isOwn: false, look: members },
-  links: { isOwn: false, look: links },
-  rows: { isOwn: true, look: rows },
-  objects: { isOwn: true, look: (api, _, mayRead) => objectsFinding(api, mayRead) },
-  shards: { isOwn: true, look: shardsFinding },
-  homes: { isOwn: false, look: homesFinding },
-  certificate: { isOwn: true, look: certificate },
-  audit: {
-    isOwn: true,
-    look: ({ audit: { trouble } }) => (trouble === null ? null : found(false, `its log isn't written: ${trouble}`)),
-  },
-  sqlite: {
-    isOwn: true,
-    look: ({ env: { sqlite } }) => (sqlite ? found(sqlite.fault === null, sqlite.fault ?? sqlite.version) : null),
-  },
-  backup: { isOwn: false, look: backupFinding },
-  maintenance: { isOwn: false, look: maintenanceFinding },
-  moves: { isOwn: false, look: movesFinding },
-  rebalance: { isOwn: false, look: rebalanceFinding },
-  others: { isOwn: false, look: others },
-};
-
-export const CHECK_NAMES: readonly string[] = Object.keys(CHECKS);
-
-type Check = Finding & { readonly name: string };
-
-/** @param call the request of whoever reads the details; without it, they name no key */
-export async function checksOf(api: HttpDeps, status: ReplicaStatus, call?: HttpRequest): Promise<Check[]> {
-  const mayRead = (bucket: string): boolean => call?.caller.may("read", bucket) ?? false;
-  const checks: Check[] = [];
-  for (const [name, { look }] of Object.entries(CHECKS)) {
-    const finding = await look(api, status, mayRead);
-    if (finding) checks.push({ name, ...finding });
-  }
-  return checks;
-}
-
-/** The condition that this node reports to the others. */
-export function conditionOf(api: HttpDeps, loadOf: (status: ReplicaStatus) => Load): Condition {
-  const status = api.replica.status();
-  const checks = Object.entries(CHECKS).flatMap(([name, check]) => {
-    const finding = check.isOwn ? check.look(api, status, () => false) : null;
-    return finding && !finding.ok ? [{ name, ...finding }] : [];
-  });
-  const ready = status.ready && status.failed === undefined;
-  const audit = (api.plane.state?.featureLevel ?? 1) >= 2 ? { audit: api.audit.head } : {};
-  const { disk, behindEntries, digest } = status;
-  return { ready, checks, disk: disk.level, behindEntries, load: loadOf(status), digest, ...audit };
-}
-
-export function stateOf(checks: readonly Check[]): "healthy" | "degraded" | "unavailable" {
-  const failed = new Set(checks.filter(({ ok }) => !ok).map(({ name }) => name));
-  // If one of these two checks fails, this node can't serve at all.
-  if (failed.has("storage") || failed.has("ready")) return "unavailable";
-  return failed.size > 0 ? "degraded" : "healthy";
-}
-
-// ---- the checks
-
-const STORAGE: Readonly<Record<ReplicaStatus["disk"]["level"], string>> = {
-  ample: "writing",
-  low: "writing",
-  scarce: "in order, but for the room on its disk",
-  full: "in order, but for the room on its disk",
-};
-
-const DISK: Readonly<Record<ReplicaStatus["disk"]["level"], string>> = {
-  ample: "there is room",
-  low: "little room: imports are refused",
-  scarce: "hardly any room: only deletes and settled conflicts are taken",
-  full: "no room: reads only, until there is some again",
-};
-
-function readiness(api: HttpDeps, status: ReplicaStatus): Finding {
-  const { waitsFor } = api.plane;
-  const forming = api.plane.readiness();
-  // Maintenance is planned: it is shown, but doesn't fail this check.
-  const why = withProgress(waitsFor ?? asideFor(api) ?? status.readyWarning ?? forming.warning, status);
-  const isReady = status.ready && forming.ready && waitsFor === null;
-  return found(isReady, why ?? (status.ready ? "caught up" : "catching up with its peers"));
-}
-
-/** Without a leader nothing can be agreed. A node that can't read what was agreed doesn't follow a leader. Data goes on in both
- *  cases (I10). */
-function consensus({ plane, config, members }: HttpDeps): Finding {
-  const { leader, term, state, reason, voters } = plane.status();
-  if (leader !== null && state !== "failed") {
-    const known = new Map<string, MemberView>(members().map((member) => [member.id, member]));
-    const warning = differingVoters(config.settings, voters, (node) => known.get(node));
-    return found(true, `${leader} leads in term ${term}${warning === null ? "" : `. Warning: ${warning}`}`);
-  }
-  const why =
-    state === "running" ? "no leader is known: the configuration can't be changed" : `${state}: ${reason ?? ""}`;
-  return found(false, plane.waitsFor === null ? `${why}; data goes on without` : why);
-}
-
-function clock(api: HttpDeps, status: ReplicaStatus): Finding {
-  const { suspect, clocks, offsetMs, uncertaintyMs, apart } = status.clock;
-  // The clock of a node that was removed stays known for a day.
-  if (apart && otherOwners(api).some(({ id }) => id === apart.peer)) {
-    const where = `${offsetText(apart.offsetMs, apart.uncertaintyMs)} ${apart.peer}`;
-    const harm = "one of the two clocks is wrong, and the one that is ahead wins conflicts";
-    return found(false, `${where}: ${harm}. Check the time synchronisation of both machines`);
-  }
-  if (offsetMs === null) return found(true, `no median: ${clocks} known, of the three clocks that it takes`);
-  const where = `${offsetText(offsetMs, uncertaintyMs)} the median of ${clocks}`;
-  return found(!suspect, suspect ? `${where}: what is written here is marked clock-suspect` : where);
-}
-
-function offsetText(offsetMs: number, uncertaintyMs: number | null): string {
-  return `${Math.abs(offsetMs)} ± ${uncertaintyMs} ms ${offsetMs < 0 ? "behind" : "ahead of"}`;
-}
-
-function members(api: HttpDeps): Finding {
-  const known = new Map(api.members().map((member) => [member.id, member]));
-  const away = otherOwners(api).flatMap(({ id }) => (known.get(id)?.state === "alive" ? [] : [id]));
-  return found(away.length === 0, away.length === 0 ? "all owners alive" : `not alive: ${away.join(", ")}`);
-}
-
-function links(api: HttpDeps, { peers }: ReplicaStatus): Finding {
-  const states = new Map(peers.map((peer) => [peer.node, peer.link]));
-  const unlinked = otherOwners(api).flatMap(({ id }) => (states.get(id) === "up" ? [] : [id]));
-  return found(unlinked.length === 0, unlinked.length === 0 ? "all up" : `not up: ${unlinked.join(", ")}`);
-}
-
-function rows(_: HttpDeps, { partitions }: ReplicaStatus): Finding {
-  const damaged = partitions.reduce((sum, { damagedLeaves }) => sum + damagedLeaves, 0);
-  return found(
-    damaged === 0,
-    damaged === 0 ? "no damaged leaf" : `${damaged} damaged leaves: ${repairAdvice(partitions)}`,
-  );
-}
-
-function certificate({ env, security, config }: HttpDeps): Finding | null {
-  const lifeMs = security?.fingerprint ? config.settings["security.certificate_life"] : undefined;
-  return env.certificates ? certificateFinding(env.certificates, env.clock.wallMs(), lifeMs) : null;
-}
-
-/** The faults that other owners reported about themselves. Owners that can't be reached are named by `members` and `links`. */
-function others(api: HttpDeps): Finding {
-  const { told } = api.others;
-  const wrong = otherOwners(api).flatMap(({ id }) => {
-    const said = told.get(id);
-    if (!said || said.checks.length === 0) return [];
-    const lacks = said.behindEntries ? [`it lacks ${said.behindEntries} entries`] : [];
-    const what = [...said.checks.map(({ name, detail }) => `${name}: ${detail}`), ...lacks].join("; ");
-    return [`${id}, as of ${rfc3339(said.atMs)}: ${what}`];
-  });
-  return found(wrong.length === 0, wrong.length === 0 ? "none says that it lacks anything" : wrong.join(" | "));
-}
-
-function otherOwners(api: HttpDeps): readonly Owner[] {
-  return api.replica.owners.others;
-}
-
-/** The reason why clients should use other nodes, with the progress that says for how long. */
-function withProgress(why: string | undefined, { progress }: ReplicaStatus): string | undefined {
-  return why !== undefined && progress !== undefined ? `${why}; ${progress}` : why;
-}
-
-// ---- routes
+// The health report for people, and the liveness and readiness probes for load balancers.
 
 /** `GET /cluster/health`: for people and alerts. Load balancers must not use it, because it can fail at every node at once. */
 export async function clusterHealth(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
-  const checks = await checksOf(api, api.replica.status(), call);
+  const checks = await checksOf(api, api.replica.status(), call.caller);
   const state = stateOf(checks);
   const view: View = { state, version: api.version, checks: checks.map((check) => ({ ...check })) };
   return jsonResponse(api, call, view, { status: state === "healthy" ? 200 : 503 });
@@ -205,22 +18,6 @@ export async function clusterHealth(api: Api, call: HttpRequest): Promise<Respon
 /** Answers as long as the event loop runs; it checks nothing else. */
 export function live(api: Api, call: HttpRequest): Response {
   return new Response("ok\n", { headers: { ...baseHeaders(api, call), "content-type": "text/plain" } });
-}
-
-/** Why clients should be sent to other nodes, though this one still answers requests. */
-function asideFor({ plane, replica }: HttpDeps): string | undefined {
-  const { node } = replica;
-  if (plane.state === null) return undefined;
-  const member = plane.state.members.get(node);
-  if (!member) return `${node} is no member of ${plane.state.cluster.name}: send requests to others`;
-  const why = {
-    active: undefined,
-    joining: "joins and owns nothing yet",
-    draining: "hands over and goes",
-    maintenance: "is in maintenance",
-  };
-  const is = why[member.state];
-  return is && `${node} ${is}: send requests to others`;
 }
 
 /** Answers 503 until this node may be sent reads, or writes (`?for=`). */

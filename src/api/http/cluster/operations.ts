@@ -4,13 +4,13 @@ import { vectorView } from "../../../db/local-shard.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import type { PartitionStatus, RepairProgress, ReplicaStatus } from "../../../replica/api.ts";
+import { replicasOf } from "../../health/shards.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { networkSchema } from "../handler/schemas.ts";
 import { deletionView } from "../records/deleting.ts";
 import { checkType, readJson } from "../request/body.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { operationOf } from "./decommission.ts";
-import { replicasOf } from "./shards.ts";
 
 /** `POST /cluster/repair`: answers 202 with the place where progress is shown. */
 export function startRepair(api: Api, call: HttpRequest): Response {

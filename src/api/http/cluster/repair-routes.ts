@@ -1,11 +1,11 @@
 import type { z } from "@hono/zod-openapi";
 import { type Loss, totalLoss } from "../../../replica/api.ts";
+import { replicasOf } from "../../health/shards.ts";
 import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
 import { get, type Route } from "../handler/route.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { repairStatus, startRepair } from "./operations.ts";
 import type { acceptedLoss } from "./schemas.ts";
-import { replicasOf } from "./shards.ts";
 
 /** The most records that each list of an answer names. Its counts and its buckets are complete in any case. */
 const NAMED_MAX = 10_000;

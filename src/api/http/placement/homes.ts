@@ -4,7 +4,7 @@ import { type Home, homeName } from "../../../core/metadata/homes.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
-import { adviceAt, reportsAt } from "../cluster/shards.ts";
+import { adviceAt, reportsAt } from "../../health/shards.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { stateOf, versionTag } from "../handler/control.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";

@@ -1,4 +1,4 @@
-import type { PartitionStatus } from "../../../replica/api.ts";
+import type { PartitionStatus } from "../../replica/api.ts";
 
 /** What a health check tells an operator to do about the damaged leaves of these partitions. */
 export function repairAdvice(partitions: readonly PartitionStatus[]): string {

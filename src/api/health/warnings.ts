@@ -1,7 +1,7 @@
-import type { Move } from "../../../core/metadata/moves.ts";
-import { sorted } from "../../../core/metadata/state.ts";
-import { within } from "../../../runtime/env/timeout.ts";
-import type { HttpDeps } from "../deps.ts";
+import type { Move } from "../../core/metadata/moves.ts";
+import { sorted } from "../../core/metadata/state.ts";
+import { within } from "../../runtime/env/timeout.ts";
+import type { HttpDeps } from "../http/deps.ts";
 import { type Finding, found, named, warning } from "./finding.ts";
 
 // Health checks of states that an operator begins and may forget to end. They warn and never fail, because planned work passes through

@@ -1,6 +1,7 @@
-import type { View } from "../../../db/values/json.ts";
-import type { PeerSync, ReplicaStatus } from "../../../replica/api.ts";
-import { type Api, rfc3339 } from "../handler/api.ts";
+import type { View } from "../../db/values/json.ts";
+import { rfc3339 } from "../../db/values/rfc3339.ts";
+import type { PeerSync, ReplicaStatus } from "../../replica/api.ts";
+import type { HttpDeps } from "../http/deps.ts";
 
 /** Whether all owners have the same data, as far as this node has heard. */
 export interface Agreement {
@@ -20,7 +21,7 @@ interface PeerAgreement {
   readonly comparedMs: number | null;
 }
 
-export function agreementOf({ replica }: Pick<Api, "replica">, { peers }: ReplicaStatus): Agreement {
+export function agreementOf({ replica }: Pick<HttpDeps, "replica">, { peers }: ReplicaStatus): Agreement {
   const byNode = new Map(peers.map((peer) => [peer.node, peer]));
   const all = replica.owners.others.map(({ id: node, region }): PeerAgreement => {
     const peer = byNode.get(node);
@@ -42,7 +43,7 @@ function isSame(peer: PeerSync): boolean | null {
 }
 
 /** If `answer` is null, `since` says from when on it has been unknown. */
-export function agreementView(api: Api, { same, asOfMs, peers }: Agreement): View {
+export function agreementView(api: HttpDeps, { same, asOfMs, peers }: Agreement): View {
   const at = asOfMs === null ? null : rfc3339(asOfMs);
   const now = rfc3339(api.env.clock.wallMs());
   return {

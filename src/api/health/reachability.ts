@@ -1,6 +1,7 @@
-import type { MemberView } from "../deps.ts";
-import { type Api, jsonResponse } from "../handler/api.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import type { MemberView } from "../http/deps.ts";
+
+// Which regions can reach which others. This follows from who suspects whom, as far as gossip told this node. If a member crashed, its own
+// region suspects it too. If only other regions suspect a member, it is cut off from them.
 
 /** The most regions that are shown by name; all others count together as "other". Region names come from gossip, so there may be
  *  any number, and the answer grows with their square. */
@@ -17,20 +18,6 @@ interface Reach {
   /** The members of `to` that are suspected from `from`, and the members that suspect them. */
   readonly accused: readonly string[];
   readonly accusers: readonly string[];
-}
-
-/** `GET /cluster/reach`: which regions can reach which others. This follows from who suspects whom, as far as gossip told this
- *  node. If a member crashed, its own region suspects it too. If only other regions suspect a member, it is cut off from them. */
-export function reach(api: Api, call: HttpRequest): Response {
-  checkParameters(parseQuery(call.search), []);
-  const reaches = reachOf(api.members());
-  const unknown = reaches.filter(({ state }) => state === "unknown").map(({ from, to }) => `${from} to ${to}`);
-  return jsonResponse(api, call, {
-    node: api.replica.node,
-    reach: reaches.map((one) => ({ ...one })),
-    note:
-      unknown.length === 0 ? undefined : `gossip tells this node too little of ${unknown.join(", ")}: ask a node there`,
-  });
 }
 
 export function reachOf(members: readonly MemberView[]): Reach[] {

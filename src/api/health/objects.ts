@@ -1,5 +1,5 @@
-import type { RowKey } from "../../../storage/store.ts";
-import type { HttpDeps } from "../deps.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { HttpDeps } from "../http/deps.ts";
 import { type Finding, found, type MayRead } from "./finding.ts";
 
 /** The health check `objects`. Null in a cluster without objects. */

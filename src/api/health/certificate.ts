@@ -1,5 +1,5 @@
-import type { OwnCertificates } from "../../../runtime/env/env.ts";
-import { rfc3339 } from "../handler/api.ts";
+import { rfc3339 } from "../../db/values/rfc3339.ts";
+import type { OwnCertificates } from "../../runtime/env/env.ts";
 
 const DAY_MS = 86_400_000;
 /** Enough time to get a new certificate where people must do that. */

@@ -1,8 +1,8 @@
-import { type Advice, adviceFor } from "../../../cluster/placement/balancer/capacity-advice.ts";
-import { allStandings, type ReportOf, type Standing } from "../../../cluster/placement/load/shard-health.ts";
-import type { View } from "../../../db/values/json.ts";
-import type { HomeFigures } from "../../metrics/sources.ts";
-import type { HttpDeps } from "../deps.ts";
+import { type Advice, adviceFor } from "../../cluster/placement/balancer/capacity-advice.ts";
+import { allStandings, type ReportOf, type Standing } from "../../cluster/placement/load/shard-health.ts";
+import type { View } from "../../db/values/json.ts";
+import type { HttpDeps } from "../http/deps.ts";
+import type { HomeFigures } from "../metrics/sources.ts";
 import { type Finding, named } from "./finding.ts";
 import { repairAdvice } from "./repair-advice.ts";
 import { isRebalancingPaused, REBALANCING_PAUSED } from "./warnings.ts";
