@@ -3,6 +3,8 @@ import { rfc3339 } from "../../db/values/rfc3339.ts";
 import type { PeerSync, ReplicaStatus } from "../../replica/api.ts";
 import type { HttpDeps } from "../http/deps.ts";
 
+// Whether all owners have the same data, as far as this node knows.
+
 /** Whether all owners have the same data, as far as this node has heard. */
 export interface Agreement {
   /** Null if unknown. */

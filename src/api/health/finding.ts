@@ -1,3 +1,5 @@
+// The result of a health check, and helpers that word it.
+
 /** What a health check has found. */
 export interface Finding {
   readonly ok: boolean;

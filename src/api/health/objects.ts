@@ -2,6 +2,8 @@ import type { RowKey } from "../../storage/store.ts";
 import type { HttpDeps } from "../http/deps.ts";
 import { type Finding, found, type MayRead } from "./finding.ts";
 
+// The health check of the objects whose chunks this node stores.
+
 /** The health check `objects`. Null in a cluster without objects. */
 export function objectsFinding({ chunks }: Pick<HttpDeps, "chunks">, mayRead: MayRead): Finding | null {
   const figures = chunks?.figures();

@@ -11,6 +11,8 @@ import { outputOf } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { readIfThere } from "../node/cluster-file.ts";
 
+// The options that name an archive of backups, and the code that opens it.
+
 export interface OpenedArchive {
   /** Reads all places as one. */
   readonly archive: Archive;

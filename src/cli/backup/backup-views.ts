@@ -15,6 +15,8 @@ import type { Output } from "../output/output.ts";
 import type { OpenRestoring } from "../restore/options.ts";
 import { openArchive, readingArchive } from "./archive-options.ts";
 
+// Lists and verifies the backups in an archive.
+
 export function listBackups(command: Command): Promise<void> {
   return readingArchive(async () => {
     const out = outputOf(command);

@@ -6,6 +6,8 @@ import { formatCount } from "../output/format.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { bucketPath } from "./bucket-settings.ts";
 
+// `starling bucket drop`: deletes a bucket's records and settings, and waits for the end.
+
 const POLL_MS = 1_000;
 
 interface DropOptions {

@@ -6,6 +6,8 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import { formatBytes, formatCount } from "../output/format.ts";
 import { writeHeaders } from "../records/write-options.ts";
 
+// The commands that create and list buckets, and change their settings.
+
 const SETTINGS = ["type", "quota", "history", "ttl"] as const;
 type Setting = (typeof SETTINGS)[number];
 type SettingOptions = Partial<Record<Setting | "reason", string>>;

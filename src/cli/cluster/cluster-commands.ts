@@ -8,6 +8,8 @@ import { type Output, stateText } from "../output/output.ts";
 import { repairCommand } from "./repair-command.ts";
 import { waitCommand } from "./wait-command.ts";
 
+// The commands that show the state and the health of the cluster, and run anti-entropy.
+
 export function clusterCommands(): Command[] {
   return [statusCommand("status"), healthCommand("health"), syncCommand(), repairCommand(), waitCommand()];
 }

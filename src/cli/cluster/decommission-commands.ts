@@ -5,6 +5,8 @@ import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { writeHeaders } from "../records/write-options.ts";
 
+// The commands by which a member goes: `drain`, `decommission`, `leave` and `remove`.
+
 type DryRun = Omit<TrialOf<"POST /cluster/nodes/{id}/drain">, "outcome">;
 
 type Operation = ResponseOf<"GET /v1/operations/{id}">;

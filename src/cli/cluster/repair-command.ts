@@ -7,6 +7,8 @@ import { Progress } from "../output/progress.ts";
 import { terminal } from "../output/prompt.ts";
 import { acceptLoss } from "./repair-accept.ts";
 
+// `starling repair`: checks a node's rows, and heals them from the other nodes.
+
 type RepairAnswer = ResponseOf<"GET /cluster/repair">;
 
 const POLL_MS = 200;

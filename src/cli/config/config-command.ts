@@ -6,6 +6,8 @@ import { configGetCommand } from "./config-get.ts";
 import { effectiveSettings, environmentNow, withSettings } from "./config-sources.ts";
 import { configTextCommand } from "./config-text.ts";
 
+// `starling config`: the settings of a node, and the configuration that the cluster shares.
+
 export function configCommand(): Command {
   const check = withSettings(new Command("check"))
     .description("check a node's settings, and print each value and where it comes from")

@@ -15,6 +15,8 @@ import { hasData, readOwnCluster } from "../node/cluster-file.ts";
 import { keptSettings } from "../node/credential-files.ts";
 import { pastOfEmpty } from "../node/last-run.ts";
 
+// Gathers a node's settings from its file, the environment and flags.
+
 export type { OwnCluster };
 
 /** Adds `--config` and a flag for every setting, grouped by section. */

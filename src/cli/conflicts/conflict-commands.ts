@@ -10,6 +10,8 @@ import { noteCuts, valueText } from "../records/kv-command.ts";
 import { type ConflictFilter, type ConflictView, type PlaceView, queryOf, withFilters } from "./conflict-views.ts";
 import { resolveCommand, undoCommand } from "./resolve-commands.ts";
 
+// `starling conflicts` and `starling explain`: show concurrent values, and why one of them shows.
+
 export function conflictsCommand(): Command {
   const command = new Command("conflicts").description(
     "conflicts: several concurrent values of one record. List, settle, undo",

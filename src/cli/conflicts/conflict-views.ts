@@ -3,6 +3,8 @@ import { TYPE_NAMES } from "../../../crdt/type-names.ts";
 import type { Lacking, ResponseOf } from "../../api/http/response-types.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 
+// What the commands about conflicts share: the type of a conflict, and the filters that select some.
+
 type Listed = Lacking<ResponseOf<"GET /v1/conflicts">["conflicts"][number], "openedAt">;
 type Single = ResponseOf<"GET /v1/conflicts/{id}">;
 

@@ -10,6 +10,8 @@ import type { Output } from "../output/output.ts";
 import { valueText } from "../records/kv-command.ts";
 import { type ConflictFilter, queryOf, withFilters } from "./conflict-views.ts";
 
+// The commands that settle conflicts, one or many at a time, and that undo this.
+
 interface ResolveOptions extends ConflictFilter {
   readonly choose?: string[];
   readonly value?: string;

@@ -1,6 +1,8 @@
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { NodeClient } from "../framework/http-client.ts";
 
+// Waits until nodes have equal digests, so that the tour can show that they converge.
+
 export type NodeState = Pick<ResponseOf<"GET /cluster/sync/status">, "digest" | "records">;
 
 export interface Convergence {

@@ -10,6 +10,8 @@ import type { DevNode, DevPlan } from "./dev-plan.ts";
 import { DEV_HOST, nodeToml, planPath } from "./dev-plan.ts";
 import { checkPortsFree } from "./ports.ts";
 
+// Starts and stops the processes of a dev cluster.
+
 /** Reports of the supervisor about its nodes, between start and stop. `at` is the node's index in the plan. */
 export interface DevListener {
   /** A line of the node's log with the level warn or error. Links that change while nodes start and stop are only in the logs. */

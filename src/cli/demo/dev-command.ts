@@ -12,6 +12,8 @@ import { nameDevIssuer, startDevIssuer } from "./dev-issuer.ts";
 import { changeRules, type NetworkRules, withCuts } from "./dev-network.ts";
 import { ensurePlan, readPlan } from "./dev-plan.ts";
 
+// `starling dev`: a cluster of several regions on one machine, for trying things out.
+
 interface DevOptions {
   readonly data: string;
   readonly ports?: string;

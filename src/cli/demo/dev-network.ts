@@ -2,6 +2,8 @@ import type { ResponseOf } from "../../api/http/response-types.ts";
 import { CliError, EXIT, type ExitCode } from "../framework/exit.ts";
 import { NodeClient } from "../framework/http-client.ts";
 
+// Changes the simulated cuts, delays and losses between the regions of a dev cluster.
+
 /** The cuts and delays that a node simulates in dev mode. `PUT /v1/dev/network` replaces all of them. */
 export type NetworkRules = ResponseOf<"GET /v1/dev/network">;
 

@@ -3,6 +3,8 @@ import { fromHex, toHex } from "../../core/kernel/bytes.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { makeOwnCluster, readIfThere, writeSecretFile } from "../node/cluster-file.ts";
 
+// The plan of a dev cluster: its nodes, regions and ports. It is stored, so that the next start finds the same cluster.
+
 /** The plan of a dev cluster: three regions on one machine. It is made once, and kept in `dev.json` beside the data. */
 export interface DevPlan {
   readonly dataDir: string;

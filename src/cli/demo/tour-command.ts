@@ -13,6 +13,8 @@ import { importRealCities } from "./tour-cities.ts";
 import { cutAndWrite, healAndCompare, prepareRecords, settleConflict } from "./tour-conflict.ts";
 import { TourNetwork } from "./tour-network.ts";
 
+// `starling tour`: a guided run through a dev cluster, which checks each of its claims.
+
 export function tourCommand(): Command {
   const command = new Command("tour")
     .description("show in a minute what Starling does, on the running dev cluster: real data, a cut, a conflict")

@@ -6,6 +6,8 @@ import { statesOf, waitForEqualDigests, waitUntil } from "./convergence.ts";
 import type { TourStage } from "./tour-cities.ts";
 import { digestLine } from "./tour-cities.ts";
 
+// The part of the tour that cuts regions apart, writes on both sides, and settles the conflict.
+
 const BUCKET = "tour";
 const KEYS = ["motto", "visits", "basket", "profile"] as const;
 const HEAL_TIMEOUT_MS = 20_000;

@@ -4,6 +4,8 @@ import { Output } from "../output/output.ts";
 import { CliError, EXIT } from "./exit.ts";
 import { NodeClient } from "./http-client.ts";
 
+// What each command is given: a client for its node, and its output.
+
 export const DEFAULT_NODE = "http://127.0.0.1:7001";
 
 /** The output and the HTTP client of a command that talks to a node. */

@@ -1,3 +1,5 @@
+// Exit codes, and the error that carries one.
+
 /** The exit codes. Scripts rely on them, so they never change (`starling --help` lists them). */
 export const EXIT = {
   ok: 0,

@@ -2,6 +2,8 @@ import type { ResponseOf } from "../../api/http/response-types.ts";
 import { CliError, EXIT } from "./exit.ts";
 import type { NodeClient } from "./http-client.ts";
 
+// Finds the other nodes of a cluster by asking one of them.
+
 /** A member or owner, as `GET /cluster/nodes` returns it. */
 export type NodeView = ResponseOf<"GET /cluster/nodes/{id}">;
 

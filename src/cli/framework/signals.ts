@@ -1,5 +1,7 @@
 import { constants } from "node:os";
 
+// Lets a command clean up when a signal ends it.
+
 /** The process was told to end before its command was done. */
 export class Ended extends Error {
   override name = "Ended";

@@ -1,3 +1,5 @@
+// A timeout that counts from the last progress, so that large transfers may take long and silent nodes may not.
+
 /** How long to wait for a request without progress. This is longer than a node tries to write while it can't (13 s). */
 export const PATIENCE_MS = 15_000;
 

@@ -8,6 +8,8 @@ import { EMPTY_BYTES, fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
 import { makeAead } from "../../runtime/env/real/aead.ts";
 import { tidily } from "./signals.ts";
 
+// Temporary directories and files, which are removed however the command ends.
+
 /** A store's thread may make a file while the directory is removed. */
 const REMOVAL_RETRIES = 5;
 const BLOCK_CHARS = 2 ** 16;

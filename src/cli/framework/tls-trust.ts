@@ -6,6 +6,8 @@ import { certificatesIn, fingerprintOf } from "../../security/pki/certificates.t
 import { readIfThere } from "../node/cluster-file.ts";
 import { CliError, EXIT, type ExitCode } from "./exit.ts";
 
+// Sends requests with the authority and the client certificate that the command was given.
+
 /** A request to a node, in the form that `fetch` accepts. */
 export interface Asked {
   readonly method: string;

@@ -6,6 +6,8 @@ import { formatBytes, formatCount, formatSpan } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
 
+// `starling rebalance`: starts, shows and steers the moves of shards that balance bytes and load.
+
 type Rebalance = ResponseOf<"GET /cluster/rebalance/status">;
 
 interface Options {

@@ -16,6 +16,8 @@ import type { ImportSummary } from "./requests.ts";
 import { report } from "./send.ts";
 import { importBlocks, type Sending } from "./stream.ts";
 
+// `starling import`: reads a file of records, and sends them to the cluster.
+
 interface ImportOptions extends FileOptions {
   readonly cities?: boolean;
   readonly nodes?: string;

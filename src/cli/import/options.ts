@@ -5,6 +5,8 @@ import { COLUMN_TYPES, DELIMITERS, type TableOptions } from "./csv/options.ts";
 import { FORMATS } from "./formats/detect.ts";
 import type { FormatOptions } from "./formats/format.ts";
 
+// The options of `starling import` that describe the file.
+
 /** The options as commander returns them. */
 export interface FileOptions extends FormatOptions {
   readonly format?: string;

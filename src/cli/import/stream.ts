@@ -7,6 +7,8 @@ import { Lanes, type Watermark } from "./parallel-senders.ts";
 import { type Deal, type Dealing, dealsOf } from "./partitioner.ts";
 import { type ImportSummary, sendRequest, takesNames } from "./requests.ts";
 
+// Streams blocks of lines to nodes, and tracks up to which line all are written.
+
 /** Called whenever the node has confirmed lines, which are then durable. */
 export type ImportProgress = (lines: number, bytes: number) => void;
 

@@ -21,6 +21,8 @@ import { mustBeWhole } from "../restore/unfinished-marker.ts";
 import { clusterOfData, hasData, ownCluster, readOwnCluster } from "./cluster-file.ts";
 import { pastOfEmpty } from "./last-run.ts";
 
+// `starling node`: runs a node with the settings from its file, the environment and flags.
+
 /** Runs a node until it is told to stop, and writes the `warnings` to its log at the start. `reread` reads all settings again. */
 export type RunNode = (config: Config, warnings: readonly string[], reread: () => Values) => Promise<void>;
 

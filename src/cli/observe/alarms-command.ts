@@ -3,6 +3,8 @@ import { RUNBOOK, rules, yamlOf } from "../../api/metrics/alarms.ts";
 import { dashboard } from "../../api/metrics/dashboard.ts";
 import { outputOf, withExamples } from "../framework/context.ts";
 
+// `starling alarms`: prints the alarm rules for a monitoring system.
+
 export function alarmsCommand(): Command {
   return new Command("alarms")
     .alias("alerts")

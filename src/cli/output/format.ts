@@ -1,3 +1,5 @@
+// Formats counts, sizes and spans of time for people.
+
 /** Formats 171075 as `171,075`. */
 export function formatCount(count: number): string {
   return Math.round(count).toLocaleString("en-US");

@@ -13,6 +13,8 @@ import { type Output, preview } from "../output/output.ts";
 import { putValue } from "./kv-command.ts";
 import { tellWritten, type WriteOptions, withWriteOptions, writeHeaders } from "./write-options.ts";
 
+// `starling doc`: reads, writes and follows collaborative documents, and undoes edits.
+
 /** The formats of an update, for both libraries. */
 const UPDATES = "application/vnd.yjs.update, application/vnd.automerge";
 

@@ -7,6 +7,8 @@ import { formatBytes, formatCount, formatRate, formatSpan } from "../output/form
 import type { Output } from "../output/output.ts";
 import { Progress } from "../output/progress.ts";
 
+// `starling export`: writes records as NDJSON, which `starling import` reads.
+
 export const EXPORT_LEAVES_OUT: string =
   "an export has records only. It leaves out the configuration (such as settings of buckets), histories and the bytes of objects above " +
   "4 KiB; holds become plain values; and of two types at one key it has only the type that shows. A backup has all of this";

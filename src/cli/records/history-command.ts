@@ -5,6 +5,8 @@ import { contextOf, withExamples } from "../framework/context.ts";
 import { keyPath } from "../framework/http-client.ts";
 import { valueText } from "./kv-command.ts";
 
+// `starling history`: who wrote what to a key, and when.
+
 type HistoryAnswer = ResponseOf<"GET /v1/history/{bucket}/{key}">;
 
 const END: Readonly<Record<HistoryAnswer["end"], string>> = {

@@ -14,6 +14,8 @@ import { kvOpsCommands } from "./kv-ops.ts";
 import { ttlCommand } from "./ttl-command.ts";
 import { tellWritten, type ValueOptions, withValueOptions, writeHeaders, writeQuery } from "./write-options.ts";
 
+// `starling kv`: reads, writes and lists records.
+
 export function kvCommand(): Command {
   const kv = new Command("kv").description("read and write records");
   for (const make of [getCommand, putCommand, deleteCommand, listCommand, bucketsCommand, ttlCommand])

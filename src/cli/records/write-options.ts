@@ -1,6 +1,8 @@
 import { type Command, Option } from "commander";
 import type { Context } from "../framework/context.ts";
 
+// The options that all writing commands share, and their form in a request.
+
 /** The options that any write can have besides its value. */
 export interface WriteOptions {
   readonly context?: string;

@@ -8,6 +8,8 @@ import { restoreOffer } from "./offer.ts";
 import type { OpenRestoring, RestoreOptions } from "./options.ts";
 import { restoreShards } from "./shards.ts";
 
+// `starling restore`: reads the options, and chooses the kind of restore.
+
 /** By the option that chooses what to restore: the other options that belong to it. */
 const BELONG = {
   into: ["at", "tokens", "reopen", "later", "without"],

@@ -9,6 +9,8 @@ import type { NodeClient } from "../framework/http-client.ts";
 import { momentMsOf } from "../framework/time-options.ts";
 import { type Output, preview } from "../output/output.ts";
 
+// The options of `starling restore`, and the point in time that they name.
+
 const OBJECTS_NAMED = 10;
 
 export type KeyValues = Pick<Values, "security.key_file" | "security.key_command">;

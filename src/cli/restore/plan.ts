@@ -6,6 +6,8 @@ import { type Difference, type ExportLine, hasExpired } from "./export-diff.ts";
 import type { RestoreOptions } from "./options.ts";
 import { additionsFor, opOf } from "./versions.ts";
 
+// Decides for each record what `restore --bucket` does with it, before anything is written.
+
 /** What a restore does with a record that isn't as it was. */
 export type Step = "bring back" | "set back" | "delete" | "keep";
 

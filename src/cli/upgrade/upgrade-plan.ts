@@ -1,6 +1,8 @@
 import type { NodeView } from "../framework/node-discovery.ts";
 import type { UpgradeAnswer } from "./upgrade-levels.ts";
 
+// Plans a rolling upgrade: the order of the nodes, and the shards that are unavailable meanwhile.
+
 /** What `starling upgrade run` does with each member, in this order. */
 export interface Plan {
   readonly steps: readonly NodeView[];

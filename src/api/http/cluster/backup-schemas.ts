@@ -1,5 +1,7 @@
 import { z } from "@hono/zod-openapi";
 
+// Schemas of the responses about backups, and about the entries that a restore offers.
+
 const count = z.int().min(0);
 const time = z.string().openapi({ format: "date-time" });
 

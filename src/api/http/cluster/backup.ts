@@ -9,6 +9,8 @@ import { readSmallJsonIfAny } from "../handler/control.ts";
 import { backupSchema } from "../handler/schemas.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
+// The handlers that begin a backup and show its progress.
+
 /** `POST /v1/backup`: begins a backup of this node's data and of all shards, or joins the one that runs. `GET /v1/backup` shows its progress. */
 export async function startBackup(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);

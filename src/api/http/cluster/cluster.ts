@@ -11,6 +11,8 @@ import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { departureOf } from "./decommission.ts";
 
+// The handlers that show the cluster and its members, as this node sees them.
+
 /** The Raft voters, and whether they have a quorum. */
 function quorumView({ voters, leader }: RaftStatus): View {
   // A leader without a majority steps down, and its followers notice that. So a node that knows a leader assumes a quorum.

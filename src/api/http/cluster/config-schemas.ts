@@ -9,6 +9,8 @@ import {
   policySchema,
 } from "../../../core/metadata/schemas.ts";
 
+// Schemas of the responses about what the cluster has agreed on: policies, texts, keys, tokens, roles and limits.
+
 const count = z.int().min(0);
 const time = z.string().openapi({ format: "date-time" });
 const tree = z.record(z.string(), z.unknown());

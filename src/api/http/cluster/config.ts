@@ -16,6 +16,8 @@ import {
 } from "../handler/control.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 
+// The handlers that read the agreed configuration, and set autopilot.
+
 /** `GET /v1/config`: the agreed configuration as this node knows it. With `?consistent` it includes everything that any node had
  *  acknowledged before the request; without a quorum that is a 503. */
 export async function getConfig(api: Api, call: HttpRequest): Promise<Response> {

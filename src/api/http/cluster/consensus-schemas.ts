@@ -1,5 +1,7 @@
 import { z } from "@hono/zod-openapi";
 
+// Schemas of the responses about Raft: the leader, the state of the group, and snapshots.
+
 const count = z.int().min(0);
 const ms = z.number().nullable();
 

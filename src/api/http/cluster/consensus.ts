@@ -8,6 +8,8 @@ import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere } from "../handler/control.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
+// The handlers about Raft: its leader, its state and its snapshots, and the maintenance of members.
+
 /** `GET /cluster/leader`: the leader that this node knows. */
 export function getLeader(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);

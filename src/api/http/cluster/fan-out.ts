@@ -2,6 +2,8 @@ import { GRANTS_HEADER, grantsText } from "../../../security/auth/principal.ts";
 import type { Api } from "../handler/api.ts";
 import type { HttpRequest } from "../request/request.ts";
 
+// Asks other members for their pages, so that any node can answer for the whole cluster.
+
 /** What a node says about itself, or why it doesn't. */
 export type NodeAnswer = { readonly text: string } | { readonly why: string };
 

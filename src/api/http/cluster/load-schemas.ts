@@ -1,5 +1,7 @@
 import { z } from "@hono/zod-openapi";
 
+// Schemas of the responses about the load of nodes and shards.
+
 const amount = z.number().min(0).nullable();
 
 export const load = z

@@ -4,6 +4,8 @@ import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { memberIds } from "./fan-out.ts";
 
+// The handlers that compare the members' speed and load, from what each one has reported.
+
 interface Report extends Partial<Load> {
   readonly id: string;
   readonly region: string | null;

@@ -7,6 +7,8 @@ import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../reques
 import { repairStatus, startRepair } from "./operations.ts";
 import type { acceptedLoss } from "./schemas.ts";
 
+// The routes that repair damaged rows, and that give up what no node can heal.
+
 /** The most records that each list of an answer names. Its counts and its buckets are complete in any case. */
 const NAMED_MAX = 10_000;
 

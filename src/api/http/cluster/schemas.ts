@@ -3,6 +3,8 @@ import { vectorOfPartition } from "../records/schemas.ts";
 import { homesSummary, load, ownShard } from "./load-schemas.ts";
 import { transfer } from "./transfer-schemas.ts";
 
+// Schemas of the responses about members, their health and replication, and long operations.
+
 const count = z.int().min(0);
 const known = count.nullable().openapi({ description: "Null if this isn't known." });
 const time = z.string().openapi({ format: "date-time" });

@@ -1,6 +1,8 @@
 import { z } from "@hono/zod-openapi";
 import { CAUSES } from "../../../core/metadata/rebalancing.ts";
 
+// The schema of a shard's transfer, which drains and rebalancing both show.
+
 const count = z.int().min(0);
 
 export const transfer = z

@@ -7,6 +7,8 @@ import { finalizeSchema } from "../handler/schemas.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { nodeViews } from "./cluster.ts";
 
+// The handlers that show the progress of a rolling upgrade, and raise the feature level at its end.
+
 /** `GET /cluster/upgrade`: the progress of an upgrade. Members with an older version keep the feature level down. */
 export function getUpgrade(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);

@@ -37,6 +37,8 @@ import { mustHaveKeysFor } from "../security/bucket-keys.ts";
 import { mustBeFreeOfGateways } from "./gateway-buckets.ts";
 import { homeIn, homeView } from "./homes.ts";
 
+// The handlers that make, change and remove homes.
+
 const { buckets, shards, outside, together } = homeSettingsSchema.shape;
 export const homeRequest = z.strictObject({
   buckets: buckets.exactOptional(),

@@ -9,6 +9,8 @@ import { type Api, jsonResponse } from "../handler/api.ts";
 import { stateOf, versionTag } from "../handler/control.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
+// The handlers that show homes, with the holders of their shards.
+
 /** `GET /cluster/homes`: who holds what. Sizes and digests are what the holders reported last, some seconds ago. */
 export function listHomes(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);

@@ -2,6 +2,8 @@ import { z } from "@hono/zod-openapi";
 import { PHASES } from "../../../core/metadata/moves.ts";
 import { regionChanges, warnings } from "./schemas.ts";
 
+// Schemas of the responses about buckets that move between homes.
+
 const count = z.int().min(0);
 const ofBucket = { bucket: z.string(), from: z.string(), to: z.string() };
 

@@ -24,6 +24,8 @@ import { change, get, type Route } from "../handler/route.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { mustBeFreeOfGateways } from "./gateway-buckets.ts";
 
+// The routes and handlers that move a bucket to another home, and that show, pause or cancel the move.
+
 export const moveRequest = z.strictObject({ to: name, dryRun: z.boolean().exactOptional() });
 
 const PATH = "/v1/buckets/{bucket}/move";

@@ -1,6 +1,8 @@
 import { z } from "@hono/zod-openapi";
 import { transfer } from "../cluster/transfer-schemas.ts";
 
+// The schema of the responses about rebalancing.
+
 const count = z.int().min(0);
 
 export const rebalance = z

@@ -6,6 +6,8 @@ import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../handler/control.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
+// The handlers of the setting that says to which holder of a shard a node sends reads.
+
 export const routingRequest = z.strictObject({ reads: z.enum(READS_BY) });
 
 /** `GET /cluster/routing` */

@@ -2,6 +2,8 @@ import { z } from "@hono/zod-openapi";
 import { homeRequest } from "./home-changes.ts";
 import { routingRequest } from "./routing.ts";
 
+// Schemas of the responses about homes, and about the routing of reads.
+
 const count = z.int().min(0);
 
 const nodes = z.array(z.string());

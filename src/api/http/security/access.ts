@@ -22,6 +22,8 @@ import { checkParameters, type HttpRequest, parseQuery } from "../request/reques
 import { BUILT_IN, grantView } from "./roles.ts";
 import { s3SecretOf } from "./s3-secret.ts";
 
+// The handlers of clients' tokens, and of the login to the console.
+
 const ID_BYTES = 8;
 const SECRET_BYTES = 32;
 const LIFE_MS = 30 * 86_400_000;

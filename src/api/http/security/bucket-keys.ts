@@ -8,6 +8,8 @@ import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, elsewhere, stateOf, timeoutOf } from "../handler/control.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 
+// The handlers of encryption at rest: they show, make and destroy the key of a bucket.
+
 /** The first feature level at which buckets can have keys. */
 const KEYS_LEVEL = 2;
 const LOOK_MS = 50;

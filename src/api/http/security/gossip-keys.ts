@@ -11,6 +11,8 @@ import { gossipKeySchema } from "../handler/schemas.ts";
 import { checkType, readJson } from "../request/body.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
+// The handlers that list and rotate the keys that encrypt gossip.
+
 const FINGERPRINT_BYTES = 8;
 const MAX_BODY_BYTES = 4096;
 const NO_KEY = new Uint8Array(0);

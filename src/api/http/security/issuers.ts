@@ -11,6 +11,8 @@ import { checkParameters, type HttpRequest, parseQuery } from "../request/reques
 import { haveBuiltIn } from "./access.ts";
 import { mustStayApart } from "./issuer-overlap.ts";
 
+// The handlers that manage the issuers whose JWTs sign persons in.
+
 const SKEW_MS = 60_000;
 
 export const issuerRequestSchema = z

@@ -9,6 +9,8 @@ import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../handler
 import { joinTokenRequestSchema } from "../handler/schemas.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
+// The handlers that make, list and revoke the tokens with which nodes join.
+
 const ID_BYTES = 8;
 const SECRET_BYTES = 32;
 const HOUR_MS = 3_600_000;

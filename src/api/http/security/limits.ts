@@ -6,6 +6,8 @@ import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../handler
 import { limitsRequestSchema } from "../handler/schemas.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
+// The handlers that set how much each caller may ask of a node.
+
 /** `GET /v1/limits`. */
 export function listLimits(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);

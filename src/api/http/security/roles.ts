@@ -23,6 +23,8 @@ import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../reques
 import { mustStayApart } from "./issuer-overlap.ts";
 import { casesSchema, tryCases } from "./rule-tests.ts";
 
+// The handlers that manage roles, which say what a token or a person may do.
+
 /** Room for all cases of a trial. */
 const BODY_BYTES = 2 ** 18;
 

@@ -23,6 +23,8 @@ import {
 } from "./roles.ts";
 import { enableSecurity, finalizeSecurity, getAuthority, getSecurity, rotate } from "./security.ts";
 
+// The routes for tokens, roles, issuers, limits, logins, the audit log and the cluster's certificates.
+
 const JSON_BODY = "application/json";
 
 /** Unlike other changes, these don't list the refusals of the control plane among their answers. */

@@ -1,5 +1,7 @@
 import { z } from "@hono/zod-openapi";
 
+// The schema of the responses about the cluster's authorities, certificates and gossip keys.
+
 const hash = z.string().openapi({ description: "The first 16 digits of a SHA-256 hash." });
 
 export const security = z

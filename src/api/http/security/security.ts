@@ -25,6 +25,8 @@ import {
 import { ofClusterSchema, rotateSchema } from "../handler/schemas.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 
+// The handlers that turn on, show and rotate the cluster's own authority, its certificates and its gossip key.
+
 /** How many digits of a key are shown: as many as wherever gossip keys are named. */
 const SHOWN_DIGITS = 16;
 

@@ -1,6 +1,8 @@
 import type { Question } from "../prompts.ts";
 import type { ColumnType } from "./cell-parsers.ts";
 
+// The options that say how a CSV file is read.
+
 /** Answers to what a file leaves open, or to what can be read in several ways. Each is an option of `starling import`. */
 export interface TableOptions {
   readonly bucket?: string;

@@ -5,6 +5,8 @@ import { CliError, EXIT } from "../../framework/exit.ts";
 import { utf8Of, windowsText } from "../encoding.ts";
 import { lineBlocks } from "../lines.ts";
 
+// Cuts a CSV file into rows of cells.
+
 /** Opens a file. Each call begins at the start of the file. */
 export type Reopened = () => AsyncIterable<Uint8Array>;
 

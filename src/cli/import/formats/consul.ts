@@ -4,6 +4,8 @@ import { converted, type Format, type Job, type NewRecord, Unfit } from "./forma
 import { firstObject, has } from "./outline.ts";
 import { fromBase64, rawRecord } from "./values.ts";
 
+// Reads an export of Consul's keys and values.
+
 /** `consul kv export`: an array of `{"key","flags","value"}`, with the value in base64. */
 export const CONSUL: Format = {
   title: "an export of Consul's key-value store",

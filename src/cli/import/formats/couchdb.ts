@@ -7,6 +7,8 @@ import { converted, type Format, type Job, type NewRecord } from "./format.ts";
 import { has } from "./outline.ts";
 import { asRecord, Bytes, fromBase64, mapValues } from "./values.ts";
 
+// Reads an export of CouchDB's documents.
+
 /** `GET /db/_all_docs?include_docs=true`: `{"total_rows","offset","rows":[{"id","key","value":{"rev"},"doc"}]}`. */
 export const COUCHDB: Format = {
   title: "a list of CouchDB's documents (_all_docs)",

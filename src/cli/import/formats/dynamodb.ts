@@ -12,6 +12,8 @@ import { converted, type Format, type Job, type Life, type NewRecord, Unfit } fr
 import { has, type Outline } from "./outline.ts";
 import { asRecord, Bytes, fieldsOf, fromBase64, lifeUntil, mapValues, numberFrom } from "./values.ts";
 
+// Reads an export of a DynamoDB table.
+
 const TYPE_NAMES: ReadonlySet<unknown> = new Set(["S", "N", "B", "BOOL", "NULL", "M", "L", "SS", "NS", "BS"]);
 
 /** The export to S3 has a line `{"Item":{…}}` for each item. `aws dynamodb scan` prints `{"Items":[…]}`. */

@@ -6,6 +6,8 @@ import { converted, type Format, type Job } from "./format.ts";
 import { has, type Outline } from "./outline.ts";
 import { asRecord } from "./values.ts";
 
+// Reads an export of a Firebase database.
+
 /** The Realtime Database exports one JSON tree. The key of a record is its path in the tree, such as `users/-Nx1`. */
 export const FIREBASE: Format = {
   title: "a JSON tree, as Firebase's Realtime Database exports it",

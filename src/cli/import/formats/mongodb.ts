@@ -6,6 +6,8 @@ import { converted, type Format, type Job, type NewRecord, Unfit } from "./forma
 import { firstObject, has } from "./outline.ts";
 import { asRecord, Bytes, fromBase64, mapValues, numberFrom } from "./values.ts";
 
+// Reads an export of a MongoDB collection.
+
 /** `mongoexport`: documents in Extended JSON, relaxed or canonical, one after the other or in an array. */
 export const MONGODB: Format = {
   title: "an export of MongoDB (Extended JSON)",

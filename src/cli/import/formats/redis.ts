@@ -9,6 +9,8 @@ import { entriesIn } from "./rdb/entries.ts";
 import type { Value } from "./rdb/values.ts";
 import { lifeUntil, numberFrom, rawRecord, textOrBytes } from "./values.ts";
 
+// Reads the data of Redis.
+
 /** The snapshot that Redis and Valkey write by themselves. */
 export const REDIS_RDB: Format = {
   title: "a snapshot of Redis (RDB)",
