@@ -3,7 +3,7 @@ import { dirname, resolve } from "node:path";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { readIfThere, writeSecretFile } from "./cluster-file.ts";
 
-// What a node remembers of its last run, in a file of its data directory.
+// What a node remembers of its last run, in a file beside its data directory.
 
 /** The last known facts about a data directory. They are stored beside it, because the directory may be lost, or its disk may not be mounted.
  *  An empty directory would then look like that of a new node. The file has no secrets. */

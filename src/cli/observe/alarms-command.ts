@@ -3,7 +3,7 @@ import { RUNBOOK, rules, yamlOf } from "../../api/metrics/alarms.ts";
 import { dashboard } from "../../api/metrics/dashboard.ts";
 import { outputOf, withExamples } from "../framework/context.ts";
 
-// `starling alarms`: prints the alarm rules for a monitoring system.
+// `starling alarms`: prints the alarm rules for Prometheus, and a dashboard for Grafana.
 
 export function alarmsCommand(): Command {
   return new Command("alarms")
