@@ -110,14 +110,6 @@ function consensusRoutes(api: Api): Route[] {
 }
 
 function lifeRoutes(api: Api): Route[] {
-  const node = "/cluster/nodes/{id}";
-  const going = { 409: "with every obstacle in `obstacles`", ...REFUSED };
-  const handover = {
-    query: ["timeoutMs", "dryRun"],
-    body: { [JSON_BODY]: ofClusterSchema },
-    answers: { 200: "?dryRun: `obstacles`, and what would happen", 202: "it hands over: see Location", ...going },
-  };
-  const removal = { 200: "what may be lost with it", ...going };
   return [
     {
       ...change("post", "/cluster/join", "Lets a node join that has a join token", (call) => joinCluster(api, call)),
@@ -147,6 +139,16 @@ function lifeRoutes(api: Api): Route[] {
       types: ["application/octet-stream"],
       handle: (call) => invite(api, call),
     },
+    ...leavingRoutes(api),
+  ];
+}
+
+const NODE = "/cluster/nodes/{id}";
+const GOING = { 409: "with every obstacle in `obstacles`", ...REFUSED };
+const REMOVAL = { 200: "what may be lost with it", ...GOING };
+
+function leavingRoutes(api: Api): Route[] {
+  return [
     {
       ...change("post", "/cluster/leave", "Lets a member pass on its data and leave", (call) =>
         leaveCluster(api, call),
@@ -156,7 +158,7 @@ function lifeRoutes(api: Api): Route[] {
       response: { 200: "cluster.memberChange", 202: "cluster.leaving" },
       responseHeaders: ["Location"],
       body: { [JSON_BODY]: leaveSchema },
-      answers: { 200: "it owned nothing: it left", 202: "it hands over: see Location", ...going },
+      answers: { 200: "it owned nothing: it left", 202: "it hands over: see Location", ...GOING },
     },
     {
       ...change(
@@ -169,12 +171,23 @@ function lifeRoutes(api: Api): Route[] {
       right: "operate",
       response: "cluster.removal",
       query: ["cluster", "timeoutMs", "dryRun", "evenAlive"],
-      answers: removal,
+      answers: REMOVAL,
     },
+    ...handoverRoutes(api),
+  ];
+}
+
+function handoverRoutes(api: Api): Route[] {
+  const handover = {
+    query: ["timeoutMs", "dryRun"],
+    body: { [JSON_BODY]: ofClusterSchema },
+    answers: { 200: "?dryRun: `obstacles`, and what would happen", 202: "it hands over: see Location", ...GOING },
+  };
+  return [
     {
       ...change(
         "post",
-        `${node}/drain`,
+        `${NODE}/drain`,
         "Drains a member: it is no longer ready, passes on its data, and leaves",
         (call, id) => startLeaving(api, call, "drain", id),
       ),
@@ -185,7 +198,7 @@ function lifeRoutes(api: Api): Route[] {
       ...handover,
     },
     {
-      ...change("delete", `${node}/drain`, "Cancels a drain or a decommission: the member stays", (call, id) =>
+      ...change("delete", `${NODE}/drain`, "Cancels a drain or a decommission: the member stays", (call, id) =>
         cancelDrain(api, call, id),
       ),
       id: "cancelDrain",
@@ -195,7 +208,7 @@ function lifeRoutes(api: Api): Route[] {
     {
       ...change(
         "post",
-        `${node}/decommission`,
+        `${NODE}/decommission`,
         "Decommissions a member: it is no longer ready, passes on its data, and is removed",
         (call, id) => startLeaving(api, call, "decommission", id),
       ),
@@ -208,7 +221,7 @@ function lifeRoutes(api: Api): Route[] {
     {
       ...change(
         "post",
-        `${node}/remove`,
+        `${NODE}/remove`,
         "Removes a member that is lost, and says what may be lost with it",
         (call, id) => removeNode(api, call, id),
       ),
@@ -217,7 +230,7 @@ function lifeRoutes(api: Api): Route[] {
       response: "cluster.removal",
       query: ["timeoutMs", "dryRun", "evenAlive"],
       body: { [JSON_BODY]: removeSchema },
-      answers: removal,
+      answers: REMOVAL,
     },
     {
       ...change("delete", "/v1/operations/{id}", "Cancels a drain or a deletion that is under way", (call, id) =>

@@ -82,9 +82,6 @@ export function makeRoutes(api: Api): Route[] {
 
 function dataRoutes(api: Api): Route[] {
   const handle = async (call: HttpRequest): Promise<Response> => toResponse(await kv(api, call));
-  const path = "/v1/kv/{bucket}/{key}";
-  const write = { path, query: VALUE_PARAMETERS, headers: WRITE_HEADERS, handle };
-  const ops = { [OPS_TYPE]: opsSchema };
   return [
     {
       method: "get",
@@ -123,6 +120,15 @@ function dataRoutes(api: Api): Route[] {
       answers: { 200: "?dryRun: how many records", 202: "it has begun: see Location" },
       handle,
     },
+    ...keyRoutes(api, handle),
+  ];
+}
+
+function keyRoutes(api: Api, handle: Route["handle"]): Route[] {
+  const path = "/v1/kv/{bucket}/{key}";
+  const write = { path, query: VALUE_PARAMETERS, headers: WRITE_HEADERS, handle };
+  const ops = { [OPS_TYPE]: opsSchema };
+  return [
     {
       method: "get",
       path,
@@ -312,7 +318,6 @@ function changeRoutes(api: Api): Route[] {
 }
 
 function clusterRoutes(api: Api): Route[] {
-  const events = makeEventStreams(api);
   return [
     {
       ...get("/cluster/status", "Returns the state of the cluster as this node sees it", (call) =>
@@ -366,6 +371,14 @@ function clusterRoutes(api: Api): Route[] {
       right: "known",
       response: "cluster.sync",
     },
+    ...gossipRoutes(api),
+    ...replicaRoutes(api),
+  ];
+}
+
+function gossipRoutes(api: Api): Route[] {
+  const events = makeEventStreams(api);
+  return [
     {
       ...get("/cluster/reach", "Says which regions can reach each other, as members suspect each other", (call) =>
         reach(api, call),
@@ -418,6 +431,11 @@ function clusterRoutes(api: Api): Route[] {
       right: "known",
       types: ["text/event-stream"],
     },
+  ];
+}
+
+function replicaRoutes(api: Api): Route[] {
+  return [
     ...repairRoutes(api),
     {
       method: "post",

@@ -56,7 +56,7 @@ export function documentRoutes(api: Api): Route[] {
       headers: { allow },
     });
   };
-  return described().map((route) => ({ ...route, handle }));
+  return described().map((one) => ({ ...one, handle }));
 }
 
 /** The key of the document that a call is about. */
@@ -66,15 +66,15 @@ export function documentKeyOf(api: Api, call: HttpRequest): RowKey {
 
 const ESCAPING = `in a key that ends in /${DOCUMENT_PARTS.join(", /")}, write the slash as %2F`;
 
+function route(method: Method, path: string, more: Omit<Route, "method" | "path" | "handle">): Omit<Route, "handle"> {
+  return { method, path, ...more };
+}
+
+const WRITE = { query: WRITE_PARAMETERS, headers: ["Starling-Session", "Starling-Reason"] };
+
 function described(): Omit<Route, "handle">[] {
   const update = z.string().openapi({ format: "binary" });
   const updates = Object.fromEntries(Object.values(UPDATE_TYPES).map((type) => [type, update]));
-  const route = (method: Method, path: string, more: Omit<Route, "method" | "path" | "handle">) => ({
-    method,
-    path,
-    ...more,
-  });
-  const write = { query: WRITE_PARAMETERS, headers: ["Starling-Session", "Starling-Reason"] };
   return [
     route("get", PATH, {
       id: "getDocument",
@@ -93,7 +93,7 @@ function described(): Omit<Route, "handle">[] {
       types: ["application/json", TEXT_TYPE, ...Object.values(UPDATE_TYPES)],
     }),
     route("post", PATH, {
-      ...write,
+      ...WRITE,
       id: "updateDocument",
       right: "write key",
       responseHeaders: HEADERS.written,
@@ -113,19 +113,25 @@ function described(): Omit<Route, "handle">[] {
       summary:
         "Replaces the text of a field, and changes only the parts that differ. With Starling-Context, the change is made to the text that the reader saw, so edits by others since then stay",
       query: [...WRITE_PARAMETERS, "field"],
-      headers: ["Starling-Context", ...write.headers],
+      headers: ["Starling-Context", ...WRITE.headers],
       body: { [TEXT_TYPE]: z.string() },
       answers: { 204: "durable at this node" },
     }),
     route("delete", PATH, {
-      ...write,
+      ...WRITE,
       id: "deleteDocument",
       right: "write key",
       responseHeaders: HEADERS.written,
       summary: "Deletes the edits of a document that this node has, or that the context has seen",
-      headers: ["Starling-Context", "If-Match", "If-None-Match", ...write.headers],
+      headers: ["Starling-Context", "If-Match", "If-None-Match", ...WRITE.headers],
       answers: { 204: "gone, or never there" },
     }),
+    ...describedParts(),
+  ];
+}
+
+function describedParts(): Omit<Route, "handle">[] {
+  return [
     route("get", `${PATH}/history`, {
       id: "getDocumentHistory",
       right: "read key",
@@ -135,7 +141,7 @@ function described(): Omit<Route, "handle">[] {
       answers: { 200: "a page of edits; `cursor` goes on" },
     }),
     route("post", `${PATH}/undo`, {
-      ...write,
+      ...WRITE,
       id: "undoInDocument",
       right: "write key",
       response: "documents.undone",
