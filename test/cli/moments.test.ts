@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { parseExpiresMs } from "../../src/api/http/records/ttl.ts";
 import { momentMsOf, understood } from "../../src/cli/framework/time-options.ts";
 import { Output } from "../../src/cli/output/output.ts";
 import { type Precision, parseMomentMs, withPlusSign } from "../../src/core/kernel/parse-time.ts";
+import { parseExpiresMs } from "../../src/db/records/ttl.ts";
 
 const read = (text: string, least: Precision = "date"): string =>
   new Date(parseMomentMs(text, least, "at")).toISOString();

@@ -1,12 +1,12 @@
 import { createHash } from "node:crypto";
 import { expect, it } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { homeToken, openHomeToken } from "../../src/api/http/records/feed-token.ts";
-import { formsOf, fromShort, readPlaces, shardPlaceOf, type Told } from "../../src/api/http/records/home-places.ts";
 import { allShards } from "../../src/cluster/placement/shard-map.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { parseActorId } from "../../src/core/kernel/ids.ts";
 import { SHARD_NUMBER_MAX, SHARDS_OF_HOME_MAX } from "../../src/core/metadata/homes.ts";
+import { homeToken, openHomeToken } from "../../src/db/changes/feed-token.ts";
+import { formsOf, fromShort, readPlaces, shardPlaceOf, type Told } from "../../src/db/changes/home-places.ts";
 import { Tokens } from "../../src/db/consistency/tokens.ts";
 import { startOne } from "../plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { feedToken, openFeedToken } from "../../src/api/http/records/feed-token.ts";
 import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { feedToken, openFeedToken } from "../../src/db/changes/feed-token.ts";
 import { Tokens } from "../../src/db/consistency/tokens.ts";
 import { type Json, makeNode, slugOf, until } from "./harness.ts";
 import { realNode } from "./real-node.ts";

@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from "vitest";
-import { opsSchema } from "../../src/api/http/handler/ops.ts";
+import { opsSchema } from "../../src/api/http/handler/op-schemas.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { hasLongList } from "../../src/db/values/json.ts";
 import { check } from "../../src/db/values/validate.ts";

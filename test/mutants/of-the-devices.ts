@@ -16,7 +16,7 @@ export const ofTheDevices: readonly Mutant[] = [
     "      await this.#follow(await",
     "      sending = this.#send(node, end).catch(stop);\n      await this.#follow(await",
   ]),
-  inFile("src/api/http/records/marks.ts")("node-ignores-mark", MONTH, [
+  inFile("src/db/records/device-marks.ts")("node-ignores-mark", MONTH, [
     "if (namesIn(row).includes(name))",
     "if (namesIn(row).includes(name.repeat(2)))",
   ]),
@@ -38,7 +38,7 @@ export const ofTheDevices: readonly Mutant[] = [
     "first && first.seen !== place.token",
     "first && first.seen === place.token",
   ]),
-  inFile("src/api/http/records/offline-items.ts")("removal-misses-in-silence", TWINS, [
+  inFile("src/db/records/offline-items.ts")("removal-misses-in-silence", TWINS, [
     "if (removals.length === 0) return null;",
     "if (removals.length === 0 || doubt) return null;",
   ]),

@@ -3,10 +3,10 @@ import { compareText } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { clientAddressOf } from "../../db/addresses.ts";
+import { mustBeReadable } from "../../db/consistency/readiness.ts";
 import { Slots, Turns } from "../../storage/mutex.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import { type Change, REMOVE_ALL, type Writer } from "../gateway/records.ts";
-import { mustBeReadable } from "../http/handler/read-forwarding.ts";
 import type { Directory } from "./catalog-sync.ts";
 import {
   addressOf,

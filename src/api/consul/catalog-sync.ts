@@ -1,12 +1,12 @@
 import type { Row } from "../../../crdt/index.ts";
 import { fromUtf8 } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
+import { isReadable } from "../../db/consistency/readiness.ts";
 import { ANSWER_BYTES_MAX } from "../../replica/api.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import type { Elsewhere } from "../gateway/rpc.ts";
-import { isReadable } from "../http/handler/read-forwarding.ts";
 import { Watches } from "./blocking-queries.ts";
 import { Catalog, type Listed } from "./catalog.ts";
 import { BUCKET, instanceIn, isSameInstance, sharingWith } from "./instance.ts";

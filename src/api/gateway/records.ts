@@ -1,6 +1,7 @@
 import type { Cell, Row } from "../../../crdt/index.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
+import { notMet, waitsFor } from "../../db/consistency/durability.ts";
 import { readLevel, type WriteLevel, writeLevel } from "../../db/consistency/levels.ts";
 import { joinSeen } from "../../db/consistency/tokens.ts";
 import { wroteOf } from "../../db/consistency/write-position.ts";
@@ -15,8 +16,7 @@ import {
 } from "../../replica/api.ts";
 import type { Slots } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type Api } from "../http/handler/api.ts";
-import { notMet, waitsFor } from "../http/records/durable.ts";
+import type { Api } from "../http/handler/api.ts";
 import type { HttpRequest } from "../http/request/request.ts";
 
 /** One write of a gateway. Without `seen` it replaces what this node shows. */

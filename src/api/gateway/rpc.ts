@@ -1,9 +1,9 @@
 import { InputError } from "../../core/kernel/assert.ts";
+import { untilReadable } from "../../db/consistency/readiness.ts";
 import type { ReadRequest } from "../../replica/api.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import type { Api } from "../http/handler/api.ts";
-import { untilReadable } from "../http/handler/read-forwarding.ts";
 
 // A gateway asks the same gateway of another node over the links between nodes. The asking node has checked its client's rights.
 

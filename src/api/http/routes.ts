@@ -15,7 +15,7 @@ import { conflictRoutes } from "./conflicts/routes.ts";
 import { controlRoutes } from "./control-routes.ts";
 import { documentRoutes } from "./documents/routes.ts";
 import { type Api, toResponse } from "./handler/api.ts";
-import { opsSchema } from "./handler/ops.ts";
+import { opsSchema } from "./handler/op-schemas.ts";
 import { read } from "./handler/read-forwarding.ts";
 import { get, HEADERS, ofShard, type Route } from "./handler/route.ts";
 import { backupSchema, batchSchema, gossipKeySchema, holdSchema, networkSchema } from "./handler/schemas.ts";

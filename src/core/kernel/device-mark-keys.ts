@@ -1,7 +1,7 @@
 import { LAST_CHARACTER } from "./max-character.ts";
 
 // The reserved keys under which offline devices' batches are deduplicated. A device's mark says which of its batches counted
-// (api/http/records/marks.ts). It is a record of the bucket that the device edits, so it is moved, encrypted and backed up with that
+// (db/records/device-marks.ts). It is a record of the bucket that the device edits, so it is moved, encrypted and backed up with that
 // bucket. No client can name its key, and lists, counts and listeners leave it out.
 
 export const MARK_KEYS: string = `${LAST_CHARACTER}mark/`;

@@ -3,11 +3,11 @@ import { compareText } from "../../../core/kernel/bytes.ts";
 import { dropOf } from "../../../core/metadata/drops.ts";
 import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
 import { bucketName } from "../../../core/metadata/schemas.ts";
+import { mustBeReadable } from "../../../db/consistency/readiness.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { stateOf } from "../handler/control.ts";
-import { mustBeReadable } from "../handler/read-forwarding.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { settingsView } from "./settings.ts";
 

@@ -3,6 +3,7 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Bucket, bucketName } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import { mayEnd, parseTtlMs, TTL_MS_MAX } from "../../../db/records/ttl.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "../../../runtime/config/units.ts";
@@ -18,7 +19,6 @@ import {
   timeoutOf,
   versionTag,
 } from "../handler/control.ts";
-import { mayEnd, parseTtlMs, TTL_MS_MAX } from "../records/ttl.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { settingsRequest } from "./schemas.ts";
 

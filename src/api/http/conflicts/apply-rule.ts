@@ -4,10 +4,10 @@ import { latest } from "../../../core/conflicts/orderings.ts";
 import { showRegister } from "../../../core/conflicts/resolution-rules.ts";
 import { nodeOfActor } from "../../../core/kernel/ids.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { lineageOf } from "../../../db/conflicts/lineage.ts";
 import type { RecordView } from "../../../db/values/record-view.ts";
 import type { Api } from "../handler/api.ts";
 import type { ResolveBody } from "../handler/schemas.ts";
-import { lineageOf } from "../records/lineage.ts";
 import type { OpenConflict } from "./open-conflict.ts";
 
 export type Take = NonNullable<ResolveBody["take"]>;

@@ -5,12 +5,12 @@ import { toHex } from "../../../core/kernel/bytes.ts";
 import { idIn } from "../../../db/conflicts/ids.ts";
 import { vectorView } from "../../../db/local-shard.ts";
 import type { View } from "../../../db/values/json.ts";
+import { cellView } from "../../../db/values/typed-values.ts";
 import { shownView } from "../../../db/values/values.ts";
+import { dotView, policyView } from "../../../db/values/views.ts";
 import { readJournalRecord } from "../../../replica/api.ts";
 import type { JournalRecord, RowKey } from "../../../storage/store.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
-import { cellView } from "../records/typed-values.ts";
-import { dotView, policyView } from "../records/views.ts";
 import { checkParameters, type HttpRequest } from "../request/request.ts";
 import { keyOf } from "../request/target.ts";
 

@@ -1,10 +1,10 @@
 import { utf8 } from "../../../core/kernel/bytes.ts";
 import { policySchema } from "../../../core/metadata/schemas.ts";
+import { mustBeReadable } from "../../../db/consistency/readiness.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import { readSmallJson, stateOf } from "../handler/control.ts";
-import { mustBeReadable } from "../handler/read-forwarding.ts";
 import { type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
 import { placeOf } from "./policies.ts";
 import { type Difference, Simulation } from "./simulation.ts";

@@ -1,4 +1,5 @@
 import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
+import { checkKey } from "../../../db/keys.ts";
 import { onLeaving } from "../../../db/router/bucket-home.ts";
 import type { Caller } from "../../../replica/documents/hub.ts";
 import type { Config } from "../../../runtime/config/types.ts";
@@ -9,7 +10,6 @@ import { type HocuspocusOptions, serveHocuspocus } from "../../editors/hocuspocu
 import { CLOSE } from "../../editors/queue.ts";
 import { serveYWebsocket } from "../../editors/y-websocket.ts";
 import type { Api } from "../handler/api.ts";
-import { checkKey } from "../request/target.ts";
 
 /** Serves the sockets of one bucket's editors, once they are admitted. */
 export interface Editors {

@@ -11,7 +11,8 @@ import {
   policySchema,
   TOKEN_LIFE_MS_MAX,
 } from "../../../core/metadata/schemas.ts";
-import { OPS_MAX, opSchema, valueSchema } from "./ops.ts";
+import { DEVICE } from "../../../db/records/device-marks.ts";
+import { OPS_MAX, opSchema, valueSchema } from "./op-schemas.ts";
 
 // The schemas of request bodies. Requests are checked against them, and /openapi.json publishes them.
 
@@ -69,7 +70,6 @@ const offline = z
     description:
       "The item was written earlier, on a device. It removes all that its writer saw, or is refused with 409 `seen-lost` or `seen-not-here`. It needs `seen`.",
   });
-export type OfflineTerms = z.infer<typeof offline>;
 const putItem = z.strictObject({
   action: z.literal("put"),
   ...keyed,
@@ -88,7 +88,6 @@ const opsItem = z.strictObject({
 });
 const deleteItem = z.strictObject({ action: z.literal("delete"), ...keyed, offline: offline.optional(), ...terms });
 const getItem = z.strictObject({ action: z.literal("get"), ...keyed });
-export const DEVICE = /^[\w-]{1,64}$/;
 const seenTerms = {
   seen: z.string().optional().openapi({
     description:

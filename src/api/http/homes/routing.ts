@@ -1,12 +1,13 @@
 import type { Placement } from "../../../cluster/placement/placement.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { checkKey } from "../../../db/keys.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Api } from "../handler/api.ts";
 import type { Route } from "../handler/route.ts";
 import { KV, kv, mustReach, OPS, ops } from "../records/kv.ts";
 import type { HttpRequest } from "../request/request.ts";
-import { checkKey, targetOf } from "../request/target.ts";
+import { targetOf } from "../request/target.ts";
 import { type Addressed, bufferResponse, callWith, responseOf } from "./carried.ts";
 import { sendWhole } from "./keys.ts";
 import { type Handler, ShardCalls } from "./shard-calls.ts";

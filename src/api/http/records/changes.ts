@@ -1,14 +1,6 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { utf8 } from "../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { toJson } from "../../../db/values/json.ts";
-import { type Api, baseHeaders } from "../handler/api.ts";
-import { mustBeReadable } from "../handler/read-forwarding.ts";
-import { eventStream } from "../handler/sse.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
-import { checkBucket } from "../request/target.ts";
-import { Feed, type FeedOptions, isEmpty, type Piece } from "./feed.ts";
-import { ANEW, EVENTS, type Form, LINES } from "./feed-forms.ts";
 import {
   type FeedPlace,
   feedToken,
@@ -19,8 +11,16 @@ import {
   openSight,
   type Scope,
   scopeFor,
-} from "./feed-token.ts";
-import { marksOf } from "./marks.ts";
+} from "../../../db/changes/feed-token.ts";
+import { mustBeReadable } from "../../../db/consistency/readiness.ts";
+import { checkBucket } from "../../../db/keys.ts";
+import { marksOf } from "../../../db/records/device-marks.ts";
+import { toJson } from "../../../db/values/json.ts";
+import { type Api, baseHeaders } from "../handler/api.ts";
+import { eventStream } from "../handler/sse.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { Feed, type FeedOptions, isEmpty, type Piece } from "./feed.ts";
+import { ANEW, EVENTS, type Form, LINES } from "./feed-forms.ts";
 
 /** Readers of whole buckets that a node serves at once. More would allow more live screens; each commit may be told to each of them. */
 const READERS_MAX = 1_000;

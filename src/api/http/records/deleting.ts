@@ -1,10 +1,10 @@
 import { InputError } from "../../../core/kernel/assert.ts";
+import { mustBeReadable } from "../../../db/consistency/readiness.ts";
 import type { Deletion, DeletionScope } from "../../../db/ranges/deletions.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
 import { JSON_TYPE } from "../../../db/values/values.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { type Api, baseHeaders, noteAct, rfc3339 } from "../handler/api.ts";
-import { mustBeReadable } from "../handler/read-forwarding.ts";
 import { reasonOf } from "../request/reason.ts";
 import { checkParameters, flagOf, type HttpRequest, type Query } from "../request/request.ts";
 import { refuseClaim, refuseIdempotencyKey } from "./writes.ts";

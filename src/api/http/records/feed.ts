@@ -1,6 +1,10 @@
 import { isMarkKey } from "../../../core/kernel/device-mark-keys.ts";
+import { type FeedPlace, policyMark, type Scope } from "../../../db/changes/feed-token.ts";
+import { namesIn } from "../../../db/records/device-marks.ts";
+import { whyGone } from "../../../db/records/gone.ts";
 import { isServedBy } from "../../../db/router/bucket-home.ts";
 import { toJson } from "../../../db/values/json.ts";
+import { recordLine } from "../../../db/values/record-line.ts";
 import type { RecordView } from "../../../db/values/record-view.ts";
 import type { ChangedKeys, Reached, ReadResult } from "../../../replica/api.ts";
 import type { Timer } from "../../../runtime/env/env.ts";
@@ -9,11 +13,7 @@ import type { OpeningPlace, RowKey } from "../../../storage/store.ts";
 import type { Api } from "../handler/api.ts";
 import { HEARTBEAT_MS } from "../handler/sse.ts";
 import type { Form } from "./feed-forms.ts";
-import { type FeedPlace, policyMark, type Scope } from "./feed-token.ts";
 import { type Following, followScope } from "./followers.ts";
-import { whyGone } from "./gone.ts";
-import { namesIn } from "./marks.ts";
-import { recordLine } from "./records.ts";
 
 const PAGE = { limit: 200, maxBytes: 2 ** 20 };
 /** More than a device has: one mark for each shard that its bucket has lived in. */

@@ -1,12 +1,12 @@
 import { isMarkKey } from "../../../core/kernel/device-mark-keys.ts";
 import { KeyIndex } from "../../../core/kernel/key-index.ts";
 import { under } from "../../../core/kernel/key-ranges.ts";
+import type { Scope } from "../../../db/changes/feed-token.ts";
 import { isServedBy } from "../../../db/router/bucket-home.ts";
 import type { ReplicaApi, ReplicaEvent } from "../../../replica/api.ts";
 import { Pace } from "../../../runtime/env/pace.ts";
 import type { Api } from "../handler/api.ts";
 import { Backlog } from "./backlog.ts";
-import type { Scope } from "./feed-token.ts";
 
 type Commit = Pick<Extract<ReplicaEvent, { readonly kind: "committed" }>, "key" | "isKnown">;
 type Listener = (commit: Commit) => void;

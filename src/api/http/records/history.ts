@@ -1,13 +1,13 @@
 import type { Entry } from "../../../../crdt/index.ts";
 import { addedCells, dotKey } from "../../../../crdt/index.ts";
 import { historyOf } from "../../../core/conflicts/ancestry.ts";
+import { walk } from "../../../db/conflicts/lineage.ts";
 import type { View } from "../../../db/values/json.ts";
+import { cellView } from "../../../db/values/typed-values.ts";
+import { dotView } from "../../../db/values/views.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, integerOf } from "../request/request.ts";
 import { keyOf } from "../request/target.ts";
-import { walk } from "./lineage.ts";
-import { cellView } from "./typed-values.ts";
-import { dotView } from "./views.ts";
 
 export const HISTORY = "/v1/history";
 /** Values that are shown of one write. */

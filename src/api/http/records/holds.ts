@@ -3,7 +3,10 @@ import { COPIES_LEVEL, dotKey, hasCounterOf } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { toHex } from "../../../core/kernel/bytes.ts";
 import { needsLevel } from "../../../core/metadata/state.ts";
+import { isReadable, mustBeReadable } from "../../../db/consistency/readiness.ts";
 import { wroteOf } from "../../../db/consistency/write-position.ts";
+import { checkBucket, checkKey } from "../../../db/keys.ts";
+import { mustBeTogether } from "../../../db/records/colocation.ts";
 import { check } from "../../../db/values/validate.ts";
 import { integerFrom } from "../../../db/values/values.ts";
 import {
@@ -17,13 +20,11 @@ import { ending, firstShare, type Hold, holdsIn, isKept, taking } from "../../..
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { Api } from "../handler/api.ts";
-import { isReadable, mustBeReadable } from "../handler/read-forwarding.ts";
 import { type HoldJson, holdSchema } from "../handler/schemas.ts";
 import { checkType, readJson } from "../request/body.ts";
 import { contextOf } from "../request/context.ts";
 import { checkParameters, type HttpRequest } from "../request/request.ts";
-import { checkBucket, checkKey, keyOf } from "../request/target.ts";
-import { mustBeTogether } from "./apart.ts";
+import { keyOf } from "../request/target.ts";
 import { whenDurable } from "./durable.ts";
 import { sendValue } from "./kv-read.ts";
 import { VALUE_PARAMETERS, WRITE_PARAMETERS, type WriteTerms, writeHeaders, writeTerms } from "./writes.ts";

@@ -12,10 +12,10 @@ import { conflictsOf } from "../../../core/conflicts/conflict.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { ActorId } from "../../../core/kernel/ids.ts";
 import { isObject, member } from "../../../db/values/json.ts";
+import type { ImportedRecord } from "../../../db/values/record-line.ts";
+import { hasTypedMembers } from "../../../db/values/typed-values.ts";
 import type { ReplicaApi, WriteRequest, WriteResult } from "../../../replica/api.ts";
 import type { Limits } from "../../../runtime/config/types.ts";
-import type { ImportedRecord } from "./records.ts";
-import { hasTypedMembers } from "./typed-values.ts";
 
 // Turns a line of an import into writes: finds out what its fields mean, and makes sure that a record is written whole or not at
 // all.

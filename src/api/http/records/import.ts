@@ -1,7 +1,9 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { NOT_UTF8 } from "../../../core/kernel/text-encoding.ts";
+import { mayEnd } from "../../../db/records/ttl.ts";
 import { isObject, type JsonObject, member, parseToStore } from "../../../db/values/json.ts";
+import { type ImportedRecord, lifeIn, recordFrom } from "../../../db/values/record-line.ts";
 import { Unavailable, type WriteRequest } from "../../../replica/api.ts";
 import type { Principal } from "../../../security/auth/principal.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
@@ -14,8 +16,6 @@ import { documentFrom, importDocument, isDocumentLine } from "./document-lines.t
 import { withValuesMarked, writeRecords, writesOf } from "./import-record.ts";
 import { Tally } from "./import-tally.ts";
 import { type Outcome, tryRecords } from "./import-trial.ts";
-import { type ImportedRecord, lifeIn, recordFrom } from "./records.ts";
-import { mayEnd } from "./ttl.ts";
 
 export const NDJSON_TYPES = ["application/x-ndjson", "application/ndjson", "application/jsonl"];
 

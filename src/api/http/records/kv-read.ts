@@ -7,6 +7,7 @@ import { etag, matchesView, parseTags, type ViewName } from "../../../db/values/
 import { toJson, type View } from "../../../db/values/json.ts";
 import type { RecordView } from "../../../db/values/record-view.ts";
 import { hasLargeInteger, JSON_TYPE, shownView } from "../../../db/values/values.ts";
+import { recordSiblings, recordView } from "../../../db/values/views.ts";
 import type { PartitionSeen, ReadResult } from "../../../replica/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
@@ -23,7 +24,6 @@ import {
 } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";
 import { checkParameters, flagOf, type HttpRequest, type Query } from "../request/request.ts";
-import { recordSiblings, recordView } from "./views.ts";
 
 export const SIBLINGS_TYPE = "application/vnd.starling.siblings+json";
 const READ_PARAMETERS = ["view", "siblings", "int", "key64", "r", "timeoutMs"];

@@ -1,7 +1,12 @@
 import type { DotKey, Op, Row } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { failedWith, type Span } from "../../../core/kernel/span.ts";
+import { isDurableAtOnce } from "../../../db/consistency/durability.ts";
+import { mustBeReadable } from "../../../db/consistency/readiness.ts";
 import { wroteOf } from "../../../db/consistency/write-position.ts";
+import { mergePatchOps } from "../../../db/records/merge-patch.ts";
+import { withoutUndone } from "../../../db/records/seen.ts";
+import { opsFrom, tooManyOps } from "../../../db/values/ops.ts";
 import { check } from "../../../db/values/validate.ts";
 import { BYTES_TYPE, checkContentType } from "../../../db/values/values.ts";
 import type { WriteRequest, WriteResult } from "../../../replica/api.ts";
@@ -9,17 +14,14 @@ import { Unavailable } from "../../../replica/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { Api } from "../handler/api.ts";
-import { opsFrom, opsSchema, tooManyOps } from "../handler/ops.ts";
-import { mustBeReadable } from "../handler/read-forwarding.ts";
+import { opsSchema } from "../handler/op-schemas.ts";
 import { bodyAtHand, checkType, readBody, readJson, readList } from "../request/body.ts";
 import { contextOf } from "../request/context.ts";
 import { MINIMAL, wantsMinimal } from "../request/prefer.ts";
 import { checkParameters, type HttpRequest, type Query } from "../request/request.ts";
-import { isDurableAtOnce, whenDurable } from "./durable.ts";
+import { whenDurable } from "./durable.ts";
 import { sendValue } from "./kv-read.ts";
-import { mergePatchOps } from "./merge-patch.ts";
 import { writeMadeHere } from "./named.ts";
-import { withoutUndone } from "./seen.ts";
 import {
   requestOf,
   VALUE_PARAMETERS,

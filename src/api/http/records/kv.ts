@@ -1,11 +1,13 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { isReadable } from "../../../db/consistency/readiness.ts";
+import { checkKey } from "../../../db/keys.ts";
 import { partitionOfKey } from "../../../db/local-shard.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Principal, Verb } from "../../../security/auth/principal.ts";
-import { type Api } from "../handler/api.ts";
-import { answerElsewhere, isReadable } from "../handler/read-forwarding.ts";
+import type { Api } from "../handler/api.ts";
+import { answerElsewhere } from "../handler/read-forwarding.ts";
 import type { HttpRequest } from "../request/request.ts";
-import { checkKey, keyOf, type Target, targetOf } from "../request/target.ts";
+import { keyOf, type Target, targetOf } from "../request/target.ts";
 import { deleteKeys } from "./deleting.ts";
 import { getKey } from "./kv-read.ts";
 import { deleteKey, patchKey, postOps, putKey } from "./kv-write.ts";

@@ -1,7 +1,7 @@
+import { spreadOf } from "../../../db/consistency/durability.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
-import { spreadOf } from "./durable.ts";
 
 /** How long to wait for owners. Those that can be reached answer sooner. */
 const ASK_MS = 1_000;

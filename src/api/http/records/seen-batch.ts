@@ -1,12 +1,16 @@
 import { InputError, present } from "../../../core/kernel/assert.ts";
+import { durableText, notMet } from "../../../db/consistency/durability.ts";
+import { mustBeReadable } from "../../../db/consistency/readiness.ts";
 import { sessionOf } from "../../../db/consistency/session.ts";
 import { wroteOf } from "../../../db/consistency/write-position.ts";
+import { HasCounted, markRequest, marksOf } from "../../../db/records/device-marks.ts";
+import { byRevision, knownAfter, type OfflineItem, offlineRequest } from "../../../db/records/offline-items.ts";
+import { type Met, meetClaim, ownDots, type Seen, vectorOf, withoutUndone } from "../../../db/records/seen.ts";
 import type { View } from "../../../db/values/json.ts";
 import { JSON_TYPE } from "../../../db/values/values.ts";
 import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/api.ts";
 import { RefusedItem } from "../../../replica/api.ts";
 import { type Api, addSession, baseHeaders, type HeaderMap } from "../handler/api.ts";
-import { mustBeReadable } from "../handler/read-forwarding.ts";
 import type { SeenTerms } from "../handler/schemas.ts";
 import { contextOf } from "../request/context.ts";
 import { reasonOf } from "../request/reason.ts";
@@ -21,10 +25,6 @@ import {
   tryRequest,
   untilDurable,
 } from "./batch.ts";
-import { durableText, notMet } from "./durable.ts";
-import { HasCounted, markRequest, marksOf } from "./marks.ts";
-import { byRevision, knownAfter, type OfflineItem, offlineRequest } from "./offline-items.ts";
-import { type Met, meetClaim, ownDots, type Seen, vectorOf, withoutUndone } from "./seen.ts";
 
 // `POST /v1/batch?atomic` with `seen`: the edits of a device, which follows changes. So the answer shows no values.
 
@@ -58,7 +58,7 @@ async function answerSeenBatch(api: Api, call: HttpRequest, asked: Batch, terms:
   const blind = requestsOf(api, call, asked);
   const { bucket } = present(items[0], "the batch has an item");
   const marks = terms.mark && marksOf(api, call, terms.mark.device);
-  const mark = marks && terms.mark ? markRequest(api, call, bucket, marks, terms.mark.value) : null;
+  const mark = marks && terms.mark ? markRequest(api, contextOf(call), bucket, marks, terms.mark.value) : null;
   const after = terms.mark?.after === undefined ? [] : api.tokens.openReceipt(terms.mark.after).wrote;
   // A node with old data would not find the mark of a batch that has counted.
   await mustBeReadable(api);

@@ -1,9 +1,12 @@
 import type { Dot, Op, Row } from "../../../../crdt/index.ts";
 import { dotKey } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
+import { durableAtOnce } from "../../../db/consistency/durability.ts";
 import { type WriteLevel, writeLevel } from "../../../db/consistency/levels.ts";
 import { sessionOf } from "../../../db/consistency/session.ts";
 import { hashOf } from "../../../db/local-shard.ts";
+import { claimIn, meetClaim } from "../../../db/records/seen.ts";
+import { lifeFrom } from "../../../db/records/ttl.ts";
 import { etag, matchesRecord, parseTags, type TagList, tagOfRow, whyTooWeak } from "../../../db/values/etag.ts";
 import type { RecordView } from "../../../db/values/record-view.ts";
 import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/api.ts";
@@ -12,9 +15,6 @@ import { type Api, addContext, addSession, addShown, baseHeaders, type HeaderMap
 import { contextOf } from "../request/context.ts";
 import { reasonOf } from "../request/reason.ts";
 import type { HttpRequest, Query } from "../request/request.ts";
-import { durableAtOnce } from "./durable.ts";
-import { claimIn, meetClaim } from "./seen.ts";
-import { lifeFrom } from "./ttl.ts";
 
 export const WRITE_PARAMETERS = ["key64", "w", "timeoutMs"];
 /** The parameters of writes that leave a record. */

@@ -1,5 +1,6 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { checkReason } from "../../../db/keys.ts";
 /** Reads the text of a `Starling-Reason` header. Headers carry bytes; those of a reason are UTF-8. */
 export function reasonOf(header: string | null): string | undefined {
   if (header === null) return undefined;
@@ -10,9 +11,4 @@ export function reasonOf(header: string | null): string | undefined {
     throw new InputError("bad-reason", "Starling-Reason must be UTF-8");
   }
   return checkReason(reason);
-}
-
-export function checkReason(reason: string): string {
-  if (reason.length > 256) throw new InputError("reason-too-long", "a reason has at most 256 characters");
-  return reason;
 }

@@ -1,7 +1,6 @@
 import { InputError } from "../../../core/kernel/assert.ts";
-import { fromBase64Url, fromUtf8, isWellFormed, utf8 } from "../../../core/kernel/bytes.ts";
-import { isMarkKey } from "../../../core/kernel/device-mark-keys.ts";
-import { remembering } from "../../../core/kernel/memoize-last.ts";
+import { fromBase64Url, fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { checkBucket, checkKey } from "../../../db/keys.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type HttpRequest, parseQuery, percentDecode, type Query } from "./request.ts";
 
@@ -11,8 +10,6 @@ export interface Target {
   readonly key: string | null;
   readonly query: Query;
 }
-
-const isBucket = remembering((name) => /^[a-z0-9._-]{1,64}$/.test(name));
 
 /** Splits `{family}/{bucket}/{key…}` of the raw path: the key is everything after the bucket, slashes included. A key that a URL
  *  can't carry (empty, or with `.` or `..` segments) is sent as `?key64=`. */
@@ -27,30 +24,6 @@ export function targetOf(call: HttpRequest, family: string): Target {
   if (key64 === undefined) return { bucket, key: raw === "" ? null : percentDecode(raw, "bad-key"), query };
   if (raw !== "") throw new InputError("bad-key", "give the key in the path or as key64, not both");
   return { bucket, key: decodeKey64(key64), query };
-}
-
-/** Throws `bad-bucket`, `reserved-bucket`. */
-export function checkBucket(bucket: string): string {
-  if (isBucket(bucket)) return bucket;
-  if (bucket.startsWith("$"))
-    throw new InputError("reserved-bucket", "buckets that start with $ are the system's: choose another name");
-  throw new InputError(
-    "bad-bucket",
-    `a bucket's name is 1 to 64 of a-z 0-9 . _ -; this is ${JSON.stringify(bucket.slice(0, 80))}`,
-  );
-}
-
-/** Throws `bad-key`, `key-too-large`. */
-export function checkKey(key: string, keyBytes: number): string {
-  if (key === "") throw new InputError("bad-key", "a key has at least one byte");
-  if (!isWellFormed(key))
-    throw new InputError("bad-key", "a key must be valid Unicode: this one holds half a surrogate pair");
-  if (isMarkKey(key)) throw new InputError("bad-key", "keys that begin with U+10FFFF and mark/ are the system's");
-  // A UTF-16 unit takes at most three bytes, so most keys need no exact count.
-  const bytes = key.length * 3 <= keyBytes ? 0 : utf8(key).length;
-  if (bytes > keyBytes)
-    throw new InputError("key-too-large", `key is ${bytes} bytes; the limit is ${keyBytes} (limits.key_bytes)`);
-  return key;
 }
 
 function decodeKey64(text: string): string {

@@ -3,21 +3,21 @@ import type { Op, Row } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { notMet, waitsFor } from "../../../db/consistency/durability.ts";
 import { writeLevel } from "../../../db/consistency/levels.ts";
+import { mustBeReadable } from "../../../db/consistency/readiness.ts";
 import { meetSession } from "../../../db/consistency/session.ts";
 import { wroteOf } from "../../../db/consistency/write-position.ts";
+import { checkKey } from "../../../db/keys.ts";
 import { livesHere, partitionOfKey } from "../../../db/local-shard.ts";
 import { check } from "../../../db/values/validate.ts";
 import type { WriteRequest } from "../../../replica/api.ts";
 import { parseDurationMs } from "../../../runtime/config/units.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, rfc3339 } from "../handler/api.ts";
-import { mustBeReadable } from "../handler/read-forwarding.ts";
-import { notMet, waitsFor } from "../records/durable.ts";
 import { checkType, readJson } from "../request/body.ts";
 import { contextOf } from "../request/context.ts";
 import { checkParameters, type HttpRequest, parseQuery, type Query } from "../request/request.ts";
-import { checkKey } from "../request/target.ts";
 
 // A lock is a map of claims. A client writes its claim to a quorum, then reads a quorum, and has the lock if it finds no other claim.
 // Of two clients, at least one reads after the other has written, so at most one succeeds. No leader is needed (I10).

@@ -1,6 +1,7 @@
 import { z } from "@hono/zod-openapi";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { utf8 } from "../../../core/kernel/bytes.ts";
+import { mustBeReadable } from "../../../db/consistency/readiness.ts";
 import { problemOf } from "../../../db/problems.ts";
 import type { LiveEvent, LiveQuery, Query, QueryResult, SqlValue } from "../../../db/sql/api.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
@@ -9,7 +10,6 @@ import { toBase64 } from "../../../db/values/values.ts";
 import type { Timer } from "../../../runtime/env/env.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { readSmallJson } from "../handler/control.ts";
-import { mustBeReadable } from "../handler/read-forwarding.ts";
 import { eventStream, eventText, HEARTBEAT_MS } from "../handler/sse.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 

@@ -2,6 +2,7 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import { areSame } from "../../../core/kernel/key-ranges.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Home, homeOf } from "../../../core/metadata/homes.ts";
+import { checkBucket } from "../../../db/keys.ts";
 import type { Caller } from "../../../replica/documents/hub.ts";
 import type { MessageSocket, SocketHandler } from "../../../runtime/env/env.ts";
 import type { Principal } from "../../../security/auth/principal.ts";
@@ -17,7 +18,7 @@ import { automergeKeyOf, type Editors, editorsEverywhere, hocuspocusKeyOf } from
 import { type Api, problemAnswer } from "../handler/api.ts";
 import { wayOf } from "../request/proxies.ts";
 import { type HttpRequest, openWhole, parseQuery } from "../request/request.ts";
-import { checkBucket, keyOf, targetOf } from "../request/target.ts";
+import { keyOf, targetOf } from "../request/target.ts";
 import { Outbox } from "./outbox.ts";
 import { type makeStreamSockets, STREAM_SOCKET } from "./stream-socket.ts";
 

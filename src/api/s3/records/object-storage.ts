@@ -1,4 +1,5 @@
 import { toBase64, toHex } from "../../../core/kernel/bytes.ts";
+import { mustBeReadable } from "../../../db/consistency/readiness.ts";
 import { joinSeen } from "../../../db/consistency/tokens.ts";
 import { wroteOf } from "../../../db/consistency/write-position.ts";
 import type { Level, PartitionSeen, WriteResult } from "../../../replica/api.ts";
@@ -7,7 +8,6 @@ import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
 import type { Change, Records, Writer } from "../../gateway/records.ts";
-import { mustBeReadable } from "../../http/handler/read-forwarding.ts";
 import { s3Error } from "../wire/errors.ts";
 import { Versions } from "./versions.ts";
 

@@ -3,9 +3,6 @@ import { holdersOf, type Shard, shardAt, shardsOf } from "../../../../cluster/pl
 import { present } from "../../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../../core/kernel/problem-error.ts";
 import { type Home, homeOf } from "../../../../core/metadata/homes.ts";
-import { isServedBy } from "../../../../db/router/bucket-home.ts";
-import { type ChangesAsked, changesAnswer, changesAsked, Readers } from "../../records/changes.ts";
-import { ANEW, LINES } from "../../records/feed-forms.ts";
 import {
   hasSameRanges,
   homeToken,
@@ -13,8 +10,11 @@ import {
   openFeedToken,
   openHomeToken,
   type Scope,
-} from "../../records/feed-token.ts";
-import { formsOf, type Resumed, readPlaces, type Told, tellerMark } from "../../records/home-places.ts";
+} from "../../../../db/changes/feed-token.ts";
+import { formsOf, type Resumed, readPlaces, type Told, tellerMark } from "../../../../db/changes/home-places.ts";
+import { isServedBy } from "../../../../db/router/bucket-home.ts";
+import { type ChangesAsked, changesAnswer, changesAsked, Readers } from "../../records/changes.ts";
+import { ANEW, LINES } from "../../records/feed-forms.ts";
 import type { HttpRequest } from "../../request/request.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Subject } from "../way.ts";

@@ -1,12 +1,12 @@
 import type { Shard } from "../../../../cluster/placement/shard-map.ts";
+import type { Scope } from "../../../../db/changes/feed-token.ts";
+import { type Resumed, type Told, tellerMark } from "../../../../db/changes/home-places.ts";
 import { problemOf } from "../../../../db/problems.ts";
 import { toJson } from "../../../../db/values/json.ts";
 import type { Env, Timer } from "../../../../runtime/env/env.ts";
 import { HEARTBEAT_MS } from "../../handler/sse.ts";
 import type { Texts } from "../../records/changes.ts";
 import { ANEW, type Form } from "../../records/feed-forms.ts";
-import type { Scope } from "../../records/feed-token.ts";
-import { type Resumed, type Told, tellerMark } from "../../records/home-places.ts";
 import type { ShardFeed, ShardPiece } from "./shard-feeds.ts";
 
 /** While one shard is in the middle of a group, the others wait this long at most. More: a shard whose records never rest delays the

@@ -2,15 +2,6 @@ import { z } from "@hono/zod-openapi";
 import type { Shard } from "../../../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../../../cluster/placement/shards/held-shard.ts";
 import { EMPTY_BYTES, fromUtf8, utf8 } from "../../../../core/kernel/bytes.ts";
-import { Unavailable } from "../../../../replica/api.ts";
-import type { Channel, Message } from "../../../../runtime/transport/channels.ts";
-import { count, parseBody } from "../../../../runtime/transport/frames.ts";
-import { LinkError } from "../../../../runtime/transport/link.ts";
-import { rangesSchema } from "../../../../security/auth/covered-keys.ts";
-import { bytesAtHolder } from "../../auth/stream-budget.ts";
-import { mustBeReadable } from "../../handler/read-forwarding.ts";
-import { Feed, type FeedOptions, isEmpty, type Piece } from "../../records/feed.ts";
-import { EVENTS, LINES } from "../../records/feed-forms.ts";
 import {
   fromFull,
   fromShort,
@@ -19,7 +10,16 @@ import {
   type Start,
   shardPlaceOf,
   startSchema,
-} from "../../records/home-places.ts";
+} from "../../../../db/changes/home-places.ts";
+import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
+import { Unavailable } from "../../../../replica/api.ts";
+import type { Channel, Message } from "../../../../runtime/transport/channels.ts";
+import { count, parseBody } from "../../../../runtime/transport/frames.ts";
+import { LinkError } from "../../../../runtime/transport/link.ts";
+import { rangesSchema } from "../../../../security/auth/covered-keys.ts";
+import { bytesAtHolder } from "../../auth/stream-budget.ts";
+import { Feed, type FeedOptions, isEmpty, type Piece } from "../../records/feed.ts";
+import { EVENTS, LINES } from "../../records/feed-forms.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import { withShown } from "./shown.ts";
 

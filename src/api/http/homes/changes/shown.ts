@@ -1,10 +1,10 @@
 import { homeOf } from "../../../../core/metadata/homes.ts";
+import type { FeedPlace, Scope } from "../../../../db/changes/feed-token.ts";
+import { isTooLong, type ShardPlace, seenBytes } from "../../../../db/changes/home-places.ts";
 import { joinSeen } from "../../../../db/consistency/tokens.ts";
+import { vectorOf } from "../../../../db/records/seen.ts";
 import { scanning } from "../../../../security/auth/covered-keys.ts";
 import type { Api } from "../../handler/api.ts";
-import type { FeedPlace, Scope } from "../../records/feed-token.ts";
-import { isTooLong, type ShardPlace, seenBytes } from "../../records/home-places.ts";
-import { vectorOf } from "../../records/seen.ts";
 
 /** The records of one shard that are read for a device's token. More: larger copies keep what they saw for longer than the log does;
  *  each token takes more work. */

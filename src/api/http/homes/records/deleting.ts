@@ -3,6 +3,7 @@ import { holdersOf, type Shard } from "../../../../cluster/placement/shard-map.t
 import { present } from "../../../../core/kernel/assert.ts";
 import { toHex } from "../../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../../core/kernel/problem-error.ts";
+import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
 import { type Deletion, type DeletionScope, REMEMBERED } from "../../../../db/ranges/deletions.ts";
 import {
   asRefusal,
@@ -13,7 +14,6 @@ import {
   whileUnmoved,
 } from "../../../../db/router/fan-out.ts";
 import { jsonResponse, noteAct } from "../../handler/api.ts";
-import { mustBeReadable } from "../../handler/read-forwarding.ts";
 import { deletionView, mustDelete, scopeOf } from "../../records/deleting.ts";
 import { reasonOf } from "../../request/reason.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../request/request.ts";

@@ -1,6 +1,8 @@
 import type { z } from "@hono/zod-openapi";
 import type { Shard } from "../../../../cluster/placement/shard-map.ts";
 import { utf8 } from "../../../../core/kernel/bytes.ts";
+import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
+import { checkBucket } from "../../../../db/keys.ts";
 import {
   fromEach,
   hasMoved,
@@ -14,11 +16,9 @@ import {
 import { type Entry, MergedScan, type Scan, type Stretch } from "../../../../db/router/merged-scan.ts";
 import { scanning } from "../../../../security/auth/covered-keys.ts";
 import { noteAct } from "../../handler/api.ts";
-import { mustBeReadable } from "../../handler/read-forwarding.ts";
 import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../records/export.ts";
 import { mustLiveHere } from "../../records/listing.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
-import { checkBucket } from "../../request/target.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Way } from "../way.ts";
 import { withRuledBuckets } from "./bucket-counts.ts";

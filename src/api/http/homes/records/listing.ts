@@ -1,5 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import type { Shard } from "../../../../cluster/placement/shard-map.ts";
+import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
 import { meetSession, sessionOf } from "../../../../db/consistency/session.ts";
 import { joinSeen } from "../../../../db/consistency/tokens.ts";
 import {
@@ -17,7 +18,6 @@ import { JSON_TYPE } from "../../../../db/values/values.ts";
 import type { PartitionSeen } from "../../../../replica/api.ts";
 import type { BufferedResponse } from "../../../../runtime/env/env.ts";
 import { addSessionOfShards, baseHeaders } from "../../handler/api.ts";
-import { mustBeReadable } from "../../handler/read-forwarding.ts";
 import { keyPageJson, type Listing, listingOf, PAGE_BYTES, readKeyPage } from "../../records/listing.ts";
 import { contextOf } from "../../request/context.ts";
 import { type HttpRequest, parseQuery } from "../../request/request.ts";

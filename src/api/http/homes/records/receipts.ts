@@ -2,10 +2,10 @@ import { z } from "@hono/zod-openapi";
 import { EVERYWHERE, type Shard, shardNumbered } from "../../../../cluster/placement/shard-map.ts";
 import { present } from "../../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../../core/kernel/problem-error.ts";
+import type { Spread } from "../../../../db/consistency/durability.ts";
 import { byShardNumber } from "../../../../db/consistency/vector-codec.ts";
 import { fromEach } from "../../../../db/router/fan-out.ts";
 import { jsonResponse, rfc3339 } from "../../handler/api.ts";
-import type { Spread } from "../../records/durable.ts";
 import type { Way } from "../way.ts";
 import { saidIn } from "./parts.ts";
 

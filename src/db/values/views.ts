@@ -1,21 +1,22 @@
-import type { Cell, Dot, DotKey, Row, Stamp } from "../../../../crdt/index.ts";
-import { dotKey, register } from "../../../../crdt/index.ts";
-import type { Conflict } from "../../../core/conflicts/conflict.ts";
-import { nameOfType, placeOf, project, type Shown } from "../../../core/conflicts/projection.ts";
-import { nodeOfActor } from "../../../core/kernel/ids.ts";
-import type { View } from "../../../db/values/json.ts";
-import { type RecordView, withJson } from "../../../db/values/record-view.ts";
-import { boundsView, contentView, shownView } from "../../../db/values/values.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import { type Api, rfc3339 } from "../handler/api.ts";
+import type { Cell, Dot, DotKey, Row, Stamp } from "../../../crdt/index.ts";
+import { dotKey, register } from "../../../crdt/index.ts";
+import type { Conflict } from "../../core/conflicts/conflict.ts";
+import { nameOfType, placeOf, project, type Shown } from "../../core/conflicts/projection.ts";
+import { nodeOfActor } from "../../core/kernel/ids.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { type LocalShard } from "../local-shard.ts";
+import type { View } from "./json.ts";
+import { type RecordView, withJson } from "./record-view.ts";
+import { rfc3339 } from "./rfc3339.ts";
+import { boundsView, contentView, shownView } from "./values.ts";
 
 /** Who wrote a dot, where and when. */
-export function dotView(api: Api, dot: Dot, stamp: Stamp): { readonly [name: string]: View | undefined } {
+export function dotView(local: LocalShard, dot: Dot, stamp: Stamp): { readonly [name: string]: View | undefined } {
   const node = nodeOfActor(dot.actor);
   return {
     dot: dotKey(dot),
     node,
-    region: api.replica.owners.regions.get(node) ?? null,
+    region: local.replica.owners.regions.get(node) ?? null,
     author: stamp.author,
     reason: stamp.reason,
     time: rfc3339(stamp.hlc.ms),
@@ -30,7 +31,7 @@ const NOT_ASKED: Replaced = new Map();
 
 /** The concurrent values at one place, each with its dots. */
 export function siblingViews(
-  api: Api,
+  local: LocalShard,
   conflict: Pick<Conflict, "path" | "cells">,
   { documents }: Pick<RecordView, "documents">,
   replaced: Replaced = NOT_ASKED,
@@ -43,19 +44,19 @@ export function siblingViews(
         type,
         value: contentView(sibling),
         contentType: sibling.contentType,
-        dots: dotViews(api, sibling.cells, replaced),
+        dots: dotViews(local, sibling.cells, replaced),
       }));
     const shown = projectPlace(cells, conflict.path.length);
     const engine = shown?.type === "document" ? shown.engine : undefined;
     const value = shown && shownView(withJson(shown, documents));
-    return [{ type, engine, value, dots: dotViews(api, cells, replaced) }];
+    return [{ type, engine, value, dots: dotViews(local, cells, replaced) }];
   });
 }
 
-function dotViews(api: Api, cells: readonly Cell[], replaced: Replaced): View[] {
+function dotViews(local: LocalShard, cells: readonly Cell[], replaced: Replaced): View[] {
   return cells.map(({ dot, stamp }) => {
     const before = replaced.get(dotKey(dot));
-    return { ...dotView(api, dot, stamp), replaced: before === null ? null : before?.map(dotKey) };
+    return { ...dotView(local, dot, stamp), replaced: before === null ? null : before?.map(dotKey) };
   });
 }
 
@@ -67,14 +68,14 @@ function projectPlace(cells: readonly Cell[], depth: number): Shown | null {
 
 /** A conflict as answers show it. `shown` is null if no single value shows, because all values do or because they were merged. */
 export function conflictView(
-  api: Api,
+  local: LocalShard,
   conflict: Conflict,
   facts: RecordView,
   replaced?: Replaced,
 ): { readonly [name: string]: View | undefined } {
   const { path, kind, types, shown, contested } = conflict;
   const one = facts.needsPerson || shown === null ? null : dotKey(shown.dot);
-  return { path, kind, types, shown: one, contested, siblings: siblingViews(api, conflict, facts, replaced) };
+  return { path, kind, types, shown: one, contested, siblings: siblingViews(local, conflict, facts, replaced) };
 }
 
 export function policyView({ policy }: Pick<RecordView, "policy">): View {
@@ -82,7 +83,7 @@ export function policyView({ policy }: Pick<RecordView, "policy">): View {
 }
 
 /** The answer to `?view=record`. */
-export function recordView(api: Api, key: RowKey, row: Row, facts: RecordView): View {
+export function recordView(local: LocalShard, key: RowKey, row: Row, facts: RecordView): View {
   return {
     bucket: key.bucket,
     key: key.key,
@@ -93,16 +94,16 @@ export function recordView(api: Api, key: RowKey, row: Row, facts: RecordView): 
     policy: policyView(facts),
     expires: facts.expires,
     conflict: facts.conflict,
-    siblings: recordSiblings(api, row, facts),
+    siblings: recordSiblings(local, row, facts),
     context: facts.context,
   };
 }
 
 /** The values of every place in conflict; without conflicts the record's only value. */
-export function recordSiblings(api: Api, row: Row, facts: RecordView): View {
-  if (facts.conflicts.length === 0) return siblingViews(api, { path: [], cells: [...row.cells.values()] }, facts);
+export function recordSiblings(local: LocalShard, row: Row, facts: RecordView): View {
+  if (facts.conflicts.length === 0) return siblingViews(local, { path: [], cells: [...row.cells.values()] }, facts);
   return facts.conflicts.flatMap((conflict) =>
-    siblingViews(api, conflict, facts).map((sibling) => withPath(conflict, sibling)),
+    siblingViews(local, conflict, facts).map((sibling) => withPath(conflict, sibling)),
   );
 }
 

@@ -1,16 +1,16 @@
-import type { DotKey, Op, Row } from "../../../../crdt/index.ts";
-import { dotKey, samePath } from "../../../../crdt/index.ts";
-import { type Conflict, conflictsOf } from "../../../core/conflicts/conflict.ts";
-import { latest } from "../../../core/conflicts/orderings.ts";
-import type { Policy } from "../../../core/conflicts/policy.ts";
-import { project, type Shown } from "../../../core/conflicts/projection.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { utf8 } from "../../../core/kernel/bytes.ts";
-import { isJsonType } from "../../../core/kernel/content-types.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { isObject, type JsonObject, member, parseToStore } from "../../../db/values/json.ts";
-import { contentFrom, JSON_TYPE } from "../../../db/values/values.ts";
-import { deeper } from "../handler/ops.ts";
+import type { DotKey, Op, Row } from "../../../crdt/index.ts";
+import { dotKey, samePath } from "../../../crdt/index.ts";
+import { type Conflict, conflictsOf } from "../../core/conflicts/conflict.ts";
+import { latest } from "../../core/conflicts/orderings.ts";
+import type { Policy } from "../../core/conflicts/policy.ts";
+import { project, type Shown } from "../../core/conflicts/projection.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { utf8 } from "../../core/kernel/bytes.ts";
+import { isJsonType } from "../../core/kernel/content-types.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { isObject, type JsonObject, member, parseToStore } from "../values/json.ts";
+import { deeper } from "../values/ops.ts";
+import { contentFrom, JSON_TYPE } from "../values/values.ts";
 
 /** The operations that apply an RFC 7386 patch to a record. In a map each member of the patch is one field (null removes it, an
  *  object is merged into a map there). A JSON register is read, patched and assigned. An absent key becomes a map. Other types

@@ -1,16 +1,16 @@
-import type { Op, Row } from "../../../../crdt/index.ts";
-import { type Conflict, conflictsOf } from "../../../core/conflicts/conflict.ts";
-import type { Policies } from "../../../core/conflicts/policy.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { isObject, type JsonObject, member, toJson, type View } from "../../../db/values/json.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import { exactValue } from "../../../db/values/values.ts";
-import type { WriteRequest } from "../../../replica/api.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import { deeper } from "../handler/ops.ts";
-import { checkBucket } from "../request/target.ts";
-import { parseExpiresMs, parseTtlMs } from "./ttl.ts";
+import type { Op, Row } from "../../../crdt/index.ts";
+import { type Conflict, conflictsOf } from "../../core/conflicts/conflict.ts";
+import type { Policies } from "../../core/conflicts/policy.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { WriteRequest } from "../../replica/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { checkBucket } from "../keys.ts";
+import { parseExpiresMs, parseTtlMs } from "../records/ttl.ts";
+import { isObject, type JsonObject, member, toJson, type View } from "./json.ts";
+import { deeper } from "./ops.ts";
+import type { RecordView } from "./record-view.ts";
 import { assignFrom, typedView, typeOf, writeTyped } from "./typed-values.ts";
+import { exactValue } from "./values.ts";
 
 // The lines of import and export (docs/reference/import-format.md, Import and export format):
 //   {"bucket","key","type"?,"value","contentType"?,"siblings"?,"conflict"?,"ttl"?,"expires"?}

@@ -1,14 +1,13 @@
-import type { Row } from "../../../../crdt/index.ts";
-import { decodeElement, encodeElement, hashKey } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { toBase64Url } from "../../../core/kernel/bytes.ts";
-import { markKey, marksOfDevice } from "../../../core/kernel/device-mark-keys.ts";
-import { needsLevel } from "../../../core/metadata/state.ts";
-import { elementFrom } from "../../../db/values/values.ts";
-import type { WriteRequest } from "../../../replica/api.ts";
-import type { Api } from "../handler/api.ts";
-import { DEVICE } from "../handler/schemas.ts";
-import type { HttpRequest } from "../request/request.ts";
+import type { Row } from "../../../crdt/index.ts";
+import { decodeElement, encodeElement, hashKey } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { toBase64Url } from "../../core/kernel/bytes.ts";
+import { markKey, marksOfDevice } from "../../core/kernel/device-mark-keys.ts";
+import { needsLevel } from "../../core/metadata/state.ts";
+import type { WriteRequest } from "../../replica/api.ts";
+import { type Context } from "../context.ts";
+import { type LocalShard } from "../local-shard.ts";
+import { elementFrom } from "../values/values.ts";
 import { SEEN_LEVEL } from "./seen.ts";
 
 // The mark of a device names its last batch. It is written with that batch and told with its changes, so it says what counted long after
@@ -17,9 +16,14 @@ import { SEEN_LEVEL } from "./seen.ts";
 /** A device that was silent for longer has lost its mark. More: marks of devices that are gone stay longer. */
 const LIFE_MS = 400 * 86_400_000;
 const HASH_BYTES = 16;
+export const DEVICE = /^[\w-]{1,64}$/;
 
 /** The first part of the keys of a device's marks. Each caller has devices of its own. */
-export function marksOf({ env, config, plane }: Api, { caller }: HttpRequest, device: string): string {
+export function marksOf(
+  { env, config, plane }: LocalShard,
+  { caller }: Pick<Context, "caller">,
+  device: string,
+): string {
   if (!DEVICE.test(device)) throw new InputError("bad-device", "a device's id is 1 to 64 of A-Z a-z 0-9 _ -");
   needsLevel(plane.state, SEEN_LEVEL, "the marks of devices");
   return marksOfDevice(toBase64Url(hashKey(env.sha256, config.cluster.salt, device, caller.name).slice(0, HASH_BYTES)));
@@ -33,10 +37,20 @@ export class HasCounted extends InputError {
 }
 
 /** The write of a mark. It throws HasCounted where only the mark remembers the batch. */
-export function markRequest(api: Api, call: HttpRequest, bucket: string, marks: string, name: string): WriteRequest {
+export function markRequest(
+  local: LocalShard,
+  context: Context,
+  bucket: string,
+  marks: string,
+  name: string,
+): WriteRequest {
   return {
-    ...{ bucket, key: markKey(marks, api.shard.index) },
-    ...{ seen: "blind", author: call.caller.name, requestId: call.id, life: { ttlMs: LIFE_MS } },
+    bucket,
+    key: markKey(marks, local.shard.index),
+    seen: "blind",
+    author: context.caller.name,
+    requestId: context.requestId,
+    life: { ttlMs: LIFE_MS },
     ops: [
       { path: [], slot: { op: "clear" } },
       { path: [], slot: { op: "add", elements: [encodeElement(elementFrom(name))] } },

@@ -1,26 +1,26 @@
-import type { Cell, DotKey, Entry, Sibling } from "../../../../crdt/index.ts";
-import { dotKey } from "../../../../crdt/index.ts";
-import { type Ancestry, ancestryOf, type Walked, type Writes } from "../../../core/conflicts/ancestry.ts";
-import type { Conflict } from "../../../core/conflicts/conflict.ts";
-import { latest } from "../../../core/conflicts/orderings.ts";
-import { type Json, propose, sameJson } from "../../../core/conflicts/three-way-merge.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { equalBytes, utf8 } from "../../../core/kernel/bytes.ts";
-import { isJsonType } from "../../../core/kernel/content-types.ts";
-import { isObject, parseToStore, toJson, type View } from "../../../db/values/json.ts";
-import { type Content, contentView, JSON_TYPE } from "../../../db/values/values.ts";
-import type { Api } from "../handler/api.ts";
-import { cellView } from "./typed-values.ts";
-import { dotView } from "./views.ts";
+import type { Cell, DotKey, Entry, Sibling } from "../../../crdt/index.ts";
+import { dotKey } from "../../../crdt/index.ts";
+import { type Ancestry, ancestryOf, type Walked, type Writes } from "../../core/conflicts/ancestry.ts";
+import type { Conflict } from "../../core/conflicts/conflict.ts";
+import { latest } from "../../core/conflicts/orderings.ts";
+import { type Json, propose, sameJson } from "../../core/conflicts/three-way-merge.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
+import { isJsonType } from "../../core/kernel/content-types.ts";
+import { type LocalShard } from "../local-shard.ts";
+import { isObject, parseToStore, toJson, type View } from "../values/json.ts";
+import { cellView } from "../values/typed-values.ts";
+import { type Content, contentView, JSON_TYPE } from "../values/values.ts";
+import { dotView } from "../values/views.ts";
 
 /** Runs `step` until it has found its result. Each time it gets the log entries that it lacked before. */
-export async function walk<T>(api: Api, partition: number, step: (writes: Writes) => Walked<T>): Promise<T> {
+export async function walk<T>(local: LocalShard, partition: number, step: (writes: Writes) => Walked<T>): Promise<T> {
   const writes = new Map<DotKey, Entry | null>();
   for (;;) {
     const walked = step(writes);
     if ("found" in walked) return walked.found;
     const { wanted } = walked;
-    const entries = await api.replica.writes(partition, wanted);
+    const entries = await local.replica.writes(partition, wanted);
     for (const [i, dot] of wanted.entries()) writes.set(dotKey(dot), entries[i] ?? null);
   }
 }
@@ -39,8 +39,8 @@ export interface PlaceProposal {
   readonly contested: readonly (readonly string[])[];
 }
 
-export async function lineageOf(api: Api, partition: number, conflict: Conflict): Promise<Lineage> {
-  const ancestry = await walk(api, partition, (writes) => ancestryOf(conflict, writes));
+export async function lineageOf(local: LocalShard, partition: number, conflict: Conflict): Promise<Lineage> {
+  const ancestry = await walk(local, partition, (writes) => ancestryOf(conflict, writes));
   const isKnown = ancestry.base !== null || ancestry.why === "nothing-before";
   const proposal = isKnown && conflict.kind === "siblings" ? proposalOf(conflict, ancestry.base) : null;
   return { ancestry, proposal };
@@ -98,10 +98,13 @@ function withMaps(value: unknown): Json {
 }
 
 /** The members `base`, `why` and `proposal` of one place. */
-export function lineageView(api: Api, { ancestry, proposal }: Lineage): { readonly [name: string]: View | undefined } {
+export function lineageView(
+  local: LocalShard,
+  { ancestry, proposal }: Lineage,
+): { readonly [name: string]: View | undefined } {
   const { base, why } = ancestry;
   return {
-    base: base && { ...dotView(api, base.dot, base.stamp), ...cellView(base) },
+    base: base && { ...dotView(local, base.dot, base.stamp), ...cellView(base) },
     why: why ?? undefined,
     proposal: proposal && {
       value: contentView(proposal.content),

@@ -1,8 +1,10 @@
-import type { Cell, LineType, Op, RunSums, SlotOp, SlotType } from "../../../../crdt/index.ts";
-import { decodeElement, encodeElement, LINE_TYPES, MAX_ADDS, MAX_STEP, slotTypeOf } from "../../../../crdt/index.ts";
-import type { Shown } from "../../../core/conflicts/projection.ts";
-import { assertNever, InputError, InternalError } from "../../../core/kernel/assert.ts";
-import { isObject, type JsonObject, member, RawJson, type View } from "../../../db/values/json.ts";
+import type { Cell, LineType, Op, RunSums, SlotOp, SlotType } from "../../../crdt/index.ts";
+import { decodeElement, encodeElement, LINE_TYPES, MAX_ADDS, MAX_STEP, slotTypeOf } from "../../../crdt/index.ts";
+import type { Shown } from "../../core/conflicts/projection.ts";
+import { assertNever, InputError, InternalError } from "../../core/kernel/assert.ts";
+import { isHoldType } from "../../replica/escrow/hold.ts";
+import { isObject, type JsonObject, member, RawJson, type View } from "./json.ts";
+import { boundsFrom, deeper } from "./ops.ts";
 import {
   boundsView,
   contentFrom,
@@ -12,9 +14,7 @@ import {
   exactValue,
   integerFrom,
   JSON_TYPE,
-} from "../../../db/values/values.ts";
-import { isHoldType } from "../../../replica/escrow/hold.ts";
-import { boundsFrom, deeper } from "../handler/ops.ts";
+} from "./values.ts";
 
 // Reads and writes values in JSON that names their type.
 

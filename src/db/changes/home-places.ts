@@ -1,9 +1,9 @@
-import { z } from "@hono/zod-openapi";
-import { equalBytes, Reader, utf8, Writer } from "../../../core/kernel/bytes.ts";
-import { fnv1a, type Sha256 } from "../../../core/kernel/hashing.ts";
-import { readSeen, writeSeen } from "../../../db/consistency/vector-codec.ts";
-import { dotsIn, type PartitionSeen } from "../../../replica/api.ts";
-import { bytes, count } from "../../../runtime/transport/frames.ts";
+import { z } from "zod";
+import { equalBytes, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
+import { fnv1a, type Sha256 } from "../../core/kernel/hashing.ts";
+import { dotsIn, type PartitionSeen } from "../../replica/api.ts";
+import { bytes, count } from "../../runtime/transport/frames.ts";
+import { readSeen, writeSeen } from "../consistency/vector-codec.ts";
 import type { FeedPlace } from "./feed-token.ts";
 
 // Pure: where a reader of changes is in each shard, and how one token holds all these places.

@@ -1,21 +1,19 @@
-import { type BackOp, type Dot, dotKey, type Op, VersionVector } from "../../../../crdt/index.ts";
-import { isSettled } from "../../../core/conflicts/settled.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { Reader } from "../../../core/kernel/bytes.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { ENDED_MOVES_MAX, type EndedMove } from "../../../core/metadata/moves.ts";
-import { needsLevel } from "../../../core/metadata/state.ts";
-import { joinSeen } from "../../../db/consistency/tokens.ts";
-import { readSeen } from "../../../db/consistency/vector-codec.ts";
-import { partitionOfKey } from "../../../db/local-shard.ts";
-import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/api.ts";
-import { covers, rangesMark } from "../../../security/auth/covered-keys.ts";
-import type { Principal } from "../../../security/auth/principal.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import { type Api } from "../handler/api.ts";
-import type { OfflineTerms } from "../handler/schemas.ts";
-import { isUnder, openSight, type Sight, scopeFor } from "./feed-token.ts";
-import { fromFull, fromShort, readPlaces } from "./home-places.ts";
+import { type BackOp, type Dot, dotKey, type Op, VersionVector } from "../../../crdt/index.ts";
+import { isSettled } from "../../core/conflicts/settled.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { Reader } from "../../core/kernel/bytes.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ENDED_MOVES_MAX, type EndedMove } from "../../core/metadata/moves.ts";
+import { needsLevel } from "../../core/metadata/state.ts";
+import type { PartitionSeen, WriteRequest, WriteResult } from "../../replica/api.ts";
+import { covers, rangesMark } from "../../security/auth/covered-keys.ts";
+import type { Principal } from "../../security/auth/principal.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { isUnder, openSight, type Sight, scopeFor } from "../changes/feed-token.ts";
+import { fromFull, fromShort, readPlaces } from "../changes/home-places.ts";
+import { joinSeen } from "../consistency/tokens.ts";
+import { readSeen } from "../consistency/vector-codec.ts";
+import { type LocalShard, partitionOfKey } from "../local-shard.ts";
 
 // Writes of a client that follows changes. Its token says what it had been told, so one token is the context of all its records, also of
 // those that didn't exist. Where a node is in doubt, a value counts as unseen: it then stays beside the new one.
@@ -34,6 +32,26 @@ export interface Claim {
   readonly isLate: boolean;
   /** Earlier writes of the same writer, which must be here first. */
   readonly after?: readonly PartitionSeen[];
+}
+
+/** What the writer of an offline edit knew of its record. */
+export interface OfflineTerms {
+  /** The revision that the writer was told: empty if the record came without one, null if there was no record. */
+  readonly revision?: string | null | undefined;
+  /** The writer saw more than its token and its context name. */
+  readonly sawMore?: boolean | undefined;
+  readonly assigned?: readonly AssignedTerms[] | undefined;
+}
+
+/** A register that an offline edit has assigned. */
+interface AssignedTerms {
+  readonly path: readonly string[];
+  /** How long ago the value was written. */
+  readonly ageMs: number;
+  /** It may be this old, because the device's clock was set since. */
+  readonly maxAgeMs?: number | undefined;
+  /** The members in which a JSON object differs from the one that the writer saw. */
+  readonly changed?: readonly (readonly string[])[] | undefined;
 }
 
 export interface Target extends RowKey {
@@ -63,31 +81,31 @@ export interface Met {
 /** Finds out what the writer saw of records of one bucket, and waits until this node has it: a node can't replace what it lacks. Throws
  *  504 `session-not-met`, or what `refusal` makes of an error that concerns one target. */
 export async function meetClaim(
-  api: Api,
+  local: LocalShard,
   caller: Principal,
   { token, isLate, after = [] }: Claim,
   targets: readonly Target[],
   refusal: (at: number, error: InputError) => Error = (_, error) => error,
 ): Promise<Met> {
-  needsLevel(api.plane.state, SEEN_LEVEL, "writes that name a token of changes");
-  const sight = token === "" ? null : openSight(api.tokens, token);
-  const told: Told = sight ? await toldBy(api, sight) : { seen: [], doubt: null };
+  needsLevel(local.plane.state, SEEN_LEVEL, "writes that name a token of changes");
+  const sight = token === "" ? null : openSight(local.tokens, token);
+  const told: Told = sight ? await toldBy(local, sight) : { seen: [], doubt: null };
   const vectors = new Map(told.seen.map(({ partition, vector }) => [partition, vector]));
   const ahead = new Set(told.ahead?.map(({ partition }) => partition));
-  const hasLeft = hasLeftSince(api, targets[0]?.bucket, told.endsMs ?? 0);
+  const hasLeft = hasLeftSince(local, targets[0]?.bucket, told.endsMs ?? 0);
   const needed = [...after];
   let isNarrowed = false;
   const found = targets.map((target, at) => {
     try {
-      const partition = partitionOfKey(api, target);
+      const partition = partitionOfKey(local, target);
       const { revision, sawMore } = target.offline ?? {};
       // A writer that has the record was told it, whatever its rules were then.
       const wasTold = sight !== null && (wasToldOf(caller, sight, target) || typeof revision === "string");
       isNarrowed ||= sight !== null && !wasTold;
-      const one = withContext(api, target, (wasTold && vectors.get(partition)) || new VersionVector());
+      const one = withContext(local, target, (wasTold && vectors.get(partition)) || new VersionVector());
       needed.push({ partition, vector: one.vector }, { partition, vector: vectorOf(one.dots) });
       const hasOwn = target.context !== undefined;
-      const needsToken = revision !== null || (hasOwn && !api.tokens.isOfThisHome(target.context));
+      const needsToken = revision !== null || (hasOwn && !local.tokens.isOfThisHome(target.context));
       const ofToken = told.doubt ?? (!wasTold || hasLeft || ahead.has(partition) ? "everywhere" : null);
       const doubt = (needsToken ? ofToken : null) ?? (sawMore ? "everywhere" : null);
       return { one, partition, doubt, sawNothing: !needsToken && !hasOwn && !sawMore };
@@ -95,10 +113,10 @@ export async function meetClaim(
       throw error instanceof InputError ? refusal(at, error) : error;
     }
   });
-  const lacking = await api.replica.waitFor(joinSeen(needed), isLate ? 0 : ARRIVAL_MS);
+  const lacking = await local.replica.waitFor(joinSeen(needed), isLate ? 0 : ARRIVAL_MS);
   const isBehind = lacking.length > 0 || told.doubt === "here";
   if (isBehind && !isLate) throw notHere();
-  const away = ahead.size > 0 ? await api.replica.waitFor(told.ahead ?? [], 0) : [];
+  const away = ahead.size > 0 ? await local.replica.waitFor(told.ahead ?? [], 0) : [];
   const lacks = new Set([...lacking, ...away].map(({ partition }) => partition));
   const doubts = found.map(({ partition, doubt, sawNothing }): Doubt | null => {
     if (doubt === "here" || (lacks.has(partition) && !sawNothing)) return "not-here";
@@ -118,7 +136,7 @@ export function hasSeen({ dots, vector }: Seen): (dot: Dot) => boolean {
 }
 
 /** True if the bucket may have moved away and back since that time. Its values have other dots then, although the token is of this home. */
-function hasLeftSince({ plane, shard }: Api, bucket: string | undefined, sinceMs: number): boolean {
+function hasLeftSince({ plane, shard }: LocalShard, bucket: string | undefined, sinceMs: number): boolean {
   const since = (plane.state?.endedMoves ?? []).filter(({ endedAtMs }) => endedAtMs >= sinceMs);
   const isAway = (move: EndedMove): boolean =>
     move.bucket === bucket && move.from === shard.home && move.outcome === "done";
@@ -143,7 +161,7 @@ interface Told {
 }
 
 /** Leaves out what a token only has from an earlier node (`ahead`): its reader may have been told the record without that since. */
-async function toldBy({ shard, replica, env }: Api, { place }: Sight): Promise<Told> {
+async function toldBy({ shard, replica, env }: LocalShard, { place }: Sight): Promise<Told> {
   const isInHome = shard.number !== 0;
   if ("seen" in place && !isInHome) return { ...place, doubt: place.isSure ? null : "here" };
   const inShards = isInHome && "inShards" in place ? readPlaces(place.inShards, shard.number - shard.index) : null;
@@ -170,7 +188,7 @@ function wasToldOf(caller: Principal, sight: Sight, target: RowKey): boolean {
 }
 
 /** A context from before a move names nothing here. Its writer can't read the record again, so it isn't refused. */
-function withContext({ tokens }: Api, target: Target, vector: VersionVector): Seen {
+function withContext({ tokens }: LocalShard, target: Target, vector: VersionVector): Seen {
   if (target.context === undefined || !tokens.isOfThisHome(target.context)) return { dots: [], vector };
   const context = tokens.openContext(target, target.context);
   if ("dots" in context) return { dots: context.dots, vector };

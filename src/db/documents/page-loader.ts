@@ -1,9 +1,9 @@
-import { ENGINES } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import type { Page, ReadResult } from "../../../replica/api.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import type { Api } from "../handler/api.ts";
+import { ENGINES } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Page, ReadResult } from "../../replica/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { type LocalShard } from "../local-shard.ts";
+import type { RecordView } from "../values/record-view.ts";
 
 /** Documents are put together one by one, in memory. So a page ends early if its documents are large. */
 const DOCUMENTS_BYTES = 2 ** 20;
@@ -15,19 +15,19 @@ export interface FactsPage {
 }
 
 /** The facts about a page's records that their rows tell. */
-export function factsPage(api: Api, { rows, next }: Page): FactsPage {
+export function factsPage(local: LocalShard, { rows, next }: Page): FactsPage {
   const known = rows.flatMap((row) => {
-    const facts = api.factsOf(row, row);
+    const facts = local.factsOf(row, row);
     return facts ? [{ row, facts }] : [];
   });
   return { rows: known, next };
 }
 
 /** The same page with its documents. It may end before the given page does; its `next` says where to go on. */
-export async function wholePage(api: Api, page: Page): Promise<FactsPage> {
-  const { clock } = api.env;
+export async function wholePage(local: LocalShard, page: Page): Promise<FactsPage> {
+  const { clock } = local.env;
   const untilMs = clock.monotonicMs() + DOCUMENTS_MS;
-  const { rows, next } = factsPage(api, page);
+  const { rows, next } = factsPage(local, page);
   const whole: FactsPage["rows"][number][] = [];
   let bytes = 0;
   for (const { row, facts } of rows) {
@@ -38,7 +38,7 @@ export async function wholePage(api: Api, page: Page): Promise<FactsPage> {
     const last = whole.at(-1);
     if (last && bytes > 0 && (bytes > DOCUMENTS_BYTES || clock.monotonicMs() > untilMs))
       return { rows: whole, next: last.row };
-    const seen = await wholeRow(api, row, facts);
+    const seen = await wholeRow(local, row, facts);
     if (!seen.facts) continue;
     for (const json of seen.facts.documents?.values() ?? []) bytes += json.length;
     whole.push({ row: { ...row, ...seen.read }, facts: seen.facts });
@@ -47,12 +47,12 @@ export async function wholePage(api: Api, page: Page): Promise<FactsPage> {
 }
 
 async function wholeRow(
-  api: Api,
+  local: LocalShard,
   row: RowKey & ReadResult,
   facts: RecordView,
 ): Promise<{ readonly read: ReadResult; readonly facts: RecordView | null }> {
   try {
-    return await api.loadDocuments(row, { read: row, facts });
+    return await local.loadDocuments(row, { read: row, facts });
   } catch (error) {
     // A document that can't be written as JSON must not hide all others.
     if (!(error instanceof InputError && error.slug === "too-deep")) throw error;

@@ -1,13 +1,13 @@
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import type { Api } from "../handler/api.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { type LocalShard } from "../local-shard.ts";
 
 /** Shards for which the error names a key. */
 const NAMED_MAX = 8;
 
 /** Throws 400 `apart` unless all keys are in one replica: no transaction spans two.
  *  @param what the things that need one transaction */
-export function mustBeTogether({ placement, plane }: Api, what: string, keys: readonly RowKey[]): void {
+export function mustBeTogether({ placement, plane }: LocalShard, what: string, keys: readonly RowKey[]): void {
   if (!placement || !plane.state || plane.state.homes.size === 0) return;
   const firsts = new Map<string, RowKey & { readonly shard: string }>();
   const homes = new Set<string>();

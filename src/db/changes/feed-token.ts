@@ -1,13 +1,13 @@
-import { VersionVector } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { type Reader, utf8, Writer } from "../../../core/kernel/bytes.ts";
-import { fnv1a } from "../../../core/kernel/hashing.ts";
-import { parseActorId } from "../../../core/kernel/ids.ts";
-import type { Tokens } from "../../../db/consistency/tokens.ts";
-import type { PartitionSeen, Reached } from "../../../replica/api.ts";
-import { type RuleRange, rangesMark, under } from "../../../security/auth/covered-keys.ts";
-import type { Principal } from "../../../security/auth/principal.ts";
-import type { RowKey } from "../../../storage/store.ts";
+import { VersionVector } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { type Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
+import { fnv1a } from "../../core/kernel/hashing.ts";
+import { parseActorId } from "../../core/kernel/ids.ts";
+import type { PartitionSeen, Reached } from "../../replica/api.ts";
+import { type RuleRange, rangesMark, under } from "../../security/auth/covered-keys.ts";
+import type { Principal } from "../../security/auth/principal.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { Tokens } from "../consistency/tokens.ts";
 
 // A token of `/v1/changes` says for each partition up to where its changes were sent. A stream needs some more facts to go on.
 // The token holds them as if they belonged to partitions with numbers that no cluster has. Versions that don't know these facts

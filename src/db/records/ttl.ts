@@ -1,10 +1,10 @@
-import { EXPIRY_LEVEL } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { parseMomentMs } from "../../../core/kernel/parse-time.ts";
-import { needsLevel } from "../../../core/metadata/state.ts";
-import type { WriteRequest } from "../../../replica/api.ts";
-import { parseDurationMs } from "../../../runtime/config/units.ts";
-import type { Api } from "../handler/api.ts";
+import { EXPIRY_LEVEL } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { parseMomentMs } from "../../core/kernel/parse-time.ts";
+import { needsLevel } from "../../core/metadata/state.ts";
+import type { WriteRequest } from "../../replica/api.ts";
+import { parseDurationMs } from "../../runtime/config/units.ts";
+import { type LocalShard } from "../local-shard.ts";
 
 /** The shortest lifetime: clocks may be half a second apart. */
 const TTL_MS_MIN = 1_000;
@@ -23,14 +23,14 @@ export function parseTtlMs(text: string): number {
 }
 
 /** The lifetime that a write gives its record. Throws `level-not-final` if some nodes couldn't read it. */
-export function lifeFrom(api: Pick<Api, "plane">, ttl: string | undefined): Pick<WriteRequest, "life"> {
+export function lifeFrom(local: Pick<LocalShard, "plane">, ttl: string | undefined): Pick<WriteRequest, "life"> {
   if (ttl === undefined) return {};
   const life = ttl === "none" ? null : { ttlMs: parseTtlMs(ttl) };
-  mayEnd(api);
+  mayEnd(local);
   return { life };
 }
 
-export function mayEnd({ plane }: Pick<Api, "plane">): void {
+export function mayEnd({ plane }: Pick<LocalShard, "plane">): void {
   needsLevel(plane.state, EXPIRY_LEVEL, "records that end");
 }
 

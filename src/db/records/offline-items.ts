@@ -1,16 +1,15 @@
-import type { Cell, Dot, Op, Row } from "../../../../crdt/index.ts";
-import { dotKey, samePath, startsWith } from "../../../../crdt/index.ts";
-import type { OfflineWrite } from "../../../core/conflicts/offline-timestamps.ts";
-import type { Policy } from "../../../core/conflicts/policy.ts";
-import { isSettled, outlives } from "../../../core/conflicts/settled.ts";
-import { equalBytes, utf8 } from "../../../core/kernel/bytes.ts";
-import { fnv1a } from "../../../core/kernel/hashing.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import type { WriteRequest, WriteResult } from "../../../replica/api.ts";
-import type { Api } from "../handler/api.ts";
-import type { OfflineTerms } from "../handler/schemas.ts";
-import { type Doubt, hasSeen, notHere, type Seen } from "./seen.ts";
+import type { Cell, Dot, Op, Row } from "../../../crdt/index.ts";
+import { dotKey, samePath, startsWith } from "../../../crdt/index.ts";
+import type { OfflineWrite } from "../../core/conflicts/offline-timestamps.ts";
+import type { Policy } from "../../core/conflicts/policy.ts";
+import { isSettled, outlives } from "../../core/conflicts/settled.ts";
+import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
+import { fnv1a } from "../../core/kernel/hashing.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import type { WriteRequest, WriteResult } from "../../replica/api.ts";
+import { type LocalShard } from "../local-shard.ts";
+import type { RecordView } from "../values/record-view.ts";
+import { type Doubt, hasSeen, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.
 
@@ -30,11 +29,11 @@ export interface OfflineItem {
 }
 
 /** What the writer saw. If the record still has the revision that was on the screen, that is all of it, whatever the token is worth. */
-export async function byRevision(api: Api, item: OfflineItem): Promise<OfflineItem> {
+export async function byRevision(local: LocalShard, item: OfflineItem): Promise<OfflineItem> {
   const { request, terms, seen } = item;
   if (!terms.revision) return item;
-  const read = await api.replica.read(request);
-  if (revisionOf(api.factsOf(request, read)) !== terms.revision) return item;
+  const read = await local.replica.read(request);
+  if (revisionOf(local.factsOf(request, read)) !== terms.revision) return item;
   const isSeen = hasSeen(seen);
   const more = [...read.row.cells.values()].map(({ dot }) => dot).filter((dot) => !isSeen(dot));
   return { ...item, seen: { ...seen, dots: [...seen.dots, ...more] }, doubt: null };
@@ -131,7 +130,7 @@ export interface Known {
 }
 
 /** @param own the dots that the answer's context names */
-export function knownAfter(api: Api, item: OfflineItem, result: WriteResult, own: readonly Dot[]): Known {
+export function knownAfter(local: LocalShard, item: OfflineItem, result: WriteResult, own: readonly Dot[]): Known {
   const { request, seen, doubt } = item;
   // Only the mark remembers such a batch.
   if (result.isRepeated && result.dots.length === 0) return { revision: undefined, sawMore: true };
@@ -143,7 +142,7 @@ export function knownAfter(api: Api, item: OfflineItem, result: WriteResult, own
     result.isRepeated && item.mayHaveMoved && result.dots.some((dot) => !result.row.cells.has(dotKey(dot)));
   return {
     revision:
-      unknown.length === 0 && doubt !== "not-here" ? revisionOf(api.writtenFactsOf(request, result)) : undefined,
+      unknown.length === 0 && doubt !== "not-here" ? revisionOf(local.writtenFactsOf(request, result)) : undefined,
     sawMore: unknown.some(({ dot }) => isRenamed || shown.has(dotKey(dot))) || undefined,
   };
 }

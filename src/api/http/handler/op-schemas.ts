@@ -1,0 +1,67 @@
+import { z } from "@hono/zod-openapi";
+import { MAX_ADDS } from "../../../../crdt/index.ts";
+import { type OpJson } from "../../../db/values/ops.ts";
+
+// The schemas of the operations in request bodies.
+
+const base64 = z.string().openapi({ description: "base64, standard or URL alphabet" });
+export const bytesSchema = z
+  .strictObject({ $b64: base64, contentType: z.string().optional() })
+  .openapi("Bytes", { description: "bytes that are no JSON" });
+/** Any JSON is a value, so nothing more is checked. */
+export const valueSchema = z.unknown().openapi({ description: "any JSON; bytes as {$b64, contentType}" });
+
+const INTEGER = { error: "must be an integer; one beyond 2^53 is sent as text" };
+const integer = z
+  .union([z.int(INTEGER), z.string().regex(/^-?\d{1,40}$/, INTEGER)], INTEGER)
+  .openapi({ description: "beyond 2^53 as text" });
+/** The highest value that `limits.ops_per_request` can have. A longer list is refused before its operations are checked. */
+export const OPS_MAX = 100_000;
+
+const assign = z.strictObject({
+  op: z.literal("assign"),
+  value: valueSchema.optional(),
+  $b64: base64.optional(),
+  contentType: z.string().optional(),
+});
+const count = z.strictObject({ op: z.enum(["increment", "decrement"]), by: integer.optional() });
+const AMOUNT = { error: "must be a whole number, 0 or more; one beyond 2^53 is sent as text" };
+const amount = z
+  .union([z.int(AMOUNT).min(0, AMOUNT), z.string().regex(/^\d{1,40}$/, AMOUNT)], AMOUNT)
+  .openapi({ description: "1 unless told; beyond 2^53 as text" });
+const takeBounded = z.strictObject({ op: z.enum(["take", "giveBack"]), by: amount.optional() }).openapi({
+  description:
+    "decrements a counter with bounds, or increments it again. 409 `no-bounds` where the asked node knows no bounds of it: there `decrement` would begin a counter without any",
+});
+const bound = z
+  .strictObject({
+    op: z.literal("bound"),
+    value: integer.optional(),
+    min: integer.optional(),
+    max: integer.optional(),
+  })
+  .openapi({
+    description:
+      "begins a counter, at 0 unless told, that no node lets go beyond its bounds. Where it has some already: 409 `wrong-type` with `because`: `has-bounds`, and its `value`, `min` and `max`",
+  });
+const plain = z.strictObject({ op: z.enum(["reset", "enable", "disable", "clear"]) });
+const elements = z.strictObject({
+  op: z.enum(["add", "remove"]),
+  elements: z.array(z.unknown()).max(MAX_ADDS).openapi({ description: "text, numbers, booleans, {$b64}" }),
+});
+const removeField = z.strictObject({ op: z.literal("removeField"), field: z.string() });
+
+/** All operations but `update`, which contains others. */
+const FLAT = [assign, count, takeBounded, bound, plain, elements, removeField] as const;
+
+const update = z.strictObject({
+  op: z.literal("update"),
+  field: z.string(),
+  get ops(): z.ZodArray<z.ZodType<OpJson>> {
+    return z.array(opSchema).max(OPS_MAX);
+  },
+});
+export const opSchema: z.ZodType<OpJson> = z
+  .discriminatedUnion("op", [...FLAT, update])
+  .openapi("Op", { description: "one operation; all ops of a request are one change" });
+export const opsSchema = z.strictObject({ ops: z.array(opSchema).max(OPS_MAX) }).openapi("Ops");

@@ -1,0 +1,96 @@
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { levelName, type PartitionSeen, type WriteResult } from "../../replica/api.ts";
+import { type LocalShard } from "../local-shard.ts";
+import type { WriteLevel } from "./levels.ts";
+import { wroteOf } from "./write-position.ts";
+
+/** The number of owners that have a write, for every region with owners: `eu=2, us=0`. */
+export function durableText(local: LocalShard, wrote: readonly PartitionSeen[]): string {
+  return [...durableByRegion(local, wrote)].map(([region, owners]) => `${region}=${owners}`).join(", ");
+}
+
+/** The text for a write that only this node has. It stays the same until the owners change. */
+const ONLY_HERE = new WeakMap<LocalShard["replica"]["owners"]["all"], string>();
+
+/** The text for an answer that waited for no other node: a new write can't be confirmed by others yet. */
+export function durableAtOnce(local: LocalShard, result: WriteResult): string {
+  if (result.dots.length === 0 || result.isRepeated) return durableText(local, [wroteOf(result)]);
+  const { owners, region } = local.replica;
+  let text = ONLY_HERE.get(owners.all);
+  if (text === undefined) {
+    text = owners.regionNames.map((name) => `${name}=${name === region ? 1 : 0}`).join(", ");
+    ONLY_HERE.set(owners.all, text);
+  }
+  return text;
+}
+
+export function durableByRegion({ replica }: LocalShard, wrote: readonly PartitionSeen[]): Map<string, number> {
+  const counts = new Map<string, number>(replica.owners.regionNames.map((name) => [name, 0]));
+  for (const { region } of replica.durability.holders(wrote)) counts.set(region, (counts.get(region) ?? 0) + 1);
+  return counts;
+}
+
+/** True if `waitsFor` would find nothing to wait for. Most writes are answered at once, and so need no vector of what they wrote. */
+export function isDurableAtOnce(
+  { replica }: LocalShard,
+  { level }: WriteLevel,
+  { dots, isRepeated }: WriteResult,
+): boolean {
+  if (dots.length === 0 || isRepeated) return false;
+  return level === "node" || (level === "auto" && !replica.durability.hasOneMore());
+}
+
+/** Waits until the writes are durable enough. Resolves with false if that takes too long; null if there is nothing to wait for. */
+export function waitsFor(
+  { replica }: LocalShard,
+  { level, timeoutMs }: WriteLevel,
+  wrote: readonly PartitionSeen[],
+  isNew: boolean,
+): Promise<boolean> | null {
+  const { durability } = replica;
+  if (level === "node") return null;
+  if (level !== "auto") return durability.reach(wrote, level, timeoutMs);
+  // Level `auto` only tries to reach one more owner: `Starling-Durable` tells the result.
+  return isNew ? (durability.reachOneMore(wrote)?.then(() => true) ?? null) : null;
+}
+
+/** Which owners have some writes, and how many of each region. */
+export interface Spread {
+  readonly durable: Readonly<Record<string, number>>;
+  readonly have: readonly string[];
+  readonly missing: readonly string[];
+}
+
+export function spreadOf(local: LocalShard, wrote: readonly PartitionSeen[]): Spread {
+  const { durability, owners } = local.replica;
+  const have = durability.holders(wrote).map(({ id }) => id);
+  const missing = owners.all.map(({ id }) => id).filter((id) => !have.includes(id));
+  return { durable: Object.fromEntries(durableByRegion(local, wrote)), have, missing };
+}
+
+/** The 504 for a write that was made and not undone, but is not durable enough yet. */
+export function notMet(local: LocalShard, awaited: WriteLevel, wrote: readonly PartitionSeen[]): ProblemError {
+  const { replica, tokens, env } = local;
+  return notMetAt(
+    local,
+    awaited,
+    spreadOf(local, wrote),
+    tokens.receipt(replica.notEverywhere(wrote), env.clock.wallMs()),
+  );
+}
+
+export function notMetAt(
+  { noteNotMet }: LocalShard,
+  { name, timeoutMs }: Pick<WriteLevel, "name" | "timeoutMs">,
+  { durable, have, missing }: Spread,
+  receipt: string | null,
+): ProblemError {
+  noteNotMet("write", levelName(name));
+  // In a batch over several shards, each holder may lack the writes that another holder took.
+  const where = have.length > 0 ? have.join(", ") : "one holder of each shard";
+  return new ProblemError(
+    "level-not-met",
+    `the write is on disk at ${where}, and w=${name} was not met within ${timeoutMs} ms: ${missing.join(", ")} did not say so yet. It was not undone, and goes on spreading; /v1/receipts/{receipt} says where it is, and the same request with its Idempotency-Key waits again without writing again`,
+    { members: { written: true, durable, have, missing, receipt } },
+  );
+}

@@ -1,0 +1,35 @@
+import type { Dot, Row } from "../../../crdt/index.ts";
+import { applyEntry, emptyPartition, openRow, planWrite } from "../../../crdt/index.ts";
+import { project } from "../../core/conflicts/projection.ts";
+import type { ReadResult, WriteRequest } from "../../replica/api.ts";
+import { ANONYMOUS } from "../../security/auth/principal.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { type LocalShard } from "../local-shard.ts";
+import type { View } from "../values/json.ts";
+import { type DocumentsJson, withJson } from "../values/record-view.ts";
+import { shownView } from "../values/values.ts";
+
+/** The record as these writes would leave it. They are applied to a copy. */
+export function tryWrites(
+  local: LocalShard,
+  read: RowKey & ReadResult,
+  writes: readonly { readonly ops: WriteRequest["ops"]; readonly dots: readonly Dot[] }[],
+): Row {
+  const { bucket, key } = read;
+  const actor = local.replica.actor();
+  const partition = emptyPartition();
+  partition.vector.join(read.sessionVector);
+  const row = openRow(read.row);
+  const stamp = { hlc: { ms: local.env.clock.wallMs(), counter: 0 }, author: ANONYMOUS, suspect: false };
+  for (const { ops, dots } of writes) {
+    const plan = planWrite(row, ops, dots, actor, local.replica.owners.featureLevel);
+    applyEntry(partition, row, { actor, first: partition.vector.seq(actor) + 1, bucket, key, ...plan, stamp });
+  }
+  return row;
+}
+
+/** The value that a row shows, with documents that were read before. */
+export function shownIn(local: LocalShard, { bucket, key }: RowKey, row: Row, documents?: DocumentsJson): View {
+  const shown = project(row, local.policies.of(bucket, key));
+  return shown && shownView(withJson(shown, documents));
+}
