@@ -29,6 +29,8 @@ const HOME = { home: "all", first: 1 };
 
 export interface Outside {
   readonly app: App;
+  /** The API that holds all shards. */
+  readonly holder: App;
   /** Opens each document in its shard. */
   readonly documents: Documents;
 }
@@ -41,11 +43,11 @@ export function outsideOf(deps: HttpDeps, plane: MemoryPlane, replicas: readonly
   });
   const held = replicas.map((replica, index) => heldShard(deps, replica, index));
   const links = new MemoryLinks();
-  makeApp({ ...deps, placement: placementOf(deps, held, links.answering) });
+  const holder = makeApp({ ...deps, placement: placementOf(deps, held, links.answering) });
   const placement = placementOf(deps, [], links.asking);
   const use: Documents["use"] = (key, ...rest) =>
     present(held[placement.shardOf(key).index], "each shard is held").documents.use(key, ...rest);
-  return { app: makeApp({ ...deps, placement }), documents: { use } as Documents };
+  return { app: makeApp({ ...deps, placement }), holder, documents: { use } as Documents };
 }
 
 /** Adds the home without a command, so that versions of the state stay as tests expect them. */
