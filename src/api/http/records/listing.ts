@@ -2,6 +2,7 @@ import { compareText } from "../../../core/kernel/bytes.ts";
 import { meetSession } from "../../../db/consistency/session.ts";
 import { factsPage, wholePage } from "../../../db/documents/page-loader.ts";
 import { livesHere } from "../../../db/local-shard.ts";
+import { type FolderPage, scanFolder } from "../../../db/ranges/folders.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
 import { besideShown } from "../../../db/values/record-line.ts";
 import type { RecordView } from "../../../db/values/record-view.ts";
@@ -13,7 +14,6 @@ import type { RowKey } from "../../../storage/store.ts";
 import { type Api, addSession, baseHeaders } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../request/request.ts";
-import { type FolderPage, scanFolder } from "./folders.ts";
 
 /** A page also ends at this size, whatever its limit, because it is built in memory. */
 export const PAGE_BYTES = 4 * 2 ** 20;

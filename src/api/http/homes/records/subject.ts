@@ -1,3 +1,4 @@
+import { KEY_PAGE, listKeysOfHome } from "../../../../db/ranges/scan.ts";
 import { listBuckets } from "../../buckets/list.ts";
 import type { Subject } from "../way.ts";
 import { BATCH_PART, batchInHomes } from "./batch.ts";
@@ -5,7 +6,6 @@ import { bucketsFor, listBucketsOfHomes, RULED_COUNT, serveBucketCounts } from "
 import { DELETION_PROGRESS, DELETION_START, DELETION_TRIAL, SpreadDeletions } from "./deleting.ts";
 import { EXPORT_PAGE, exportOfHomes } from "./export.ts";
 import { IMPORT_PART, IMPORT_TRIAL, importInHomes, importPart } from "./import.ts";
-import { KEY_PAGE, listKeysOfHome } from "./listing.ts";
 import { handlerOf } from "./parts.ts";
 import { getReceiptOfShards } from "./receipts.ts";
 

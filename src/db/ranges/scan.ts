@@ -1,8 +1,17 @@
 import { z } from "@hono/zod-openapi";
-import type { Shard } from "../../../../cluster/placement/shard-map.ts";
-import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
-import { meetSession, sessionOf } from "../../../../db/consistency/session.ts";
-import { joinSeen } from "../../../../db/consistency/tokens.ts";
+import { addSessionOfShards, baseHeaders } from "../../api/http/handler/api.ts";
+import { askPart, type PartCall } from "../../api/http/homes/records/parts.ts";
+import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
+import type { Way } from "../../api/http/homes/way.ts";
+import { keyPageJson, type Listing, listingOf, PAGE_BYTES, readKeyPage } from "../../api/http/records/listing.ts";
+import { contextOf } from "../../api/http/request/context.ts";
+import { type HttpRequest, parseQuery } from "../../api/http/request/request.ts";
+import type { Shard } from "../../cluster/placement/shard-map.ts";
+import type { PartitionSeen } from "../../replica/api.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import { meetSession, sessionOf } from "../consistency/session.ts";
+import { joinSeen } from "../consistency/tokens.ts";
 import {
   noteMissing,
   type Refusal,
@@ -11,19 +20,10 @@ import {
   shardsOfPrefix,
   unsettledText,
   whileUnmoved,
-} from "../../../../db/router/fan-out.ts";
-import { type Entry, MergedScan, type Scan } from "../../../../db/router/merged-scan.ts";
-import { RawJson, toJson } from "../../../../db/values/json.ts";
-import { JSON_TYPE } from "../../../../db/values/values.ts";
-import type { PartitionSeen } from "../../../../replica/api.ts";
-import type { BufferedResponse } from "../../../../runtime/env/env.ts";
-import { addSessionOfShards, baseHeaders } from "../../handler/api.ts";
-import { keyPageJson, type Listing, listingOf, PAGE_BYTES, readKeyPage } from "../../records/listing.ts";
-import { contextOf } from "../../request/context.ts";
-import { type HttpRequest, parseQuery } from "../../request/request.ts";
-import type { ShardCalls } from "../shard-calls.ts";
-import type { Way } from "../way.ts";
-import { askPart, type PartCall } from "./parts.ts";
+} from "../router/fan-out.ts";
+import { type Entry, MergedScan, type Scan } from "../router/merged-scan.ts";
+import { RawJson, toJson } from "../values/json.ts";
+import { JSON_TYPE } from "../values/values.ts";
 
 // `GET /v1/kv/{bucket}` for a bucket in a home. A cursor names a key, as for any bucket, so it is valid at each node and after a move.
 

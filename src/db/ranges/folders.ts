@@ -1,7 +1,7 @@
-import { LAST_CHARACTER } from "../../../core/kernel/max-character.ts";
-import type { Page, ReplicaApi } from "../../../replica/api.ts";
-import { sizeOfRead } from "../../../security/auth/covered-keys.ts";
-import type { KeyRange } from "../../../storage/store.ts";
+import { LAST_CHARACTER } from "../../core/kernel/max-character.ts";
+import type { Page, ReplicaApi } from "../../replica/api.ts";
+import { sizeOfRead } from "../../security/auth/covered-keys.ts";
+import type { KeyRange } from "../../storage/store.ts";
 
 export interface FolderPage extends Page {
   readonly folders: readonly string[];
