@@ -130,9 +130,9 @@ const outside: readonly Mutant[] = [
 ];
 
 const ofRules: readonly Mutant[] = [
-  inFile("src/api/http/records/listing.ts")("promise-listing-ignores-rules", drawn(3), [
-    "const own = scanning(api.replica, ranges);",
-    "const own = scanning(api.replica, ranges && null);",
+  inFile("src/db/ranges/scan.ts")("promise-listing-ignores-rules", drawn(3), [
+    'scanning(local.replica, context.caller.keyRanges("read", bucket));',
+    "scanning(local.replica, null);",
   ]),
   changes("promise-copy-keeps-withdrawn-records", drawn(15), [
     'hasSameRanges(tokens, scope, since) ? place : "snapshot"',

@@ -3,6 +3,8 @@ import type { Page, ReplicaApi } from "../../replica/api.ts";
 import { sizeOfRead } from "../../security/auth/covered-keys.ts";
 import type { KeyRange } from "../../storage/store.ts";
 
+// Skip scan: a listing with a delimiter jumps over the keys of each folder, so its cost doesn't grow with them.
+
 export interface FolderPage extends Page {
   readonly folders: readonly string[];
 }

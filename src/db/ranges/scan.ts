@@ -1,31 +1,116 @@
-import { z } from "@hono/zod-openapi";
-import { addSessionOfShards, baseHeaders } from "../../api/http/handler/api.ts";
-import { askPart, type PartCall } from "../../api/http/homes/records/parts.ts";
-import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
-import type { Way } from "../../api/http/homes/way.ts";
-import { keyPageJson, type Listing, listingOf, PAGE_BYTES, readKeyPage } from "../../api/http/records/listing.ts";
-import { contextOf } from "../../api/http/request/context.ts";
-import { type HttpRequest, parseQuery } from "../../api/http/request/request.ts";
-import type { Shard } from "../../cluster/placement/shard-map.ts";
-import type { PartitionSeen } from "../../replica/api.ts";
-import type { BufferedResponse } from "../../runtime/env/env.ts";
+import { z } from "zod";
+import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
+import type { Page, PartitionSeen } from "../../replica/types/records.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { scanning } from "../../security/auth/covered-keys.ts";
+import type { RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { meetSession, sessionOf } from "../consistency/session.ts";
 import { joinSeen } from "../consistency/tokens.ts";
-import {
-  noteMissing,
-  type Refusal,
-  seenFrom,
-  shardsMissing,
-  shardsOfPrefix,
-  unsettledText,
-  whileUnmoved,
-} from "../router/fan-out.ts";
-import { type Entry, MergedScan, type Scan } from "../router/merged-scan.ts";
-import { RawJson, toJson } from "../values/json.ts";
-import { JSON_TYPE } from "../values/values.ts";
+import { renumbered, SHARD_PARTITIONS } from "../consistency/vector-codec.ts";
+import type { Context } from "../context.ts";
+import { factsPage, wholePage } from "../documents/page-loader.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { noteMissing, type Refusal, seenFrom, seenText, shardsMissing, shardsOfPrefix } from "../router/fan-out.ts";
+import { type Entry, pagesOver, type Scan, type Stretch } from "../router/merged-scan.ts";
+import type { Router } from "../router/router.ts";
+import type { ShardOp } from "../router/shard-op.ts";
+import { asIs, jsonCodec } from "../router/wire.ts";
+import { RawJson, toJson, type View } from "../values/json.ts";
+import { besideShown } from "../values/record-line.ts";
+import type { RecordView } from "../values/record-view.ts";
+import { shownView, sizeBytes } from "../values/values.ts";
+import { type FolderPage, scanFolder } from "./folders.ts";
+import { isEverywhere, mustLiveHere, readUnmoved } from "./shards.ts";
 
-// `GET /v1/kv/{bucket}` for a bucket in a home. A cursor names a key, as for any bucket, so it is valid at each node and after a move.
+// Range scan with keyset pagination: each shard reads its keys in the order of their UTF-8 bytes, and the pages are merged. A cursor
+// names a key, so it is valid at each node and after a move.
+
+/** A page also ends at this size, whatever its limit, because it is built in memory. */
+export const PAGE_BYTES: number = 4 * 2 ** 20;
+
+/** The keys of a bucket that begin with the prefix. */
+export interface KeyPrefix {
+  readonly bucket: string;
+  readonly prefix: string;
+}
+
+export interface ScanRequest extends KeyPrefix {
+  /** Empty if the page has no folders. */
+  readonly delimiter: string;
+  readonly limit: number;
+  readonly withValues: boolean;
+  /** True if a page may lack the keys of shards that can't answer. */
+  readonly isPartial: boolean;
+  /** The cursor of the page before. */
+  readonly cursor?: string | undefined;
+}
+
+export interface KeyPage {
+  /** Undefined without a delimiter. */
+  readonly folders: readonly string[] | undefined;
+  readonly items: readonly RawJson[];
+  /** Null if this page ends the scan. */
+  readonly cursor: string | null;
+  /** The names of the shards whose keys the page lacks. */
+  readonly missing: readonly string[];
+  /** How old the oldest shard's view can be, as `120ms` or `unknown`. */
+  readonly staleness: string;
+  /** The session after this page. Null if it is too long. */
+  readonly session: string | null;
+  /** True if the page depends on what the caller's session had seen before. */
+  readonly dependsOnSession: boolean;
+}
+
+export async function scan(router: Router, context: Context, request: ScanRequest): Promise<KeyPage> {
+  const { everywhere } = router;
+  const { bucket, prefix, delimiter, cursor } = request;
+  context.caller.mustAnyRecord("read", bucket);
+  const scope = `list\0${bucket}\0${prefix}${delimiter && `\0${delimiter}`}`;
+  const after = cursor === undefined ? undefined : everywhere.tokens.openCursor(scope, cursor)[0];
+  const { entries, next, parts, missing } = await readUnmoved(router, () => gather(router, context, request, after));
+  const before = sessionOf(everywhere, context);
+  const seen = parts.flatMap((part) => part.seen);
+  return {
+    folders: delimiter === "" ? undefined : entries.flatMap(([name, text]) => (text === null ? [name] : [])),
+    items: entries.flatMap(([, text]) => (text === null ? [] : [new RawJson(text)])),
+    cursor: next === null ? null : everywhere.tokens.cursor(scope, [next]),
+    missing,
+    staleness: missing.length > 0 ? "unknown" : oldestOf(parts.map(({ staleness }) => staleness)),
+    session: await router.sessions.after(before, seen),
+    dependsOnSession: before.length > 0,
+  };
+}
+
+async function gather(
+  router: Router,
+  context: Context,
+  { bucket, prefix, delimiter, withValues, limit, isPartial }: ScanRequest,
+  from: string | undefined,
+): Promise<Stretch & { readonly parts: readonly ShardPage[]; readonly missing: string[] }> {
+  const shards = shardsOfPrefix(router, bucket, prefix);
+  const missing = new Map<string, Refusal>();
+  const parts: ShardPage[] = [];
+  const scanOf =
+    (shard: Shard): Scan =>
+    async (after, size) => {
+      const asked = router.one(shard, KEY_PAGE, context, { bucket, prefix, delimiter, withValues, after, ...size });
+      const part = await (isEverywhere(shards) ? asked : asked.catch(noteMissing(missing, shard)));
+      if (part) parts.push(part);
+      return part ?? { entries: [], next: null };
+    };
+  const { entries, next } = await pagesOver(shards.map(scanOf), from).page({ limit, maxBytes: PAGE_BYTES });
+  if (missing.size > 0 && !isPartial)
+    throw shardsMissing(missing, ", or add ?partial to get the keys of the other shards");
+  return { entries, next, parts, missing: [...missing.keys()].sort() };
+}
+
+function oldestOf(ages: readonly string[]): string {
+  const oldestMs = Math.max(...ages.map((age) => Number.parseInt(age, 10)));
+  return Number.isNaN(oldestMs) ? "unknown" : `${oldestMs}ms`;
+}
+
+// ---- at one shard
 
 export const rangeSchema = z.object({
   bucket: z.string(),
@@ -41,66 +126,61 @@ export const stretchSchema = z.object({
   next: z.string().nullable(),
 });
 
-const question = rangeSchema.extend({ delimiter: z.string(), withValues: z.boolean() });
-const answer = stretchSchema.extend({ seen: z.string(), staleness: z.string() });
+const askedSchema = rangeSchema.extend({ delimiter: z.string(), withValues: z.boolean() });
+const pageSchema = stretchSchema.extend({ seen: z.string(), staleness: z.string() });
 
-export const KEY_PAGE: PartCall<z.infer<typeof question>, z.infer<typeof answer>> = {
+interface ShardPage extends Stretch {
+  /** With the numbers that partitions have in tokens. */
+  readonly seen: readonly PartitionSeen[];
+  readonly staleness: string;
+}
+
+export const KEY_PAGE: ShardOp<z.infer<typeof askedSchema>, ShardPage> = {
   name: "key-page",
-  question,
-  answer,
-  async run(api, call, { maxBytes, after, ...listing }) {
-    const ranges = call.caller.keyRanges("read", listing.bucket);
-    await mustBeReadable(api);
-    await meetSession(api, contextOf(call, parseQuery(call.search)), listing);
-    const { folders = [], items, next, seen } = await readKeyPage(api, { ...listing, after }, ranges, maxBytes);
+  isRead: true,
+  codec: jsonCodec(asIs(askedSchema), {
+    encode: (page: ShardPage) => ({ ...page, seen: seenText(page.seen) }),
+    decode(json): ShardPage {
+      const page = parseBody(pageSchema, json);
+      return { ...page, seen: seenFrom(page.seen) };
+    },
+  }),
+  async run(local, context, { after, delimiter, withValues, ...range }) {
+    const { bucket } = range;
+    await mustBeReadable(local);
+    await meetSession(local, context, { bucket });
+    const from = after === undefined ? range : { ...range, after };
+    const own = scanning(local.replica, context.caller.keyRanges("read", bucket));
+    const found: Page & Partial<FolderPage> =
+      delimiter === "" ? await own.scan(from) : await scanFolder(own, from, delimiter);
+    mustLiveHere(local, bucket);
+    const { rows, next } = withValues ? await wholePage(local, found) : factsPage(local, found);
     const entries = [
-      ...folders.map((name): Entry => [name, null]),
-      ...items.map(({ key, view }): Entry => [key, toJson(view)]),
+      ...(found.folders ?? []).map((name): Entry => [name, null]),
+      ...rows.map(({ row, facts }): Entry => [row.key, toJson(itemView(row, facts, withValues))]),
     ];
-    return { entries, next, seen: unsettledText(api, joinSeen(seen)), staleness: api.staleness() };
+    const seen = rows.map(({ row }) => ({ partition: row.partition, vector: row.sessionVector }));
+    return { entries, next: next?.key ?? null, seen: forSession(local, seen), staleness: local.staleness() };
   },
 };
 
-export const listKeysOfHome: Way = (calls, { call, named }) => {
-  const listing = listingOf(calls.api, named, parseQuery(call.search));
-  return whileUnmoved(calls.router, () => mergedPage(calls, call, listing));
-};
-
-async function mergedPage(calls: ShardCalls, call: HttpRequest, listing: Listing): Promise<BufferedResponse> {
-  const { api } = calls;
-  const { bucket, prefix, delimiter, withValues, limit } = listing;
-  const before = sessionOf(api, contextOf(call));
-  const missing = new Map<string, Refusal>();
-  const seen: PartitionSeen[] = [];
-  const ages: string[] = [];
-  const scanOf =
-    (shard: Shard): Scan =>
-    async (after, size) => {
-      const question = { bucket, prefix, delimiter, withValues, after, ...size };
-      const part = await askPart(calls, KEY_PAGE, { shard, call, question }).catch(noteMissing(missing, shard));
-      if (!part) return { entries: [], next: null };
-      seen.push(...seenFrom(part.seen));
-      ages.push(part.staleness);
-      return part;
-    };
-  const scan = new MergedScan(shardsOfPrefix(calls.router, bucket, prefix).map(scanOf), listing.after);
-  const { entries, next } = await scan.page({ limit, maxBytes: PAGE_BYTES });
-  if (missing.size > 0 && !listing.isPartial)
-    throw shardsMissing(missing, ", or add ?partial to get the keys of the other shards");
-  const folders = delimiter === "" ? undefined : entries.flatMap(([name, text]) => (text === null ? [name] : []));
-  const items = entries.flatMap(([key, text]) => (text === null ? [] : [{ key, view: new RawJson(text) }]));
-  const staleness = missing.size > 0 ? "unknown" : oldestOf(ages);
-  const headers = { ...baseHeaders(api, call), "content-type": JSON_TYPE, "starling-staleness": staleness };
-  await addSessionOfShards(api, headers, before, seen);
-  return {
-    status: 200,
-    headers,
-    body: keyPageJson(api, listing, { folders, items, next }, [...missing.keys()].sort()),
-  };
+/** A session may span many shards of homes, so these leave out what each of their holders has. */
+function forSession({ replica, shard }: LocalShard, seen: readonly PartitionSeen[]): readonly PartitionSeen[] {
+  if (shard.number === EVERYWHERE.number) return seen;
+  return renumbered(replica.notEverywhere(joinSeen(seen)), shard.number * SHARD_PARTITIONS);
 }
 
-/** @param ages values of the header `Starling-Staleness` */
-function oldestOf(ages: readonly string[]): string {
-  const oldestMs = Math.max(...ages.map((age) => Number.parseInt(age, 10)));
-  return Number.isNaN(oldestMs) ? "unknown" : `${oldestMs}ms`;
+function itemView({ key }: RowKey, facts: RecordView, withValue: boolean): View {
+  const { shown, conflict, expires, lacksDocument } = facts;
+  return {
+    key,
+    type: shown.type,
+    // A document is read only if its value is asked for.
+    sizeBytes: shown.type === "document" && lacksDocument ? undefined : sizeBytes(shown),
+    contentType: shown.type === "register" ? shown.contentType : undefined,
+    conflict: conflict ?? undefined,
+    expires,
+    value: withValue ? shownView(shown) : undefined,
+    siblings: withValue && facts.needsPerson ? besideShown(facts) : undefined,
+  };
 }

@@ -108,6 +108,20 @@ export class MergedScan {
   }
 }
 
+/** The pages of these scans together. A single scan has nothing to merge, so its pages stay as they are. */
+export function pagesOver(scans: readonly Scan[], from: string | undefined): Pick<MergedScan, "page"> {
+  const [only] = scans;
+  if (!only || scans.length > 1) return new MergedScan(scans, from);
+  let after = from;
+  return {
+    async page(size) {
+      const page = await only(after, size);
+      after = page.next ?? after;
+      return page;
+    },
+  };
+}
+
 /** True if a scan that has reached `place` has passed this name. */
 function covers(place: Source["next"], name: string): boolean {
   return place === null || (place !== undefined && compareUtf8(name, place) <= 0);

@@ -7,6 +7,7 @@ import { lineageOf, lineageView } from "../../../db/conflicts/lineage.ts";
 import { wholePage } from "../../../db/documents/page-loader.ts";
 import { checkBucket } from "../../../db/keys.ts";
 import { livesHere } from "../../../db/local-shard.ts";
+import { PAGE_BYTES } from "../../../db/ranges/scan.ts";
 import type { View } from "../../../db/values/json.ts";
 import type { RecordView } from "../../../db/values/record-view.ts";
 import { shownView } from "../../../db/values/values.ts";
@@ -17,7 +18,6 @@ import type { OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../../../
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { EventQueue } from "../handler/event-queue.ts";
 import { eventStream, MAX_STREAMS } from "../handler/sse.ts";
-import { PAGE_BYTES } from "../records/listing.ts";
 import { checkParameters, type HttpRequest, integerOf, parseQuery, type Query } from "../request/request.ts";
 import { findConflict } from "./open-conflict.ts";
 import { conflictsWithin, countsWithin, hasConflictWithin } from "./visible-conflicts.ts";

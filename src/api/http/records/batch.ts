@@ -13,6 +13,7 @@ import { wroteOf } from "../../../db/consistency/write-position.ts";
 import type { Context } from "../../../db/context.ts";
 import { checkBucket, checkKey, checkReason } from "../../../db/keys.ts";
 import { PROBLEM_TYPE, problemOf } from "../../../db/problems.ts";
+import { PAGE_BYTES } from "../../../db/ranges/scan.ts";
 import { withoutUndone } from "../../../db/records/seen.ts";
 import { lifeFrom } from "../../../db/records/ttl.ts";
 import { etag } from "../../../db/values/etag.ts";
@@ -31,7 +32,6 @@ import { contextOf } from "../request/context.ts";
 import { MINIMAL, wantsMinimal } from "../request/prefer.ts";
 import { reasonOf } from "../request/reason.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery, type Query } from "../request/request.ts";
-import { PAGE_BYTES } from "./listing.ts";
 import { guardOf, refuseClaim, tokensOfWriter } from "./writes.ts";
 
 type ItemResult = { readonly [name: string]: View | undefined };

@@ -24,7 +24,9 @@ export function kv(api: Api, call: HttpRequest): Promise<BufferedResponse> {
   const verb = isRead ? "read" : "write";
   mustReach(call.caller, verb, target);
   if (!isRead) return writeKey(api, call, target);
-  if (isReadable(api)) return readKeys(api, call, target);
+  // The holders of a home answer for it, however old this node's other data is.
+  const isOfHomes = target.key === null && api.db.ranges.needsHomes(target.bucket);
+  if (isOfHomes || isReadable(api)) return readKeys(api, call, target);
   return readElsewhere(api, call, target);
 }
 

@@ -1,11 +1,11 @@
 import type { Shard } from "../../../../cluster/placement/shard-map.ts";
 import { compareBytes, compareText, utf8 } from "../../../../core/kernel/bytes.ts";
 import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
+import { PAGE_BYTES } from "../../../../db/ranges/scan.ts";
 import { toJson } from "../../../../db/values/json.ts";
 import type { OpeningPlace } from "../../../../storage/store.ts";
 import { conflictsPage, pagingOf, summaryView } from "../../conflicts/conflicts.ts";
 import type { Api } from "../../handler/api.ts";
-import { PAGE_BYTES } from "../../records/listing.ts";
 import { type HttpRequest, parseQuery, type Query } from "../../request/request.ts";
 import { type Answer, callWith } from "../carried.ts";
 import { jsonAnswer, searchWith } from "../json-calls.ts";

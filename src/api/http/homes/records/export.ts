@@ -4,6 +4,7 @@ import { utf8 } from "../../../../core/kernel/bytes.ts";
 import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
 import { checkBucket } from "../../../../db/keys.ts";
 import { rangeSchema, stretchSchema } from "../../../../db/ranges/scan.ts";
+import { mustLiveHere } from "../../../../db/ranges/shards.ts";
 import {
   fromEach,
   hasMoved,
@@ -18,7 +19,6 @@ import { type Entry, MergedScan, type Scan, type Stretch } from "../../../../db/
 import { scanning } from "../../../../security/auth/covered-keys.ts";
 import { noteAct } from "../../handler/api.ts";
 import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../records/export.ts";
-import { mustLiveHere } from "../../records/listing.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Way } from "../way.ts";

@@ -1,4 +1,3 @@
-import { KEY_PAGE, listKeysOfHome } from "../../../../db/ranges/scan.ts";
 import { listBuckets } from "../../buckets/list.ts";
 import type { Subject } from "../way.ts";
 import { BATCH_PART, batchInHomes } from "./batch.ts";
@@ -17,7 +16,6 @@ export const RECORDS: Subject = {
     return {
       "get /v1/kv": (_, { call }) => listBucketsOfHomes(calls, call),
       "get /v1/buckets": (_, { call }) => listBuckets(calls.api, call, () => bucketsFor(calls, call)),
-      "get /v1/kv/{bucket}": listKeysOfHome,
       "post /v1/batch": batchInHomes,
       "get /v1/receipts/{id}": getReceiptOfShards,
       "post /v1/import": (_, { call }) => importInHomes(calls, call),
@@ -28,7 +26,6 @@ export const RECORDS: Subject = {
     };
   },
   handlers: (api) => ({
-    ...handlerOf(api, KEY_PAGE),
     ...handlerOf(api, RULED_COUNT),
     ...handlerOf(api, BATCH_PART),
     ...handlerOf(api, EXPORT_PAGE),

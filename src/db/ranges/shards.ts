@@ -1,0 +1,29 @@
+import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import { Unavailable } from "../../replica/types/unavailable.ts";
+import { type LocalShard, livesHere } from "../local-shard.ts";
+import { whileUnmoved } from "../router/fan-out.ts";
+import type { Router } from "../router/router.ts";
+
+// What calls about ranges know of their shards. The data without a home is one shard at this node: it is never missing, so its errors
+// are the call's own.
+
+/** The agreed state, if the cluster has homes. Without homes no bucket moves, and all data is at this node. */
+export function stateWithHomes({ plane: { state }, placement }: LocalShard): ControlState | null {
+  return placement && state && state.homes.size > 0 ? state : null;
+}
+
+/** True for the shards of a bucket without a home. */
+export function isEverywhere([first]: readonly Shard[]): boolean {
+  return first?.number === EVERYWHERE.number;
+}
+
+/** To be called after a scan. A replica hides a bucket as soon as it has moved away, so the scan may have missed keys. */
+export function mustLiveHere(local: LocalShard, bucket: string): void {
+  if (!livesHere(local, bucket)) throw new Unavailable("moved", `bucket ${bucket} has just moved: try again`);
+}
+
+/** `whileUnmoved`, also for a node that has no agreed state yet. */
+export function readUnmoved<T>(router: Router, read: () => Promise<T>): Promise<T> {
+  return stateWithHomes(router.everywhere) ? whileUnmoved(router, read) : read();
+}
