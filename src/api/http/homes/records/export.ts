@@ -3,6 +3,7 @@ import type { Shard } from "../../../../cluster/placement/shard-map.ts";
 import { utf8 } from "../../../../core/kernel/bytes.ts";
 import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
 import { checkBucket } from "../../../../db/keys.ts";
+import { withRuledBuckets } from "../../../../db/ranges/bucket-counts.ts";
 import { rangeSchema, stretchSchema } from "../../../../db/ranges/scan.ts";
 import { mustLiveHere } from "../../../../db/ranges/shards.ts";
 import {
@@ -22,7 +23,6 @@ import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../records/expo
 import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Way } from "../way.ts";
-import { withRuledBuckets } from "./bucket-counts.ts";
 import { askPart, type PartCall } from "./parts.ts";
 
 // `GET /v1/export` in a cluster with homes. Each page is a question of its own, so any holder can answer the next one.

@@ -1,7 +1,7 @@
+import { bucketsFor, listBucketsOfHomes, RULED_COUNT, serveBucketCounts } from "../../../../db/ranges/bucket-counts.ts";
 import { listBuckets } from "../../buckets/list.ts";
 import type { Subject } from "../way.ts";
 import { BATCH_PART, batchInHomes } from "./batch.ts";
-import { bucketsFor, listBucketsOfHomes, RULED_COUNT, serveBucketCounts } from "./bucket-counts.ts";
 import { DELETION_PROGRESS, DELETION_START, DELETION_TRIAL, SpreadDeletions } from "./deleting.ts";
 import { EXPORT_PAGE, exportOfHomes } from "./export.ts";
 import { IMPORT_PART, IMPORT_TRIAL, importInHomes, importPart } from "./import.ts";

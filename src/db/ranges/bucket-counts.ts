@@ -1,26 +1,20 @@
 import { z } from "@hono/zod-openapi";
-import type { Placement } from "../../../../cluster/placement/placement.ts";
-import {
-  allShards,
-  EVERYWHERE,
-  holdersOf,
-  type Shard,
-  shardsOfBucket,
-} from "../../../../cluster/placement/shard-map.ts";
-import { present } from "../../../../core/kernel/assert.ts";
-import { groupBy } from "../../../../core/kernel/group-by.ts";
-import { homeOf } from "../../../../core/metadata/homes.ts";
-import type { ControlState } from "../../../../core/metadata/state.ts";
-import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
-import { asRefusal, homesLeftOut, noteMissing, type Refusal, whileUnmoved } from "../../../../db/router/fan-out.ts";
-import type { ReplicaApi } from "../../../../replica/api.ts";
-import { parseBody } from "../../../../runtime/transport/frames.ts";
-import { LinkError } from "../../../../runtime/transport/link.ts";
-import { countWithin } from "../../../../security/auth/covered-keys.ts";
-import { type Api, jsonResponse } from "../../handler/api.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
-import type { ShardCalls } from "../shard-calls.ts";
-import { askPart, type PartCall } from "./parts.ts";
+import { type Api, jsonResponse } from "../../api/http/handler/api.ts";
+import { askPart, type PartCall } from "../../api/http/homes/records/parts.ts";
+import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../api/http/request/request.ts";
+import type { Placement } from "../../cluster/placement/placement.ts";
+import { allShards, EVERYWHERE, holdersOf, type Shard, shardsOfBucket } from "../../cluster/placement/shard-map.ts";
+import { present } from "../../core/kernel/assert.ts";
+import { groupBy } from "../../core/kernel/group-by.ts";
+import { homeOf } from "../../core/metadata/homes.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import type { ReplicaApi } from "../../replica/api.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
+import { countWithin } from "../../security/auth/covered-keys.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import { asRefusal, homesLeftOut, noteMissing, type Refusal, whileUnmoved } from "../router/fan-out.ts";
 
 // How many records each bucket has, summed over shards.
 
