@@ -1,11 +1,7 @@
-import { z } from "@hono/zod-openapi";
-import { type Api, jsonResponse } from "../../api/http/handler/api.ts";
-import { askPart, type PartCall } from "../../api/http/homes/records/parts.ts";
-import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../api/http/request/request.ts";
+import { z } from "zod";
 import type { Placement } from "../../cluster/placement/placement.ts";
-import { allShards, EVERYWHERE, holdersOf, type Shard, shardsOfBucket } from "../../cluster/placement/shard-map.ts";
-import { present } from "../../core/kernel/assert.ts";
+import { allShards, EVERYWHERE, holdersOf, type Shard } from "../../cluster/placement/shard-map.ts";
+import { compareText } from "../../core/kernel/bytes.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
@@ -13,10 +9,16 @@ import type { ReplicaApi } from "../../replica/api.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { countWithin } from "../../security/auth/covered-keys.ts";
+import type { Principal } from "../../security/auth/principal.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
-import { asRefusal, homesLeftOut, noteMissing, type Refusal, whileUnmoved } from "../router/fan-out.ts";
+import type { Context } from "../context.ts";
+import { asRefusal, homesLeftOut, noteMissing, type Refusal, shardsOfPrefix, stateNow } from "../router/fan-out.ts";
+import type { Router } from "../router/router.ts";
+import type { ShardOp } from "../router/shard-op.ts";
+import { asIs, jsonCodec } from "../router/wire.ts";
+import { readUnmoved, stateWithHomes } from "./shards.ts";
 
-// How many records each bucket has, summed over shards.
+// Scatter-gather count: how many records each bucket has, summed over shards.
 
 const KIND = "bucket-counts";
 
@@ -51,20 +53,22 @@ export interface BucketCounts {
   readonly records: ReadonlyMap<string, number>;
   /** Why no holder has counted each of these shards, by the shard's name. */
   readonly missing: ReadonlyMap<string, Refusal>;
+  /** The homes that this node may not serve. */
+  readonly leftOut: readonly string[];
 }
 
 /** Sums the records of these replicas by bucket; EVERYWHERE may be among them. One holder counts each shard, and each node is asked once.
- *  @param counts says which buckets of a shard count; by default all that are stored there, whatever their home is */
-export async function countBuckets(
-  api: Api,
+ *  @param counts says which buckets of a shard count */
+async function sumShards(
+  router: Router,
   shards: readonly Shard[],
-  counts: (bucket: string, shard: Shard) => boolean = () => true,
-): Promise<BucketCounts> {
-  const placement = present(api.placement, "a node with homes has a placement");
+  counts: (bucket: string, shard: Shard) => boolean,
+): Promise<Omit<BucketCounts, "leftOut">> {
+  const { placement } = router;
   const records = new Map<string, number>();
   const missing = new Map<string, Refusal>();
   const add = async (shard: Shard, told: Counts | null | undefined): Promise<void> => {
-    const found = told ?? (await countOne(api, placement, shard).catch(asRefusal));
+    const found = told ?? (await countOne(router, shard).catch(asRefusal));
     if (found instanceof Error) missing.set(shard.name, found);
     else
       for (const [bucket, rows] of found)
@@ -74,12 +78,13 @@ export async function countBuckets(
     const told = node === undefined ? [] : await askNode(placement, node, own);
     await Promise.all(own.map((shard, i) => add(shard, told[i])));
   };
-  await Promise.all([...groupBy(shards, (shard) => firstHolder(api, placement, shard))].map(ofNode));
-  return { records: new Map([...records].sort(([a], [b]) => (a < b ? -1 : 1))), missing };
+  await Promise.all([...groupBy(shards, (shard) => firstHolder(router, shard))].map(ofNode));
+  return { records: sorted(records), missing };
 }
 
 /** Undefined if this node counts the shard, or knows no holder that is worth asking. */
-function firstHolder({ plane: { state } }: Api, { shards, order }: Placement, shard: Shard): string | undefined {
+function firstHolder({ everywhere, placement: { shards, order } }: Router, shard: Shard): string | undefined {
+  const { state } = everywhere.plane;
   const holders = state && holdersOf(state, shard);
   return state && holders && !shards.find(shard.number)?.isReady ? order.of(state, shard, holders)[0] : undefined;
 }
@@ -99,82 +104,85 @@ async function askNode(
   }
 }
 
-async function countOne(api: Api, { sending }: Placement, shard: Shard): Promise<Counts> {
-  if (shard.number === EVERYWHERE.number) return countsIn(api.replica);
+async function countOne({ everywhere, placement: { sending } }: Router, shard: Shard): Promise<Counts> {
+  if (shard.number === EVERYWHERE.number) return countsIn(everywhere.replica);
   const reached = await sending.ask(shard, { kind: KIND, isLast: true, mayRepeat: true });
   return reached.here ? countsIn(reached.here.replica) : parseBody(countsSchema, reached.first.head);
 }
 
-/** The buckets that this caller may read at this node. A bucket that moves counts only in its present home. */
-export async function bucketsFor(
-  calls: ShardCalls,
-  { caller }: HttpRequest,
-): Promise<BucketCounts & { readonly leftOut: readonly string[] }> {
-  await mustBeReadable(calls.api);
-  return whileUnmoved(calls.router, async (state) => {
+/** The buckets that the caller may read as a whole. A bucket that moves counts only in its present home. */
+export async function countWholeBuckets(router: Router, context: Context): Promise<BucketCounts> {
+  const { everywhere } = router;
+  const { caller } = context;
+  if (!stateWithHomes(everywhere)) return countEverywhere(router, context);
+  await mustBeReadable(everywhere);
+  return readUnmoved(router, async () => {
+    const state = stateNow(router);
     const isWanted = (home: string): boolean => mayReadSome(state, home, caller);
-    const leftOut = homesLeftOut(calls.router, state).filter(isWanted);
+    const leftOut = homesLeftOut(router, state).filter(isWanted);
     const shards = allShards(state).filter(({ home }) => isWanted(home) && !leftOut.includes(home));
     const counts = (bucket: string, { home }: Shard): boolean =>
       caller.may("read", bucket) && (homeOf(state, bucket) ?? EVERYWHERE).home === home;
-    return { ...(await countBuckets(calls.api, [EVERYWHERE, ...shards], counts)), leftOut };
+    return { ...(await sumShards(router, [EVERYWHERE, ...shards], counts)), leftOut };
   });
+}
+
+/** The same for the data without a home, which needs no other node. */
+export async function countEverywhere({ everywhere }: Router, { caller }: Context): Promise<BucketCounts> {
+  await mustBeReadable(everywhere);
+  const counts = (await countsIn(everywhere.replica)).filter(([bucket]) => caller.may("read", bucket));
+  return { records: sorted(counts), missing: new Map(), leftOut: [] };
 }
 
 /** The records of one bucket that the caller's rules cover. */
-export const RULED_COUNT: PartCall<string, number> = {
+export const RULED_COUNT: ShardOp<string, number> = {
   name: "ruled-count",
-  question: z.string(),
-  answer: z.int(),
-  async run(api, { caller }, bucket) {
-    await mustBeReadable(api);
-    if (api.replica.owners.destroyed.has(bucket)) return 0;
-    return countWithin(api.replica, caller.keyRanges("read", bucket), bucket);
+  isRead: true,
+  codec: jsonCodec(asIs(z.string()), asIs(z.int())),
+  async run(local, { caller }, bucket) {
+    await mustBeReadable(local);
+    if (local.replica.owners.destroyed.has(bucket)) return 0;
+    return countWithin(local.replica, caller.keyRanges("read", bucket), bucket);
   },
 };
 
-/** `bucketsFor`, and the buckets in which the caller has records by its rules on keys. Only those records count. */
-export async function withRuledBuckets(calls: ShardCalls, call: HttpRequest): ReturnType<typeof bucketsFor> {
-  const whole = await bucketsFor(calls, call);
-  const { ruledBuckets } = call.caller;
+/** `countWholeBuckets`, and the buckets in which the caller has records by its rules on keys. Only those records count. */
+export async function countRecords(router: Router, context: Context): Promise<BucketCounts> {
+  context.caller.mustAnyRecord("read");
+  const whole = await countWholeBuckets(router, context);
+  const { ruledBuckets } = context.caller;
   if (ruledBuckets.length === 0) return whole;
-  return whileUnmoved(calls.router, async (state) => {
+  return readUnmoved(router, async () => {
+    const state = stateWithHomes(router.everywhere);
     const [records, missing, leftOut] = [new Map(whole.records), new Map(whole.missing), new Set(whole.leftOut)];
     for (const bucket of ruledBuckets) {
-      const closed = homesLeftOut(calls.router, state).find((home) => home === homeOf(state, bucket)?.home);
-      if (closed !== undefined) leftOut.add(closed);
-      const ask = (shard: Shard): Promise<number | null> =>
-        askPart(calls, RULED_COUNT, { shard, call, question: bucket }).catch(noteMissing(missing, shard));
-      const counts = closed === undefined ? await Promise.all(shardsOfBucket(state, bucket).map(ask)) : [];
+      const closed = state && homesLeftOut(router, state).find((home) => home === homeOf(state, bucket)?.home);
+      if (closed) {
+        leftOut.add(closed);
+        continue;
+      }
+      const ask = (shard: Shard): Promise<number | null> => {
+        const counted = router.one(shard, RULED_COUNT, context, bucket);
+        return state ? counted.catch(noteMissing(missing, shard)) : counted;
+      };
+      const counts = await Promise.all(shardsOfPrefix(router, bucket, "").map(ask));
       const sum = counts.reduce((all: number, count) => all + (count ?? 0), 0);
       if (sum > 0) records.set(bucket, sum);
     }
-    return {
-      records: new Map([...records].sort(([a], [b]) => (a < b ? -1 : 1))),
-      missing,
-      leftOut: [...leftOut].sort(),
-    };
+    return { records: sorted(records), missing, leftOut: [...leftOut].sort() };
   });
 }
 
+function sorted(counts: Iterable<readonly [string, number]>): Map<string, number> {
+  return new Map([...counts].sort(([a], [b]) => compareText(a, b)));
+}
+
 /** False if the caller can read no bucket of this home. The home's faults must not fail that caller's requests. */
-function mayReadSome(state: ControlState, home: string, caller: HttpRequest["caller"]): boolean {
+function mayReadSome(state: ControlState, home: string, caller: Principal): boolean {
   const granted = caller.grants
     ?.filter(({ verb, keyPattern }) => verb === "read" && keyPattern === undefined)
     .map(({ bucketPrefix }) => bucketPrefix);
   if (!granted || granted.some((prefix) => homeOf(state, prefix)?.home === home)) return true;
   const pinned = [...state.pins].flatMap(([bucket, pin]) => (pin.home === home ? [bucket] : []));
   return [...(state.homes.get(home)?.buckets ?? []), ...pinned].some((prefix) => caller.may("read", prefix));
-}
-
-/** `GET /v1/kv` in a cluster with homes. */
-export async function listBucketsOfHomes(calls: ShardCalls, call: HttpRequest): Promise<Response> {
-  call.caller.mustAnyRecord("read");
-  checkParameters(parseQuery(call.search), []);
-  const { records, missing, leftOut } = await withRuledBuckets(calls, call);
-  return jsonResponse(calls.api, call, {
-    buckets: [...records].map(([bucket, count]) => ({ bucket, records: count })),
-    missing: missing.size > 0 ? [...missing.keys()].sort() : undefined,
-    leftOut: leftOut.length > 0 ? leftOut : undefined,
-  });
 }

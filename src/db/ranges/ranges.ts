@@ -1,6 +1,8 @@
 import { homeOf } from "../../core/metadata/homes.ts";
 import type { Context } from "../context.ts";
 import type { Router } from "../router/router.ts";
+import { type BucketCounts, countRecords, RULED_COUNT, serveBucketCounts } from "./bucket-counts.ts";
+import { type BucketList, type BucketListRequest, listBuckets } from "./bucket-list.ts";
 import { KEY_PAGE, type KeyPage, type ScanRequest, scan } from "./scan.ts";
 import { stateWithHomes } from "./shards.ts";
 
@@ -11,6 +13,8 @@ export class Ranges {
   constructor(router: Router) {
     this.#router = router;
     router.serve(KEY_PAGE);
+    router.serve(RULED_COUNT);
+    if (router.everywhere.placement) serveBucketCounts(router.placement);
   }
 
   /** False if a call about this bucket needs only the data that every node holds.
@@ -23,5 +27,15 @@ export class Ranges {
   /** One page of the keys that the caller may read. */
   scan(context: Context, request: ScanRequest): Promise<KeyPage> {
     return scan(this.#router, context, request);
+  }
+
+  /** The number of records that the caller may read, for each bucket that has some. */
+  countRecords(context: Context): Promise<BucketCounts> {
+    return countRecords(this.#router, context);
+  }
+
+  /** The buckets that the caller may read as a whole, with their settings and figures. */
+  listBuckets(context: Context, request: BucketListRequest): Promise<BucketList> {
+    return listBuckets(this.#router, context, request);
   }
 }

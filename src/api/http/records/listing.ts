@@ -1,9 +1,6 @@
-import { compareText } from "../../../core/kernel/bytes.ts";
-import { livesHere } from "../../../db/local-shard.ts";
-import { toJson, type View } from "../../../db/values/json.ts";
+import { toJson } from "../../../db/values/json.ts";
 import { JSON_TYPE } from "../../../db/values/values.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import { countWithin } from "../../../security/auth/covered-keys.ts";
 import { type Api, baseHeaders, type HeaderMap, sendSession } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../request/request.ts";
@@ -11,17 +8,13 @@ import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from
 /** `GET /v1/kv`. */
 export async function listBuckets(api: Api, call: HttpRequest, query: Query): Promise<BufferedResponse> {
   checkParameters(query, []);
-  const buckets: { bucket: string; rows: number }[] = (await api.replica.buckets()).filter(
-    ({ bucket }) => !bucket.startsWith("$") && call.caller.may("read", bucket),
-  );
-  for (const bucket of call.caller.ruledBuckets) {
-    if (!livesHere(api, bucket) || api.replica.owners.destroyed.has(bucket)) continue;
-    const rows = await countWithin(api.replica, call.caller.keyRanges("read", bucket), bucket);
-    if (rows > 0) buckets.push({ bucket, rows });
-  }
-  buckets.sort((a, b) => compareText(a.bucket, b.bucket));
-  const view: View = { buckets: buckets.map(({ bucket, rows }) => ({ bucket, records: rows })) };
-  return { status: 200, headers: { ...baseHeaders(api, call), "content-type": JSON_TYPE }, body: toJson(view) };
+  const { records, missing, leftOut } = await api.db.ranges.countRecords(contextOf(call));
+  const body = toJson({
+    buckets: [...records].map(([bucket, count]) => ({ bucket, records: count })),
+    missing: missing.size > 0 ? [...missing.keys()].sort() : undefined,
+    leftOut: leftOut.length > 0 ? leftOut : undefined,
+  });
+  return { status: 200, headers: { ...baseHeaders(api, call), "content-type": JSON_TYPE }, body };
 }
 
 const LIST_PARAMETERS = ["prefix", "delimiter", "limit", "cursor", "values", "partial", "r", "timeoutMs"];

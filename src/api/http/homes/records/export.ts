@@ -3,7 +3,7 @@ import type { Shard } from "../../../../cluster/placement/shard-map.ts";
 import { utf8 } from "../../../../core/kernel/bytes.ts";
 import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
 import { checkBucket } from "../../../../db/keys.ts";
-import { withRuledBuckets } from "../../../../db/ranges/bucket-counts.ts";
+import { countRecords } from "../../../../db/ranges/bucket-counts.ts";
 import { rangeSchema, stretchSchema } from "../../../../db/ranges/scan.ts";
 import { mustLiveHere } from "../../../../db/ranges/shards.ts";
 import {
@@ -20,6 +20,7 @@ import { type Entry, MergedScan, type Scan, type Stretch } from "../../../../db/
 import { scanning } from "../../../../security/auth/covered-keys.ts";
 import { noteAct } from "../../handler/api.ts";
 import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../records/export.ts";
+import { contextOf } from "../../request/context.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
 import type { ShardCalls } from "../shard-calls.ts";
 import type { Way } from "../way.ts";
@@ -75,7 +76,7 @@ async function exportOne(calls: ShardCalls, call: HttpRequest, bucket: string, p
 }
 
 async function exportAll(calls: ShardCalls, call: HttpRequest, prefix: string): Promise<Response> {
-  const { records, missing, leftOut } = await withRuledBuckets(calls, call);
+  const { records, missing, leftOut } = await countRecords(calls.router, contextOf(call));
   if (missing.size > 0) throw shardsMissing(missing, ", or export the other buckets by name");
   const buckets = [...records.keys()].filter((bucket) => !calls.api.replica.owners.destroyed.has(bucket));
   return answer(calls, call, { buckets, prefix, leftOut });

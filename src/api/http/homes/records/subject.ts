@@ -1,5 +1,3 @@
-import { bucketsFor, listBucketsOfHomes, RULED_COUNT, serveBucketCounts } from "../../../../db/ranges/bucket-counts.ts";
-import { listBuckets } from "../../buckets/list.ts";
 import type { Subject } from "../way.ts";
 import { BATCH_PART, batchInHomes } from "./batch.ts";
 import { DELETION_PROGRESS, DELETION_START, DELETION_TRIAL, SpreadDeletions } from "./deleting.ts";
@@ -11,11 +9,8 @@ import { getReceiptOfShards } from "./receipts.ts";
 /** Calls about many records. Each shard does its part, and the node that took the call joins the answers. */
 export const RECORDS: Subject = {
   ways(calls) {
-    serveBucketCounts(calls.placement);
     const deletions = new SpreadDeletions(calls);
     return {
-      "get /v1/kv": (_, { call }) => listBucketsOfHomes(calls, call),
-      "get /v1/buckets": (_, { call }) => listBuckets(calls.api, call, () => bucketsFor(calls, call)),
       "post /v1/batch": batchInHomes,
       "get /v1/receipts/{id}": getReceiptOfShards,
       "post /v1/import": (_, { call }) => importInHomes(calls, call),
@@ -26,7 +21,6 @@ export const RECORDS: Subject = {
     };
   },
   handlers: (api) => ({
-    ...handlerOf(api, RULED_COUNT),
     ...handlerOf(api, BATCH_PART),
     ...handlerOf(api, EXPORT_PAGE),
     ...handlerOf(api, DELETION_TRIAL),
