@@ -1,6 +1,7 @@
 import { utf8 } from "../../../core/kernel/bytes.ts";
 import { mustBeReadable } from "../../../db/consistency/readiness.ts";
 import { checkBucket } from "../../../db/keys.ts";
+import { documentLine } from "../../../db/ranges/document-lines.ts";
 import { mustLiveHere } from "../../../db/ranges/shards.ts";
 import { expiryOf, recordLine } from "../../../db/values/record-line.ts";
 import type { ReadResult } from "../../../replica/api.ts";
@@ -8,7 +9,6 @@ import { scanning } from "../../../security/auth/covered-keys.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, baseHeaders, type HeaderMap, noteAct } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
-import { documentLine } from "./document-lines.ts";
 
 /** Rows that an export reads at a time. More: fewer reads of the store; fewer: less memory for each export. */
 export const PAGE_ROWS = 500;

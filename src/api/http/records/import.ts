@@ -1,6 +1,7 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { NOT_UTF8 } from "../../../core/kernel/text-encoding.ts";
+import { documentFrom, importDocument, isDocumentLine } from "../../../db/ranges/document-lines.ts";
 import { mayEnd } from "../../../db/records/ttl.ts";
 import { isObject, type JsonObject, member, parseToStore } from "../../../db/values/json.ts";
 import { type ImportedRecord, lifeIn, recordFrom } from "../../../db/values/record-line.ts";
@@ -12,7 +13,6 @@ import { contextOf } from "../request/context.ts";
 import { type Line, linesOf } from "../request/lines.ts";
 import { reasonOf } from "../request/reason.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
-import { documentFrom, importDocument, isDocumentLine } from "./document-lines.ts";
 import { withValuesMarked, writeRecords, writesOf } from "./import-record.ts";
 import { Tally } from "./import-tally.ts";
 import { type Outcome, tryRecords } from "./import-trial.ts";

@@ -1,7 +1,7 @@
+import { EXPORT_PAGE, exportOfHomes } from "../../../../db/ranges/export.ts";
 import type { Subject } from "../way.ts";
 import { BATCH_PART, batchInHomes } from "./batch.ts";
 import { DELETION_PROGRESS, DELETION_START, DELETION_TRIAL, SpreadDeletions } from "./deleting.ts";
-import { EXPORT_PAGE, exportOfHomes } from "./export.ts";
 import { IMPORT_PART, IMPORT_TRIAL, importInHomes, importPart } from "./import.ts";
 import { handlerOf } from "./parts.ts";
 import { getReceiptOfShards } from "./receipts.ts";

@@ -1,18 +1,18 @@
-import { ENGINES } from "../../../../crdt/index.ts";
-import { documentIn } from "../../../core/conflicts/projection.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
-import { documentJson } from "../../../db/documents/document-loader.ts";
-import { checkBucket, checkKey } from "../../../db/keys.ts";
-import { isObject, type JsonObject, member, RawJson, toJson } from "../../../db/values/json.ts";
-import type { Expiry } from "../../../db/values/record-line.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import { fromBase64, toBase64 } from "../../../db/values/values.ts";
-import { Unavailable } from "../../../replica/api.ts";
-import type { Editor } from "../../../replica/documents/edits.ts";
-import { lookAt } from "../../../replica/documents/inspect.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import type { Api } from "../handler/api.ts";
+import { ENGINES } from "../../../crdt/index.ts";
+import type { Api } from "../../api/http/handler/api.ts";
+import { documentIn } from "../../core/conflicts/projection.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import { Unavailable } from "../../replica/api.ts";
+import type { Editor } from "../../replica/documents/edits.ts";
+import { lookAt } from "../../replica/documents/inspect.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { documentJson } from "../documents/document-loader.ts";
+import { checkBucket, checkKey } from "../keys.ts";
+import { isObject, type JsonObject, member, RawJson, toJson } from "../values/json.ts";
+import type { Expiry } from "../values/record-line.ts";
+import type { RecordView } from "../values/record-view.ts";
+import { fromBase64, toBase64 } from "../values/values.ts";
 
 // The lines of import and export that hold documents:
 //   {"bucket","key","type":"document","engine","state","value"?,"ttl"?,"expires"?}

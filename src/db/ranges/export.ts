@@ -1,11 +1,16 @@
 import type { z } from "@hono/zod-openapi";
-import type { Shard } from "../../../../cluster/placement/shard-map.ts";
-import { utf8 } from "../../../../core/kernel/bytes.ts";
-import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
-import { checkBucket } from "../../../../db/keys.ts";
-import { countRecords } from "../../../../db/ranges/bucket-counts.ts";
-import { rangeSchema, stretchSchema } from "../../../../db/ranges/scan.ts";
-import { mustLiveHere } from "../../../../db/ranges/shards.ts";
+import { noteAct } from "../../api/http/handler/api.ts";
+import { askPart, type PartCall } from "../../api/http/homes/records/parts.ts";
+import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
+import type { Way } from "../../api/http/homes/way.ts";
+import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../api/http/records/export.ts";
+import { contextOf } from "../../api/http/request/context.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../api/http/request/request.ts";
+import type { Shard } from "../../cluster/placement/shard-map.ts";
+import { utf8 } from "../../core/kernel/bytes.ts";
+import { scanning } from "../../security/auth/covered-keys.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import { checkBucket } from "../keys.ts";
 import {
   fromEach,
   hasMoved,
@@ -15,16 +20,11 @@ import {
   stateNow,
   unlessMoved,
   whileUnmoved,
-} from "../../../../db/router/fan-out.ts";
-import { type Entry, MergedScan, type Scan, type Stretch } from "../../../../db/router/merged-scan.ts";
-import { scanning } from "../../../../security/auth/covered-keys.ts";
-import { noteAct } from "../../handler/api.ts";
-import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../records/export.ts";
-import { contextOf } from "../../request/context.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
-import type { ShardCalls } from "../shard-calls.ts";
-import type { Way } from "../way.ts";
-import { askPart, type PartCall } from "./parts.ts";
+} from "../router/fan-out.ts";
+import { type Entry, MergedScan, type Scan, type Stretch } from "../router/merged-scan.ts";
+import { countRecords } from "./bucket-counts.ts";
+import { rangeSchema, stretchSchema } from "./scan.ts";
+import { mustLiveHere } from "./shards.ts";
 
 // `GET /v1/export` in a cluster with homes. Each page is a question of its own, so any holder can answer the next one.
 
