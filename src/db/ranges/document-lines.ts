@@ -1,5 +1,4 @@
 import { ENGINES } from "../../../crdt/index.ts";
-import type { Api } from "../../api/http/handler/api.ts";
 import { documentIn } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
@@ -9,6 +8,7 @@ import { lookAt } from "../../replica/documents/inspect.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { documentJson } from "../documents/document-loader.ts";
 import { checkBucket, checkKey } from "../keys.ts";
+import type { LocalShard } from "../local-shard.ts";
 import { isObject, type JsonObject, member, RawJson, toJson } from "../values/json.ts";
 import type { Expiry } from "../values/record-line.ts";
 import type { RecordView } from "../values/record-view.ts";
@@ -21,16 +21,16 @@ import { fromBase64, toBase64 } from "../values/values.ts";
 
 /** One line, without the line break; null if the document was deleted meanwhile. */
 export async function documentLine(
-  api: Api,
+  local: LocalShard,
   { bucket, key }: RowKey,
   { conflict }: RecordView,
   expiry: Expiry,
 ): Promise<string | null> {
-  const { row, parts } = await api.replica.documents.read({ bucket, key });
+  const { row, parts } = await local.replica.documents.read({ bucket, key });
   const shown = documentIn(row);
   if (!shown) return null;
   const { engine } = shown;
-  return lookAt(api.documents, engine, parts, async (doc) => {
+  return lookAt(local.documents, engine, parts, async (doc) => {
     const state = toBase64((await doc.encode()) ?? EMPTY_BYTES);
     const value = await documentJson(doc).catch((error: unknown) => {
       if (error instanceof InputError && error.slug === "too-deep") return null; // the line then has no `value`
@@ -60,7 +60,7 @@ const RETRY_MS = 100;
 
 /** Reads a line that holds a document. Throws InputError. */
 export function documentFrom(
-  api: Api,
+  local: LocalShard,
   line: JsonObject,
 ): { readonly at: RowKey; readonly engine: (typeof ENGINES)[number]; readonly update: Uint8Array } {
   for (const name of Object.keys(line))
@@ -73,20 +73,20 @@ export function documentFrom(
       "bad-record",
       `a document is {"bucket", "key", "type": "document", "engine": ${ENGINES.join(" or ")}, "state": base64 of all of it}`,
     );
-  const at = { bucket: checkBucket(bucket), key: checkKey(key, api.config.limits.keyBytes) };
+  const at = { bucket: checkBucket(bucket), key: checkKey(key, local.config.limits.keyBytes) };
   return { at, engine, update: fromBase64(state) };
 }
 
 /** Resolves when the document is durable at this node. Rejects with InputError, or with Unavailable if the node can't write for a
  *  long time. */
-export async function importDocument(api: Api, line: JsonObject, editor: Editor): Promise<void> {
-  const { at, engine, update } = documentFrom(api, line);
+export async function importDocument(local: LocalShard, line: JsonObject, editor: Editor): Promise<void> {
+  const { at, engine, update } = documentFrom(local, line);
   for (let attempt = 0; ; attempt++)
     try {
-      await api.documents.use(at, engine, (room) => room.change(async () => update, editor));
+      await local.documents.use(at, engine, (room) => room.change(async () => update, editor));
       return;
     } catch (error) {
       if (!(error instanceof Unavailable) || error.slug === "moved" || attempt === RETRIES) throw error;
-      await new Promise<void>((resume) => api.env.timers.after(RETRY_MS * 2 ** attempt, resume));
+      await new Promise<void>((resume) => local.env.timers.after(RETRY_MS * 2 ** attempt, resume));
     }
 }

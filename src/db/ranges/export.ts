@@ -1,50 +1,127 @@
-import type { z } from "@hono/zod-openapi";
-import { noteAct } from "../../api/http/handler/api.ts";
-import { askPart, type PartCall } from "../../api/http/homes/records/parts.ts";
-import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
-import type { Way } from "../../api/http/homes/way.ts";
-import { lineOf, linesResponse, PAGE_BYTES, PAGE_ROWS } from "../../api/http/records/export.ts";
-import { contextOf } from "../../api/http/request/context.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../api/http/request/request.ts";
+import type { z } from "zod";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
+import type { ReadResult } from "../../replica/api.ts";
 import { scanning } from "../../security/auth/covered-keys.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { noteAct } from "../audit.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
-import { checkBucket } from "../keys.ts";
-import {
-  fromEach,
-  hasMoved,
-  prefixToNote,
-  shardsMissing,
-  shardsOfPrefix,
-  stateNow,
-  unlessMoved,
-  whileUnmoved,
-} from "../router/fan-out.ts";
-import { type Entry, MergedScan, type Scan, type Stretch } from "../router/merged-scan.ts";
+import type { Context } from "../context.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { fromEach, hasMoved, prefixToNote, shardsMissing, shardsOfPrefix, unlessMoved } from "../router/fan-out.ts";
+import { type Entry, pagesOver, type Scan, type Stretch } from "../router/merged-scan.ts";
+import type { Router } from "../router/router.ts";
+import type { ShardOp } from "../router/shard-op.ts";
+import { asIs, jsonCodec } from "../router/wire.ts";
+import { expiryOf, recordLine } from "../values/record-line.ts";
 import { countRecords } from "./bucket-counts.ts";
-import { rangeSchema, stretchSchema } from "./scan.ts";
-import { mustLiveHere } from "./shards.ts";
+import { documentLine } from "./document-lines.ts";
+import { type KeyPrefix, rangeSchema, stretchSchema } from "./scan.ts";
+import { mustLiveHere, readUnmoved, stateWithHomes } from "./shards.ts";
 
-// `GET /v1/export` in a cluster with homes. Each page is a question of its own, so any holder can answer the next one.
+// Streaming export: one line for each record, read page by page as fast as the client reads. Each page is an operation of its own, so any
+// holder can answer the next one. It shows its own moment, so records written meanwhile may be missing.
 
+/** Rows that an export reads at a time. More: fewer reads of the store; fewer: less memory for each export. */
+const PAGE_ROWS = 500;
+const PAGE_BYTES = 2 ** 20;
 /** A page has rows for up to this many shards, so that a question to one of many shards is still worth its round trip. */
 const FULL_PARTS = 4;
 
-export const EXPORT_PAGE: PartCall<z.infer<typeof rangeSchema>, Stretch> = {
+export interface ExportRequest {
+  /** Without a bucket, all buckets are exported. */
+  readonly bucket?: string | undefined;
+  readonly prefix: string;
+}
+
+export interface Export {
+  /** Whole lines. A page is read only when it is asked for. */
+  readonly pages: AsyncGenerator<Uint8Array, undefined>;
+  /** The homes whose buckets this node must not export. */
+  readonly leftOut: readonly string[];
+}
+
+/** Rejects unless each shard can begin, since a stream that has begun can't name a missing shard any more. */
+export async function exportRecords(router: Router, context: Context, request: ExportRequest): Promise<Export> {
+  const { bucket, prefix } = request;
+  context.caller.mustAnyRecord("read", bucket);
+  const { buckets, leftOut } = await bucketsToExport(router, context, request);
+  noteAct(router.everywhere, context, "export", {
+    buckets: buckets.slice(0, 100),
+    ...prefixToNote(router, buckets, prefix),
+  });
+  async function* pages(): AsyncGenerator<Uint8Array, undefined> {
+    for (const bucket of buckets) yield* pagesOf(router, context, { bucket, prefix });
+  }
+  return { pages: pages(), leftOut };
+}
+
+async function bucketsToExport(
+  router: Router,
+  context: Context,
+  { bucket, prefix }: ExportRequest,
+): Promise<{ readonly buckets: readonly string[]; readonly leftOut: readonly string[] }> {
+  const { everywhere } = router;
+  const { owners } = everywhere.replica;
+  const hasHomes = stateWithHomes(everywhere) !== null;
+  if (!hasHomes) {
+    await mustBeReadable(everywhere);
+    owners.mustServe(bucket);
+  }
+  if (bucket === undefined) {
+    const { records, missing, leftOut } = await countRecords(router, context);
+    if (missing.size > 0) throw shardsMissing(missing, ", or export the other buckets by name");
+    return { buckets: [...records.keys()].filter((name) => !owners.destroyed.has(name)), leftOut };
+  }
+  const probe = (shard: Shard): Promise<Stretch> =>
+    router.one(shard, EXPORT_PAGE, context, { bucket, prefix, limit: 1, maxBytes: 1 });
+  if (hasHomes) await readUnmoved(router, () => fromEach(shardsOfPrefix(router, bucket, prefix), probe));
+  return { buckets: [bucket], leftOut: [] };
+}
+
+async function* pagesOf(router: Router, context: Context, { bucket, prefix }: KeyPrefix): AsyncGenerator<Uint8Array> {
+  let after: string | null | undefined;
+  // If the bucket moves, the export goes on after the same key in the new shards.
+  while (after !== null) {
+    const state = stateWithHomes(router.everywhere);
+    const scanOf =
+      (shard: Shard): Scan =>
+      async (from, size) => {
+        const ask = (): Promise<Stretch> =>
+          router.one(shard, EXPORT_PAGE, context, { bucket, prefix, after: from, ...size });
+        return (await (state ? unlessMoved(router, state, ask) : ask())) ?? { entries: [], next: null };
+      };
+    const shards = shardsOfPrefix(router, bucket, prefix);
+    const scan: ReturnType<typeof pagesOver> = pagesOver(shards.map(scanOf), after);
+    const parts = Math.min(FULL_PARTS, shards.length);
+    while (after !== null) {
+      const page: Stretch = await scan.page({ limit: parts * PAGE_ROWS, maxBytes: parts * PAGE_BYTES });
+      // The page may lack keys then: the old home deletes its copy.
+      if (state && hasMoved(router, state)) break;
+      if (page.entries.length > 0) yield utf8(page.entries.map(([, line]) => `${line}\n`).join(""));
+      after = page.next;
+    }
+  }
+}
+
+// ---- at one shard
+
+export const EXPORT_PAGE: ShardOp<z.infer<typeof rangeSchema>, Stretch> = {
   name: "export-page",
-  question: rangeSchema,
-  answer: stretchSchema,
-  async run(api, call, { after, ...range }) {
-    call.caller.mustAnyRecord("read", range.bucket);
-    const own = scanning(api.replica, call.caller.keyRanges("read", range.bucket));
-    await mustBeReadable(api);
+  isRead: true,
+  codec: jsonCodec(asIs(rangeSchema), asIs<Stretch>(stretchSchema)),
+  async run(local, { caller }, { after, ...range }) {
+    caller.mustAnyRecord("read", range.bucket);
+    const own = scanning(local.replica, caller.keyRanges("read", range.bucket));
+    // Without homes all pages come from one replica, for which the export has waited already.
+    if (stateWithHomes(local)) await mustBeReadable(local);
     const { rows, next } = await own.scan(after === undefined ? range : { ...range, after });
-    mustLiveHere(api, range.bucket);
+    mustLiveHere(local, range.bucket);
     const entries: Entry[] = [];
     let bytes = 0;
     for (const row of rows) {
-      const line = await lineOf(api, row);
+      const made = lineOf(local, row);
+      const line = made instanceof Promise ? await made : made;
       if (line === null) continue;
       entries.push([row.key, line]);
       bytes += line.length;
@@ -55,79 +132,10 @@ export const EXPORT_PAGE: PartCall<z.infer<typeof rangeSchema>, Stretch> = {
   },
 };
 
-export const exportOfHomes: Way = (calls, { call }) => {
-  const query = parseQuery(call.search);
-  checkParameters(query, ["bucket", "prefix"]);
-  const [named, prefix] = [query.get("bucket"), query.get("prefix") ?? ""];
-  if (named === undefined) return exportAll(calls, call, prefix);
-  // A bucket without a home goes this way too, because it may move while it is read.
-  return exportOne(calls, call, checkBucket(named), prefix);
-};
-
-async function exportOne(calls: ShardCalls, call: HttpRequest, bucket: string, prefix: string): Promise<Response> {
-  // Once the answer has begun, it can't name a missing shard any more.
-  const question = { bucket, prefix, limit: 1, maxBytes: 1 };
-  await whileUnmoved(calls.router, () =>
-    fromEach(shardsOfPrefix(calls.router, bucket, prefix), (shard) =>
-      askPart(calls, EXPORT_PAGE, { shard, call, question }),
-    ),
-  );
-  return answer(calls, call, { buckets: [bucket], prefix, leftOut: [] });
-}
-
-async function exportAll(calls: ShardCalls, call: HttpRequest, prefix: string): Promise<Response> {
-  const { records, missing, leftOut } = await countRecords(calls.router, contextOf(call));
-  if (missing.size > 0) throw shardsMissing(missing, ", or export the other buckets by name");
-  const buckets = [...records.keys()].filter((bucket) => !calls.api.replica.owners.destroyed.has(bucket));
-  return answer(calls, call, { buckets, prefix, leftOut });
-}
-
-interface Exported {
-  readonly buckets: readonly string[];
-  readonly prefix: string;
-  /** The homes whose buckets this node must not export. */
-  readonly leftOut: readonly string[];
-}
-
-function answer(calls: ShardCalls, call: HttpRequest, { buckets, prefix, leftOut }: Exported): Response {
-  noteAct(calls.api, call, "export", {
-    buckets: buckets.slice(0, 100),
-    ...prefixToNote(calls.router, buckets, prefix),
-  });
-  async function* pages(): AsyncGenerator<Uint8Array, undefined> {
-    for (const bucket of buckets) yield* pagesOf(calls, call, bucket, prefix);
-  }
-  return linesResponse(calls.api, call, pages(), leftOut.length > 0 ? { "starling-left-out": leftOut.join(", ") } : {});
-}
-
-async function* pagesOf(
-  calls: ShardCalls,
-  call: HttpRequest,
-  bucket: string,
-  prefix: string,
-): AsyncGenerator<Uint8Array> {
-  let after: string | null | undefined;
-  // If the bucket moves, the export goes on after the same key in the new shards.
-  while (after !== null) {
-    const state = stateNow(calls.router);
-    const scanOf =
-      (shard: Shard): Scan =>
-      async (from, size) => {
-        const question = { bucket, prefix, after: from, ...size };
-        const part = await unlessMoved(calls.router, state, () =>
-          askPart(calls, EXPORT_PAGE, { shard, call, question }),
-        );
-        return part ?? { entries: [], next: null };
-      };
-    const shards = shardsOfPrefix(calls.router, bucket, prefix);
-    const scan: MergedScan = new MergedScan(shards.map(scanOf), after);
-    const parts = Math.min(FULL_PARTS, shards.length);
-    while (after !== null) {
-      const page: Stretch = await scan.page({ limit: parts * PAGE_ROWS, maxBytes: parts * PAGE_BYTES });
-      // The page may lack keys then: the old home deletes its copy.
-      if (hasMoved(calls.router, state)) break;
-      if (page.entries.length > 0) yield utf8(page.entries.map(([, line]) => `${line}\n`).join(""));
-      after = page.next;
-    }
-  }
+/** The line of a row, without the line break; null if the row shows nothing. Only a document must be waited for. */
+function lineOf(local: LocalShard, row: RowKey & ReadResult): string | null | Promise<string | null> {
+  const facts = local.factsOf(row, row);
+  if (!facts) return null;
+  const expiry = expiryOf(facts, local.plane.state?.buckets.get(row.bucket)?.ttlMs !== undefined);
+  return facts.shown.type === "document" ? documentLine(local, row, facts, expiry) : recordLine(row, facts, expiry);
 }

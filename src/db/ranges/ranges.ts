@@ -3,6 +3,7 @@ import type { Context } from "../context.ts";
 import type { Router } from "../router/router.ts";
 import { type BucketCounts, countRecords, RULED_COUNT, serveBucketCounts } from "./bucket-counts.ts";
 import { type BucketList, type BucketListRequest, listBuckets } from "./bucket-list.ts";
+import { EXPORT_PAGE, type Export, type ExportRequest, exportRecords } from "./export.ts";
 import { KEY_PAGE, type KeyPage, type ScanRequest, scan } from "./scan.ts";
 import { stateWithHomes } from "./shards.ts";
 
@@ -15,6 +16,7 @@ export class Ranges {
     router.serve(KEY_PAGE);
     router.serve(RULED_COUNT);
     if (router.everywhere.placement) serveBucketCounts(router.placement);
+    router.serve(EXPORT_PAGE);
   }
 
   /** False if a call about this bucket needs only the data that every node holds.
@@ -37,5 +39,10 @@ export class Ranges {
   /** The buckets that the caller may read as a whole, with their settings and figures. */
   listBuckets(context: Context, request: BucketListRequest): Promise<BucketList> {
     return listBuckets(this.#router, context, request);
+  }
+
+  /** The records that the caller may read, as lines that `import` takes. */
+  export(context: Context, request: ExportRequest): Promise<Export> {
+    return exportRecords(this.#router, context, request);
   }
 }

@@ -7,9 +7,9 @@ import { homeOf, isInside } from "../../core/metadata/homes.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { type PartitionSeen, Unavailable } from "../../replica/api.ts";
 import { readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../consistency/vector-codec.ts";
-import { type LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../local-shard.ts";
 import { problemOf } from "../problems.ts";
-import { type Router } from "./router.ts";
+import type { Router } from "./router.ts";
 
 // Scatter-gather: which shards a call about many keys needs, and what it does if one is missing or its bucket moves.
 
@@ -121,7 +121,8 @@ export function homesLeftOut({ everywhere: local }: Router, { homes }: ControlSt
 
 /** A prefix is a part of keys, so the audit log of a node outside the bucket's home doesn't get it. */
 export function prefixToNote(router: Router, buckets: readonly string[], prefix: string): { prefix?: string } {
-  const homes = buckets.map((bucket) => homeOf(stateNow(router), bucket));
+  const { state } = router.everywhere.plane;
+  const homes = buckets.map((bucket) => state && homeOf(state, bucket));
   return homes.every((home) => !home || isInside(home, router.everywhere.replica.region)) ? { prefix } : {};
 }
 

@@ -1,4 +1,3 @@
-import { EXPORT_PAGE, exportOfHomes } from "../../../../db/ranges/export.ts";
 import type { Subject } from "../way.ts";
 import { BATCH_PART, batchInHomes } from "./batch.ts";
 import { DELETION_PROGRESS, DELETION_START, DELETION_TRIAL, SpreadDeletions } from "./deleting.ts";
@@ -14,7 +13,6 @@ export const RECORDS: Subject = {
       "post /v1/batch": batchInHomes,
       "get /v1/receipts/{id}": getReceiptOfShards,
       "post /v1/import": (_, { call }) => importInHomes(calls, call),
-      "get /v1/export": exportOfHomes,
       "delete /v1/kv/{bucket}": (_, asked) => deletions.begin(asked),
       "get /v1/operations/{id}": (_, asked) => deletions.show(asked),
       "delete /v1/operations/{id}": (_, asked) => deletions.cancel(asked),
@@ -22,7 +20,6 @@ export const RECORDS: Subject = {
   },
   handlers: (api) => ({
     ...handlerOf(api, BATCH_PART),
-    ...handlerOf(api, EXPORT_PAGE),
     ...handlerOf(api, DELETION_TRIAL),
     ...handlerOf(api, DELETION_START),
     ...handlerOf(api, DELETION_PROGRESS),
