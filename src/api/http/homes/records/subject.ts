@@ -1,6 +1,11 @@
+import {
+  DELETION_PROGRESS,
+  DELETION_START,
+  DELETION_TRIAL,
+  SpreadDeletions,
+} from "../../../../db/ranges/range-delete.ts";
 import type { Subject } from "../way.ts";
 import { BATCH_PART, batchInHomes } from "./batch.ts";
-import { DELETION_PROGRESS, DELETION_START, DELETION_TRIAL, SpreadDeletions } from "./deleting.ts";
 import { IMPORT_PART, IMPORT_TRIAL, importInHomes, importPart } from "./import.ts";
 import { handlerOf } from "./parts.ts";
 import { getReceiptOfShards } from "./receipts.ts";

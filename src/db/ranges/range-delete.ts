@@ -1,25 +1,18 @@
 import { z } from "@hono/zod-openapi";
-import { holdersOf, type Shard } from "../../../../cluster/placement/shard-map.ts";
-import { present } from "../../../../core/kernel/assert.ts";
-import { toHex } from "../../../../core/kernel/bytes.ts";
-import { ProblemError } from "../../../../core/kernel/problem-error.ts";
-import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
-import { type Deletion, type DeletionScope, REMEMBERED } from "../../../../db/ranges/deletions.ts";
-import {
-  asRefusal,
-  fromEach,
-  prefixToNote,
-  shardsOfPrefix,
-  stateNow,
-  whileUnmoved,
-} from "../../../../db/router/fan-out.ts";
-import { jsonResponse, noteAct } from "../../handler/api.ts";
-import { deletionView, mustDelete, scopeOf } from "../../records/deleting.ts";
-import { reasonOf } from "../../request/reason.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../request/request.ts";
-import type { Addressed } from "../carried.ts";
-import type { ShardCalls } from "../shard-calls.ts";
-import { askPart, type PartCall } from "./parts.ts";
+import { jsonResponse, noteAct } from "../../api/http/handler/api.ts";
+import type { Addressed } from "../../api/http/homes/carried.ts";
+import { askPart, type PartCall } from "../../api/http/homes/records/parts.ts";
+import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
+import { deletionView, mustDelete, scopeOf } from "../../api/http/records/deleting.ts";
+import { reasonOf } from "../../api/http/request/reason.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../api/http/request/request.ts";
+import { holdersOf, type Shard } from "../../cluster/placement/shard-map.ts";
+import { present } from "../../core/kernel/assert.ts";
+import { toHex } from "../../core/kernel/bytes.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import { asRefusal, fromEach, prefixToNote, shardsOfPrefix, stateNow, whileUnmoved } from "../router/fan-out.ts";
+import { type Deletion, type DeletionScope, REMEMBERED } from "./deletions.ts";
 
 // `DELETE /v1/kv/{bucket}` for a bucket in a home: one holder of each shard runs a deletion. The node that took the call remembers
 // where they run, and asks them when its client asks.
