@@ -43,11 +43,11 @@ test("a prefix is deleted as it was when that began: what is written meanwhile s
 
 test("it can be cancelled, and what was deleted by then stays deleted", async () => {
   const node = await filled();
-  const path = (await node.call("DELETE", "/v1/kv/b?all")).headers.get("location") ?? "";
   let left = KEYS + 1;
   node.replica.subscribe(({ kind }) => {
     if (kind === "committed") left -= 1;
   });
+  const path = (await node.call("DELETE", "/v1/kv/b?all")).headers.get("location") ?? "";
   await until(() => left < KEYS);
   expect(await node.json("DELETE", path)).toMatchObject({ state: "cancelled" });
   expect(await slugOf(await node.call("DELETE", path))).toBe("not-cancellable");

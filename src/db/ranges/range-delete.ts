@@ -1,21 +1,20 @@
-import { z } from "@hono/zod-openapi";
-import { jsonResponse, noteAct } from "../../api/http/handler/api.ts";
-import type { Addressed } from "../../api/http/homes/carried.ts";
-import { askPart, type PartCall } from "../../api/http/homes/records/parts.ts";
-import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
-import { deletionView, mustDelete, scopeOf } from "../../api/http/records/deleting.ts";
-import { reasonOf } from "../../api/http/request/reason.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../api/http/request/request.ts";
-import { holdersOf, type Shard } from "../../cluster/placement/shard-map.ts";
+import { z } from "zod";
+import { EVERYWHERE, holdersOf, type Shard } from "../../cluster/placement/shard-map.ts";
 import { present } from "../../core/kernel/assert.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { noteAct } from "../audit.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
-import { asRefusal, fromEach, prefixToNote, shardsOfPrefix, stateNow, whileUnmoved } from "../router/fan-out.ts";
+import type { Context } from "../context.ts";
+import { asRefusal, fromEach, prefixToNote, shardsOfPrefix, stateNow } from "../router/fan-out.ts";
+import type { Router } from "../router/router.ts";
+import type { ShardOp } from "../router/shard-op.ts";
+import { asIs, jsonCodec } from "../router/wire.ts";
 import { type Deletion, type DeletionScope, REMEMBERED } from "./deletions.ts";
+import { asProblem, isEverywhere, readUnmoved } from "./shards.ts";
 
-// `DELETE /v1/kv/{bucket}` for a bucket in a home: one holder of each shard runs a deletion. The node that took the call remembers
-// where they run, and asks them when its client asks.
+// Range delete as a long-running operation: one holder of each shard runs a deletion. The node that took the call remembers where they
+// run, and asks them when its client asks.
 
 /** A holder that hasn't answered for this long counts as lost, and its deletion as failed. */
 export const SILENT_MS_MAX = 30_000;
@@ -32,38 +31,47 @@ const progress = z.object({
 type Progress = z.infer<typeof progress>;
 
 /** Counts the records that a deletion would remove. With null it only makes sure that a deletion can begin. */
-export const DELETION_TRIAL: PartCall<DeletionScope | null, number> = {
+export const DELETION_TRIAL: ShardOp<DeletionScope | null, number> = {
   name: "deletion-trial",
-  question: scope.nullable(),
-  answer: z.int(),
-  async run(api, _, asked) {
-    await mustBeReadable(api);
-    if (asked) return api.deletions.count(asked);
-    api.deletions.mustHaveRoom();
+  isRead: false,
+  codec: jsonCodec(asIs<DeletionScope | null>(scope.nullable()), asIs(z.int())),
+  async run(local, _, asked) {
+    await mustBeReadable(local);
+    if (asked) return local.deletions.count(asked);
+    local.deletions.mustHaveRoom();
     return 0;
   },
 };
 
-export const DELETION_START: PartCall<DeletionScope, Progress> = {
+export const DELETION_START: ShardOp<DeletionScope, Progress> = {
   name: "deletion-start",
-  question: scope,
-  answer: progress,
-  async run(api, call, asked) {
-    mustDelete(call, asked);
-    await mustBeReadable(api);
-    const reason = reasonOf(call.headers.get("starling-reason"));
-    const by = { author: call.caller.name, requestId: call.id, ...(reason !== undefined && { reason }) };
-    const deletion = api.deletions.start(asked, by);
-    noteAct(api, call, "deletion", { ...asked, shard: api.shard.name, operation: deletion.id });
-    return progressOf(deletion, api.replica.node);
+  isRead: false,
+  codec: jsonCodec(asIs<DeletionScope>(scope), asIs(progress)),
+  async run(local, context, asked) {
+    mustDelete(context, asked);
+    await mustBeReadable(local);
+    const { caller, requestId, reason } = context;
+    const deletion = local.deletions.start(asked, {
+      author: caller.name,
+      requestId,
+      ...(reason !== undefined && { reason }),
+    });
+    const where = isEverywhere([local.shard]) ? {} : { shard: local.shard.name };
+    noteAct(local, context, "deletion", { ...asked, ...where, operation: deletion.id });
+    return progressOf(deletion, local.replica.node);
   },
 };
 
+const progressCodec = jsonCodec(asIs(z.object({ id: z.string(), cancels: z.boolean() })), asIs(progress.nullable()));
+
 /** Null if the holder doesn't know the deletion. */
-export const DELETION_PROGRESS: PartCall<{ id: string; cancels: boolean }, Progress | null> = {
+export const DELETION_PROGRESS: ShardOp<{ id: string; cancels: boolean }, Progress | null> = {
   name: "deletion-progress",
-  question: z.object({ id: z.string(), cancels: z.boolean() }),
-  answer: progress.nullable(),
+  isRead: true,
+  codec: {
+    ...progressCodec,
+    request: (asked) => ({ ...progressCodec.request(asked), method: asked.cancels ? "DELETE" : "GET" }),
+  },
   async run({ deletions, replica }, _, { id, cancels }) {
     if (cancels) deletions.cancel(id);
     const deletion = deletions.find(id);
@@ -75,6 +83,13 @@ function progressOf({ id, state, finishedMs, deleted, problems }: Deletion, node
   return { id, node, state, finishedMs, deleted, problems };
 }
 
+/** Throws 403 unless the caller may write all keys of the scope. A deletion that left some out would still say that it is done. */
+function mustDelete({ caller }: Context, scope: DeletionScope): void {
+  caller.mustAnyRecord("write", scope.bucket);
+  if (!caller.mayPrefix("write", scope))
+    throw caller.lacks("write", `all keys with this prefix in bucket ${scope.bucket}`);
+}
+
 interface Part {
   readonly shard: Shard;
   progress: Progress;
@@ -82,93 +97,118 @@ interface Part {
   silentSinceMs: number | null;
 }
 
-interface Spread extends DeletionScope {
+interface Operation extends DeletionScope {
   readonly id: string;
   readonly startedMs: number;
   readonly parts: readonly Part[];
   isCancelled: boolean;
 }
 
-/** The deletions in homes that clients have begun at this node. */
-export class SpreadDeletions {
-  readonly #calls: ShardCalls;
-  readonly #known = new Map<string, Spread>();
+/** The range deletes that clients have begun at this node. */
+export class RangeDeletes {
+  readonly #router: Router;
+  /** Those in homes. A deletion of data without a home is its own operation, and its shard remembers it. */
+  readonly #known = new Map<string, Operation>();
 
-  constructor(calls: ShardCalls) {
-    this.#calls = calls;
+  constructor(router: Router) {
+    this.#router = router;
   }
 
-  async begin({ call, named: bucket }: Addressed): Promise<Response> {
-    const calls = this.#calls;
-    const { api } = calls;
-    const query = parseQuery(call.search);
-    const asked = scopeOf(call, bucket, query);
-    reasonOf(call.headers.get("starling-reason"));
-    const question = flagOf(query, "dryRun") ? asked : null;
+  /** Counts the records that `begin` would remove. */
+  async count(context: Context, { bucket, prefix }: DeletionScope): Promise<number> {
+    const asked = { bucket, prefix };
+    return sumOf(await this.#try(context, asked, asked));
+  }
+
+  async begin(context: Context, { bucket, prefix }: DeletionScope): Promise<Deletion> {
+    const router = this.#router;
+    const { everywhere } = router;
+    const asked = { bucket, prefix };
     // Nothing is deleted unless each shard can begin.
-    const counts = await whileUnmoved(calls.router, () =>
-      fromEach(shardsOfPrefix(calls.router, bucket, asked.prefix), (shard) =>
-        askPart(calls, DELETION_TRIAL, { shard, call, question, mayRepeat: true }),
-      ),
-    );
-    if (question) return jsonResponse(api, call, { ...asked, dryRun: true, records: sumOf(counts) });
-    const id = `delete-${toHex(api.env.secretBytes(8))}`;
-    const startedMs = api.env.clock.wallMs();
-    noteAct(api, call, "deletion", { bucket, ...prefixToNote(calls.router, [bucket], asked.prefix), operation: id });
-    const shards = shardsOfPrefix(calls.router, bucket, asked.prefix);
-    const parts = await Promise.all(shards.map((shard) => this.#start(shard, call, asked)));
-    const spread = { ...asked, id, startedMs, parts, isCancelled: false };
-    this.#remember(spread);
-    return jsonResponse(api, call, viewOf(spread), { status: 202, headers: { location: `/v1/operations/${id}` } });
+    await this.#try(context, asked, null);
+    const shards = shardsOfPrefix(router, bucket, prefix);
+    if (isEverywhere(shards)) {
+      const begun = await router.one(EVERYWHERE, DELETION_START, context, asked);
+      return { ...present(everywhere.deletions.find(begun.id), "it has just begun"), ...begun };
+    }
+    const id = `delete-${toHex(everywhere.env.secretBytes(8))}`;
+    const startedMs = everywhere.env.clock.wallMs();
+    noteAct(everywhere, context, "deletion", { bucket, ...prefixToNote(router, [bucket], prefix), operation: id });
+    const parts = await Promise.all(shards.map((shard) => this.#start(shard, context, asked)));
+    const operation = { ...asked, id, startedMs, parts, isCancelled: false };
+    this.#remember(operation);
+    return summaryOf(operation);
   }
 
-  async #start(shard: Shard, call: HttpRequest, question: DeletionScope): Promise<Part> {
-    const begun = await askPart(this.#calls, DELETION_START, { shard, call, question }).catch(asRefusal);
+  #try(context: Context, asked: DeletionScope, counted: DeletionScope | null): Promise<number[]> {
+    const router = this.#router;
+    mustDelete(context, asked);
+    const ask = (shard: Shard): Promise<number> =>
+      router.one(shard, DELETION_TRIAL, context, counted, { mayRepeat: true });
+    return readUnmoved(router, () => {
+      const shards = shardsOfPrefix(router, asked.bucket, asked.prefix);
+      return isEverywhere(shards) ? Promise.all(shards.map(ask)) : fromEach(shards, ask);
+    });
+  }
+
+  async #start(shard: Shard, context: Context, asked: DeletionScope): Promise<Part> {
+    const begun = await this.#router
+      .one(shard, DELETION_START, context, asked)
+      .catch((error: unknown) => asProblem(this.#router.everywhere, context, error));
     if (!(begun instanceof Error)) return { shard, progress: begun, silentSinceMs: null };
     const why = begun.slug === "outcome-unknown" ? "its holder did not say whether it has begun" : begun.message;
     return { shard, progress: this.#failed({ id: "", node: "", deleted: 0 }, why), silentSinceMs: null };
   }
 
   #failed({ id, node, deleted }: Pick<Progress, "id" | "node" | "deleted">, why: string): Progress {
-    return { id, node, deleted, state: "failed", finishedMs: this.#calls.api.env.clock.wallMs(), problems: [why] };
+    const finishedMs = this.#router.everywhere.env.clock.wallMs();
+    return { id, node, deleted, state: "failed", finishedMs, problems: [why] };
   }
 
   /** A deletion that nobody asks about seems to run for ever, so such a one may be forgotten too. */
-  #remember(spread: Spread): void {
+  #remember(operation: Operation): void {
     const all = [...this.#known.values()];
     const old = all.find((one) => stateOf(one) !== "running") ?? all[0];
     if (old && all.length >= REMEMBERED) this.#known.delete(old.id);
-    this.#known.set(spread.id, spread);
+    this.#known.set(operation.id, operation);
   }
 
-  /** `GET /v1/operations/{id}`; null if the id names something else. */
-  show({ call, named }: Addressed): Promise<Response> | null {
-    const spread = this.#known.get(named);
-    if (!spread || !call.caller.mayPrefix("read", spread)) return null;
-    checkParameters(parseQuery(call.search), []);
-    return this.#ask(spread, call).then(() => jsonResponse(this.#calls.api, call, viewOf(spread)));
+  #find(id: string): Operation | undefined {
+    const { deletions, replica } = this.#router.everywhere;
+    const own = deletions.find(id);
+    if (!own) return this.#known.get(id);
+    const part = { shard: EVERYWHERE, progress: progressOf(own, replica.node), silentSinceMs: null };
+    return { ...own, parts: [part], isCancelled: false };
   }
 
-  /** `DELETE /v1/operations/{id}`; null if the id names something else. */
-  cancel({ call, named }: Addressed): Promise<Response> | null {
-    const spread = this.#known.get(named);
-    if (!spread || !call.caller.mayPrefix("write", spread)) return null;
-    const running = spread.parts.filter(({ progress }) => progress.state === "running");
-    spread.isCancelled = true;
-    return this.#ask(spread, call).then(() => {
-      if (running.some(({ progress }) => progress.state === "running" || progress.state === "cancelled"))
-        return jsonResponse(this.#calls.api, call, viewOf(spread));
-      const detail = "only a drain or a deletion that is under way can be cancelled";
-      throw new ProblemError("not-cancellable", detail, { status: 409 });
-    });
+  /** Null if the id names no deletion of keys that the caller may read. */
+  async show(context: Context, id: string): Promise<Deletion | null> {
+    const operation = this.#find(id);
+    if (!operation || !context.caller.mayPrefix("read", operation)) return null;
+    await this.#ask(operation, context);
+    return summaryOf(operation);
+  }
+
+  /** Null if the id names no deletion of keys that the caller may write. Throws 409 `not-cancellable` if it has ended. */
+  async cancel(context: Context, id: string): Promise<Deletion | null> {
+    const operation = this.#find(id);
+    if (!operation || !context.caller.mayPrefix("write", operation)) return null;
+    const running = operation.parts.filter(({ progress }) => progress.state === "running");
+    operation.isCancelled = true;
+    await this.#ask(operation, context);
+    if (running.some(({ progress }) => progress.state === "running" || progress.state === "cancelled"))
+      return summaryOf(operation);
+    const detail = "only a drain or a deletion that is under way can be cancelled";
+    throw new ProblemError("not-cancellable", detail, { status: 409 });
   }
 
   /** A holder that has missed the cancelling gets it with the next question. */
-  async #ask({ parts, isCancelled: cancels }: Spread, call: HttpRequest): Promise<void> {
+  async #ask({ parts, isCancelled: cancels }: Operation, context: Context): Promise<void> {
     const ask = async (part: Part): Promise<void> => {
       const { id, node } = part.progress;
-      const asked = { shard: part.shard, call, question: { id, cancels }, node, mayRepeat: true, isAboutShard: true };
-      const said = await askPart(this.#calls, DELETION_PROGRESS, asked).catch(asRefusal);
+      const said = await this.#router
+        .one(part.shard, DELETION_PROGRESS, context, { id, cancels }, { node, isAboutShard: true })
+        .catch(asRefusal);
       if (part.progress.state !== "running") {
         if (said && !(said instanceof Error) && said.deleted > part.progress.deleted)
           part.progress = { ...part.progress, deleted: said.deleted };
@@ -184,9 +224,9 @@ export class SpreadDeletions {
 
   #noteSilence(part: Part): void {
     const { node } = part.progress;
-    const nowMs = this.#calls.api.env.clock.monotonicMs();
+    const nowMs = this.#router.everywhere.env.clock.monotonicMs();
     part.silentSinceMs ??= nowMs;
-    if (!holdersOf(stateNow(this.#calls.router), part.shard)?.holds.includes(node))
+    if (!holdersOf(stateNow(this.#router), part.shard)?.holds.includes(node))
       part.progress = this.#failed(part.progress, `${node} no longer holds it: ${AGAIN}`);
     else if (nowMs - part.silentSinceMs >= SILENT_MS_MAX)
       part.progress = this.#failed(part.progress, `${node} doesn't answer, and may still be deleting: ${AGAIN}`);
@@ -196,23 +236,28 @@ export class SpreadDeletions {
 
 const AGAIN = "delete again to be sure";
 
-function stateOf({ parts }: Spread): Deletion["state"] {
+function stateOf({ parts }: Operation): Deletion["state"] {
   const has = (state: Deletion["state"]): boolean => parts.some(({ progress }) => progress.state === state);
   return present((["running", "failed", "cancelled", "done"] as const).find(has), "a deletion has a part");
 }
 
-function viewOf(spread: Spread): ReturnType<typeof deletionView> {
-  const { parts } = spread;
-  const state = stateOf(spread);
+function summaryOf(operation: Operation): Deletion {
+  const { id, bucket, prefix, startedMs, parts } = operation;
+  const state = stateOf(operation);
   // The holders' clocks may be behind this node's.
-  const ends = [spread.startedMs, ...parts.map(({ progress }) => progress.finishedMs ?? 0)];
-  return deletionView({
-    ...spread,
+  const ends = [startedMs, ...parts.map(({ progress }) => progress.finishedMs ?? 0)];
+  return {
+    id,
+    bucket,
+    prefix,
     state,
+    startedMs,
     finishedMs: state === "running" ? null : Math.max(...ends),
     deleted: sumOf(parts.map(({ progress }) => progress.deleted)),
-    problems: parts.flatMap(({ shard, progress }) => progress.problems.map((one) => `shard ${shard.name}: ${one}`)),
-  });
+    problems: parts.flatMap(({ shard, progress: { problems } }) =>
+      isEverywhere([shard]) ? problems : problems.map((one) => `shard ${shard.name}: ${one}`),
+    ),
+  };
 }
 
 function sumOf(counts: readonly number[]): number {

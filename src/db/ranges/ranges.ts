@@ -3,20 +3,27 @@ import type { Context } from "../context.ts";
 import type { Router } from "../router/router.ts";
 import { type BucketCounts, countRecords, RULED_COUNT, serveBucketCounts } from "./bucket-counts.ts";
 import { type BucketList, type BucketListRequest, listBuckets } from "./bucket-list.ts";
+import type { Deletion, DeletionScope } from "./deletions.ts";
 import { EXPORT_PAGE, type Export, type ExportRequest, exportRecords } from "./export.ts";
+import { DELETION_PROGRESS, DELETION_START, DELETION_TRIAL, RangeDeletes } from "./range-delete.ts";
 import { KEY_PAGE, type KeyPage, type ScanRequest, scan } from "./scan.ts";
 import { stateWithHomes } from "./shards.ts";
 
 /** Calls about all keys of a bucket or a prefix. Each shard does its part, and the node that took the call joins the results. */
 export class Ranges {
   readonly #router: Router;
+  readonly #deletes: RangeDeletes;
 
   constructor(router: Router) {
     this.#router = router;
+    this.#deletes = new RangeDeletes(router);
     router.serve(KEY_PAGE);
     router.serve(RULED_COUNT);
     if (router.everywhere.placement) serveBucketCounts(router.placement);
     router.serve(EXPORT_PAGE);
+    router.serve(DELETION_TRIAL);
+    router.serve(DELETION_START);
+    router.serve(DELETION_PROGRESS);
   }
 
   /** False if a call about this bucket needs only the data that every node holds.
@@ -44,5 +51,25 @@ export class Ranges {
   /** The records that the caller may read, as lines that `import` takes. */
   export(context: Context, request: ExportRequest): Promise<Export> {
     return exportRecords(this.#router, context, request);
+  }
+
+  /** Begins to delete these keys, and resolves once each shard has begun. */
+  delete(context: Context, scope: DeletionScope): Promise<Deletion> {
+    return this.#deletes.begin(context, scope);
+  }
+
+  /** The number of records that `delete` would remove. */
+  countToDelete(context: Context, scope: DeletionScope): Promise<number> {
+    return this.#deletes.count(context, scope);
+  }
+
+  /** The progress of a deletion that began at this node. Null if there is none that the caller may see. */
+  deletion(context: Context, id: string): Promise<Deletion | null> {
+    return this.#deletes.show(context, id);
+  }
+
+  /** Stops a deletion. Null if there is none that the caller may stop. Throws 409 `not-cancellable` if it has ended. */
+  cancelDeletion(context: Context, id: string): Promise<Deletion | null> {
+    return this.#deletes.cancel(context, id);
   }
 }

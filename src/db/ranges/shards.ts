@@ -1,7 +1,10 @@
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { Unavailable } from "../../replica/types/unavailable.ts";
+import type { Context } from "../context.ts";
 import { type LocalShard, livesHere } from "../local-shard.ts";
+import { INTERNAL, problemOf } from "../problems.ts";
 import { whileUnmoved } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
 
@@ -26,4 +29,14 @@ export function mustLiveHere(local: LocalShard, bucket: string): void {
 /** `whileUnmoved`, also for a node that has no agreed state yet. */
 export function readUnmoved<T>(router: Router, read: () => Promise<T>): Promise<T> {
   return stateWithHomes(router.everywhere) ? whileUnmoved(router, read) : read();
+}
+
+/** A shard's error as its holder would report it, for calls that have changed data and must still say how far they came. */
+export function asProblem({ env }: LocalShard, { requestId }: Context, error: unknown): ProblemError {
+  if (error instanceof ProblemError) return error;
+  const known = problemOf(error)?.problem;
+  const failure = error instanceof Error ? (error.stack ?? error.message) : String(error);
+  if (!known) env.log.error("http.failed", { request: requestId, failure });
+  const { type, detail, status } = known ?? INTERNAL;
+  return new ProblemError(type, detail, { status });
 }

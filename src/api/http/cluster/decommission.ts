@@ -17,6 +17,7 @@ import {
 } from "../handler/control.ts";
 import { leaveSchema, ofClusterSchema, removeSchema } from "../handler/schemas.ts";
 import { deletionView } from "../records/deleting.ts";
+import { contextOf } from "../request/context.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
 import { lastCopiesAt, quorumLossAt, shardsOfDrain } from "./decommission-shards.ts";
 
@@ -259,14 +260,9 @@ export async function cancelOperation(api: Api, call: HttpRequest, id: string): 
   const operation = knowsCluster ? operationOf(api, id) : null;
   if (operation) call.caller.must("operate", "");
   if (operation?.state === "running") return cancelDrain(api, call, id.slice(PREFIX.length));
-  const begun = api.deletions.find(id);
-  const deletion = begun && call.caller.mayPrefix("write", begun) ? begun : undefined;
-  if (deletion?.state === "running") {
-    api.deletions.cancel(id);
-    return jsonResponse(api, call, deletionView(api.deletions.find(id) ?? deletion));
-  }
-  const isKnown =
-    operation !== null || deletion !== undefined || (knowsCluster && api.replica.repairProgress()?.id === id);
+  const deletion = await api.db.ranges.cancelDeletion(contextOf(call), id);
+  if (deletion) return jsonResponse(api, call, deletionView(deletion));
+  const isKnown = operation !== null || (knowsCluster && api.replica.repairProgress()?.id === id);
   if (!isKnown)
     throw new ProblemError("not-found", "no such operation at this node: see GET /cluster/nodes for drains");
   throw new ProblemError("not-cancellable", "only a drain or a deletion that is under way can be cancelled", {

@@ -9,6 +9,7 @@ import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { networkSchema } from "../handler/schemas.ts";
 import { deletionView } from "../records/deleting.ts";
 import { checkType, readJson } from "../request/body.ts";
+import { contextOf } from "../request/context.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { operationOf } from "./decommission.ts";
 
@@ -31,13 +32,13 @@ export function repairStatus(api: Api, call: HttpRequest): Response {
 }
 
 /** `GET /v1/operations/{id}`: a repair or a deletion at this node, or the drain of any member. */
-export function getOperation(api: Api, call: HttpRequest, id: string): Response {
+export async function getOperation(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const { knowsCluster } = call.caller;
   const drain = knowsCluster && operationOf(api, id);
   if (drain) return jsonResponse(api, call, drain);
-  const deletion = api.deletions.find(id);
-  if (deletion && call.caller.mayPrefix("read", deletion)) return jsonResponse(api, call, deletionView(deletion));
+  const deletion = await api.db.ranges.deletion(contextOf(call), id);
+  if (deletion) return jsonResponse(api, call, deletionView(deletion));
   const progress = progressOf(api);
   if (!knowsCluster || progress?.id !== id)
     throw new ProblemError("not-found", "no such operation at this node: it is forgotten when a new one starts");

@@ -1,11 +1,11 @@
 import { InputError } from "../../../core/kernel/assert.ts";
-import { mustBeReadable } from "../../../db/consistency/readiness.ts";
 import type { Deletion, DeletionScope } from "../../../db/ranges/deletions.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
+import { rfc3339 } from "../../../db/values/rfc3339.ts";
 import { JSON_TYPE } from "../../../db/values/values.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import { type Api, baseHeaders, noteAct, rfc3339 } from "../handler/api.ts";
-import { reasonOf } from "../request/reason.ts";
+import { type Api, baseHeaders } from "../handler/api.ts";
+import { writeContextOf } from "../request/context.ts";
 import { checkParameters, flagOf, type HttpRequest, type Query } from "../request/request.ts";
 import { refuseClaim, refuseIdempotencyKey } from "./writes.ts";
 
@@ -13,17 +13,15 @@ import { refuseClaim, refuseIdempotencyKey } from "./writes.ts";
  *  the records. */
 export async function deleteKeys(api: Api, call: HttpRequest, bucket: string, query: Query): Promise<BufferedResponse> {
   const scope = scopeOf(call, bucket, query);
-  const reason = reasonOf(call.headers.get("starling-reason"));
-  await mustBeReadable(api);
+  const context = writeContextOf(call);
+  const { ranges } = api.db;
   if (flagOf(query, "dryRun"))
-    return answer(api, call, 200, { ...scope, dryRun: true, records: await api.deletions.count(scope) });
-  const by = { author: call.caller.name, requestId: call.id, ...(reason !== undefined && { reason }) };
-  const deletion = api.deletions.start(scope, by);
-  noteAct(api, call, "deletion", { ...scope, operation: deletion.id });
+    return answer(api, call, 200, { ...scope, dryRun: true, records: await ranges.countToDelete(context, scope) });
+  const deletion = await ranges.delete(context, scope);
   return answer(api, call, 202, deletionView(deletion), { location: `/v1/operations/${deletion.id}` });
 }
 
-export function scopeOf(call: HttpRequest, bucket: string, query: Query): DeletionScope {
+function scopeOf(call: HttpRequest, bucket: string, query: Query): DeletionScope {
   checkParameters(query, ["prefix", "all", "dryRun"]);
   refuseIdempotencyKey(call);
   refuseClaim(call);
@@ -34,15 +32,7 @@ export function scopeOf(call: HttpRequest, bucket: string, query: Query): Deleti
       "bad-parameter",
       isAll ? "give a prefix, or all: not both" : "name a prefix; the whole bucket goes only with ?all",
     );
-  mustDelete(call, { bucket, prefix });
   return { bucket, prefix };
-}
-
-/** Throws 403 unless the caller may write all keys of the scope. A deletion that left some out would still say that it is done. */
-export function mustDelete({ caller }: HttpRequest, scope: DeletionScope): void {
-  caller.mustAnyRecord("write", scope.bucket);
-  if (!caller.mayPrefix("write", scope))
-    throw caller.lacks("write", `all keys with this prefix in bucket ${scope.bucket}`);
 }
 
 function answer(
