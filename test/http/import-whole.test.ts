@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { writeRecords } from "../../src/api/http/records/import-record.ts";
+import { writeRecords } from "../../src/db/ranges/import-record.ts";
 import type { ReplicaApi, WriteRequest, WriteResult } from "../../src/replica/api.ts";
 import { exchange, exported, importLines, importText, makeNode, type Node } from "./harness.ts";
 

@@ -1,6 +1,6 @@
+import { IMPORT_PART, IMPORT_TRIAL, importInHomes, importPart } from "../../../../db/ranges/import-router.ts";
 import type { Subject } from "../way.ts";
 import { BATCH_PART, batchInHomes } from "./batch.ts";
-import { IMPORT_PART, IMPORT_TRIAL, importInHomes, importPart } from "./import.ts";
 import { handlerOf } from "./parts.ts";
 import { getReceiptOfShards } from "./receipts.ts";
 

@@ -1,4 +1,4 @@
-import type { Op, Row } from "../../../../crdt/index.ts";
+import type { Op, Row } from "../../../crdt/index.ts";
 import {
   applyEntry,
   emptyPartition,
@@ -7,15 +7,15 @@ import {
   MAX_ADDS,
   openRow,
   planWrite,
-} from "../../../../crdt/index.ts";
-import { conflictsOf } from "../../../core/conflicts/conflict.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import type { ActorId } from "../../../core/kernel/ids.ts";
-import { isObject, member } from "../../../db/values/json.ts";
-import type { ImportedRecord } from "../../../db/values/record-line.ts";
-import { hasTypedMembers } from "../../../db/values/typed-values.ts";
-import type { ReplicaApi, WriteRequest, WriteResult } from "../../../replica/api.ts";
-import type { Limits } from "../../../runtime/config/types.ts";
+} from "../../../crdt/index.ts";
+import { conflictsOf } from "../../core/conflicts/conflict.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
+import type { ReplicaApi, WriteRequest, WriteResult } from "../../replica/api.ts";
+import type { Limits } from "../../runtime/config/types.ts";
+import { isObject, member } from "../values/json.ts";
+import type { ImportedRecord } from "../values/record-line.ts";
+import { hasTypedMembers } from "../values/typed-values.ts";
 
 // Turns a line of an import into writes: finds out what its fields mean, and makes sure that a record is written whole or not at
 // all.

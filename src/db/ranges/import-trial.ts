@@ -1,6 +1,6 @@
-import type { Row } from "../../../../crdt/index.ts";
-import { InputError, InternalError, present } from "../../../core/kernel/assert.ts";
-import { RefusedItem, type ReplicaApi, type WriteRequest } from "../../../replica/api.ts";
+import type { Row } from "../../../crdt/index.ts";
+import { InputError, InternalError, present } from "../../core/kernel/assert.ts";
+import { RefusedItem, type ReplicaApi, type WriteRequest } from "../../replica/api.ts";
 
 // The dry run of an import. Each record is sent as an atomic batch whose last item always refuses. So the replica judges the record's
 // writes with all its checks, on a copy of the row, and commits nothing.

@@ -1,5 +1,5 @@
-import type { InputError } from "../../../core/kernel/assert.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { InputError } from "../../core/kernel/assert.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 
 const ERRORS_KEPT = 100;
 

@@ -1,18 +1,25 @@
 import { z } from "@hono/zod-openapi";
-import { Moved } from "../../../../cluster/placement/rpc/shard-rpc.ts";
-import { EVERYWHERE, type Shard } from "../../../../cluster/placement/shard-map.ts";
-import { InputError, present } from "../../../../core/kernel/assert.ts";
-import { EMPTY_BYTES, Reader, Writer } from "../../../../core/kernel/bytes.ts";
-import { groupBy } from "../../../../core/kernel/group-by.ts";
-import { ProblemError } from "../../../../core/kernel/problem-error.ts";
-import type { ControlState } from "../../../../core/metadata/state.ts";
-import { hasMoved, isWorthRepeating, stateNow, unlessMoved } from "../../../../db/router/fan-out.ts";
-import { isObject, member } from "../../../../db/values/json.ts";
-import { Unavailable } from "../../../../replica/api.ts";
-import { UNREAD_BYTES_MAX } from "../../../../runtime/transport/channels.ts";
-import { Principal } from "../../../../security/auth/principal.ts";
-import type { RowKey } from "../../../../storage/store.ts";
-import { type Api, jsonResponse } from "../../handler/api.ts";
+import { type Api, jsonResponse } from "../../api/http/handler/api.ts";
+import { callWith } from "../../api/http/homes/carried.ts";
+import { saidIn } from "../../api/http/homes/records/parts.ts";
+import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
+import type { Line } from "../../api/http/request/lines.ts";
+import { reasonOf } from "../../api/http/request/reason.ts";
+import type { HttpRequest } from "../../api/http/request/request.ts";
+import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
+import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { EMPTY_BYTES, Reader, Writer } from "../../core/kernel/bytes.ts";
+import { groupBy } from "../../core/kernel/group-by.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import { Unavailable } from "../../replica/api.ts";
+import { UNREAD_BYTES_MAX } from "../../runtime/transport/channels.ts";
+import { Principal } from "../../security/auth/principal.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { hasMoved, isWorthRepeating, stateNow, unlessMoved } from "../router/fan-out.ts";
+import { isObject, member } from "../values/json.ts";
+import { Tally } from "./import-tally.ts";
 import {
   checkImport,
   type Importer,
@@ -21,14 +28,7 @@ import {
   isDryRun,
   mustHaveRoom,
   parseLine,
-} from "../../records/import.ts";
-import { Tally } from "../../records/import-tally.ts";
-import type { Line } from "../../request/lines.ts";
-import { reasonOf } from "../../request/reason.ts";
-import type { HttpRequest } from "../../request/request.ts";
-import { callWith } from "../carried.ts";
-import type { ShardCalls } from "../shard-calls.ts";
-import { saidIn } from "./parts.ts";
+} from "./shard-import.ts";
 
 // `POST /v1/import` in a cluster with homes: lines are gathered by replica, and sent in parts.
 
