@@ -1,6 +1,5 @@
 import { z } from "@hono/zod-openapi";
 import { MAX_TOKEN_CHARS } from "../../db/consistency/tokens.ts";
-import { importRecords, NDJSON_TYPES } from "../../db/ranges/shard-import.ts";
 import { OFFER_TYPE, takeOffer } from "./cluster/backfill.ts";
 import { getBackup, startBackup } from "./cluster/backup.ts";
 import { clusterStatus, getNode, listNodes, roundTrip, runSync, syncStatus } from "./cluster/cluster.ts";
@@ -28,6 +27,7 @@ import { makeChanges } from "./records/changes.ts";
 import { exportRecords } from "./records/export.ts";
 import { keyHistory } from "./records/history.ts";
 import { holds } from "./records/holds.ts";
+import { importRecords, NDJSON_TYPES } from "./records/import.ts";
 import { kv, ops } from "./records/kv.ts";
 import { SIBLINGS_TYPE } from "./records/kv-read.ts";
 import { MERGE_PATCH_TYPE, OPS_TYPE } from "./records/kv-write.ts";

@@ -1,40 +1,28 @@
-import { z } from "@hono/zod-openapi";
-import { type Api, jsonResponse } from "../../api/http/handler/api.ts";
-import { callWith } from "../../api/http/homes/carried.ts";
-import { saidIn } from "../../api/http/homes/records/parts.ts";
-import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
-import type { Line } from "../../api/http/request/lines.ts";
-import { reasonOf } from "../../api/http/request/reason.ts";
-import type { HttpRequest } from "../../api/http/request/request.ts";
+import { z } from "zod";
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
-import { EMPTY_BYTES, Reader, Writer } from "../../core/kernel/bytes.ts";
+import { Reader, Writer } from "../../core/kernel/bytes.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
-import { Unavailable } from "../../replica/api.ts";
+import { Unavailable } from "../../replica/types/unavailable.ts";
 import { UNREAD_BYTES_MAX } from "../../runtime/transport/channels.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
 import { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
+import type { Context } from "../context.ts";
 import { hasMoved, isWorthRepeating, stateNow, unlessMoved } from "../router/fan-out.ts";
+import type { Router } from "../router/router.ts";
+import type { ShardOp } from "../router/shard-op.ts";
+import { jsonIn } from "../router/wire.ts";
 import { isObject, member } from "../values/json.ts";
-import { Tally } from "./import-tally.ts";
-import {
-  checkImport,
-  type Importer,
-  ImportRun,
-  importWith,
-  isDryRun,
-  mustHaveRoom,
-  parseLine,
-} from "./shard-import.ts";
+import { JSON_TYPE } from "../values/values.ts";
+import { type Summary, Tally } from "./import-tally.ts";
+import { type Importer, type Line, mustHaveRoom, parseLine, ShardImport } from "./shard-import.ts";
+import { asProblem } from "./shards.ts";
 
-// `POST /v1/import` in a cluster with homes: lines are gathered by replica, and sent in parts.
-
-export const IMPORT_PART = "import-part";
-/** A dry run has its own name, because holders of earlier releases would ignore `?dryRun` and write. They refuse this call. */
-export const IMPORT_TRIAL = "import-trial";
+// Partitioned bulk load: in a cluster with homes, the lines of an import are gathered by shard, and sent in parts.
 
 /** A replica's lines are sent when they have this size. Larger parts need fewer round trips; smaller ones keep more shards at work. */
 const PART = { lines: 1_024, bytes: 2 ** 19 };
@@ -56,27 +44,67 @@ const outcomeSchema = z.object({
   failure: z.string().nullable(),
 });
 
-/** Writes the lines of one part. Each line has the number that the client counts, which names it in errors and in named requests. */
-export async function importPart(api: Api, call: HttpRequest): Promise<Response> {
-  mustHaveRoom(api);
-  const moved: number[] = [];
-  const run = new ImportRun(api, call, moved);
-  for (const input = new Reader(call.body ?? EMPTY_BYTES); input.left > 0 && !run.failure; )
-    await run.take({ number: input.uint(), bytes: input.bytes() });
-  await run.finish();
-  if (run.failure && !(run.failure instanceof Unavailable)) throw run.failure;
-  return jsonResponse(api, call, { ...run.tally.summary(), moved, failure: run.failure?.message ?? null });
-}
-
-export function importInHomes(calls: ShardCalls, call: HttpRequest): Promise<Response> {
-  const linesBefore = checkImport(calls.api, call);
-  reasonOf(call.headers.get("starling-reason"));
-  return importWith(calls.api, call, new Gathering(calls, call), linesBefore);
-}
-
-interface Gathered {
-  readonly number: number;
+/** Each line has the number that the client counts, which names it in errors and in named requests. */
+interface PartLine extends Line {
   readonly bytes: Uint8Array;
+}
+
+interface PartOutcome extends Summary, Pick<z.infer<typeof outcomeSchema>, "moved" | "failure"> {
+  /** Who has written the part, for which request. The reply's headers say this, and no asking node reads them. */
+  readonly by?: { readonly node: string; readonly region: string; readonly requestId: string };
+}
+
+/** Writes the lines of one part. They travel as they came, each after its number. */
+function partOp(name: string, isDryRun: boolean): ShardOp<readonly PartLine[], PartOutcome> {
+  return {
+    name,
+    isRead: false,
+    codec: {
+      request(lines) {
+        const out = new Writer();
+        for (const { number, bytes } of lines) out.uint(number).bytes(bytes);
+        // Holders of earlier releases know a dry run only by this parameter.
+        return { parameters: { dryRun: isDryRun ? "" : undefined }, body: out.finish() };
+      },
+      input({ body }) {
+        const lines: PartLine[] = [];
+        for (const input = new Reader(body); input.left > 0; )
+          lines.push({ number: input.uint(), bytes: input.bytes() });
+        return lines;
+      },
+      reply: ({ by, ...outcome }) => ({
+        status: 200,
+        headers: {
+          "cache-control": "no-cache",
+          "content-type": JSON_TYPE,
+          ...(by && { "starling-node": by.node, "starling-region": by.region, "starling-request-id": by.requestId }),
+          "x-content-type-options": "nosniff",
+        },
+        body: JSON.stringify(outcome),
+      }),
+      output: ({ body }) => parseBody(outcomeSchema, jsonIn(body)),
+    },
+    async run(local, context, lines) {
+      mustHaveRoom(local);
+      const moved: number[] = [];
+      const run = new ShardImport(local, context, isDryRun, moved);
+      for (const line of lines) {
+        if (run.failure) break;
+        await run.take(line);
+      }
+      await run.finish();
+      if (run.failure && !(run.failure instanceof Unavailable)) throw run.failure;
+      const by = { node: local.replica.node, region: local.replica.region, requestId: context.requestId };
+      return { ...run.tally.summary(), moved, failure: run.failure?.message ?? null, by };
+    },
+  };
+}
+
+export const IMPORT_PART: ReturnType<typeof partOp> = partOp("import-part", false);
+/** A dry run has its own name, because holders that don't know dry runs would ignore the parameter and write. They refuse this name. */
+export const IMPORT_TRIAL: ReturnType<typeof partOp> = partOp("import-trial", true);
+
+interface Gathered extends PartLine {
   /** Null if the line names no record: any replica refuses it. */
   readonly key: RowKey | null;
 }
@@ -89,28 +117,30 @@ interface Lane {
   sent: Promise<void> | null;
 }
 
-class Gathering implements Importer {
-  readonly tally = new Tally();
+export class ImportRouter implements Importer {
+  readonly tally: Tally = new Tally();
   failure: Error | null = null;
-  readonly #calls: ShardCalls;
-  readonly #call: HttpRequest;
+  readonly #router: Router;
+  readonly #context: Context;
+  readonly #op: typeof IMPORT_PART;
   readonly #lanes = new Map<number, Lane>();
   /** The state by which the lanes were chosen. */
   #state: ControlState;
   #heldBytes = 0;
 
-  constructor(calls: ShardCalls, call: HttpRequest) {
-    this.#calls = calls;
-    this.#call = call;
-    this.#state = stateNow(calls.router);
+  constructor(router: Router, context: Context, isDryRun: boolean) {
+    this.#router = router;
+    this.#context = context;
+    this.#op = isDryRun ? IMPORT_TRIAL : IMPORT_PART;
+    this.#state = stateNow(router);
   }
 
   async take({ number, bytes }: Line): Promise<void> {
     // After a move, a key's later lines are in another lane than its earlier ones. So those are written first.
-    while (hasMoved(this.#calls.router, this.#state) && !this.failure) {
+    while (hasMoved(this.#router, this.#state) && !this.failure) {
       await this.finish();
       this.#lanes.clear();
-      this.#state = stateNow(this.#calls.router);
+      this.#state = stateNow(this.#router);
     }
     const line = this.#read({ number, bytes });
     const lane = line && this.#laneOf(this.#shardOf(line));
@@ -125,7 +155,7 @@ class Gathering implements Importer {
   /** Null if the line is refused. */
   #read({ number, bytes }: Line): Gathered | null {
     try {
-      const line = parseLine(this.#calls.api, this.#call.caller, bytes);
+      const line = parseLine(this.#router.everywhere, this.#context.caller, bytes);
       if (!bytes || bytes.length > SENT_LINE_BYTES_MAX)
         throw new InputError(
           "line-too-large",
@@ -143,7 +173,7 @@ class Gathering implements Importer {
   }
 
   #shardOf({ key }: Gathered): Shard {
-    return key ? this.#calls.placement.shardOf(key) : EVERYWHERE;
+    return key ? this.#router.shardOf(key) : EVERYWHERE;
   }
 
   /** Null if no line of this shard may pass through this node: the import stops then. */
@@ -151,7 +181,7 @@ class Gathering implements Importer {
     const known = this.#lanes.get(shard.number);
     if (known) return known;
     try {
-      this.#calls.router.mustBeAllowed(shard, this.#call);
+      this.#router.mustBeAllowed(shard, this.#context);
     } catch (error) {
       this.failure ??= error as Error;
       return null;
@@ -185,14 +215,14 @@ class Gathering implements Importer {
 
   /** Resolves when the lane's lines are under way. */
   async #send(lane: Lane): Promise<void> {
-    const { env } = this.#calls.api;
+    const { env } = this.#router.everywhere;
     const { lines, bytes } = lane;
     if (lines.length === 0) return;
     lane.lines = [];
     lane.bytes = 0;
     // An import is slowed down, not refused.
     const brought = { records: lines.length, bytes: bytes - lines.length * LINE_BYTES };
-    const waitMs = this.#call.caller.meter?.brought(brought, env.clock.monotonicMs()) ?? 0;
+    const waitMs = this.#context.caller.meter?.brought(brought, env.clock.monotonicMs()) ?? 0;
     if (waitMs > 0) await new Promise<void>((resume) => void env.timers.after(waitMs, resume));
     await lane.sent;
     if (this.failure) return;
@@ -208,14 +238,14 @@ class Gathering implements Importer {
 
   /** Lines whose bucket moves meanwhile go on to their new shards. */
   async #write(lines: readonly Gathered[]): Promise<void> {
-    const isStale = hasMoved(this.#calls.router, this.#state);
+    const isStale = hasMoved(this.#router, this.#state);
     const parts = isStale ? [...groupBy(lines, (line) => this.#shardOf(line).number).values()] : [lines];
-    const state = stateNow(this.#calls.router);
+    const state = stateNow(this.#router);
     for (const part of parts) {
-      const left = await unlessMoved(this.#calls.router, state, () => this.#writePart(part));
+      const left = await unlessMoved(this.#router, state, () => this.#writePart(part));
       if (left?.length === 0) continue;
       // The holder may have heard of the move before this node.
-      await unlessMoved(this.#calls.router, state, () => Promise.reject(new Moved()));
+      await unlessMoved(this.#router, state, () => Promise.reject(new Moved()));
       await this.#write(left ?? part);
     }
   }
@@ -223,13 +253,12 @@ class Gathering implements Importer {
   /** Resolves with the lines that the replica has not taken because their bucket has moved. */
   async #writePart(lines: readonly Gathered[]): Promise<readonly Gathered[]> {
     const shard = this.#shardOf(present(lines[0], "a part has a line"));
-    const out = new Writer();
-    for (const { number, bytes } of lines) out.uint(number).bytes(bytes);
+    const { name, grants, isPerson } = this.#context.caller;
     // The lines were counted against the caller's limits already.
-    const caller = new Principal(this.#call.caller.name, this.#call.caller.grants, null, this.#call.caller.isPerson);
-    const route = isDryRun(this.#call) ? IMPORT_TRIAL : IMPORT_PART;
-    const asked = { call: { ...callWith(this.#call, { body: out.finish() }), caller }, route, named: "" };
-    const { failure, moved, ...summary } = await saidIn(outcomeSchema, await this.#calls.ask(shard, asked));
+    const context = { ...this.#context, caller: new Principal(name, grants, null, isPerson) };
+    const { failure, moved, ...summary } = await this.#router
+      .one(shard, this.#op, context, lines)
+      .catch((error: unknown) => Promise.reject(asProblem(this.#router.everywhere, context, error)));
     this.tally.add(summary);
     if (failure !== null) throw new Unavailable("import-stopped", failure);
     const numbers = new Set(moved);

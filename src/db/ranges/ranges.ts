@@ -5,6 +5,9 @@ import { type BucketCounts, countRecords, RULED_COUNT, serveBucketCounts } from 
 import { type BucketList, type BucketListRequest, listBuckets } from "./bucket-list.ts";
 import type { Deletion, DeletionScope } from "./deletions.ts";
 import { EXPORT_PAGE, type Export, type ExportRequest, exportRecords } from "./export.ts";
+import { type ImportRequest, importRecords } from "./import.ts";
+import { IMPORT_PART, IMPORT_TRIAL } from "./import-router.ts";
+import type { Summary } from "./import-tally.ts";
 import { DELETION_PROGRESS, DELETION_START, DELETION_TRIAL, RangeDeletes } from "./range-delete.ts";
 import { KEY_PAGE, type KeyPage, type ScanRequest, scan } from "./scan.ts";
 import { stateWithHomes } from "./shards.ts";
@@ -24,6 +27,8 @@ export class Ranges {
     router.serve(DELETION_TRIAL);
     router.serve(DELETION_START);
     router.serve(DELETION_PROGRESS);
+    router.serve(IMPORT_PART);
+    router.serve(IMPORT_TRIAL);
   }
 
   /** False if a call about this bucket needs only the data that every node holds.
@@ -71,5 +76,10 @@ export class Ranges {
   /** Stops a deletion. Null if there is none that the caller may stop. Throws 409 `not-cancellable` if it has ended. */
   cancelDeletion(context: Context, id: string): Promise<Deletion | null> {
     return this.#deletes.cancel(context, id);
+  }
+
+  /** Writes one record for each line. If it stops, its error says how many were written: those stay. */
+  import(context: Context, request: ImportRequest): Promise<Summary> {
+    return importRecords(this.#router, context, request);
   }
 }

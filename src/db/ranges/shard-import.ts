@@ -1,14 +1,11 @@
-import { type Api, jsonResponse } from "../../api/http/handler/api.ts";
-import { checkEncoding, checkType } from "../../api/http/request/body.ts";
-import { contextOf } from "../../api/http/request/context.ts";
-import { type Line, linesOf } from "../../api/http/request/lines.ts";
-import { reasonOf } from "../../api/http/request/reason.ts";
-import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../api/http/request/request.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { fromUtf8 } from "../../core/kernel/bytes.ts";
 import { NOT_UTF8 } from "../../core/kernel/text-encoding.ts";
-import { Unavailable, type WriteRequest } from "../../replica/api.ts";
+import type { WriteRequest } from "../../replica/types/records.ts";
+import { Unavailable } from "../../replica/types/unavailable.ts";
 import type { Principal } from "../../security/auth/principal.ts";
+import type { Context } from "../context.ts";
+import type { LocalShard } from "../local-shard.ts";
 import { mayEnd } from "../records/ttl.ts";
 import { isObject, type JsonObject, member, parseToStore } from "../values/json.ts";
 import { type ImportedRecord, lifeIn, recordFrom } from "../values/record-line.ts";
@@ -17,7 +14,7 @@ import { withValuesMarked, writeRecords, writesOf } from "./import-record.ts";
 import { Tally } from "./import-tally.ts";
 import { type Outcome, tryRecords } from "./import-trial.ts";
 
-export const NDJSON_TYPES = ["application/x-ndjson", "application/ndjson", "application/jsonl"];
+// Pipelined batches: writes the lines of an import to one shard, so that many share a commit and memory stays bounded.
 
 /** Writes in a batch. More: more of them share a commit; fewer: each waits less. Batches have a limit in bytes too, which, with
  *  the batches in flight and one line, bounds the memory of an import. */
@@ -34,32 +31,15 @@ const RETRY_MS = 100;
 /** More than the writes of any record: its values and elements have limits. */
 const WRITES_OF_LINE = 2 ** 16;
 
-/** `POST /v1/import`: takes one record a line. Refused lines are counted and named; the others are written. With an
- *  `Idempotency-Key` each line counts once. If a file is sent in parts, `firstLine` says with which of its lines a part begins.
- *  With `?dryRun` the answer is the same, and nothing is written. */
-export async function importRecords(api: Api, call: HttpRequest): Promise<Response> {
-  const linesBefore = checkImport(api, call);
-  mustHaveRoom(api);
-  return importWith(api, call, new ImportRun(api, call), linesBefore);
+export interface Line {
+  /** The line's number, from 1; blank lines count too. */
+  readonly number: number;
+  /** The line's bytes. Null for a line over the limit, whose bytes were dropped as they arrived. The bytes belong to the received
+   *  chunk, so they are valid only until the next lines are asked for. */
+  readonly bytes: Uint8Array | null;
 }
 
-/** Returns how many lines of the client's file come before this request. */
-export function checkImport(api: Api, call: HttpRequest): number {
-  const query = parseQuery(call.search);
-  checkParameters(query, ["firstLine", "dryRun"]);
-  const firstLine = integerOf(query, "firstLine", { min: 1, max: 2 ** 32, otherwise: 1 });
-  // A key that can't be accepted refuses the whole import.
-  api.idempotency.markOf(contextOf(call), call.caller.name, { bucket: "", key: "", ops: [] });
-  checkType(call, NDJSON_TYPES);
-  checkEncoding(call);
-  return firstLine - 1;
-}
-
-export function isDryRun(call: HttpRequest): boolean {
-  return flagOf(parseQuery(call.search), "dryRun");
-}
-
-export function mustHaveRoom({ replica }: Api): void {
+export function mustHaveRoom({ replica }: LocalShard): void {
   if (replica.status().disk.level !== "ample")
     throw new Unavailable("disk-low", "this node's disk has little room left and takes no imports: use another node");
 }
@@ -76,24 +56,8 @@ export interface Importer {
   stopped(): Promise<Error>;
 }
 
-export async function importWith(api: Api, call: HttpRequest, run: Importer, linesBefore: number): Promise<Response> {
-  const body = call.source?.body;
-  let isFirst = true;
-  if (body)
-    for await (const lines of linesOf(body, api.config.limits.lineBytes))
-      for (const { number, bytes } of lines) {
-        if (isFirst && bytes) checkIsRecord(bytes);
-        isFirst = false;
-        await run.take({ number: linesBefore + number, bytes });
-        if (run.failure) throw await run.stopped();
-      }
-  await run.finish();
-  if (run.failure) throw await run.stopped();
-  return jsonResponse(api, call, { ...run.tally.summary(), ...(isDryRun(call) && { dryRun: true }) });
-}
-
 /** Throws InputError if the line is no JSON, or names a key to which the caller may not write. */
-export function parseLine({ config }: Api, caller: Principal, bytes: Line["bytes"]): unknown {
+export function parseLine({ config }: LocalShard, caller: Principal, bytes: Line["bytes"]): unknown {
   const limit = config.limits.lineBytes;
   if (bytes === null)
     throw new InputError("line-too-large", `the line is longer than ${limit} bytes (limits.line_bytes)`);
@@ -111,9 +75,9 @@ interface Held {
 }
 
 /** Writes lines to one replica. */
-export class ImportRun implements Importer {
-  readonly #api: Api;
-  readonly #call: HttpRequest;
+export class ShardImport implements Importer {
+  readonly #local: LocalShard;
+  readonly #context: Context;
   readonly #caller: Principal;
   readonly #isDryRun: boolean;
   readonly #by: Pick<WriteRequest, "author" | "reason" | "requestId">;
@@ -130,22 +94,21 @@ export class ImportRun implements Importer {
   readonly #moved: number[] | undefined;
 
   /** @param moved gets the numbers of the lines whose bucket has moved to another replica; without it, such a line stops the import */
-  constructor(api: Api, call: HttpRequest, moved?: number[]) {
-    const { caller, headers, id: requestId } = call;
-    const reason = reasonOf(headers.get("starling-reason"));
-    this.#api = api;
-    this.#call = call;
+  constructor(local: LocalShard, context: Context, isDryRun: boolean, moved?: number[]) {
+    const { caller, requestId, reason } = context;
+    this.#local = local;
+    this.#context = context;
     this.#caller = caller;
-    this.#isDryRun = isDryRun(call);
+    this.#isDryRun = isDryRun;
     this.#moved = moved;
     this.#by = { author: caller.name, requestId, ...(reason !== undefined && { reason }) };
   }
 
   async take({ number, bytes }: Line): Promise<void> {
     try {
-      const line = parseLine(this.#api, this.#caller, bytes);
+      const line = parseLine(this.#local, this.#caller, bytes);
       if (isDocumentLine(line)) return await this.#takeDocument(number, line);
-      const record = recordFrom(withValuesMarked(line), this.#api.policies);
+      const record = recordFrom(withValuesMarked(line), this.#local.policies);
       if (this.#skipsExpired(record)) return;
       this.#batch.push({ line: number, record });
       this.#batchBytes += bytes?.length ?? 0;
@@ -160,8 +123,8 @@ export class ImportRun implements Importer {
   /** Counts a line whose record has expired. Throws if the cluster can't store the line's expiry time. */
   #skipsExpired({ life }: Pick<ImportedRecord, "life">): boolean {
     if (!life) return false;
-    mayEnd(this.#api);
-    const hasExpired = "untilMs" in life && life.untilMs <= this.#api.replica.ends.nowMs();
+    mayEnd(this.#local);
+    const hasExpired = "untilMs" in life && life.untilMs <= this.#local.replica.ends.nowMs();
     if (hasExpired) this.tally.empty += 1;
     return hasExpired;
   }
@@ -170,12 +133,12 @@ export class ImportRun implements Importer {
     const expiry = lifeIn(line);
     if (this.#skipsExpired(expiry)) return;
     if (this.#isDryRun) {
-      documentFrom(this.#api, line);
+      documentFrom(this.#local, line);
       this.tally.written += 1;
       return;
     }
     while (this.#inFlight.size >= DOCUMENTS_IN_FLIGHT) await Promise.race(this.#inFlight);
-    const written: Promise<void> = importDocument(this.#api, line, { ...this.#by, ...expiry })
+    const written: Promise<void> = importDocument(this.#local, line, { ...this.#by, ...expiry })
       .then(() => {
         this.tally.written += 1;
       })
@@ -199,7 +162,7 @@ export class ImportRun implements Importer {
     const waitMs =
       this.#caller.meter?.brought(
         { records: batch.length, bytes: this.#batchBytes },
-        this.#api.env.clock.monotonicMs(),
+        this.#local.env.clock.monotonicMs(),
       ) ?? 0;
     if (waitMs > 0) await this.#pause(waitMs);
     this.#batch = [];
@@ -228,7 +191,7 @@ export class ImportRun implements Importer {
 
   #pause(delayMs: number): Promise<void> {
     return new Promise((resume) => {
-      this.#api.env.timers.after(delayMs, resume);
+      this.#local.env.timers.after(delayMs, resume);
     });
   }
 
@@ -236,7 +199,7 @@ export class ImportRun implements Importer {
   async #tryWrite(batch: readonly Held[], isLast: boolean): Promise<readonly Held[]> {
     let results: Outcome[];
     try {
-      const { replica, config } = this.#api;
+      const { replica, config } = this.#local;
       const writer = { actor: replica.actor(), featureLevel: replica.owners.featureLevel };
       const writes = batch.map((held) => this.#named(held, writesOf(held.record, config.limits, writer, this.#by)));
       results = await (this.#isDryRun ? tryRecords : writeRecords)(replica, writes);
@@ -266,9 +229,9 @@ export class ImportRun implements Importer {
   }
 
   #named({ line }: Held, writes: readonly WriteRequest[]): readonly WriteRequest[] {
-    if (this.#call.headers.get("idempotency-key") === null) return writes;
+    if (this.#context.idempotencyKey === undefined) return writes;
     return writes.map((write, i) => {
-      const mark = this.#api.idempotency.markOf(contextOf(this.#call), write.author, write, line * WRITES_OF_LINE + i);
+      const mark = this.#local.idempotency.markOf(this.#context, write.author, write, line * WRITES_OF_LINE + i);
       return mark ? { ...write, mark } : write;
     });
   }
@@ -277,20 +240,6 @@ export class ImportRun implements Importer {
     if (this.failure instanceof Unavailable) return this.tally.stoppedBy(this.failure);
     return this.failure ?? new Error("an import stopped without a reason");
   }
-}
-
-const OPEN_BRACKET = 0x5b;
-const OPEN_BRACE = 0x7b;
-
-/** Refuses a file that is one JSON text over many lines: otherwise each of its lines would be refused. */
-function checkIsRecord(firstLine: Uint8Array): void {
-  if (firstLine[0] === OPEN_BRACKET)
-    throw new InputError(
-      "not-lines",
-      "this is one JSON array, not a record a line: `starling import` takes it as it is",
-    );
-  if (firstLine[0] === OPEN_BRACE && firstLine.length === 1)
-    throw new InputError("not-lines", "a record goes over several lines here: `starling import` takes it as it is");
 }
 
 function textOfLine(bytes: Uint8Array): string {

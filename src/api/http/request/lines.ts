@@ -1,14 +1,9 @@
 import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
 import { SavedText, withoutMark } from "../../../core/kernel/text-encoding.ts";
+import type { Line } from "../../../db/ranges/shard-import.ts";
 import { arrived } from "./body.ts";
 
-export interface Line {
-  /** The line's number, from 1; blank lines count too. */
-  readonly number: number;
-  /** The line's bytes. Null for a line over the limit, whose bytes were dropped as they arrived. The bytes belong to the received
-   *  chunk, so they are valid only until the next lines are asked for. */
-  readonly bytes: Uint8Array | null;
-}
+export type { Line };
 
 const NEWLINE = 10;
 

@@ -1,0 +1,64 @@
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Context } from "../context.ts";
+import type { Router } from "../router/router.ts";
+import { ImportRouter } from "./import-router.ts";
+import type { Summary } from "./import-tally.ts";
+import { type Importer, type Line, mustHaveRoom, ShardImport } from "./shard-import.ts";
+import { stateWithHomes } from "./shards.ts";
+
+// Bulk import of a stream with one record in each line. Refused lines are counted and named; the others are written. With an idempotency
+// key each line counts once.
+
+export interface ImportRequest {
+  /** Each list is read before the next one is asked for, so a slow import slows its sender. */
+  readonly lines: AsyncIterable<readonly Line[]> | Iterable<readonly Line[]>;
+  /** If a file is sent in parts: how many of its lines come before these. */
+  readonly linesBefore: number;
+  /** In a dry run the result is the same, and nothing is written. */
+  readonly isDryRun: boolean;
+}
+
+export async function importRecords(
+  router: Router,
+  context: Context,
+  { lines, linesBefore, isDryRun }: ImportRequest,
+): Promise<Summary> {
+  const { caller } = context;
+  caller.mustAnyRecord("write");
+  // A key that can't be accepted refuses the whole import.
+  router.everywhere.idempotency.markOf(context, caller.name, { bucket: "", key: "", ops: [] });
+  const run = importerFor(router, context, isDryRun);
+  let isFirst = true;
+  for await (const some of lines)
+    for (const { number, bytes } of some) {
+      if (isFirst && bytes) checkIsRecord(bytes);
+      isFirst = false;
+      await run.take({ number: linesBefore + number, bytes });
+      if (run.failure) throw await run.stopped();
+    }
+  await run.finish();
+  if (run.failure) throw await run.stopped();
+  return run.tally.summary();
+}
+
+/** With one shard there is nothing to route, and each line is parsed only once. */
+function importerFor(router: Router, context: Context, isDryRun: boolean): Importer {
+  const { everywhere } = router;
+  if (stateWithHomes(everywhere)) return new ImportRouter(router, context, isDryRun);
+  mustHaveRoom(everywhere);
+  return new ShardImport(everywhere, context, isDryRun);
+}
+
+const OPEN_BRACKET = 0x5b;
+const OPEN_BRACE = 0x7b;
+
+/** Refuses a file that is one JSON text over many lines: otherwise each of its lines would be refused. */
+function checkIsRecord(firstLine: Uint8Array): void {
+  if (firstLine[0] === OPEN_BRACKET)
+    throw new InputError(
+      "not-lines",
+      "this is one JSON array, not a record a line: `starling import` takes it as it is",
+    );
+  if (firstLine[0] === OPEN_BRACE && firstLine.length === 1)
+    throw new InputError("not-lines", "a record goes over several lines here: `starling import` takes it as it is");
+}
