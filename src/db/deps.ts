@@ -7,6 +7,7 @@ import type { BucketKeys } from "../replica/encryption/bucket-keys.ts";
 import type { Config } from "../runtime/config/types.ts";
 import type { Env } from "../runtime/env/env.ts";
 import type { AuditLog } from "../security/audit/log.ts";
+import type { StreamRoom } from "../security/auth/stream-budget.ts";
 
 /** The parts of a node on which the database stands. */
 export interface DatabaseDeps {
@@ -24,6 +25,8 @@ export interface DatabaseDeps {
   /** The shards that this node holds, and the ways to all others. Absent over one replica alone. */
   readonly placement?: Placement;
   readonly audit: AuditLog;
+  /** The memory for the rules of lasting calls. Feeds that this node serves as a holder share it with its own clients. */
+  readonly streamRoom: StreamRoom;
   /** What each other node last said about itself. */
   readonly others: { readonly told: ReadonlyMap<string, Told> };
   /** The members that gossip knows. This is hearsay (I11): it only supplies addresses for refusals. */

@@ -9,7 +9,7 @@ const copies = inFile("crdt/copies.ts");
 const sure = inFile("src/replica/expiry/expiry-horizon.ts");
 const keeper = inFile("src/db/sql/materializer.ts");
 const changedKeys = inFile("src/replica/read/changed-keys.ts");
-const changes = inFile("src/api/http/records/changes.ts");
+const changes = inFile("src/db/changes/changes.ts");
 
 const ofEnds: readonly Mutant[] = [
   inFile("src/replica/write/timestamps.ts")("promise-clock-ahead-removes", drawn(150), [
@@ -67,7 +67,7 @@ const movedReaders: Mutant = {
       find: "    this.#told = now;\n",
       replace: "    for (const [i, vector] of this.#told.entries()) now[i]?.join(vector);\n    this.#told = now;\n",
     },
-    { file: "src/api/http/records/feed.ts", find: "await this.#arrival();", replace: "void this.#arrival;" },
+    { file: "src/db/changes/feed.ts", find: "await this.#arrival();", replace: "void this.#arrival;" },
   ],
 };
 
@@ -77,7 +77,7 @@ const ofReaders: readonly Mutant[] = [
     "if (this.#wants(key)) changed.set(rowId(key), key);",
     "if (nowMs < 0 && this.#wants(key)) changed.set(rowId(key), key);",
   ]),
-  inFile("src/api/http/records/feed.ts")("promise-reader-misses-a-policy", drawn(160), [
+  inFile("src/db/changes/feed.ts")("promise-reader-misses-a-policy", drawn(160), [
     "this.#policies = from ? from.policies : this.#policiesNow;",
     "this.#policies = this.#policiesNow;",
   ]),
@@ -90,7 +90,7 @@ const ofReaders: readonly Mutant[] = [
     ["        this.isReady = false;\n        await", "        await"],
   ),
   changes("promise-returning-node-tells-old-records", drawn(28), [
-    "await mustBeReadable(api);",
+    "await mustBeReadable(local);",
     "void mustBeReadable;",
   ]),
   inFile("src/api/http/documents/routes.ts")("promise-returning-node-shows-old-documents", drawn(1097), [

@@ -1,9 +1,9 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { StreamRoom } from "../../src/api/http/auth/stream-budget.ts";
-import { TOLD_AT_ONCE } from "../../src/api/http/records/followers.ts";
 import { LruMap } from "../../src/core/kernel/lru-map.ts";
+import { TOLD_AT_ONCE } from "../../src/db/changes/followers.ts";
 import { MAX_FEED_CHARS, MAX_SESSIONS, MAX_TOKEN_CHARS } from "../../src/db/consistency/tokens.ts";
 import { ChangedKeys } from "../../src/replica/read/changed-keys.ts";
+import { StreamRoom } from "../../src/security/auth/stream-budget.ts";
 import { JWT_CHARS_MAX } from "../../src/security/oidc/jwt.ts";
 import { settingsOf } from "../config/settings-of.ts";
 import { type Json, until } from "../http/harness.ts";

@@ -23,7 +23,7 @@ import { figureRoutes } from "./metrics-routes.ts";
 import { moveRoutes } from "./placement/moves.ts";
 import { rebalanceRoutes } from "./placement/rebalance.ts";
 import { placementRoutes } from "./placement/routes.ts";
-import { makeChanges } from "./records/changes.ts";
+import { watchChanges } from "./records/changes.ts";
 import { exportRecords } from "./records/export.ts";
 import { keyHistory } from "./records/history.ts";
 import { holds } from "./records/holds.ts";
@@ -312,7 +312,7 @@ function changeRoutes(api: Api): Route[] {
       headers: ["Last-Event-ID"],
       answers: { 200: "events without an end" },
       types: ["text/event-stream", "application/x-ndjson"],
-      handle: makeChanges(api),
+      handle: (call) => watchChanges(api, call),
     },
   ];
 }

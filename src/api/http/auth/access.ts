@@ -12,13 +12,13 @@ import { JOBS_PER_TURN, Pace } from "../../../runtime/env/pace.ts";
 import { fillIn } from "../../../security/auth/key-rules.ts";
 import { ANONYMOUS, EVERYBODY, Principal } from "../../../security/auth/principal.ts";
 import { letGo } from "../../../security/auth/rate-limiter.ts";
+import { StreamRoom } from "../../../security/auth/stream-budget.ts";
 import { isJwt, JwtRefused } from "../../../security/oidc/jwt.ts";
 import type { HttpDeps } from "../deps.ts";
 import type { HttpRequest } from "../request/request.ts";
 import { isOwnPage } from "./host-guard.ts";
 import { Persons } from "./persons.ts";
 import { Meters } from "./rate-limiters.ts";
-import { StreamRoom } from "./stream-budget.ts";
 
 /** Tokens whose holders are cached, so that the agreed state needn't be searched; the least used are forgotten. */
 const KNOWN_MAX = 4_096;

@@ -20,7 +20,7 @@ export class AgreedStream {
     this.#api = api;
     this.#news = news;
     this.#count = count;
-    // Nothing is subscribed until somebody reads, as in api/http/handler/event-queue.ts.
+    // Nothing is subscribed until somebody reads, as in db/event-queue.ts.
     this.body = new ReadableStream<Uint8Array>(
       { pull: (controller) => this.#pull(controller), cancel: () => this.#close() },
       { highWaterMark: 0 },

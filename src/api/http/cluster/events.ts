@@ -1,9 +1,9 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { EventQueue, type Push } from "../../../db/event-queue.ts";
 import type { View } from "../../../db/values/json.ts";
 import type { ConflictChange, ReplicaEvent } from "../../../replica/api.ts";
 import type { MemberChange, MemberView } from "../deps.ts";
 import { type Api, rfc3339 } from "../handler/api.ts";
-import { EventQueue, type Push } from "../handler/event-queue.ts";
 import { eventStream, MAX_STREAMS } from "../handler/sse.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
 import { nodeViews } from "./cluster.ts";

@@ -1,9 +1,9 @@
 import { nodeOfActor } from "../../../core/kernel/ids.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { EventQueue, type Push } from "../../../db/event-queue.ts";
 import { onLeaving } from "../../../db/router/bucket-home.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, baseHeaders, rfc3339 } from "../handler/api.ts";
-import { EventQueue, type Push } from "../handler/event-queue.ts";
 import { MAX_STREAMS } from "../handler/sse.ts";
 import { checkParameters, type HttpRequest, type Query } from "../request/request.ts";
 

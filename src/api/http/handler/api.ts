@@ -34,12 +34,17 @@ export interface Api extends HttpDeps, Omit<LocalShard, keyof HttpDeps> {
 export function makeApi(deps: HttpDeps): Api {
   const { config, env } = deps;
   const requests = new RequestFigures();
-  const db = openDatabase({ ...deps, noteNotMet: (kind, level) => requests.noteNotMet(kind, level) });
+  const access = new Access(config, deps);
+  const db = openDatabase({
+    ...deps,
+    streamRoom: access.room,
+    noteNotMet: (kind, level) => requests.noteNotMet(kind, level),
+  });
   return {
     ...db.router.everywhere,
     ...deps,
     db,
-    access: new Access(config, deps),
+    access,
     requests,
     load: new LoadWatch(requests, deps.replica, env.clock, deps.placement?.shards),
     startedMs: env.clock.wallMs(),

@@ -1,11 +1,7 @@
-import { toJson, type View } from "../../../db/values/json.ts";
 import type { HttpRequest } from "../request/request.ts";
 import { type Api, baseHeaders } from "./api.ts";
 
-/** Streams of each kind that a node serves at once. A higher limit would allow more consoles; each stream costs a connection. */
-export const MAX_STREAMS = 64;
-/** Shorter than the idle times of proxies (60 s and more). */
-export const HEARTBEAT_MS = 15_000;
+export { eventText, HEARTBEAT_MS, MAX_STREAMS } from "../../../db/event-queue.ts";
 
 /** @param body the events, as they happen */
 export function eventStream(api: Api, call: HttpRequest, body: ReadableStream<Uint8Array>): Response {
@@ -17,8 +13,4 @@ export function eventStream(api: Api, call: HttpRequest, body: ReadableStream<Ui
     "x-accel-buffering": "no",
   };
   return new Response(body, { headers });
-}
-
-export function eventText(name: string, view: View): string {
-  return `event: ${name}\ndata: ${toJson(view)}\n\n`;
 }

@@ -1,5 +1,4 @@
 import { BACKUPS } from "./backups/subject.ts";
-import { CHANGES } from "./changes/changes.ts";
 import { CONFLICTS } from "./conflicts/ways.ts";
 import { KEYS } from "./keys.ts";
 import { LOOKING } from "./looking.ts";
@@ -8,4 +7,4 @@ import { RECORDS } from "./records/subject.ts";
 import type { Subject } from "./way.ts";
 
 /** Each subject of the API whose calls are about data. */
-export const SUBJECTS: readonly Subject[] = [KEYS, CONFLICTS, LOOKING, QUERIES, RECORDS, CHANGES, BACKUPS];
+export const SUBJECTS: readonly Subject[] = [KEYS, CONFLICTS, LOOKING, QUERIES, RECORDS, BACKUPS];

@@ -1,8 +1,8 @@
 import { areSame } from "../../../core/kernel/key-ranges.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { grantsText, type Principal } from "../../../security/auth/principal.ts";
+import { charsOf, type Seat } from "../../../security/auth/stream-budget.ts";
 import type { Looked } from "../auth/access.ts";
-import { charsOf, type Seat } from "../auth/stream-budget.ts";
 import type { Api } from "../handler/api.ts";
 import type { Right, Route } from "../handler/route.ts";
 import type { HttpRequest } from "../request/request.ts";

@@ -1,8 +1,8 @@
 import type { Shard } from "../../../../cluster/placement/shard-map.ts";
 import { fromUtf8 } from "../../../../core/kernel/bytes.ts";
+import type { Push } from "../../../../db/event-queue.ts";
 import { RawJson } from "../../../../db/values/json.ts";
 import { isPassing } from "../../../../replica/api.ts";
-import type { Push } from "../../handler/event-queue.ts";
 import { linesOf, OF_NODE } from "../../request/lines.ts";
 import { type Addressed, responseOf } from "../carried.ts";
 import { mustBeAnswered } from "../json-calls.ts";

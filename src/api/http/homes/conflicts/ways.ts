@@ -5,6 +5,7 @@ import { ProblemError } from "../../../../core/kernel/problem-error.ts";
 import type { ControlState } from "../../../../core/metadata/state.ts";
 import { shardNameOf } from "../../../../db/conflicts/ids.ts";
 import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
+import { EventQueue } from "../../../../db/event-queue.ts";
 import { RawJson, toJson } from "../../../../db/values/json.ts";
 import { Unavailable } from "../../../../replica/api.ts";
 import type { OpeningCount } from "../../../../storage/store.ts";
@@ -20,7 +21,6 @@ import {
 import { findConflict, type OpenConflict } from "../../conflicts/open-conflict.ts";
 import { type Rule, ruleOf, settleByRule } from "../../conflicts/resolve.ts";
 import type { Api } from "../../handler/api.ts";
-import { EventQueue } from "../../handler/event-queue.ts";
 import { eventStream, MAX_STREAMS } from "../../handler/sse.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
 import { type Addressed, type Answer, callWith } from "../carried.ts";

@@ -1,19 +1,21 @@
-import { isMarkKey } from "../../../core/kernel/device-mark-keys.ts";
-import { type FeedPlace, policyMark, type Scope } from "../../../db/changes/feed-token.ts";
-import { namesIn } from "../../../db/records/device-marks.ts";
-import { whyGone } from "../../../db/records/gone.ts";
-import { isServedBy } from "../../../db/router/bucket-home.ts";
-import { toJson } from "../../../db/values/json.ts";
-import { recordLine } from "../../../db/values/record-line.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import type { ChangedKeys, Reached, ReadResult } from "../../../replica/api.ts";
-import type { Timer } from "../../../runtime/env/env.ts";
-import { covers, scanning } from "../../../security/auth/covered-keys.ts";
-import type { OpeningPlace, RowKey } from "../../../storage/store.ts";
-import type { Api } from "../handler/api.ts";
-import { HEARTBEAT_MS } from "../handler/sse.ts";
+import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
+import type { ChangedKeys, Reached, ReadResult } from "../../replica/api.ts";
+import type { Timer } from "../../runtime/env/env.ts";
+import { covers, scanning } from "../../security/auth/covered-keys.ts";
+import type { OpeningPlace, RowKey } from "../../storage/store.ts";
+import { HEARTBEAT_MS } from "../event-queue.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { namesIn } from "../records/device-marks.ts";
+import { whyGone } from "../records/gone.ts";
+import { isServedBy } from "../router/bucket-home.ts";
+import { toJson } from "../values/json.ts";
+import { recordLine } from "../values/record-line.ts";
+import type { RecordView } from "../values/record-view.ts";
 import type { Form } from "./feed-forms.ts";
+import { type FeedPlace, policyMark, type Scope } from "./feed-token.ts";
 import { type Following, followScope } from "./followers.ts";
+
+// The change feed of one replica: a snapshot, then each changed record as it is now. It is pulled, so a slow reader costs only a set of keys.
 
 const PAGE = { limit: 200, maxBytes: 2 ** 20 };
 /** More than a device has: one mark for each shard that its bucket has lived in. */
@@ -47,7 +49,7 @@ export interface FeedOptions {
 /** What one replica tells one reader of changes. Each piece is made when the reader asks for it. The feed ends when its bucket gets
  *  another home. */
 export class Feed {
-  readonly #api: Api;
+  readonly #local: LocalShard;
   readonly #o: FeedOptions;
   readonly #page: typeof PAGE;
   readonly #noted: ChangedKeys;
@@ -63,9 +65,9 @@ export class Feed {
   #ended = false;
   onEnd: () => void = () => {};
 
-  constructor(api: Api, options: FeedOptions) {
+  constructor(local: LocalShard, options: FeedOptions) {
     const { scope, pieceBytes = PAGE.maxBytes } = options;
-    this.#api = api;
+    this.#local = local;
     this.#o = options;
     this.#page = { ...PAGE, maxBytes: Math.min(PAGE.maxBytes, pieceBytes) };
     const { marks } = scope;
@@ -73,8 +75,8 @@ export class Feed {
       bucket === scope.bucket &&
       (marks && isMarkKey(key) ? key.startsWith(marks) : key.startsWith(scope.prefix) && covers(scope.ranges, key));
     const from = typeof options.from === "string" ? null : options.from;
-    this.#noted = api.replica.changes(wants, from?.reached.seen ?? null, from?.reached, Boolean(marks));
-    this.#following = followScope(api, scope, {
+    this.#noted = local.replica.changes(wants, from?.reached.seen ?? null, from?.reached, Boolean(marks));
+    this.#following = followScope(local, scope, {
       onCommit: (event) => {
         // While the clock was wrong, this reader may have been told that the record still exists.
         if (event.isKnown && !this.#noted.wasClockSet()) return;
@@ -111,7 +113,7 @@ export class Feed {
   }
 
   get #hasMoved(): boolean {
-    return !isServedBy(this.#api, this.#o.scope.bucket, this.#api.shard);
+    return !isServedBy(this.#local, this.#o.scope.bucket, this.#local.shard);
   }
 
   async *#tell(): AsyncGenerator<Piece, void> {
@@ -135,7 +137,7 @@ export class Feed {
   /** Waits for values that this reader saw at another node: mostly they are on their way here. */
   async #arrival(): Promise<void> {
     const { ahead } = this.#changes.reached;
-    if (ahead.length > 0 && !this.#changes.isLost) await this.#api.replica.waitFor(ahead, ARRIVAL_MS);
+    if (ahead.length > 0 && !this.#changes.isLost) await this.#local.replica.waitFor(ahead, ARRIVAL_MS);
   }
 
   /** Changes are recorded from the moment before the first page on, and sent after the pages. So the reader ends with the present
@@ -148,10 +150,10 @@ export class Feed {
     for (let after: RowKey | null | undefined; after !== null; ) {
       const { bucket, prefix, ranges } = this.#o.scope;
       const range = { bucket, prefix, ...this.#page };
-      const { rows, next } = await scanning(this.#api.replica, ranges).scan(
+      const { rows, next } = await scanning(this.#local.replica, ranges).scan(
         after ? { ...range, after: after.key } : range,
       );
-      const texts = rows.map((row) => this.#record(row, this.#api.factsOf(row, row)));
+      const texts = rows.map((row) => this.#record(row, this.#local.factsOf(row, row)));
       this.#changes.wasClockSet(); // the clock may be right again by the next page
       if (texts.some((text) => text !== "")) yield { text: texts.join("") };
       after = next;
@@ -164,7 +166,7 @@ export class Feed {
   async *#marks(): AsyncGenerator<Piece, void> {
     const { bucket, marks: prefix } = this.#o.scope;
     if (!prefix) return;
-    const { rows } = await this.#api.replica.scan({ bucket, prefix, ...MARKS }, true);
+    const { rows } = await this.#local.replica.scan({ bucket, prefix, ...MARKS }, true);
     if (rows.length > 0) yield { text: rows.map((read) => this.#mark(read)).join("") };
   }
 
@@ -179,12 +181,12 @@ export class Feed {
   }
 
   async #gone({ bucket, key }: RowKey, read: ReadResult): Promise<string> {
-    const { id, ...more } = await whyGone(this.#api, { bucket, key }, read);
+    const { id, ...more } = await whyGone(this.#local, { bucket, key }, read);
     return this.#o.form.event("deleted", toJson({ bucket, key, ...more }), null, id);
   }
 
   get #policiesNow(): number {
-    return policyMark(this.#api.policies.markOf(this.#o.scope.bucket));
+    return policyMark(this.#local.policies.markOf(this.#o.scope.bucket));
   }
 
   get #isOutdated(): boolean {
@@ -197,10 +199,10 @@ export class Feed {
     const policies = this.#policiesNow;
     const of = { order: "key", bucket, prefix, tags: [], ...this.#page } as const;
     for (let after: OpeningPlace | null | undefined; after !== null; ) {
-      const { rows, next } = await this.#api.replica.conflicts({ ...of, ...(after && { after }) });
+      const { rows, next } = await this.#local.replica.conflicts({ ...of, ...(after && { after }) });
       const texts = rows
         .filter(({ key }) => covers(ranges, key))
-        .map((row) => this.#record(row, this.#api.factsOf(row, row)));
+        .map((row) => this.#record(row, this.#local.factsOf(row, row)));
       if (texts.some((text) => text !== "")) yield { text: texts.join("") };
       after = next;
     }
@@ -209,7 +211,7 @@ export class Feed {
   }
 
   #place(reached: Reached = this.#changes.reached): FeedPlace {
-    this.#placeMs = this.#api.env.clock.monotonicMs();
+    this.#placeMs = this.#local.env.clock.monotonicMs();
     this.#hasPlace = true;
     return { reached, policies: this.#policies };
   }
@@ -231,12 +233,12 @@ export class Feed {
         yield { before: before(), text };
         text = "";
       }
-      const read = await this.#api.replica.read(key);
+      const read = await this.#local.replica.read(key);
       if (isMarkKey(key.key)) {
         text += this.#mark(read);
         continue;
       }
-      const facts = this.#api.factsOf(key, read);
+      const facts = this.#local.factsOf(key, read);
       text += facts ? this.#record(key, facts) : await this.#gone(key, read);
     }
     const isWhole = !this.#changes.wasClockSet() && !this.#changes.hasAnyChanged(keys);
@@ -250,12 +252,12 @@ export class Feed {
       this.#wake = resolve;
     });
     if (this.#hasNews || this.#isOutdated || this.#ended) return;
-    if (this.#api.env.clock.monotonicMs() - this.#placeMs >= TOKEN_MS) yield* this.#news();
+    if (this.#local.env.clock.monotonicMs() - this.#placeMs >= TOKEN_MS) yield* this.#news();
     else yield { text: "" };
   }
 
   #beat(): void {
-    this.#heartbeat = this.#api.env.timers.after(HEARTBEAT_MS, () => {
+    this.#heartbeat = this.#local.env.timers.after(HEARTBEAT_MS, () => {
       this.#beat();
       this.#following.wake();
     });

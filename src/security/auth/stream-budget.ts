@@ -1,6 +1,6 @@
-import type { RuleRange } from "../../../core/kernel/key-ranges.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { Principal } from "../../../security/auth/principal.ts";
+import type { RuleRange } from "../../core/kernel/key-ranges.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import type { Principal } from "./principal.ts";
 
 /** The part of the heap that lasting calls may take. */
 const SHARE_OF_HEAP = 2 / 3;

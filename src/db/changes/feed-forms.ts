@@ -32,3 +32,10 @@ export const LINES: Form = {
   },
   heartbeat: "\n",
 };
+
+/** The text of a stream, which is made as fast as the reader reads. */
+export interface Texts {
+  /** Resolves with null at the stream's end. */
+  next(): Promise<string | null>;
+  end(): void;
+}

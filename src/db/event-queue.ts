@@ -1,12 +1,21 @@
-import { utf8 } from "../../../core/kernel/bytes.ts";
-import type { View } from "../../../db/values/json.ts";
-import type { Timer, Timers } from "../../../runtime/env/env.ts";
-import { eventText, HEARTBEAT_MS } from "./sse.ts";
+import { utf8 } from "../core/kernel/bytes.ts";
+import type { Timer, Timers } from "../runtime/env/env.ts";
+import { toJson, type View } from "./values/json.ts";
 
+// A bounded queue of server-sent events. Holders send other nodes the same text that clients get.
+
+/** Streams of each kind that a node serves at once. A higher limit would allow more consoles; each stream costs a connection. */
+export const MAX_STREAMS = 64;
+/** Shorter than the idle times of proxies (60 s and more). */
+export const HEARTBEAT_MS = 15_000;
 /** Events that wait for a slow reader. Beyond this limit the oldest are dropped, and the stream says how many. */
 const MAX_QUEUED = 256;
 
 export type Push = (name: string, view: View) => void;
+
+export function eventText(name: string, view: View): string {
+  return `event: ${name}\ndata: ${toJson(view)}\n\n`;
+}
 
 /** A stream of events (SSE) for one reader. */
 export class EventQueue {

@@ -1,12 +1,14 @@
-import { isMarkKey } from "../../../core/kernel/device-mark-keys.ts";
-import { KeyIndex } from "../../../core/kernel/key-index.ts";
-import { under } from "../../../core/kernel/key-ranges.ts";
-import type { Scope } from "../../../db/changes/feed-token.ts";
-import { isServedBy } from "../../../db/router/bucket-home.ts";
-import type { ReplicaApi, ReplicaEvent } from "../../../replica/api.ts";
-import { Pace } from "../../../runtime/env/pace.ts";
-import type { Api } from "../handler/api.ts";
+import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
+import { KeyIndex } from "../../core/kernel/key-index.ts";
+import { under } from "../../core/kernel/key-ranges.ts";
+import type { ReplicaApi, ReplicaEvent } from "../../replica/api.ts";
+import { Pace } from "../../runtime/env/pace.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { isServedBy } from "../router/bucket-home.ts";
 import { Backlog } from "./backlog.ts";
+import type { Scope } from "./feed-token.ts";
+
+// Fan-out of commits to the readers of a replica. It is paced, so that thousands of readers never take one long turn of the event loop.
 
 type Commit = Pick<Extract<ReplicaEvent, { readonly kind: "committed" }>, "key" | "isKnown">;
 type Listener = (commit: Commit) => void;
@@ -56,13 +58,13 @@ const all = new WeakMap<ReplicaApi, Followers>();
 /** All readers of a replica share one subscription, so a commit costs nothing for the readers of other keys. The readers of a bucket share
  *  one look at each new configuration. */
 export function followScope(
-  api: Api,
+  local: LocalShard,
   { bucket, prefix, ranges, marks }: Scope,
   { onCommit, onTurn }: Reader,
 ): Following {
-  const followers = all.get(api.replica) ?? begin(api);
+  const followers = all.get(local.replica) ?? begin(local);
   const { buckets, ofMarks, pace } = followers;
-  const own = buckets.get(bucket) ?? beginBucket(api, bucket, pace);
+  const own = buckets.get(bucket) ?? beginBucket(local, bucket, pace);
   buckets.set(bucket, own);
   const { catchUp, stop: stopReading } = own.backlog.read(onCommit);
   const inOrder: Listener = (commit) => {
@@ -85,25 +87,25 @@ export function followScope(
     own.stop();
     buckets.delete(bucket);
     if (buckets.size > 0) return;
-    all.delete(api.replica);
+    all.delete(local.replica);
     followers.stop();
   };
   return { wake, catchUp, stop };
 }
 
-function beginBucket(api: Api, bucket: string, pace: Pace): OfBucket {
+function beginBucket(local: LocalShard, bucket: string, pace: Pace): OfBucket {
   const wakes = new Set<() => void>();
-  const policiesNow = (): string => api.policies.markOf(bucket);
+  const policiesNow = (): string => local.policies.markOf(bucket);
   let policies = policiesNow();
-  const stop = api.plane.onChange(() => {
+  const stop = local.plane.onChange(() => {
     const before = policies;
     policies = policiesNow();
-    if (policies !== before || !isServedBy(api, bucket, api.shard)) for (const wake of [...wakes]) wake();
+    if (policies !== before || !isServedBy(local, bucket, local.shard)) for (const wake of [...wakes]) wake();
   });
   return { index: new KeyIndex(), backlog: new Backlog(pace), wakes, stop };
 }
 
-function begin({ replica, env }: Api): Followers {
+function begin({ replica, env }: LocalShard): Followers {
   const [buckets, ofMarks] = [new Map<string, OfBucket>(), new KeyIndex<Listener>()];
   const stop = replica.subscribe((event) => {
     if (event.kind !== "committed") return;

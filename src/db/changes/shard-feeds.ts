@@ -1,7 +1,18 @@
-import { z } from "@hono/zod-openapi";
-import type { Shard } from "../../../../cluster/placement/shard-map.ts";
-import type { HeldShard } from "../../../../cluster/placement/shards/held-shard.ts";
-import { EMPTY_BYTES, fromUtf8, utf8 } from "../../../../core/kernel/bytes.ts";
+import { z } from "zod";
+import type { Shard } from "../../cluster/placement/shard-map.ts";
+import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
+import { EMPTY_BYTES, fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
+import { Unavailable } from "../../replica/api.ts";
+import type { Channel, Message } from "../../runtime/transport/channels.ts";
+import { count, parseBody } from "../../runtime/transport/frames.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
+import { rangesSchema } from "../../security/auth/covered-keys.ts";
+import { bytesAtHolder } from "../../security/auth/stream-budget.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import type { Router } from "../router/router.ts";
+import { withShown } from "./device-vectors.ts";
+import { Feed, type FeedOptions, isEmpty, type Piece } from "./feed.ts";
+import { EVENTS, LINES } from "./feed-forms.ts";
 import {
   fromFull,
   fromShort,
@@ -10,18 +21,9 @@ import {
   type Start,
   shardPlaceOf,
   startSchema,
-} from "../../../../db/changes/home-places.ts";
-import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
-import { Unavailable } from "../../../../replica/api.ts";
-import type { Channel, Message } from "../../../../runtime/transport/channels.ts";
-import { count, parseBody } from "../../../../runtime/transport/frames.ts";
-import { LinkError } from "../../../../runtime/transport/link.ts";
-import { rangesSchema } from "../../../../security/auth/covered-keys.ts";
-import { bytesAtHolder } from "../../auth/stream-budget.ts";
-import { Feed, type FeedOptions, isEmpty, type Piece } from "../../records/feed.ts";
-import { EVENTS, LINES } from "../../records/feed-forms.ts";
-import type { ShardCalls } from "../shard-calls.ts";
-import { withShown } from "./shown.ts";
+} from "./home-places.ts";
+
+// Streaming RPC for the feed of one shard, with credit-based flow control.
 
 const KIND = "changes";
 /** Feeds that a holder serves of one shard, for the readers of all nodes. */
@@ -66,12 +68,12 @@ export interface ShardFeed extends Pieces {
 
 /** Opens the feeds of shards, here or at a holder, and serves this node's shards to other nodes. */
 export class ShardFeeds {
-  readonly #calls: ShardCalls;
+  readonly #router: Router;
   readonly #open = new WeakMap<HeldShard, number>();
 
-  constructor(calls: ShardCalls) {
-    this.#calls = calls;
-    calls.placement.sending.serve(KIND, (held, channel, first) => this.#serve(held, channel, first));
+  constructor(router: Router) {
+    this.#router = router;
+    router.everywhere.placement?.sending.serve(KIND, (held, channel, first) => this.#serve(held, channel, first));
   }
 
   /** Rejects with a 503 if no holder takes the reader.
@@ -87,15 +89,15 @@ export class ShardFeeds {
   }
 
   async #openAt(shard: Shard, asked: FeedAsked, node: string | undefined): Promise<ShardFeed> {
-    const reached = await this.#calls.placement.sending.ask(shard, { kind: KIND, head: asked, mayRepeat: true, node });
+    const reached = await this.#router.placement.sending.ask(shard, { kind: KIND, head: asked, mayRepeat: true, node });
     if (!reached.here) return carriedFeed(reached.node, reached.channel, reached.first);
     const { here } = reached;
     if (node !== undefined && !here.isReady) throw new Unavailable("catching-up", `${shard.name} is not ready here`);
-    await mustBeReadable(this.#calls.apiOf(here));
+    await mustBeReadable(this.#router.localShard(here));
     if (this.#isFull(here))
       throw new Unavailable("too-many-streams", `a holder serves at most ${FEEDS_MAX} readers of shard ${shard.name}`);
     const bytes = bytesAtHolder(asked.scope.ranges, false);
-    if (!this.#calls.api.access.room.fits(bytes))
+    if (!this.#router.everywhere.streamRoom.fits(bytes))
       throw new Unavailable(
         "too-many-streams",
         `a holder of shard ${shard.name} has no memory left for this reader's rules`,
@@ -112,13 +114,13 @@ export class ShardFeeds {
 
   async #piecesOf(held: HeldShard, asked: FeedAsked, ruleBytes: number): Promise<Pieces> {
     const { scope, isLines, start, pieceBytes } = asked;
-    const api = this.#calls.apiOf(held);
+    const local = this.#router.localShard(held);
     const from = await this.#placeOf(held, start);
-    const feed = new Feed(api, { scope, from, pieceBytes, form: isLines ? LINES : EVENTS });
+    const feed = new Feed(local, { scope, from, pieceBytes, form: isLines ? LINES : EVENTS });
     const note = (more: number): void => void this.#open.set(held, (this.#open.get(held) ?? 0) + more);
     let stop = (): void => {};
     note(1);
-    const leave = this.#calls.api.access.room.add(ruleBytes);
+    const leave = this.#router.everywhere.streamRoom.add(ruleBytes);
     feed.onEnd = () => {
       note(-1);
       leave();
@@ -130,10 +132,10 @@ export class ShardFeeds {
         const piece = await feed.next().catch((error: unknown) => this.#failed(held, feed, error));
         if (!piece) return null;
         if (isEmpty(piece)) continue;
-        const [before, after] = [piece.before, piece.after].map((one) => one && shardPlaceOf(api.env.sha256, one));
+        const [before, after] = [piece.before, piece.after].map((one) => one && shardPlaceOf(local.env.sha256, one));
         if (!scope.marks || !piece.after || !after) return { ...piece, before, after };
         const failed = (error: unknown): null => this.#failed(held, feed, error);
-        const ofDevice = await withShown(api, scope, piece.after, after).catch(failed);
+        const ofDevice = await withShown(local, scope, piece.after, after).catch(failed);
         return ofDevice && { ...piece, before, after: ofDevice };
       }
     };
@@ -143,7 +145,7 @@ export class ShardFeeds {
   /** Another holder may be able to read what this one can't. */
   #failed(held: HeldShard, feed: Feed, error: unknown): null {
     feed.end();
-    const { log } = this.#calls.api.env;
+    const { log } = this.#router.everywhere.env;
     if (held.isServing && !(error instanceof Unavailable))
       log.error("changes.failed", { shard: held.shard.name, failure: error instanceof Error ? error.stack : "" });
     return null;
@@ -156,14 +158,14 @@ export class ShardFeeds {
       if (held.isServing) throw error;
       return null;
     });
-    return (seen && fromShort(this.#calls.api.env.sha256, start, seen)) ?? "snapshot";
+    return (seen && fromShort(this.#router.everywhere.env.sha256, start, seen)) ?? "snapshot";
   }
 
   /** The asking node answers each piece once it has passed it on. A channel's own window is too wide for a reader of many shards. */
   async #serve(held: HeldShard, channel: Channel, first: Message): Promise<void> {
     const asked = parseBody(askedSchema, first.head);
     const ruleBytes = bytesAtHolder(asked.scope.ranges, true);
-    if (!held.isReady || this.#isFull(held) || !this.#calls.api.access.room.fits(ruleBytes))
+    if (!held.isReady || this.#isFull(held) || !this.#router.everywhere.streamRoom.fits(ruleBytes))
       return channel.refuse("not-ready");
     const pieces = await this.#piecesOf(held, asked, ruleBytes);
     const stop = held.onEnd(() => channel.close("the node no longer holds this shard"));

@@ -1,13 +1,14 @@
-import type { Shard } from "../../../../cluster/placement/shard-map.ts";
-import type { Scope } from "../../../../db/changes/feed-token.ts";
-import { type Resumed, type Told, tellerMark } from "../../../../db/changes/home-places.ts";
-import { problemOf } from "../../../../db/problems.ts";
-import { toJson } from "../../../../db/values/json.ts";
-import type { Env, Timer } from "../../../../runtime/env/env.ts";
-import { HEARTBEAT_MS } from "../../handler/sse.ts";
-import type { Texts } from "../../records/changes.ts";
-import { ANEW, type Form } from "../../records/feed-forms.ts";
+import type { Shard } from "../../cluster/placement/shard-map.ts";
+import type { Env, Timer } from "../../runtime/env/env.ts";
+import { HEARTBEAT_MS } from "../event-queue.ts";
+import { problemOf } from "../problems.ts";
+import { toJson } from "../values/json.ts";
+import { ANEW, type Form, type Texts } from "./feed-forms.ts";
+import type { Scope } from "./feed-token.ts";
+import { type Resumed, type Told, tellerMark } from "./home-places.ts";
 import type { ShardFeed, ShardPiece } from "./shard-feeds.ts";
+
+// Fan-in of the feeds of a home's shards, with failover between holders.
 
 /** While one shard is in the middle of a group, the others wait this long at most. More: a shard whose records never rest delays the
  *  others longer; less: under load tokens come less often. */

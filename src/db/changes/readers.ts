@@ -1,0 +1,36 @@
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import type { Principal } from "../../security/auth/principal.ts";
+import type { Form } from "./feed-forms.ts";
+import type { Scope } from "./feed-token.ts";
+
+// Admission control for change feeds. A node has one count, wherever the readers' buckets live.
+
+/** Readers of whole buckets that a node serves at once. More would allow more live screens; each commit may be told to each of them. */
+const READERS_MAX = 1_000;
+/** Readers who may read only some keys. A commit costs nothing for those who may not read it. */
+const READERS_OF_KEYS_MAX = 10_000;
+
+/** What a reader follows, within its rights. */
+export interface Subscription {
+  readonly scope: Scope;
+  readonly form: Form;
+  /** A token, or `now`. Null asks for a snapshot. */
+  readonly since: string | null;
+}
+
+/** Counts readers. The two kinds are counted apart, so that persons take no room from an application's servers. */
+export class Readers {
+  readonly #whole = { count: 0, max: READERS_MAX, what: "readers of changes" };
+  readonly #ofKeys = { count: 0, max: READERS_OF_KEYS_MAX, what: "readers of changes with rules on keys" };
+
+  /** Counts a reader until the returned function is called. Throws 503 if there is no room. */
+  take(caller: Principal, bucket: string): () => void {
+    const kind = caller.may("read", bucket) ? this.#whole : this.#ofKeys;
+    if (kind.count >= kind.max)
+      throw new ProblemError("too-many-streams", `this node serves at most ${kind.max} ${kind.what}`);
+    kind.count += 1;
+    return () => {
+      kind.count -= 1;
+    };
+  }
+}
