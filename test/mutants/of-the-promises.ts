@@ -24,7 +24,7 @@ const ofEnds: readonly Mutant[] = [
     "return tableRow(",
     "return (found.expiresMs ?? Number.POSITIVE_INFINITY) < this.#o.env.clock.wallMs() ? null : tableRow(",
   ]),
-  inFile("src/api/http/conflicts/undo.ts")(
+  inFile("src/db/conflicts/undo.ts")(
     "promise-undo-forgets-ends",
     drawn(1373),
     ["?? Number.POSITIVE_INFINITY) > nowMs);", "?? Number.POSITIVE_INFINITY) > 0 * nowMs);"],

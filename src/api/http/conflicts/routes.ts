@@ -2,9 +2,9 @@ import type { Api } from "../handler/api.ts";
 import { read } from "../handler/read-forwarding.ts";
 import { HEADERS, type Route } from "../handler/route.ts";
 import { bringBackSchema, resolveAllSchema, resolveSchema } from "../handler/schemas.ts";
-import { CONFLICT_FILTERS, getConflict, listConflicts, makeConflictEvents, summarizeConflicts } from "./conflicts.ts";
-import { resolveConflict, resolveConflicts } from "./resolve.ts";
-import { getSettled, undoSettling } from "./undo.ts";
+import { CONFLICT_FILTERS, getConflict, listConflicts, makeConflictEvents, summarizeConflicts } from "../../../db/conflicts/listing.ts";
+import { resolveConflict, resolveConflicts } from "../../../db/conflicts/resolve.ts";
+import { getSettled, undoSettling } from "../../../db/conflicts/undo.ts";
 
 const JSON_BODY = "application/json";
 const PAGE = ["order", "cursor", "limit"];

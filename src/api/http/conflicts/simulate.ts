@@ -7,7 +7,7 @@ import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import { readSmallJson, stateOf } from "../handler/control.ts";
 import { type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
 import { placeOf } from "./policies.ts";
-import { type Difference, Simulation } from "./simulation.ts";
+import { type Difference, Simulation } from "../../../db/conflicts/simulation.ts";
 
 const NDJSON = "application/x-ndjson";
 

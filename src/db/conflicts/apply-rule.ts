@@ -1,13 +1,13 @@
-import { dotKey } from "../../../../crdt/index.ts";
-import type { Choice, Conflict } from "../../../core/conflicts/conflict.ts";
-import { latest } from "../../../core/conflicts/orderings.ts";
-import { showRegister } from "../../../core/conflicts/resolution-rules.ts";
-import { nodeOfActor } from "../../../core/kernel/ids.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { lineageOf } from "../../../db/conflicts/lineage.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import type { Api } from "../handler/api.ts";
-import type { ResolveBody } from "../handler/schemas.ts";
+import { dotKey } from "../../../crdt/index.ts";
+import type { Choice, Conflict } from "../../core/conflicts/conflict.ts";
+import { latest } from "../../core/conflicts/orderings.ts";
+import { showRegister } from "../../core/conflicts/resolution-rules.ts";
+import { nodeOfActor } from "../../core/kernel/ids.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { lineageOf } from "./lineage.ts";
+import type { RecordView } from "../values/record-view.ts";
+import type { Api } from "../../api/http/handler/api.ts";
+import type { ResolveBody } from "../../api/http/handler/schemas.ts";
 import type { OpenConflict } from "./open-conflict.ts";
 
 export type Take = NonNullable<ResolveBody["take"]>;

@@ -1,12 +1,12 @@
-import { allShards, EVERYWHERE, type Shard, shardsOfBucket } from "../../../../cluster/placement/shard-map.ts";
-import { ProblemError } from "../../../../core/kernel/problem-error.ts";
-import { isInside } from "../../../../core/metadata/homes.ts";
-import type { ControlState } from "../../../../core/metadata/state.ts";
-import type { View } from "../../../../db/values/json.ts";
-import { Unavailable } from "../../../../replica/api.ts";
-import type { Addressed } from "../carried.ts";
-import { jsonFrom } from "../json-calls.ts";
-import type { ShardCalls } from "../shard-calls.ts";
+import { allShards, EVERYWHERE, type Shard, shardsOfBucket } from "../../cluster/placement/shard-map.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { isInside } from "../../core/metadata/homes.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import type { View } from "../values/json.ts";
+import { Unavailable } from "../../replica/api.ts";
+import type { Addressed } from "../../api/http/homes/carried.ts";
+import { jsonFrom } from "../../api/http/homes/json-calls.ts";
+import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
 
 /** The replicas in which a call looks for conflicts. */
 export interface Scope {

@@ -1,13 +1,13 @@
-import type { Row } from "../../../../crdt/index.ts";
-import { conflictId, conflictsOf, keyHashOfConflict, type Settling } from "../../../core/conflicts/conflict.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { bareId, idIn } from "../../../db/conflicts/ids.ts";
-import { livesHere } from "../../../db/local-shard.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import type { ReadResult, WriteRequest } from "../../../replica/api.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import { type Api } from "../handler/api.ts";
-import type { HttpRequest } from "../request/request.ts";
+import type { Row } from "../../../crdt/index.ts";
+import { conflictId, conflictsOf, keyHashOfConflict, type Settling } from "../../core/conflicts/conflict.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { bareId, idIn } from "./ids.ts";
+import { livesHere } from "../local-shard.ts";
+import type { RecordView } from "../values/record-view.ts";
+import type { ReadResult, WriteRequest } from "../../replica/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { type Api } from "../../api/http/handler/api.ts";
+import type { HttpRequest } from "../../api/http/request/request.ts";
 
 export interface OpenConflict {
   readonly row: RowKey & ReadResult;

@@ -1,10 +1,10 @@
-import { conflictsOf } from "../../../core/conflicts/conflict.ts";
-import { openingOf } from "../../../core/conflicts/index-entry.ts";
-import type { Page } from "../../../replica/api.ts";
-import { type RuleRange, type RuleRanges, sizeOfRead, under } from "../../../security/auth/covered-keys.ts";
-import { compareRowKeys } from "../../../storage/key-order.ts";
-import type { OpeningCount, OpeningPlace, OpeningRange } from "../../../storage/store.ts";
-import type { Api } from "../handler/api.ts";
+import { conflictsOf } from "../../core/conflicts/conflict.ts";
+import { openingOf } from "../../core/conflicts/index-entry.ts";
+import type { Page } from "../../replica/api.ts";
+import { type RuleRange, type RuleRanges, sizeOfRead, under } from "../../security/auth/covered-keys.ts";
+import { compareRowKeys } from "../../storage/key-order.ts";
+import type { OpeningCount, OpeningPlace, OpeningRange } from "../../storage/store.ts";
+import type { Api } from "../../api/http/handler/api.ts";
 
 // The conflicts among the keys that a caller's rules cover. No page, place or count depends on another key.
 

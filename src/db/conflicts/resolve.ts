@@ -1,20 +1,20 @@
-import { type Choice, conflictsOf, type Settling, settle } from "../../../core/conflicts/conflict.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { mustBeReadable } from "../../../db/consistency/readiness.ts";
-import { checkReason } from "../../../db/keys.ts";
-import { problemOf } from "../../../db/problems.ts";
-import { shownIn, tryWrites } from "../../../db/records/dry-run.ts";
-import type { View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
-import { contentFrom, shownView } from "../../../db/values/values.ts";
-import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
-import { type ResolveBody, resolveAllSchema, resolveSchema } from "../handler/schemas.ts";
-import { refuseIdempotencyKey, writeHeaders } from "../records/writes.ts";
-import { checkType, readJson } from "../request/body.ts";
-import { reasonOf } from "../request/reason.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery, type Query } from "../request/request.ts";
+import { type Choice, conflictsOf, type Settling, settle } from "../../core/conflicts/conflict.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import { checkReason } from "../keys.ts";
+import { problemOf } from "../problems.ts";
+import { shownIn, tryWrites } from "../records/dry-run.ts";
+import type { View } from "../values/json.ts";
+import { check } from "../values/validate.ts";
+import { contentFrom, shownView } from "../values/values.ts";
+import { type Api, jsonResponse, noteAct } from "../../api/http/handler/api.ts";
+import { type ResolveBody, resolveAllSchema, resolveSchema } from "../../api/http/handler/schemas.ts";
+import { refuseIdempotencyKey, writeHeaders } from "../../api/http/records/writes.ts";
+import { checkType, readJson } from "../../api/http/request/body.ts";
+import { reasonOf } from "../../api/http/request/reason.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery, type Query } from "../../api/http/request/request.ts";
 import { choiceTaken, type Take } from "./apply-rule.ts";
-import { CONFLICT_FILTERS, conflictsPage } from "./conflicts.ts";
+import { CONFLICT_FILTERS, conflictsPage } from "./listing.ts";
 import { changed, findConflict, type OpenConflict, settlingRequest } from "./open-conflict.ts";
 
 /** `POST /v1/conflicts/{id}/resolve`: settles exactly the siblings that the id names. */

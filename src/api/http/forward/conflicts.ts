@@ -1,14 +1,14 @@
-import { allShards, EVERYWHERE, holdersOf, type Shard } from "../../../../cluster/placement/shard-map.ts";
-import { InputError } from "../../../../core/kernel/assert.ts";
-import { compareText, EMPTY_BYTES, fromUtf8 } from "../../../../core/kernel/bytes.ts";
-import { ProblemError } from "../../../../core/kernel/problem-error.ts";
-import type { ControlState } from "../../../../core/metadata/state.ts";
-import { shardNameOf } from "../../../../db/conflicts/ids.ts";
-import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
-import { EventQueue } from "../../../../db/event-queue.ts";
-import { RawJson, toJson } from "../../../../db/values/json.ts";
-import { Unavailable } from "../../../../replica/api.ts";
-import type { OpeningCount } from "../../../../storage/store.ts";
+import { allShards, EVERYWHERE, holdersOf, type Shard } from "../../../cluster/placement/shard-map.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { compareText, EMPTY_BYTES, fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { shardNameOf } from "../../../db/conflicts/ids.ts";
+import { mustBeReadable } from "../../../db/consistency/readiness.ts";
+import { EventQueue } from "../../../db/event-queue.ts";
+import { RawJson, toJson } from "../../../db/values/json.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import type { OpeningCount } from "../../../storage/store.ts";
 import {
   CONFLICT_FILTERS,
   countOf,
@@ -17,21 +17,21 @@ import {
   PAGE,
   summaryOf,
   tooManyStreams,
-} from "../../conflicts/conflicts.ts";
-import { findConflict, type OpenConflict } from "../../conflicts/open-conflict.ts";
-import { type Rule, ruleOf, settleByRule } from "../../conflicts/resolve.ts";
-import type { Api } from "../../handler/api.ts";
-import { eventStream, MAX_STREAMS } from "../../handler/sse.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../request/request.ts";
-import { type Addressed, type Answer, callWith } from "../carried.ts";
-import { jsonAnswer, jsonFrom } from "../json-calls.ts";
-import { sendWhole } from "../keys.ts";
-import { type ShardCalls, withBody } from "../shard-calls.ts";
-import type { Subject, Way } from "../way.ts";
-import { askAll, isAway, lackingView, type Scope, scopeOf } from "./asking.ts";
-import { MergedEvents } from "./events.ts";
-import { mergedPage, PAGE_OF_SHARD, pageOfShard } from "./pages.ts";
-import { simulating } from "./simulating.ts";
+} from "../../../db/conflicts/listing.ts";
+import { findConflict, type OpenConflict } from "../../../db/conflicts/open-conflict.ts";
+import { type Rule, ruleOf, settleByRule } from "../../../db/conflicts/resolve.ts";
+import type { Api } from "../handler/api.ts";
+import { eventStream, MAX_STREAMS } from "../handler/sse.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { type Addressed, type Answer, callWith } from "../homes/carried.ts";
+import { jsonAnswer, jsonFrom } from "../homes/json-calls.ts";
+import { sendWhole } from "../homes/keys.ts";
+import { type ShardCalls, withBody } from "../homes/shard-calls.ts";
+import type { Subject, Way } from "../homes/way.ts";
+import { askAll, isAway, lackingView, type Scope, scopeOf } from "../../../db/conflicts/scope.ts";
+import { MergedEvents } from "../../../db/conflicts/events.ts";
+import { mergedPage, PAGE_OF_SHARD, pageOfShard } from "../../../db/conflicts/merged-pages.ts";
+import { simulating } from "../homes/conflicts/simulating.ts";
 
 const COUNTS_OF_SHARD = "conflicts-counts";
 const SETTLE_IN_SHARD = "conflicts-settle";

@@ -1,12 +1,12 @@
-import type { Shard } from "../../../../cluster/placement/shard-map.ts";
-import { fromUtf8 } from "../../../../core/kernel/bytes.ts";
-import type { Push } from "../../../../db/event-queue.ts";
-import { RawJson } from "../../../../db/values/json.ts";
-import { isPassing } from "../../../../replica/api.ts";
-import { linesOf, OF_NODE } from "../../request/lines.ts";
-import { type Addressed, responseOf } from "../carried.ts";
-import { mustBeAnswered } from "../json-calls.ts";
-import type { ShardCalls } from "../shard-calls.ts";
+import type { Shard } from "../../cluster/placement/shard-map.ts";
+import { fromUtf8 } from "../../core/kernel/bytes.ts";
+import type { Push } from "../event-queue.ts";
+import { RawJson } from "../values/json.ts";
+import { isPassing } from "../../replica/api.ts";
+import { linesOf, OF_NODE } from "../../api/http/request/lines.ts";
+import { type Addressed, responseOf } from "../../api/http/homes/carried.ts";
+import { mustBeAnswered } from "../../api/http/homes/json-calls.ts";
+import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
 
 /** The pause before a replica whose stream has ended is asked again. */
 const AGAIN_MS = 1_000;

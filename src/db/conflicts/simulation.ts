@@ -1,18 +1,18 @@
-import type { Row } from "../../../../crdt/index.ts";
-import { dotKey } from "../../../../crdt/index.ts";
-import { conflictId, conflictsOf } from "../../../core/conflicts/conflict.ts";
-import { type AgreedPolicy, Policies, type Policy } from "../../../core/conflicts/policy.ts";
-import { project } from "../../../core/conflicts/projection.ts";
-import type { PolicyPlace, Policy as Terms } from "../../../core/metadata/schemas.ts";
-import { type ControlState, placeOfPolicy } from "../../../core/metadata/state.ts";
-import { hashOf } from "../../../db/local-shard.ts";
-import { PAGE_BYTES } from "../../../db/ranges/scan.ts";
-import { toJson, type View } from "../../../db/values/json.ts";
-import { besideShown } from "../../../db/values/record-line.ts";
-import { shownView } from "../../../db/values/values.ts";
-import { readJournalRecord } from "../../../replica/api.ts";
-import type { JournalRecord, OpeningPlace, RowKey } from "../../../storage/store.ts";
-import { type Api, rfc3339 } from "../handler/api.ts";
+import type { Row } from "../../../crdt/index.ts";
+import { dotKey } from "../../../crdt/index.ts";
+import { conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
+import { type AgreedPolicy, Policies, type Policy } from "../../core/conflicts/policy.ts";
+import { project } from "../../core/conflicts/projection.ts";
+import type { PolicyPlace, Policy as Terms } from "../../core/metadata/schemas.ts";
+import { type ControlState, placeOfPolicy } from "../../core/metadata/state.ts";
+import { hashOf } from "../local-shard.ts";
+import { toJson, type View } from "../values/json.ts";
+import { besideShown } from "../values/record-line.ts";
+import { shownView } from "../values/values.ts";
+import { readJournalRecord } from "../../replica/api.ts";
+import type { JournalRecord, OpeningPlace, RowKey } from "../../storage/store.ts";
+import { type Api, rfc3339 } from "../../api/http/handler/api.ts";
+import { PAGE_BYTES } from "../ranges/scan.ts";
 
 // Tries a policy before it is set: finds what open conflicts would show, and what earlier ones would have shown.
 

@@ -1,16 +1,16 @@
-import type { Shard } from "../../../../cluster/placement/shard-map.ts";
-import { compareBytes, compareText, utf8 } from "../../../../core/kernel/bytes.ts";
-import { mustBeReadable } from "../../../../db/consistency/readiness.ts";
-import { PAGE_BYTES } from "../../../../db/ranges/scan.ts";
-import { toJson } from "../../../../db/values/json.ts";
-import type { OpeningPlace } from "../../../../storage/store.ts";
-import { conflictsPage, pagingOf, summaryView } from "../../conflicts/conflicts.ts";
-import type { Api } from "../../handler/api.ts";
-import { type HttpRequest, parseQuery, type Query } from "../../request/request.ts";
-import { type Answer, callWith } from "../carried.ts";
-import { jsonAnswer, searchWith } from "../json-calls.ts";
-import type { ShardCalls } from "../shard-calls.ts";
-import { askAll, type Scope } from "./asking.ts";
+import type { Shard } from "../../cluster/placement/shard-map.ts";
+import { compareBytes, compareText, utf8 } from "../../core/kernel/bytes.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import { toJson } from "../values/json.ts";
+import type { OpeningPlace } from "../../storage/store.ts";
+import { conflictsPage, pagingOf, summaryView } from "./listing.ts";
+import type { Api } from "../../api/http/handler/api.ts";
+import { PAGE_BYTES } from "../ranges/scan.ts";
+import { type HttpRequest, parseQuery, type Query } from "../../api/http/request/request.ts";
+import { type Answer, callWith } from "../../api/http/homes/carried.ts";
+import { jsonAnswer, searchWith } from "../../api/http/homes/json-calls.ts";
+import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
+import { askAll, type Scope } from "./scope.ts";
 
 export const PAGE_OF_SHARD = "conflicts-page";
 /** How often the replicas are asked for one page. Each time they are asked for twice as much, in case few of them have conflicts. */
