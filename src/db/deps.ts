@@ -1,6 +1,6 @@
 import type { PlaneApi } from "../cluster/control-plane/api.ts";
 import type { Placement } from "../cluster/placement/placement.ts";
-import type { ReplicaApi, Told } from "../replica/api.ts";
+import type { ReadRequest, ReplicaApi, Told } from "../replica/api.ts";
 import type { Documents } from "../replica/documents/documents.ts";
 import type { Hub } from "../replica/documents/hub.ts";
 import type { BucketKeys } from "../replica/encryption/bucket-keys.ts";
@@ -27,8 +27,12 @@ export interface DatabaseDeps {
   readonly audit: AuditLog;
   /** The memory for the rules of lasting calls. Feeds that this node serves as a holder share it with its own clients. */
   readonly streamRoom: StreamRoom;
-  /** What each other node last said about itself. */
-  readonly others: { readonly told: ReadonlyMap<string, Told> };
+  readonly others: {
+    /** What each other node last said about itself. */
+    readonly told: ReadonlyMap<string, Told>;
+    /** Lets a node that is ready answer a read of the data without a home; null if no such node can be reached. */
+    read(request: ReadRequest): Promise<{ readonly status: number; readonly body: Uint8Array | string | null } | null>;
+  };
   /** The members that gossip knows. This is hearsay (I11): it only supplies addresses for refusals. */
   members(): readonly { readonly id: string; readonly state: string; readonly meta: ReadonlyMap<string, string> }[];
   /** Counts a consistency level that was not met in time. */

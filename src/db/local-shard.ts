@@ -2,8 +2,9 @@ import { hashKey, partitionOf, slotOf, type VersionVector } from "../../crdt/ind
 import { EVERYWHERE, type Shard } from "../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../cluster/placement/shards/held-shard.ts";
 import { Policies } from "../core/conflicts/policy.ts";
+import { ProblemError } from "../core/kernel/problem-error.ts";
 import { homeOf } from "../core/metadata/homes.ts";
-import { needsLevel } from "../core/metadata/state.ts";
+import { type ControlState, needsLevel } from "../core/metadata/state.ts";
 import type { RowKey } from "../storage/store.ts";
 import { Tokens } from "./consistency/tokens.ts";
 import type { DatabaseDeps } from "./deps.ts";
@@ -94,6 +95,19 @@ function makeStaleness({ replica, env }: DatabaseDeps): () => string {
 /** False for a bucket of which this replica has only a copy: the bucket is moving here, or has moved away. */
 export function livesHere({ plane, shard }: Pick<LocalShard, "plane" | "shard">, bucket: string): boolean {
   return ((plane.state && homeOf(plane.state, bucket))?.home ?? EVERYWHERE.home) === shard.home;
+}
+
+/** The configuration as this node knows it. Throws 404 `no-cluster` if the node knows none yet. */
+export function stateOf({ plane }: Pick<LocalShard, "plane">): ControlState {
+  const { state } = plane;
+  if (state === null) throw new ProblemError("no-cluster", "this node has heard of no configuration yet: try another");
+  return state;
+}
+
+/** Calls `listener` when this node stops holding the shard, so that a stream over it can end. Returns the function that ends the watch. */
+export function onRelease({ placement, shard }: LocalShard, listener: () => void): () => void {
+  const held = shard.number === EVERYWHERE.number ? undefined : placement?.shards.find(shard.number);
+  return held?.onEnd(listener) ?? (() => {});
 }
 
 export function hashOf(shard: LocalShard, { bucket, key }: RowKey): Uint8Array {

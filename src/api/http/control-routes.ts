@@ -16,6 +16,7 @@ import {
 import { joinCluster } from "./cluster/join.ts";
 import { deleteText, listTexts, makeTextReader, putText, TEXT_TYPES, textHistory } from "./cluster/texts.ts";
 import { finalizeUpgrade, getUpgrade } from "./cluster/upgrade.ts";
+import { simulatePolicy } from "./conflicts/handlers.ts";
 import {
   deletePolicy,
   getPolicy,
@@ -24,7 +25,6 @@ import {
   putPolicy,
   putPolicyOfCluster,
 } from "./conflicts/policies.ts";
-import { simulatePolicy } from "./conflicts/simulate.ts";
 import type { Api } from "./handler/api.ts";
 import { change, get, REFUSED, type Route, type RouteBase } from "./handler/route.ts";
 import {

@@ -10,7 +10,7 @@ import { getNetwork, getOperation, getPartition, listPartitions, putNetwork } fr
 import { reach } from "./cluster/reach.ts";
 import { reloadSettings } from "./cluster/reload.ts";
 import { repairRoutes } from "./cluster/repair-routes.ts";
-import { explainKey } from "../../db/conflicts/explain.ts";
+import { explainKey } from "./conflicts/handlers.ts";
 import { conflictRoutes } from "./conflicts/routes.ts";
 import { controlRoutes } from "./control-routes.ts";
 import { documentRoutes } from "./documents/routes.ts";

@@ -4,22 +4,23 @@ import { latest } from "../../core/conflicts/orderings.ts";
 import { showRegister } from "../../core/conflicts/resolution-rules.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { lineageOf } from "./lineage.ts";
+import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
-import type { Api } from "../../api/http/handler/api.ts";
-import type { ResolveBody } from "../../api/http/handler/schemas.ts";
+import { lineageOf } from "./lineage.ts";
 import type { OpenConflict } from "./open-conflict.ts";
 
-export type Take = NonNullable<ResolveBody["take"]>;
+// Turns a rule, such as "keep what shows", into the choice for one conflict.
+
+export type Take = "shown" | "proposal" | { readonly region: string };
 
 /** Applies a rule to each place of a conflict. Throws 409 if the rule leaves a place to a person. */
-export async function choiceTaken(api: Api, { row, facts }: OpenConflict, take: Take): Promise<Choice> {
+export async function choiceTaken(local: LocalShard, { row, facts }: OpenConflict, take: Take): Promise<Choice> {
   const { conflicts } = facts;
   if (take === "shown") return choiceShown(facts);
-  if (take !== "proposal") return chosen(conflicts.map((conflict) => dotOfRegion(api, conflict, take.region)));
+  if (take !== "proposal") return chosen(conflicts.map((conflict) => dotOfRegion(local, conflict, take.region)));
   const values: { path: readonly string[]; value: { contentType: string; bytes: Uint8Array } }[] = [];
   for (const conflict of conflicts) {
-    const { proposal } = await lineageOf(api, row.partition, conflict);
+    const { proposal } = await lineageOf(local, row.partition, conflict);
     if (!proposal)
       throw new ProblemError(
         "no-proposal",
@@ -58,7 +59,7 @@ function chosen(choose: readonly string[]): Choice {
 }
 
 /** If several values were written in the region, the latest one counts. */
-function dotOfRegion({ replica }: Api, { cells }: Conflict, region: string): string {
+function dotOfRegion({ replica }: LocalShard, { cells }: Conflict, region: string): string {
   const there = cells.filter(({ dot }) => replica.owners.regions.get(nodeOfActor(dot.actor)) === region);
   if (there.length === 0)
     throw new ProblemError("not-written-there", `none of these values was written in ${region}: choose yourself`);

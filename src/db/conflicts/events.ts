@@ -1,17 +1,102 @@
 import type { Shard } from "../../cluster/placement/shard-map.ts";
-import { fromUtf8 } from "../../core/kernel/bytes.ts";
-import type { Push } from "../event-queue.ts";
-import { RawJson } from "../values/json.ts";
-import { isPassing } from "../../replica/api.ts";
-import { linesOf, OF_NODE } from "../../api/http/request/lines.ts";
-import { type Addressed, responseOf } from "../../api/http/homes/carried.ts";
-import { mustBeAnswered } from "../../api/http/homes/json-calls.ts";
-import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { type ConflictChange, isPassing } from "../../replica/api.ts";
+import type { Timers } from "../../runtime/env/env.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { Context } from "../context.ts";
+import { MAX_STREAMS } from "../event-queue.ts";
+import { type LocalShard, livesHere, onRelease } from "../local-shard.ts";
+import { idIn } from "./ids.ts";
+import { type ConflictFilter, countOf } from "./listing.ts";
+
+// Publish-subscribe for conflicts: the events of one replica, and their fan-in from several.
 
 /** The pause before a replica whose stream has ended is asked again. */
 const AGAIN_MS = 1_000;
-/** An event has a key and two ids. */
-const LINE_BYTES_MAX = 2 ** 16;
+
+/** `open` says how many conflicts there are: who reads the list after it misses none. `dropped`: a holder's queue was full. */
+export type ConflictEvent =
+  | { readonly name: "open"; readonly data: { readonly open: number } }
+  | { readonly name: "dropped"; readonly data: { readonly events: number } }
+  | {
+      readonly name: "opened" | "changed" | "settled";
+      readonly data: {
+        readonly bucket: string;
+        readonly key: string;
+        readonly before: string | null;
+        readonly id: string | null;
+      };
+    };
+
+export type Listener = (event: ConflictEvent) => void;
+export type EventFilter = Pick<ConflictFilter, "bucket" | "prefix">;
+
+export interface Listening {
+  /** Settles once the replica is no longer heard, and after `stop`. */
+  readonly ended: Promise<void>;
+  stop(): void;
+}
+
+/** The events of one replica. Nothing is subscribed until this is called, once. */
+export type EventSource = (listener: Listener) => Listening;
+
+/** Counts streams against their limit. */
+export class StreamCount {
+  #open = 0;
+
+  /** Throws 503. */
+  mustHaveRoom(): void {
+    if (this.#open >= MAX_STREAMS)
+      throw new ProblemError(
+        "too-many-streams",
+        `this node serves at most ${MAX_STREAMS} streams of conflicts: close one, or ask another node`,
+      );
+  }
+
+  /** Counts a stream until the returned function is called, once. */
+  add(): () => void {
+    this.#open += 1;
+    return () => {
+      this.#open -= 1;
+    };
+  }
+}
+
+/** The streams that a replica serves, for the readers of all nodes. */
+const served = new WeakMap<LocalShard, StreamCount>();
+
+export function eventsOf(local: LocalShard, context: Context, { bucket, prefix = "" }: EventFilter): EventSource {
+  const streams = served.get(local) ?? new StreamCount();
+  served.set(local, streams);
+  streams.mustHaveRoom();
+  const isWanted = (key: RowKey): boolean =>
+    (bucket === undefined || (key.bucket === bucket && key.key.startsWith(prefix))) &&
+    context.caller.mayRecord("read", key.bucket, key.key) &&
+    livesHere(local, key.bucket);
+  return (listener) => {
+    const stops = [
+      streams.add(),
+      local.replica.subscribe((event) => {
+        if (event.kind === "conflict" && isWanted(event.change)) listener(eventOf(local, event.change));
+      }),
+    ];
+    const ended = new Promise<void>((resolve) => void stops.push(resolve));
+    const stop = (): void => {
+      for (const one of stops.splice(0)) one();
+    };
+    stops.push(onRelease(local, stop));
+    void countOf(local, context.caller).then(
+      (open) => stops.length > 0 && listener({ name: "open", data: { open } }),
+      () => {},
+    );
+    return { ended, stop };
+  };
+}
+
+function eventOf({ shard }: LocalShard, { bucket, key, before, id }: ConflictChange): ConflictEvent {
+  const name = id === null ? "settled" : before === null ? "opened" : "changed";
+  return { name, data: { bucket, key, before: before && idIn(shard, before), id: id && idIn(shard, id) } };
+}
 
 interface Followed {
   /** The replica's last count; null while it isn't heard. */
@@ -24,15 +109,15 @@ interface Followed {
 /** Passes on the events of several replicas' conflicts to one reader. Events are lost while a replica isn't heard. So the reader gets
  *  `open` again whenever a replica is heard anew, and reads the list then, as it does at the beginning. */
 export class MergedEvents {
-  readonly #calls: ShardCalls;
-  readonly #asked: Addressed;
-  readonly #push: Push;
+  readonly #timers: Timers;
+  readonly #open: (shard: Shard) => Promise<EventSource>;
+  readonly #listener: Listener;
   readonly #followed = new Map<number, Followed>();
 
-  constructor(calls: ShardCalls, asked: Addressed, push: Push) {
-    this.#calls = calls;
-    this.#asked = asked;
-    this.#push = push;
+  constructor(timers: Timers, open: (shard: Shard) => Promise<EventSource>, listener: Listener) {
+    this.#timers = timers;
+    this.#open = open;
+    this.#listener = listener;
   }
 
   /** Follows these replicas from now on, and no others. */
@@ -62,30 +147,22 @@ export class MergedEvents {
       followed.open = null;
       if (followed.isFirstTry) this.#heard(followed);
       if (followed.isStopped) return;
-      await new Promise<void>((resume) => void this.#calls.api.env.timers.after(AGAIN_MS, resume));
+      await new Promise<void>((resume) => void this.#timers.after(AGAIN_MS, resume));
     }
   }
 
   async #read(shard: Shard, followed: Followed): Promise<void> {
-    const answer = await this.#calls.ask(shard, this.#asked);
-    await mustBeAnswered(answer);
-    const reader = responseOf(answer).body?.getReader();
-    if (!reader) return;
-    followed.cancel = () => void reader.cancel().catch(() => {}); // the stream had ended by itself
-    if (followed.isStopped) return followed.cancel();
-    let name = "";
-    for await (const lines of linesOf({ getReader: () => reader }, LINE_BYTES_MAX, OF_NODE))
-      for (const { bytes } of lines) {
-        const line = bytes ? fromUtf8(bytes) : "";
-        if (line.startsWith("event: ")) name = line.slice("event: ".length);
-        else if (line.startsWith("data: ")) this.#take(followed, name, line.slice("data: ".length));
-      }
+    const source = await this.#open(shard);
+    const { ended, stop } = source((event) => this.#take(followed, event));
+    followed.cancel = stop;
+    if (followed.isStopped) stop();
+    await ended;
   }
 
-  #take(followed: Followed, name: string, data: string): void {
-    if (name !== "open") this.#push(name, new RawJson(data));
+  #take(followed: Followed, event: ConflictEvent): void {
+    if (event.name !== "open") this.#listener(event);
     else {
-      followed.open = JSON.parse(data).open;
+      followed.open = event.data.open;
       this.#heard(followed);
     }
   }
@@ -94,6 +171,6 @@ export class MergedEvents {
     followed.isFirstTry = false;
     const all = [...this.#followed.values()];
     if (followed.isStopped || all.some(({ isFirstTry }) => isFirstTry)) return;
-    this.#push("open", { open: all.reduce((sum, { open }) => sum + (open ?? 0), 0) });
+    this.#listener({ name: "open", data: { open: all.reduce((sum, { open }) => sum + (open ?? 0), 0) } });
   }
 }

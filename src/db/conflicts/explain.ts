@@ -2,46 +2,44 @@ import type { Cell, Row } from "../../../crdt/index.ts";
 import { boundedIn, dotKey, typesAt } from "../../../crdt/index.ts";
 import { explainRow } from "../../core/conflicts/explain.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
-import { idIn } from "./ids.ts";
-import { vectorView } from "../local-shard.ts";
+import { readJournalRecord } from "../../replica/api.ts";
+import type { JournalRecord, RowKey } from "../../storage/store.ts";
+import type { Context } from "../context.ts";
+import { type LocalShard, vectorView } from "../local-shard.ts";
 import type { View } from "../values/json.ts";
+import { rfc3339 } from "../values/rfc3339.ts";
 import { cellView } from "../values/typed-values.ts";
 import { shownView } from "../values/values.ts";
 import { dotView, policyView } from "../values/views.ts";
-import { readJournalRecord } from "../../replica/api.ts";
-import type { JournalRecord, RowKey } from "../../storage/store.ts";
-import { type Api, jsonResponse, rfc3339 } from "../../api/http/handler/api.ts";
-import { checkParameters, type HttpRequest } from "../../api/http/request/request.ts";
-import { keyOf } from "../../api/http/request/target.ts";
+import { idIn } from "./ids.ts";
 
-export const EXPLAIN = "/v1/explain";
+// Explains a read: each value of a key with its writer, and why the policy shows or hides it.
+
 const JOURNAL_RECORDS = 20;
 /** Dots of one record whose writes are looked up in the log. */
 const WRITES_LOOKED_UP = 64;
 /** Lost values that are shown of one journal record. */
 const LOST_SHOWN = 64;
 
-/** `GET /v1/explain/{bucket}/{key}`: why a key shows what it shows at this node. */
-export async function explainKey(api: Api, call: HttpRequest): Promise<Response> {
-  const { key, query } = keyOf(call, EXPLAIN, api.config.limits.keyBytes);
-  checkParameters(query, ["key64"]);
-  let read = await api.replica.read(key);
-  let facts = api.factsOf(key, read);
-  if (facts?.lacksDocument) ({ read, facts } = await api.loadDocuments(key, { read, facts }));
-  const policy = facts?.policy ?? api.policies.of(key.bucket, key.key);
+/** Why a key shows what it shows at this node. */
+export async function explainKey(local: LocalShard, context: Context, key: RowKey): Promise<View> {
+  let read = await local.replica.read(key);
+  let facts = local.factsOf(key, read);
+  if (facts?.lacksDocument) ({ read, facts } = await local.loadDocuments(key, { read, facts }));
+  const policy = facts?.policy ?? local.policies.of(key.bucket, key.key);
   const dots = explainRow(read.row, policy);
-  const writes = await api.replica.writes(
+  const writes = await local.replica.writes(
     read.partition,
     dots.slice(0, WRITES_LOOKED_UP).map(({ cell }) => cell.dot),
   );
-  const journal = await api.replica.journal({ key, limit: JOURNAL_RECORDS });
-  return jsonResponse(api, call, {
+  const journal = await local.replica.journal({ key, limit: JOURNAL_RECORDS });
+  return {
     bucket: key.bucket,
     key: key.key,
-    node: api.replica.node,
+    node: local.replica.node,
     partition: read.partition,
     keyHash: toHex(read.keyHash),
-    owners: api.replica.owners.all.map(({ id, region }) => ({ node: id, region })),
+    owners: local.replica.owners.all.map(({ id, region }) => ({ node: id, region })),
     policy: policyView({ policy }),
     shown: facts && shownView(facts.shown),
     type: facts ? facts.shown.type : null,
@@ -49,7 +47,7 @@ export async function explainKey(api: Api, call: HttpRequest): Promise<Response>
     conflict: facts?.conflict ?? null,
     expires: facts?.expires,
     dots: dots.map(({ cell, isShown, why }, i) => ({
-      ...dotView(api, cell.dot, cell.stamp),
+      ...dotView(local, cell.dot, cell.stamp),
       request: writes[i]?.requestId,
       path: cell.path.length > 0 ? cell.path : undefined,
       ...cellView(cell),
@@ -59,10 +57,10 @@ export async function explainKey(api: Api, call: HttpRequest): Promise<Response>
     held: heldViews(read.row),
     removedBeforeTheyCame: read.row.stubs.size,
     // The vector counts the writes to other keys too.
-    vector: call.caller.may("read", key.bucket) ? vectorView(read.contextVector) : undefined,
-    deletion: facts ? null : await deletionView(api, key),
-    journal: journal.map((record) => journalView(api, record)),
-  });
+    vector: context.caller.may("read", key.bucket) ? vectorView(read.contextVector) : undefined,
+    deletion: facts ? null : await deletionView(local, key),
+    journal: journal.map((record) => journalView(local, record)),
+  };
 }
 
 /** How far each node may still change each counter with bounds. */
@@ -70,30 +68,30 @@ function heldViews(row: Row): View {
   return boundedIn(row).flatMap(({ path, held }) => held.map(({ node, down, up }) => ({ path, node, down, up })));
 }
 
-async function deletionView(api: Api, key: RowKey): Promise<View> {
-  const deletion = await api.replica.deletion(key);
+async function deletionView(local: LocalShard, key: RowKey): Promise<View> {
+  const deletion = await local.replica.deletion(key);
   if (!deletion) return null;
   const { author, node, atMs, reason } = deletion;
-  return { author, node, region: api.replica.owners.regions.get(node) ?? null, time: rfc3339(atMs), reason };
+  return { author, node, region: local.replica.owners.regions.get(node) ?? null, time: rfc3339(atMs), reason };
 }
 
-function journalView(api: Api, record: JournalRecord): View {
+function journalView(local: LocalShard, record: JournalRecord): View {
   const { seq, atMs, event, before, id, lost, by } = readJournalRecord(record);
   return {
     seq,
     time: rfc3339(atMs),
     event,
-    before: before && idIn(api.shard, before),
-    id: id && idIn(api.shard, id),
+    before: before && idIn(local.shard, before),
+    id: id && idIn(local.shard, id),
     by: by && { author: by.author, reason: by.reason, time: rfc3339(by.hlcMs) },
-    lost: lost.slice(0, LOST_SHOWN).map((cell) => lostView(api, cell)),
+    lost: lost.slice(0, LOST_SHOWN).map((cell) => lostView(local, cell)),
   };
 }
 
-function lostView(api: Api, cell: Cell): View {
+function lostView(local: LocalShard, cell: Cell): View {
   const { dot, path, content, stamp } = cell;
   const { contentType, value } = cellView(cell);
-  const { region, node } = dotView(api, dot, stamp);
+  const { region, node } = dotView(local, dot, stamp);
   const who = { author: stamp.author, node, region, time: rfc3339(stamp.hlc.ms) };
   return { dot: dotKey(dot), path, kind: content.kind, contentType, value, ...who };
 }

@@ -1,30 +1,43 @@
 import { TYPE_NAMES } from "../../../crdt/index.ts";
 import { tagOf } from "../../core/conflicts/index-entry.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { idIn } from "./ids.ts";
-import { lineageOf, lineageView } from "./lineage.ts";
-import { wholePage } from "../documents/page-loader.ts";
-import { EventQueue } from "../event-queue.ts";
-import { checkBucket } from "../keys.ts";
-import { livesHere } from "../local-shard.ts";
-import type { View } from "../values/json.ts";
-import type { RecordView } from "../values/record-view.ts";
-import { shownView } from "../values/values.ts";
-import { conflictView, policyView } from "../values/views.ts";
-import type { ConflictChange, ReadResult } from "../../replica/api.ts";
+import { compareText } from "../../core/kernel/bytes.ts";
+import type { ReadResult } from "../../replica/api.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../../storage/store.ts";
-import { type Api, jsonResponse, rfc3339 } from "../../api/http/handler/api.ts";
-import { eventStream, MAX_STREAMS } from "../../api/http/handler/sse.ts";
+import type { Context } from "../context.ts";
+import { wholePage } from "../documents/page-loader.ts";
+import { checkBucket } from "../keys.ts";
+import { type LocalShard, livesHere } from "../local-shard.ts";
 import { PAGE_BYTES } from "../ranges/scan.ts";
-import { checkParameters, type HttpRequest, integerOf, parseQuery, type Query } from "../../api/http/request/request.ts";
+import type { View } from "../values/json.ts";
+import type { RecordView } from "../values/record-view.ts";
+import { rfc3339 } from "../values/rfc3339.ts";
+import { shownView } from "../values/values.ts";
+import { conflictView, policyView } from "../values/views.ts";
+import { lineageOf, lineageView } from "./lineage.ts";
 import { findConflict } from "./open-conflict.ts";
 import { conflictsWithin, countsWithin, hasConflictWithin } from "./visible-conflicts.ts";
 
-/** The parameters that filter a list of conflicts, or choose the conflicts to settle together. */
-export const CONFLICT_FILTERS = ["bucket", "prefix", "region", "author", "type", "olderThanMs"];
-export const PAGE: readonly string[] = ["order", "cursor", "limit"];
+// Lists and counts the open conflicts of one replica, by keyset pagination over its index of conflicts.
+
+export interface ConflictFilter {
+  readonly bucket?: string | undefined;
+  readonly prefix?: string | undefined;
+  /** One of the values was written in this region, by this author, or has this type. */
+  readonly region?: string | undefined;
+  readonly author?: string | undefined;
+  readonly type?: string | undefined;
+  readonly olderThanMs?: number | undefined;
+}
+
+export interface ConflictQuery extends ConflictFilter {
+  /** By bucket and key, which is the default, or the oldest first. */
+  readonly order?: "key" | "age" | undefined;
+  readonly limit?: number | undefined;
+  readonly cursor?: string | undefined;
+}
+
 const AGE_MS_MAX = 1e14;
 
 export interface ConflictsPage {
@@ -39,7 +52,7 @@ export interface ConflictsPage {
   readonly cursor: string | undefined;
 }
 
-/** How a request's parameters cut a list of conflicts into pages. */
+/** How a query cuts a list of conflicts into pages. */
 export interface Paging {
   readonly order: "key" | "age";
   readonly limit: number;
@@ -47,15 +60,15 @@ export interface Paging {
   cursorAt(place: OpeningPlace): string;
 }
 
-export function pagingOf({ tokens }: Api, query: Query): Paging {
-  const order = query.get("order") ?? "key";
-  if (order !== "key" && order !== "age") throw new InputError("bad-parameter", "order is key or age");
-  const limit = integerOf(query, "limit", { min: 1, max: 1_000, otherwise: 100 });
+export function pagingOf({ tokens }: LocalShard, query: ConflictQuery): Paging {
+  const { order = "key", limit = 100, cursor } = query;
+  mustBeWithin("limit", limit, 1, 1_000);
   // Cursors of the first version of this program must stay valid, so newer filters are part of their scope only if they are used.
-  const more = [...CONFLICT_FILTERS.slice(1), "order"].flatMap((name) => query.get(name) ?? "");
+  const more = [query.prefix, query.region, query.author, query.type, query.olderThanMs, query.order].map(
+    (one) => `${one ?? ""}`,
+  );
   const isPlain = more.every((value) => value === "");
-  const scope = `conflicts\0${query.get("bucket") ?? ""}${isPlain ? "" : `\0${JSON.stringify(more)}`}`;
-  const cursor = query.get("cursor");
+  const scope = `conflicts\0${query.bucket ?? ""}${isPlain ? "" : `\0${JSON.stringify(more)}`}`;
   const after = cursor === undefined ? null : placeOf(tokens.openCursor(scope, cursor));
   return {
     order,
@@ -65,17 +78,21 @@ export function pagingOf({ tokens }: Api, query: Query): Paging {
   };
 }
 
-/** One page of the conflicts that a request's parameters select. */
-export async function conflictsPage(api: Api, { caller }: HttpRequest, query: Query): Promise<ConflictsPage> {
-  const filter = filterOf(api, query);
-  const { order, limit, after, cursorAt } = pagingOf(api, query);
-  const walk = await walkOf(api, caller, filter.bucket, after);
+/** One page of the conflicts that a query selects. */
+export async function conflictsPage(
+  local: LocalShard,
+  { caller }: Context,
+  query: ConflictQuery,
+): Promise<ConflictsPage> {
+  const filter = filterOf(local, query);
+  const { order, limit, after, cursorAt } = pagingOf(local, query);
+  const walk = await walkOf(local, caller, filter.bucket, after);
   if (walk === null) return { rows: [], next: null, cursor: undefined };
   const asked = { order, ...filter, limit, maxBytes: PAGE_BYTES, ...walk.range };
-  const found = await conflictsWithin(api, caller.keyRanges("read", asked.bucket ?? ""), asked);
+  const found = await conflictsWithin(local, caller.keyRanges("read", asked.bucket ?? ""), asked);
   const openedMs = new Map(found.rows.map((row) => [`${row.bucket}/${row.key}`, row.openedMs]));
   const opened = ({ bucket, key }: RowKey): number => openedMs.get(`${bucket}/${key}`) ?? 0;
-  const { rows, next: last } = await wholePage(api, found);
+  const { rows, next: last } = await wholePage(local, found);
   const following = walk.following === undefined ? null : { bucket: walk.following, key: "", openedMs: 0 };
   const next = last ? { bucket: last.bucket, key: last.key, openedMs: opened(last) } : following;
   return {
@@ -83,7 +100,7 @@ export async function conflictsPage(api: Api, { caller }: HttpRequest, query: Qu
     rows: rows
       .filter(
         ({ row, facts }) =>
-          facts.conflict !== null && caller.mayRecord("read", row.bucket, row.key) && livesHere(api, row.bucket),
+          facts.conflict !== null && caller.mayRecord("read", row.bucket, row.key) && livesHere(local, row.bucket),
       )
       .map((one) => ({ ...one, openedMs: opened(one.row) })),
     next,
@@ -94,16 +111,16 @@ export async function conflictsPage(api: Api, { caller }: HttpRequest, query: Qu
 /** Finds the range to read. A caller that may not read all buckets gets its own buckets one by one, because clients can read a
  *  cursor, which must not name a record of another bucket. Null if nothing is left. `following` is the next bucket. */
 async function walkOf(
-  api: Api,
+  local: LocalShard,
   caller: Principal,
   named: string | undefined,
   after: OpeningPlace | null,
 ): Promise<{ readonly range: Partial<OpeningRange>; readonly following: string | undefined } | null> {
   if (named !== undefined || caller.may("read", "")) return { range: after ? { after } : {}, following: undefined };
-  const all = new Set((await api.replica.conflictCounts()).map(({ bucket }) => bucket));
+  const all = new Set((await local.replica.conflictCounts()).map(({ bucket }) => bucket));
   const own = [...all].filter((bucket) => caller.may("read", bucket));
   for (const bucket of caller.ruledBuckets)
-    if (all.has(bucket) && (await hasConflictWithin(api, caller.keyRanges("read", bucket), bucket))) own.push(bucket);
+    if (all.has(bucket) && (await hasConflictWithin(local, caller.keyRanges("read", bucket), bucket))) own.push(bucket);
   own.sort();
   const at = own.findIndex((bucket) => bucket >= (after?.bucket ?? ""));
   const bucket = own[at];
@@ -117,41 +134,40 @@ function placeOf([bucket, key, openedMs]: readonly string[]): OpeningPlace {
   return { bucket, key, openedMs: Number(openedMs ?? 0) };
 }
 
-export function filterOf(api: Api, query: Query): Pick<OpeningRange, "bucket" | "prefix" | "tags" | "openedBeforeMs"> {
-  const [bucket, prefix, type] = ["bucket", "prefix", "type"].map((name) => query.get(name));
+export function filterOf(
+  local: LocalShard,
+  query: ConflictFilter,
+): Pick<OpeningRange, "bucket" | "prefix" | "tags" | "openedBeforeMs"> {
+  const { bucket, prefix, type, olderThanMs = 0 } = query;
   if (bucket !== undefined) checkBucket(bucket);
   else if (prefix !== undefined)
     throw new InputError("bad-parameter", "a prefix is one of a bucket's keys: name it too");
   if (type !== undefined && !TYPE_NAMES.some((name) => name === type))
     throw new InputError("bad-parameter", `type is one of ${TYPE_NAMES.join(", ")}`);
-  const olderThanMs = integerOf(query, "olderThanMs", { min: 0, max: AGE_MS_MAX, otherwise: 0 });
+  mustBeWithin("olderThanMs", olderThanMs, 0, AGE_MS_MAX);
   const tags = (["region", "author", "type"] as const).flatMap((name) => {
-    const value = query.get(name);
+    const value = query[name];
     return value === undefined ? [] : [tagOf(name, value)];
   });
   return {
     tags,
     ...(bucket !== undefined && { bucket }),
     ...(prefix !== undefined && { prefix }),
-    ...(olderThanMs > 0 && { openedBeforeMs: api.env.clock.wallMs() - olderThanMs }),
+    ...(olderThanMs > 0 && { openedBeforeMs: local.env.clock.wallMs() - olderThanMs }),
   };
 }
 
-/** `GET /v1/conflicts`: the conflicts that this node sees, by bucket and key or the oldest first. */
-export async function listConflicts(api: Api, call: HttpRequest): Promise<Response> {
-  const query = parseQuery(call.search);
-  checkParameters(query, [...CONFLICT_FILTERS, ...PAGE]);
-  const { rows, cursor } = await conflictsPage(api, call, query);
-  const conflicts = rows.map(({ row, facts, openedMs }) => summaryView(api, row, facts, openedMs));
-  return jsonResponse(api, call, { conflicts, cursor });
+function mustBeWithin(name: string, value: number, min: number, max: number): void {
+  if (!(Number.isInteger(value) && value >= min && value <= max))
+    throw new InputError("bad-parameter", `${name} must be an integer from ${min} to ${max}`);
 }
 
 export function summaryView(
-  api: Api,
+  local: LocalShard,
   key: RowKey,
   facts: RecordView,
   openedMs: number,
-  places: readonly View[] = facts.conflicts.map((conflict) => conflictView(api, conflict, facts)),
+  places: readonly View[] = facts.conflicts.map((conflict) => conflictView(local, conflict, facts)),
 ): { readonly [name: string]: View } {
   return {
     id: facts.conflict,
@@ -165,34 +181,47 @@ export function summaryView(
   };
 }
 
-export async function groupsOf(api: Api, caller: Principal): ReturnType<Api["replica"]["conflictCounts"]> {
-  const all = (await api.replica.conflictCounts()).filter(({ bucket }) => livesHere(api, bucket));
+async function groupsOf(local: LocalShard, caller: Principal): ReturnType<LocalShard["replica"]["conflictCounts"]> {
+  const all = (await local.replica.conflictCounts()).filter(({ bucket }) => livesHere(local, bucket));
   const groups = all.filter(({ bucket }) => caller.may("read", bucket));
   for (const bucket of caller.ruledBuckets)
     if (all.some((group) => group.bucket === bucket))
-      groups.push(...(await countsWithin(api, caller.keyRanges("read", bucket), bucket)));
+      groups.push(...(await countsWithin(local, caller.keyRanges("read", bucket), bucket)));
   return groups;
 }
 
-export async function countOf(api: Api, caller: Principal): Promise<number> {
-  if (caller.may("read", "") && !api.plane.state?.sharding) return api.replica.countConflicts();
-  return (await groupsOf(api, caller)).reduce((sum, { open }) => sum + open, 0);
+export async function countOf(local: LocalShard, caller: Principal): Promise<number> {
+  if (caller.may("read", "") && !local.plane.state?.sharding) return local.replica.countConflicts();
+  return (await groupsOf(local, caller)).reduce((sum, { open }) => sum + open, 0);
+}
+
+export interface Counts {
+  readonly open: number;
+  readonly groups: readonly OpeningCount[];
+}
+
+export async function countsOf(local: LocalShard, { caller }: Context): Promise<Counts> {
+  return { groups: await groupsOf(local, caller), open: await countOf(local, caller) };
+}
+
+/** The counts of several replicas as one, in the order of buckets. */
+export function joinCounts(all: readonly Counts[]): Counts {
+  const joined = new Map<string, OpeningCount>();
+  for (const group of all.flatMap(({ groups }) => groups)) {
+    const name = `${group.bucket} ${group.regions}`;
+    const { open = 0, oldestMs = group.oldestMs } = joined.get(name) ?? {};
+    joined.set(name, { ...group, open: open + group.open, oldestMs: Math.min(oldestMs, group.oldestMs) });
+  }
+  return {
+    open: all.reduce((sum, { open }) => sum + open, 0),
+    groups: [...joined].sort(([a], [b]) => compareText(a, b)).map(([, group]) => group),
+  };
 }
 
 /** The most groups that a summary lists. */
 const GROUPS_MAX = 1_000;
 
-/** `GET /v1/conflicts/summary`. */
-export async function summarizeConflicts(api: Api, call: HttpRequest): Promise<Response> {
-  checkParameters(parseQuery(call.search), []);
-  const { caller } = call;
-  return jsonResponse(api, call, summaryOf(await groupsOf(api, caller), await countOf(api, caller)));
-}
-
-export function summaryOf(
-  groups: readonly OpeningCount[],
-  open: number,
-): { readonly complete: boolean; readonly [name: string]: View } {
+export function summaryOf({ groups, open }: Counts): { readonly complete: boolean; readonly [name: string]: View } {
   const byBucket = new Map<string, number>();
   for (const group of groups) byBucket.set(group.bucket, (byBucket.get(group.bucket) ?? 0) + group.open);
   const counted = groups.reduce((sum, group) => sum + group.open, 0);
@@ -208,78 +237,25 @@ export function summaryOf(
   };
 }
 
-/** `GET /v1/conflicts/{id}`: the conflict, with the value before it and the proposal that follows from that. If the id is
+/** The conflict, with the value before it and the proposal that follows from that. If the id is
  *  outdated, the answer shows the present conflict with its present id. */
-export async function getConflict(api: Api, call: HttpRequest, id: string): Promise<Response> {
-  checkParameters(parseQuery(call.search), []);
-  const { row, facts } = await findConflict(api, call, id);
+export async function getConflict(local: LocalShard, context: Context, id: string): Promise<View> {
+  const { row, facts } = await findConflict(local, context, id);
   const places: View[] = [];
   for (const conflict of facts.conflicts) {
-    const lineage = await lineageOf(api, row.partition, conflict);
+    const lineage = await lineageOf(local, row.partition, conflict);
     places.push({
-      ...conflictView(api, conflict, facts, lineage.ancestry.replaced),
-      ...lineageView(api, lineage),
+      ...conflictView(local, conflict, facts, lineage.ancestry.replaced),
+      ...lineageView(local, lineage),
     });
   }
   const outdated = facts.conflict === id ? undefined : id;
-  const summary = summaryView(api, row, facts, await openedMsOf(api, row), places);
-  return jsonResponse(api, call, { ...summary, outdated, context: facts.context });
+  const summary = summaryView(local, row, facts, await openedMsOf(local, row), places);
+  return { ...summary, outdated, context: facts.context };
 }
 
-async function openedMsOf(api: Api, { bucket, key }: RowKey): Promise<number> {
+async function openedMsOf(local: LocalShard, { bucket, key }: RowKey): Promise<number> {
   const range = { order: "key", bucket, prefix: key, tags: [], limit: 1, maxBytes: 1 } as const;
-  const [first] = (await api.replica.conflicts(range)).rows;
-  return first?.key === key ? first.openedMs : api.env.clock.wallMs();
-}
-
-/** `GET /v1/conflicts/events`: the number of conflicts, then each one that opens, changes or is settled at this node (SSE). */
-export function makeConflictEvents(api: Api): (call: HttpRequest) => Response {
-  let streams = 0;
-  return (call) => {
-    const query = parseQuery(call.search);
-    checkParameters(query, ["bucket", "prefix"]);
-    const { bucket, prefix = "" } = filterOf(api, query);
-    if (streams >= MAX_STREAMS) throw tooManyStreams();
-    const isWanted = (key: RowKey): boolean =>
-      (bucket === undefined || (key.bucket === bucket && key.key.startsWith(prefix))) &&
-      call.caller.mayRecord("read", key.bucket, key.key);
-    const queue = new EventQueue(api.env.timers, (push) => {
-      streams += 1;
-      const stop = api.replica.subscribe((event) => {
-        if (event.kind !== "conflict" || !isWanted(event.change) || !livesHere(api, event.change.bucket)) return;
-        const { bucket: at, key, before, id } = event.change;
-        push(nameOf(event.change), {
-          bucket: at,
-          key,
-          before: before && idIn(api.shard, before),
-          id: id && idIn(api.shard, id),
-        });
-      });
-      // A client that reads the list after this event misses no conflict.
-      void countOf(api, call.caller).then(
-        (open) => push("open", { open }),
-        () => {},
-      );
-      return [
-        stop,
-        () => {
-          streams -= 1;
-        },
-      ];
-    });
-    return eventStream(api, call, queue.body);
-  };
-}
-
-export function tooManyStreams(): ProblemError {
-  const advice = "close one, or ask another node";
-  return new ProblemError(
-    "too-many-streams",
-    `this node serves at most ${MAX_STREAMS} streams of conflicts: ${advice}`,
-  );
-}
-
-function nameOf({ before, id }: ConflictChange): "opened" | "changed" | "settled" {
-  if (id === null) return "settled";
-  return before === null ? "opened" : "changed";
+  const [first] = (await local.replica.conflicts(range)).rows;
+  return first?.key === key ? first.openedMs : local.env.clock.wallMs();
 }

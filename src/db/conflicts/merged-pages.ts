@@ -1,18 +1,16 @@
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { compareBytes, compareText, utf8 } from "../../core/kernel/bytes.ts";
-import { mustBeReadable } from "../consistency/readiness.ts";
-import { toJson } from "../values/json.ts";
 import type { OpeningPlace } from "../../storage/store.ts";
-import { conflictsPage, pagingOf, summaryView } from "./listing.ts";
-import type { Api } from "../../api/http/handler/api.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import type { Context } from "../context.ts";
+import type { LocalShard } from "../local-shard.ts";
 import { PAGE_BYTES } from "../ranges/scan.ts";
-import { type HttpRequest, parseQuery, type Query } from "../../api/http/request/request.ts";
-import { type Answer, callWith } from "../../api/http/homes/carried.ts";
-import { jsonAnswer, searchWith } from "../../api/http/homes/json-calls.ts";
-import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
+import { toJson } from "../values/json.ts";
+import { type ConflictQuery, conflictsPage, pagingOf, summaryView } from "./listing.ts";
 import { askAll, type Scope } from "./scope.ts";
 
-export const PAGE_OF_SHARD = "conflicts-page";
+// A k-way merge of the pages of several replicas. Conflicts may be ordered by age, and span buckets, so the merge of keys doesn't fit.
+
 /** How often the replicas are asked for one page. Each time they are asked for twice as much, in case few of them have conflicts. */
 const ROUNDS_MAX = 6;
 
@@ -22,21 +20,21 @@ export interface Listed extends OpeningPlace {
   readonly json: string;
 }
 
-interface ShardPage {
+export interface ShardPage {
   readonly items: readonly Listed[];
   /** The replica has told all its conflicts up to this place. Null: it has no more. */
   readonly next: OpeningPlace | null;
 }
 
 /** One replica's part of a page. */
-export async function pageOfShard(api: Api, call: HttpRequest): Promise<Answer> {
-  await mustBeReadable(api);
-  const { rows, next } = await conflictsPage(api, call, parseQuery(call.search));
+export async function pageOfShard(local: LocalShard, context: Context, query: ConflictQuery): Promise<ShardPage> {
+  await mustBeReadable(local);
+  const { rows, next } = await conflictsPage(local, context, query);
   const items = rows.map(({ row, facts, openedMs }) => {
     const { bucket, key } = row;
-    return { bucket, key, openedMs, id: facts.conflict, json: toJson(summaryView(api, row, facts, openedMs)) };
+    return { bucket, key, openedMs, id: facts.conflict ?? "", json: toJson(summaryView(local, row, facts, openedMs)) };
   });
-  return jsonAnswer(api, call, { items, next: next && { ...next } });
+  return { items, next };
 }
 
 export interface MergedPage {
@@ -47,22 +45,23 @@ export interface MergedPage {
 
 /** One page of the conflicts of several replicas. A cursor is a place in the order of all of them, so each replica understands it. */
 export async function mergedPage(
-  calls: ShardCalls,
-  call: HttpRequest,
-  query: Query,
+  everywhere: LocalShard,
+  context: Context,
+  query: ConflictQuery,
   scope: Scope,
+  ask: (shard: Shard, query: ConflictQuery) => Promise<ShardPage>,
 ): Promise<MergedPage> {
-  const { limit, order, cursorAt } = pagingOf(calls.api, query);
-  const compare = order === "key" ? byKey : query.has("bucket") || call.caller.may("read", "") ? byAge : byBucketAndAge;
+  const { limit, order, cursorAt } = pagingOf(everywhere, query);
+  const compare =
+    order === "key" ? byKey : query.bucket !== undefined || context.caller.may("read", "") ? byAge : byBucketAndAge;
   const items: MergedPage["items"][number][] = [];
   const missing = new Set<string>();
-  let [{ shards }, cursor, bytes] = [scope, query.get("cursor"), 0];
+  let [{ shards }, cursor, bytes] = [scope, query.cursor, 0];
   for (let round = 0; round < ROUNDS_MAX && items.length < limit && bytes < PAGE_BYTES; round++) {
     const left = limit - items.length;
     const each = Math.min(left, (Math.ceil(left / shards.length) + 2) * 2 ** round);
-    const search = searchWith(query, { cursor, limit: String(each), dryRun: undefined });
-    const asked = { call: callWith(call, { method: "GET", search, body: "" }), route: PAGE_OF_SHARD, named: "" };
-    const pages = await askAll<ShardPage>(calls, { ...scope, shards }, asked, missing);
+    const asked = { ...query, cursor, limit: each };
+    const pages = await askAll({ ...scope, shards }, missing, (shard) => ask(shard, asked));
     // Beyond the first place at which a replica has stopped, that replica may have more.
     const [known] = pages.flatMap(({ said }) => said.next ?? []).sort(compare);
     const told = pages.flatMap(({ shard, said }) => said.items.map((item) => ({ ...item, shard }))).sort(compare);

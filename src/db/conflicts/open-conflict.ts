@@ -1,13 +1,17 @@
 import type { Row } from "../../../crdt/index.ts";
 import { conflictId, conflictsOf, keyHashOfConflict, type Settling } from "../../core/conflicts/conflict.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { bareId, idIn } from "./ids.ts";
-import { livesHere } from "../local-shard.ts";
-import type { RecordView } from "../values/record-view.ts";
-import type { ReadResult, WriteRequest } from "../../replica/api.ts";
+import type { ReadResult, WriteRequest, WriteResult } from "../../replica/api.ts";
+import type { AuditEvent } from "../../security/audit/line.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type Api } from "../../api/http/handler/api.ts";
-import type { HttpRequest } from "../../api/http/request/request.ts";
+import type { Context } from "../context.ts";
+import { type LocalShard, livesHere } from "../local-shard.ts";
+import type { View } from "../values/json.ts";
+import type { RecordView } from "../values/record-view.ts";
+import { bareId, idIn } from "./ids.ts";
+
+// Optimistic concurrency for conflicts: an id names a set of values, and a write that settles it checks inside its transaction that the
+// set is still the same.
 
 export interface OpenConflict {
   readonly row: RowKey & ReadResult;
@@ -16,14 +20,21 @@ export interface OpenConflict {
   readonly id: string;
 }
 
+/** What came of a call that settles one conflict, or undoes that. */
+export interface Outcome {
+  readonly view: View;
+  /** The write, if this node has made one. */
+  readonly written?: { readonly key: RowKey; readonly result: WriteResult; readonly facts: RecordView | null };
+}
+
 /** Finds the conflict that an id names, or the present conflict of the same key. Throws `unknown` (also if the caller may not see
  *  the record) and `settled`. */
-export async function findConflict(api: Api, { caller }: HttpRequest, id: string): Promise<OpenConflict> {
-  const found = await api.replica.findByHash(keyHashOfConflict(bareId(id)));
+export async function findConflict(local: LocalShard, { caller }: Context, id: string): Promise<OpenConflict> {
+  const found = await local.replica.findByHash(keyHashOfConflict(bareId(id)));
   const row = found && caller.mayRecord("read", found.bucket, found.key) ? found : undefined;
-  let facts = row ? api.factsOf(row, row) : null;
-  if (row && facts?.lacksDocument) ({ facts } = await api.loadDocuments(row, { read: row, facts }));
-  if (!row || !facts || !livesHere(api, row.bucket))
+  let facts = row ? local.factsOf(row, row) : null;
+  if (row && facts?.lacksDocument) ({ facts } = await local.loadDocuments(row, { read: row, facts }));
+  if (!row || !facts || !livesHere(local, row.bucket))
     throw new ProblemError("unknown", "no record here has this conflict's key: it never had, or it was deleted");
   if (facts.conflict === null)
     throw new ProblemError("settled", `the conflict of ${row.bucket}/${row.key} is settled`, {
@@ -40,8 +51,8 @@ export function changed(current: string): ProblemError {
 
 /** The write that settles exactly the values that the operator looked at. */
 export function settlingRequest(
-  api: Api,
-  { caller, id: requestId }: HttpRequest,
+  local: LocalShard,
+  { caller, requestId }: Context,
   { row, id }: Pick<OpenConflict, "row" | "id">,
   { ops, dots }: Settling,
   reason: string | undefined,
@@ -56,14 +67,24 @@ export function settlingRequest(
     author: caller.name,
     requestId,
     ...(reason !== undefined && { reason }),
-    guard: (now) => mustStillBe(api, id, keyHash, now),
+    guard: (now) => mustStillBe(local, id, keyHash, now),
   };
 }
 
 /** Runs inside the transaction: values that arrived since the operator looked must not be settled unseen. */
-function mustStillBe(api: Api, id: string, keyHash: Uint8Array, row: Row): void {
+function mustStillBe(local: LocalShard, id: string, keyHash: Uint8Array, row: Row): void {
   const conflicts = conflictsOf(row);
   if (conflicts.length === 0) throw new ProblemError("settled", "the conflict was settled meanwhile");
-  const current = idIn(api.shard, conflictId(api.env.sha256, keyHash, conflicts));
+  const current = idIn(local.shard, conflictId(local.env.sha256, keyHash, conflicts));
   if (current !== id) throw changed(current);
+}
+
+/** Writes to the audit log of the node that has made the write. */
+export function noteAct(
+  { audit }: LocalShard,
+  { requestId, caller, from }: Context,
+  what: string,
+  details: Omit<AuditEvent, "what" | "by">,
+): void {
+  audit.note({ what, by: caller.name, from, request: requestId, ...details });
 }

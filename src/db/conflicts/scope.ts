@@ -1,12 +1,12 @@
 import { allShards, EVERYWHERE, type Shard, shardsOfBucket } from "../../cluster/placement/shard-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { isInside } from "../../core/metadata/homes.ts";
-import type { ControlState } from "../../core/metadata/state.ts";
+import { problemOf } from "../problems.ts";
+import { homesLeftOut } from "../router/fan-out.ts";
+import type { Router } from "../router/router.ts";
 import type { View } from "../values/json.ts";
-import { Unavailable } from "../../replica/api.ts";
-import type { Addressed } from "../../api/http/homes/carried.ts";
-import { jsonFrom } from "../../api/http/homes/json-calls.ts";
-import type { ShardCalls } from "../../api/http/homes/shard-calls.ts";
+import { shardNameOf } from "./ids.ts";
+
+// Scatter-gather with partial results: in which replicas a call looks for conflicts, and how its answer names those that it lacks.
 
 /** The replicas in which a call looks for conflicts. */
 export interface Scope {
@@ -17,17 +17,31 @@ export interface Scope {
   readonly elsewhere: readonly string[];
 }
 
-export function scopeOf({ api }: ShardCalls, state: ControlState, bucket: string | undefined): Scope {
+export function scopeOf(router: Router, bucket: string | undefined): Scope {
+  const { state } = router.everywhere.plane;
+  if (!state?.homes.size) return { shards: [EVERYWHERE], isWhole: true, elsewhere: [] };
   if (bucket !== undefined) return { shards: shardsOfBucket(state, bucket), isWhole: true, elsewhere: [] };
-  const closed = [...state.homes.values()].filter(
-    (home) => home.outside === "refuse" && !isInside(home, api.replica.region),
-  );
-  const elsewhere = closed.map(({ home }) => home).sort();
+  const elsewhere = homesLeftOut(router, state);
   return {
     shards: [EVERYWHERE, ...allShards(state).filter(({ home }) => !elsewhere.includes(home))],
     isWhole: false,
     elsewhere,
   };
+}
+
+/** True if the scope is only the data without a home. Nothing is merged then. */
+export function isLocal({ shards, isWhole }: Scope): boolean {
+  return isWhole && shards[0] === EVERYWHERE;
+}
+
+/** Throws `unknown`. */
+export function shardOfConflict(router: Router, id: string): Shard {
+  const { state } = router.everywhere.plane;
+  const name = shardNameOf(id);
+  if (name === null || !state?.homes.size) return EVERYWHERE;
+  const shard = allShards(state).find((one) => one.name === name);
+  if (!shard) throw new ProblemError("unknown", "this conflict's id names a shard that no home has");
+  return shard;
 }
 
 /** The members of an answer that say what it lacks. */
@@ -38,23 +52,17 @@ export function lackingView({ elsewhere }: Scope, missing: ReadonlySet<string>):
   };
 }
 
-/** True for the errors of a replica that can't answer now. */
-export function isAway(error: unknown): boolean {
-  return error instanceof Unavailable || (error instanceof ProblemError && (error.status ?? 0) >= 503);
-}
-
-/** Asks these replicas at once. Those that can't answer are added to `missing`, unless the scope needs all. */
+/** Asks these replicas at once. Those that can't answer now are added to `missing`, unless the scope needs all. */
 export async function askAll<T>(
-  calls: ShardCalls,
   { shards, isWhole }: Pick<Scope, "shards" | "isWhole">,
-  asked: Addressed,
   missing: Set<string>,
+  ask: (shard: Shard) => Promise<T>,
 ): Promise<{ readonly shard: Shard; readonly said: T }[]> {
   const answers = shards.map(async (shard) => {
     try {
-      return [{ shard, said: await jsonFrom<T>(calls, shard, asked) }];
+      return [{ shard, said: await ask(shard) }];
     } catch (error) {
-      if (isWhole || !isAway(error)) throw error;
+      if (isWhole || (problemOf(error)?.problem.status ?? 0) < 503) throw error;
       missing.add(shard.name);
       return [];
     }

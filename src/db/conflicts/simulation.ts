@@ -3,16 +3,18 @@ import { dotKey } from "../../../crdt/index.ts";
 import { conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
 import { type AgreedPolicy, Policies, type Policy } from "../../core/conflicts/policy.ts";
 import { project } from "../../core/conflicts/projection.ts";
+import { utf8 } from "../../core/kernel/bytes.ts";
 import type { PolicyPlace, Policy as Terms } from "../../core/metadata/schemas.ts";
 import { type ControlState, placeOfPolicy } from "../../core/metadata/state.ts";
-import { hashOf } from "../local-shard.ts";
+import { readJournalRecord, Unavailable } from "../../replica/api.ts";
+import type { JournalRecord, OpeningPlace, RowKey } from "../../storage/store.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import { hashOf, type LocalShard, onRelease, stateOf } from "../local-shard.ts";
+import { PAGE_BYTES } from "../ranges/scan.ts";
 import { toJson, type View } from "../values/json.ts";
 import { besideShown } from "../values/record-line.ts";
+import { rfc3339 } from "../values/rfc3339.ts";
 import { shownView } from "../values/values.ts";
-import { readJournalRecord } from "../../replica/api.ts";
-import type { JournalRecord, OpeningPlace, RowKey } from "../../storage/store.ts";
-import { type Api, rfc3339 } from "../../api/http/handler/api.ts";
-import { PAGE_BYTES } from "../ranges/scan.ts";
 
 // Tries a policy before it is set: finds what open conflicts would show, and what earlier ones would have shown.
 
@@ -23,33 +25,110 @@ const PAST_MAX = 1_000;
 const JOURNAL_MAX = 20_000;
 const PAGE = 200;
 
-export interface Tally {
+type Tally = {
   /** Records in conflict to which the policy would apply. */
   conflicts: number;
   /** Those of them that would show another value. */
   changes: number;
   /** True if all conflicts were compared. */
   complete: boolean;
-}
+};
 
 /** A record that would show another value, or would have shown one. */
-export interface Difference extends RowKey {
+interface Difference extends RowKey {
   /** When the conflict was settled; absent if it is still open. */
   readonly at?: string;
   readonly before: View;
   readonly after: View;
 }
 
-export class Simulation {
-  readonly open: Tally = { conflicts: 0, changes: 0, complete: true };
+export interface SimulationRequest {
+  readonly place: PolicyPlace;
+  readonly policy: Terms;
+}
+
+export type Tallies = { readonly open: Tally; readonly past: Tally & { unknown: number } };
+
+/** The request, and its tallies. */
+export type Totals = Tallies & { readonly [name: string]: View | undefined };
+
+/** Yields the differences as fast as they are read, and returns the totals. */
+export type Differences = AsyncGenerator<View, Totals>;
+
+export async function simulateAt(local: LocalShard, request: SimulationRequest): Promise<Differences> {
+  await mustBeReadable(local);
+  return differencesOf(local, request, new Simulation(local, stateOf(local), request.place, request.policy));
+}
+
+async function* differencesOf(local: LocalShard, request: SimulationRequest, simulation: Simulation): Differences {
+  let isReleased = false;
+  const stop = onRelease(local, () => {
+    isReleased = true;
+  });
+  try {
+    for await (const { key, at, before, after } of simulation.run()) if (!isReleased) yield { key, at, before, after };
+  } finally {
+    stop();
+  }
+  if (isReleased) throw new Unavailable("moved", `this node no longer serves shard ${local.shard.name}: try again`);
+  return totalsOf(request, simulation);
+}
+
+export const NO_TALLIES: Tallies = {
+  open: { conflicts: 0, changes: 0, complete: true },
+  past: { conflicts: 0, changes: 0, unknown: 0, complete: true },
+};
+
+export function addTallies(a: Tallies, b: Tallies): Tallies {
+  const counts = (x: Tally, y: Tally): Omit<Tally, "complete"> => ({
+    conflicts: x.conflicts + y.conflicts,
+    changes: x.changes + y.changes,
+  });
+  return {
+    open: { ...counts(a.open, b.open), complete: a.open.complete && b.open.complete },
+    past: {
+      ...counts(a.past, b.past),
+      unknown: a.past.unknown + b.past.unknown,
+      complete: a.past.complete && b.past.complete,
+    },
+  };
+}
+
+export function totalsOf({ place, policy }: SimulationRequest, { open, past }: Tallies): Totals {
+  return { ...place, policy: { ...policy }, open, past };
+}
+
+/** One line of JSON for each difference, and one for the totals.
+ *  @param taken the first step, if the caller has taken it already */
+export function linesOfDifferences(
+  found: Differences,
+  taken?: IteratorResult<View, Totals>,
+): ReadableStream<Uint8Array> {
+  let first = taken;
+  return new ReadableStream<Uint8Array>(
+    {
+      async pull(controller) {
+        const { done, value } = first ?? (await found.next());
+        first = undefined;
+        controller.enqueue(utf8(`${toJson(value)}\n`));
+        if (done) controller.close();
+      },
+      cancel: async () => void (await found.return(NO_TALLIES)),
+    },
+    { highWaterMark: 0 },
+  );
+}
+
+class Simulation {
+  readonly open: Tallies["open"] = { ...NO_TALLIES.open };
   /** `unknown` counts conflicts whose values are no longer all in the journal. */
-  readonly past: Tally & { unknown: number } = { conflicts: 0, changes: 0, unknown: 0, complete: true };
-  readonly #api: Api;
+  readonly past: Tallies["past"] = { ...NO_TALLIES.past };
+  readonly #local: LocalShard;
   readonly #place: PolicyPlace;
   readonly #after: Policies;
 
-  constructor(api: Api, state: ControlState, place: PolicyPlace, policy: Terms) {
-    this.#api = api;
+  constructor(local: LocalShard, state: ControlState, place: PolicyPlace, policy: Terms) {
+    this.#local = local;
     this.#place = place;
     const tried = { ...place, version: state.version + 1, policy };
     const policies = new Map<string, AgreedPolicy>(state.policies).set(placeOfPolicy(place), tried);
@@ -73,7 +152,7 @@ export class Simulation {
         maxBytes: PAGE_BYTES,
         ...(after && { after }),
       } as const;
-      const { rows, next } = await this.#api.replica.conflicts(range);
+      const { rows, next } = await this.#local.replica.conflicts(range);
       for (const { key, row } of rows) {
         const difference = this.#compare(this.open, { bucket, key }, row);
         if (difference) yield difference;
@@ -90,7 +169,7 @@ export class Simulation {
     let beforeSeq: number | undefined;
     for (let looked = 0; looked < JOURNAL_MAX; looked += PAGE) {
       const filter = { limit: PAGE, ...(beforeSeq !== undefined && { beforeSeq }) };
-      const records = await this.#api.replica.journal(filter);
+      const records = await this.#local.replica.journal(filter);
       for (const record of records) {
         if (this.past.conflicts >= PAST_MAX) break;
         const difference = this.#compareRecord(record);
@@ -110,7 +189,7 @@ export class Simulation {
     if (before === null) return null;
     const row: Row = { cells: new Map(lost.map((cell) => [dotKey(cell.dot), cell])), stubs: new Map() };
     // The conflict's id names all of its values. If one is missing here, nothing is guessed.
-    const id = conflictId(this.#api.env.sha256, hashOf(this.#api, record), conflictsOf(row));
+    const id = conflictId(this.#local.env.sha256, hashOf(this.#local, record), conflictsOf(row));
     if (dropped === 0 && id === before) return this.#compare(this.past, { bucket, key }, row);
     this.past.conflicts += 1;
     this.past.unknown += 1;
@@ -125,7 +204,7 @@ export class Simulation {
   #compare(tally: Tally, key: RowKey, row: Row): Difference | null {
     if (!this.#holdsFor(key)) return null;
     tally.conflicts += 1;
-    const before = answerOf(row, this.#api.policies.of(key.bucket, key.key));
+    const before = answerOf(row, this.#local.policies.of(key.bucket, key.key));
     const after = answerOf(row, this.#after.of(key.bucket, key.key));
     if (toJson(before) === toJson(after)) return null;
     tally.changes += 1;

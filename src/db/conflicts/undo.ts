@@ -1,26 +1,27 @@
 import type { Cell, Content, Dot } from "../../../crdt/index.ts";
 import { documentValue, dotKey, ENGINES, parseDotKey } from "../../../crdt/index.ts";
+import { EVERYWHERE } from "../../cluster/placement/shard-map.ts";
 import { keyHashOfConflict } from "../../core/conflicts/conflict.ts";
 import { bringBack } from "../../core/conflicts/undo.ts";
 import { fromBase64Url, fromUtf8, toBase64Url } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { bareId } from "./ids.ts";
-import { mustBeReadable } from "../consistency/readiness.ts";
-import { checkReason } from "../keys.ts";
-import { shownIn, tryWrites } from "../records/dry-run.ts";
-import { isObject, member, parseJson } from "../values/json.ts";
-import { cellView } from "../values/typed-values.ts";
-import { check } from "../values/validate.ts";
-import { dotView } from "../values/views.ts";
 import type { JournalEntry, ReadResult, WriteRequest } from "../../replica/api.ts";
 import { readJournalRecord } from "../../replica/api.ts";
 import { lookAt } from "../../replica/documents/inspect.ts";
 import type { JournalRecord, RowKey } from "../../storage/store.ts";
-import { type Api, jsonResponse, noteAct, rfc3339 } from "../../api/http/handler/api.ts";
-import { bringBackSchema } from "../../api/http/handler/schemas.ts";
-import { writeHeaders } from "../../api/http/records/writes.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../api/http/request/request.ts";
-import { jsonBody, whyOf } from "./resolve.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import type { Context } from "../context.ts";
+import { checkReason } from "../keys.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { shownIn, tryWrites } from "../records/dry-run.ts";
+import { isObject, member, parseJson, type View } from "../values/json.ts";
+import { rfc3339 } from "../values/rfc3339.ts";
+import { cellView } from "../values/typed-values.ts";
+import { dotView } from "../values/views.ts";
+import { bareId } from "./ids.ts";
+import { noteAct, type Outcome } from "./open-conflict.ts";
+
+// Undoes a settling by a compensating write. The journal keeps the values that the settling removed.
 
 /** How many of a key's journal records are searched for a settling, from the newest one back. */
 const RECORDS_OF_KEY = 500;
@@ -37,14 +38,14 @@ interface Settled {
 }
 
 /** Finds the journal record of a write that settled the conflict, or a part of it. Null if this node's journal has none. */
-async function findSettled(api: Api, named: string): Promise<Settled | null> {
+async function findSettled(local: LocalShard, named: string): Promise<Settled | null> {
   const id = bareId(named);
-  const row = await api.replica.findByHash(keyHashOfConflict(id));
+  const row = await local.replica.findByHash(keyHashOfConflict(id));
   const [key, most] = row ? [{ bucket: row.bucket, key: row.key }, RECORDS_OF_KEY] : [undefined, RECORDS_OF_ALL];
   let beforeSeq: number | undefined;
   for (let read = 0; read < most; read += PAGE) {
     const filter = { limit: PAGE, ...(key && { key }), ...(beforeSeq !== undefined && { beforeSeq }) };
-    const records = await api.replica.journal(filter);
+    const records = await local.replica.journal(filter);
     for (const record of records) {
       // Most records are about other conflicts: searching their text costs less than decoding them.
       if (!fromUtf8(record.body).includes(id)) continue;
@@ -65,33 +66,34 @@ function nothingKnown(): ProblemError {
   );
 }
 
-/** `GET /v1/conflicts/{id}/settled`: the write that settled a conflict, and the values that it removed. */
-export async function getSettled(api: Api, call: HttpRequest, id: string): Promise<Response> {
-  checkParameters(parseQuery(call.search), []);
-  const found = await findSettled(api, id);
-  if (!found || !call.caller.mayRecord("read", found.key.bucket, found.key.key)) throw nothingKnown();
+/** The write that settled a conflict, and the values that it removed. */
+export async function getSettled(local: LocalShard, context: Context, id: string): Promise<View> {
+  const found = await findSettled(local, id);
+  if (!found || !context.caller.mayRecord("read", found.key.bucket, found.key.key)) throw nothingKnown();
   const { key, record, entry } = found;
-  return jsonResponse(api, call, {
+  return {
     id,
     ...key,
     event: entry.event,
     time: rfc3339(record.atMs),
     by: entry.by && { author: entry.by.author, reason: entry.by.reason, time: rfc3339(entry.by.hlcMs) },
     lost: entry.lost.slice(0, SHOWN_MAX).map((cell) => ({
-      ...dotView(api, cell.dot, cell.stamp),
+      ...dotView(local, cell.dot, cell.stamp),
       path: cell.path,
       ...cellView(cell),
     })),
     values: entry.lost.length + entry.dropped,
     kept: entry.dropped === 0,
     record: toBase64Url(record.body),
-  });
+  };
 }
 
 /** Asks another node. If the settling reached a node before the values did, that node has no record of it, but others have. */
-async function askOthers(api: Api, id: string): Promise<Settled | null> {
+async function askOthers(local: LocalShard, id: string): Promise<Settled | null> {
+  // The holders of a shard are asked in turn by the node that has the client's request.
+  if (local.shard.number !== EVERYWHERE.number) return null;
   const headers = { "starling-forward": "no" };
-  const answer = await api.others.read({ target: `/v1/conflicts/${encodeURIComponent(id)}/settled`, headers });
+  const answer = await local.others.read({ target: `/v1/conflicts/${encodeURIComponent(id)}/settled`, headers });
   if (answer?.status !== 200 || answer.body === null) return null;
   const said = parseJson(answer.body);
   if (!isObject(said)) return null;
@@ -101,27 +103,32 @@ async function askOthers(api: Api, id: string): Promise<Settled | null> {
   return { key: { bucket, key }, record: body, entry: readJournalRecord(body) };
 }
 
-/** `POST /v1/conflicts/{id}/undo`: brings back the values that were removed when a conflict was settled, with an ordinary write.
+export interface UndoRequest {
+  readonly id: string;
+  readonly isDryRun?: boolean;
+}
+
+/** Brings back the values that were removed when a conflict was settled, with an ordinary write.
  *  They replace the settling's own value if it still stands there, and become concurrent with anything written since. */
-export async function undoSettling(api: Api, call: HttpRequest, id: string): Promise<Response> {
-  const query = parseQuery(call.search);
-  checkParameters(query, ["dryRun"]);
-  const isDryRun = flagOf(query, "dryRun");
-  const { reason: said } = check(bringBackSchema, await jsonBody(api, call), "bad-undo");
-  const why = whyOf(call, said);
+export async function undoSettling(
+  local: LocalShard,
+  context: Context,
+  { id, isDryRun }: UndoRequest,
+): Promise<Outcome> {
+  const why = context.reason;
   const mark = `undoes ${id}`;
   const reason = checkReason(why === undefined ? mark : `${mark}: ${why}`);
-  await mustBeReadable(api);
-  const settled = (await findSettled(api, id)) ?? (await askOthers(api, id));
-  if (!settled || !call.caller.mayRecord("read", settled.key.bucket, settled.key.key)) throw nothingKnown();
-  call.caller.mustRecord("resolve", settled.key.bucket, settled.key.key);
+  await mustBeReadable(local);
+  const settled = (await findSettled(local, id)) ?? (await askOthers(local, id));
+  if (!settled || !context.caller.mayRecord("read", settled.key.bucket, settled.key.key)) throw nothingKnown();
+  context.caller.mustRecord("resolve", settled.key.bucket, settled.key.key);
   const { key, entry } = settled;
   if (entry.dropped > 0)
     throw new ProblemError("not-kept", `${entry.dropped} of the values that went were too large to be kept whole`);
-  const lost = stillAlive(entry, api.replica.ends.nowMs());
-  const read = { ...key, ...(await api.replica.read(key)) };
+  const lost = stillAlive(entry, local.replica.ends.nowMs());
+  const read = { ...key, ...(await local.replica.read(key)) };
   const replaced = entry.added.filter((dot) => [...read.row.cells.values()].some((cell) => dotKey(cell.dot) === dot));
-  const writes = await writesBack(api, read, { ...entry, lost }, replaced.map(parseDotKey));
+  const writes = await writesBack(local, read, { ...entry, lost }, replaced.map(parseDotKey));
   const view = { ...key, undone: id, values: lost.length, place: replaced.length > 0 ? "instead" : "beside" };
   const guard = ({ cells }: ReadResult["row"]): void => {
     if ([...cells.values()].some(({ stamp }) => stamp.reason?.startsWith(mark)))
@@ -129,17 +136,17 @@ export async function undoSettling(api: Api, call: HttpRequest, id: string): Pro
   };
   if (isDryRun) {
     guard(read.row);
-    const after = tryWrites(api, read, writes);
-    return jsonResponse(api, call, { ...view, dryRun: true, shown: shownIn(api, key, after) });
+    const after = tryWrites(local, read, writes);
+    return { view: { ...view, dryRun: true, shown: shownIn(local, key, after) } };
   }
-  const results = await api.replica.writeAll(
+  const results = await local.replica.writeAll(
     writes.map(({ ops, dots, life }, i) => ({
       ...key,
       ops,
       seen: { dots },
       ...life,
-      author: call.caller.name,
-      requestId: call.id,
+      author: context.caller.name,
+      requestId: context.requestId,
       reason,
       settles: true,
       ...(i === 0 && { guard }),
@@ -150,14 +157,13 @@ export async function undoSettling(api: Api, call: HttpRequest, id: string): Pro
   for (const { ops } of writes)
     for (const op of ops)
       if ("back" in op)
-        for (const content of op.back) if (content.kind === "document") api.documents.show(key, content);
-  noteAct(api, call, "conflict.undone", { conflicts: [{ id, ...key }] });
+        for (const content of op.back) if (content.kind === "document") local.documents.show(key, content);
+  noteAct(local, context, "conflict.undone", { conflicts: [{ id, ...key }] });
   const result = results.at(-1);
   if (!result || result instanceof Error) throw nothingKnown();
-  const facts = api.writtenFactsOf(key, result);
-  const shown = shownIn(api, key, result.row);
-  const headers = writeHeaders(api, call, key, { result, facts }, []);
-  return jsonResponse(api, call, { ...view, shown, conflict: facts?.conflict ?? null }, { headers });
+  const facts = local.writtenFactsOf(key, result);
+  const shown = shownIn(local, key, result.row);
+  return { view: { ...view, shown, conflict: facts?.conflict ?? null }, written: { key, result, facts } };
 }
 
 /** Values that have expired don't come back. */
@@ -177,7 +183,7 @@ interface Back {
 /** Brings values back with their expiry times. Documents come first, each with a write of its own that removes nothing: anything
  *  that such a write removes would become part of its value. */
 async function writesBack(
-  api: Api,
+  local: LocalShard,
   read: RowKey & ReadResult,
   { lost, endMs }: Pick<JournalEntry, "lost" | "endMs">,
   replaced: readonly Dot[],
@@ -195,9 +201,9 @@ async function writesBack(
     for (const engine of ENGINES) {
       const edits = cells.filter(({ content }) => content.kind === "document" && content.engine === engine);
       if (edits.length === 0) continue;
-      documents.push({ ops: [{ path: [], back: [await documentBack(api, read, edits)] }], dots: [], life });
+      documents.push({ ops: [{ path: [], back: [await documentBack(local, read, edits)] }], dots: [], life });
     }
-    const ops = bringBack(cells, api.replica.owners.featureLevel);
+    const ops = bringBack(cells, local.replica.owners.featureLevel);
     if (ops.length > 0) others.push({ ops, dots: [], life });
   }
   if (replaced.length === 0) return [...documents, ...others];
@@ -206,16 +212,16 @@ async function writesBack(
 }
 
 /** All of a removed document, as one edit. */
-async function documentBack(api: Api, key: RowKey, cells: readonly Cell[]): Promise<Content> {
+async function documentBack(local: LocalShard, key: RowKey, cells: readonly Cell[]): Promise<Content> {
   const [first] = cells;
   const dots = cells.map(({ dot }) => dot);
-  const { parts, missing } = documentValue(dots, await api.replica.documents.all(key));
+  const { parts, missing } = documentValue(dots, await local.replica.documents.all(key));
   if (first?.content.kind !== "document" || missing.length > 0)
     throw new ProblemError(
       "not-kept",
       "the document that went is no longer kept: its edits are for replication.history",
     );
   const { engine } = first.content;
-  const update = await lookAt(api.documents, engine, parts, (doc) => doc.encode());
+  const update = await lookAt(local.documents, engine, parts, (doc) => doc.encode());
   return { kind: "document", engine, update: update ?? new Uint8Array(0) };
 }

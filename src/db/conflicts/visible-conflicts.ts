@@ -4,7 +4,7 @@ import type { Page } from "../../replica/api.ts";
 import { type RuleRange, type RuleRanges, sizeOfRead, under } from "../../security/auth/covered-keys.ts";
 import { compareRowKeys } from "../../storage/key-order.ts";
 import type { OpeningCount, OpeningPlace, OpeningRange } from "../../storage/store.ts";
-import type { Api } from "../../api/http/handler/api.ts";
+import type { LocalShard } from "../local-shard.ts";
 
 // The conflicts among the keys that a caller's rules cover. No page, place or count depends on another key.
 
@@ -13,18 +13,18 @@ type Found = Page<OpeningPlace>;
 const PAGE = { limit: 200, maxBytes: 2 ** 20 };
 
 /** Like `replica.conflicts`. With ranges, `asked` names their bucket. */
-export async function conflictsWithin(api: Api, ranges: RuleRanges, asked: OpeningRange): Promise<Found> {
+export async function conflictsWithin(local: LocalShard, ranges: RuleRanges, asked: OpeningRange): Promise<Found> {
   const own = under(ranges, asked.prefix ?? "");
-  if (own === null) return api.replica.conflicts(asked);
+  if (own === null) return local.replica.conflicts(asked);
   let page: Found = { rows: [], next: null };
   for (const range of own) {
     if (page.next && asked.order === "key") break;
-    page = joined(asked, page, await pageOf(api, range, asked));
+    page = joined(asked, page, await pageOf(local, range, asked));
   }
   return page;
 }
 
-async function pageOf({ replica }: Api, { prefix, isExact }: RuleRange, asked: OpeningRange): Promise<Found> {
+async function pageOf({ replica }: LocalShard, { prefix, isExact }: RuleRange, asked: OpeningRange): Promise<Found> {
   if (!isExact) return replica.conflicts({ ...asked, prefix });
   const { after, ...filter } = asked;
   const { rows } = await replica.conflicts({ ...filter, order: "key", prefix, limit: 1 });
@@ -49,21 +49,27 @@ function joined(asked: OpeningRange, a: Found, b: Found): Found {
   return { rows: sure, next: known };
 }
 
-export async function hasConflictWithin(api: Api, ranges: RuleRanges, bucket: string): Promise<boolean> {
-  const { rows, next } = await conflictsWithin(api, ranges, { order: "key", bucket, tags: [], limit: 1, maxBytes: 1 });
+export async function hasConflictWithin(local: LocalShard, ranges: RuleRanges, bucket: string): Promise<boolean> {
+  const { rows, next } = await conflictsWithin(local, ranges, {
+    order: "key",
+    bucket,
+    tags: [],
+    limit: 1,
+    maxBytes: 1,
+  });
   return rows.length > 0 || next !== null;
 }
 
 /** Like `replica.conflictCounts`, for one bucket. The store counts only whole buckets, so each conflict is read. */
-export async function countsWithin(api: Api, ranges: RuleRanges, bucket: string): Promise<OpeningCount[]> {
+export async function countsWithin(local: LocalShard, ranges: RuleRanges, bucket: string): Promise<OpeningCount[]> {
   const groups = new Map<string, OpeningCount>();
   for (let after: OpeningPlace | null | undefined; after !== null; ) {
     const asked = { order: "key", bucket, tags: [], ...PAGE, ...(after && { after }) } as const;
-    const { rows, next }: Found = await conflictsWithin(api, ranges, asked);
+    const { rows, next }: Found = await conflictsWithin(local, ranges, asked);
     for (const { row, openedMs } of rows) {
       const conflicts = conflictsOf(row);
       if (conflicts.length === 0) continue;
-      const { regions } = openingOf(conflicts, (node) => api.replica.owners.regions.get(node), openedMs);
+      const { regions } = openingOf(conflicts, (node) => local.replica.owners.regions.get(node), openedMs);
       const { open = 0, oldestMs = openedMs } = groups.get(regions.join()) ?? {};
       groups.set(regions.join(), { bucket, regions, open: open + 1, oldestMs: Math.min(oldestMs, openedMs) });
     }

@@ -155,7 +155,11 @@ export class Router {
   ): Promise<WireReply> {
     try {
       const [context, request] = received(head, bytes);
-      const reply = op.codec.reply(await this.#runHere(held, op, context, op.codec.input(request)));
+      const reply = op.codec.reply(
+        await this.#runHere(held, op, context, op.codec.input(request)),
+        this.everywhere,
+        context,
+      );
       const { body } = reply;
       return body instanceof ReadableStream ? { ...reply, body: untilEnd(body, (end) => held.onEnd(end)) } : reply;
     } catch (error) {

@@ -6,6 +6,7 @@ import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { callerFrom, grantsText } from "../../security/auth/principal.ts";
 import { type Context, TIMEOUT_MS_MAX } from "../context.ts";
+import type { DatabaseDeps } from "../deps.ts";
 import { PROBLEM_TYPE, type Problem } from "../problems.ts";
 import { JSON_TYPE } from "../values/values.ts";
 
@@ -61,7 +62,7 @@ export type ReceivedReply = WireReply<Uint8Array | ReadableStream<Uint8Array>>;
 export interface Codec<I, O> {
   request(input: I): WireRequest;
   input(request: ReceivedRequest): I;
-  reply(output: O): WireReply;
+  reply(output: O, holder: Pick<DatabaseDeps, "replica" | "env">, context: Context): WireReply;
   output(reply: ReceivedReply): O;
 }
 

@@ -35,10 +35,8 @@ function subscribe(api: Api, call: HttpRequest, push: Push): (() => void)[] {
   const { replica, events, plane } = api;
   const news = new PlaneNews(plane, push);
   const tellConflict = (change: ConflictChange): void => {
-    // A conflict that only changed stays open. `/v1/conflicts/events` reports such changes too.
-    const staysOpen = change.before !== null && change.id !== null;
-    if (!staysOpen && call.caller.mayRecord("read", change.bucket, change.key))
-      push("conflict", conflictEventView(change));
+    const event = api.db.conflicts.nodeEventOf(call, change);
+    if (event) push("conflict", event);
   };
   const stops = [
     events.subscribe((member, change) => push("member", memberView(member, change))),
@@ -88,10 +86,6 @@ function memberView(member: MemberView, { kind, by }: MemberChange): View {
   const { id, region, state, incarnation, gossipAddress, sinceMs } = member;
   const change = kind.replace(/^member-/, "");
   return { id, region, change, by, state, incarnation, address: gossipAddress, since: rfc3339(sinceMs) };
-}
-
-function conflictEventView({ bucket, key, id, by }: ConflictChange): View {
-  return { bucket, key, open: id !== null, by: by?.author };
 }
 
 function replicaEventView(event: Exclude<ReplicaEvent, { kind: "committed" | "edited" | "hint" | "conflict" }>): View {

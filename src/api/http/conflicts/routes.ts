@@ -2,24 +2,30 @@ import type { Api } from "../handler/api.ts";
 import { read } from "../handler/read-forwarding.ts";
 import { HEADERS, type Route } from "../handler/route.ts";
 import { bringBackSchema, resolveAllSchema, resolveSchema } from "../handler/schemas.ts";
-import { CONFLICT_FILTERS, getConflict, listConflicts, makeConflictEvents, summarizeConflicts } from "../../../db/conflicts/listing.ts";
-import { resolveConflict, resolveConflicts } from "../../../db/conflicts/resolve.ts";
-import { getSettled, undoSettling } from "../../../db/conflicts/undo.ts";
+import {
+  getConflict,
+  getSettled,
+  listConflicts,
+  resolveConflict,
+  resolveConflicts,
+  SELECTING,
+  summarizeConflicts,
+  undoSettling,
+  watchConflicts,
+} from "./handlers.ts";
 
 const JSON_BODY = "application/json";
-const PAGE = ["order", "cursor", "limit"];
 
 /** The paths under /cluster answer the same: operators know such paths from other systems. */
 export function conflictRoutes(api: Api): Route[] {
-  const events = makeConflictEvents(api);
-  const at = (path: string): Route[] => [...lookingAt(api, path, events), ...settling(api, path)];
+  const at = (path: string): Route[] => [...lookingAt(api, path), ...settling(api, path)];
   return [
     ...at("/v1/conflicts"),
     ...at("/cluster/conflicts").map((route) => ({ ...route, id: `${route.id}OfCluster` })),
   ];
 }
 
-function lookingAt(api: Api, path: string, events: Route["handle"]): Route[] {
+function lookingAt(api: Api, path: string): Route[] {
   return [
     {
       method: "get",
@@ -28,9 +34,9 @@ function lookingAt(api: Api, path: string, events: Route["handle"]): Route[] {
       right: "read keys",
       response: "conflicts.conflictPage",
       summary: "Lists records with concurrent values, by bucket and key, or the oldest conflict first",
-      query: [...CONFLICT_FILTERS, ...PAGE],
+      query: SELECTING,
       answers: { 200: "a page of conflicts; `cursor` goes on" },
-      handle: read(api, (call) => listConflicts(api, call)),
+      handle: (call) => listConflicts(api, call),
     },
     {
       method: "get",
@@ -40,7 +46,7 @@ function lookingAt(api: Api, path: string, events: Route["handle"]): Route[] {
       response: "conflicts.conflictSummary",
       summary: "Counts the open conflicts",
       answers: { 200: "open, by bucket, and by the regions that their values were written in" },
-      handle: read(api, (call) => summarizeConflicts(api, call)),
+      handle: (call) => summarizeConflicts(api, call),
     },
     {
       method: "get",
@@ -52,7 +58,7 @@ function lookingAt(api: Api, path: string, events: Route["handle"]): Route[] {
       query: ["bucket", "prefix"],
       answers: { 200: "events without an end" },
       types: ["text/event-stream"],
-      handle: events,
+      handle: (call) => watchConflicts(api, call),
     },
     {
       method: "get",
@@ -87,7 +93,7 @@ function settling(api: Api, path: string): Route[] {
       right: "resolve keys",
       response: "conflicts.resolvedAll",
       summary: "Settles all conflicts that the parameters select by one rule, one page at a time",
-      query: [...CONFLICT_FILTERS, ...PAGE, "dryRun"],
+      query: [...SELECTING, "dryRun"],
       body: { [JSON_BODY]: resolveAllSchema },
       answers: { 200: "`settled`, `left` with why, and a `cursor` while there are more" },
       handle: (call) => resolveConflicts(api, call),

@@ -1,8 +1,8 @@
 import type { Wish } from "../../../cluster/control-plane/api.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { ControlState } from "../../../core/metadata/state.ts";
 import { clientAddressOf, urlOf } from "../../../db/addresses.ts";
+import { stateOf } from "../../../db/local-shard.ts";
 import { parseTags, whyTooWeak } from "../../../db/values/etag.ts";
 import { parseJson } from "../../../db/values/json.ts";
 import { checkType, mediaType, readBody } from "../request/body.ts";
@@ -25,12 +25,7 @@ type Without<W, K extends string> = W extends unknown ? Omit<W, K> : never;
 /** A change that a call proposes. The call's headers add who asks, why, and on what condition. */
 export type Ask = Without<Wish, Said>;
 
-/** The configuration as this node knows it. Throws 404 `no-cluster` if the node knows none yet. */
-export function stateOf(api: Api): ControlState {
-  const { state } = api.plane;
-  if (state === null) throw new ProblemError("no-cluster", "this node has heard of no configuration yet: try another");
-  return state;
-}
+export { stateOf };
 
 /** Completes a proposal with who asks, why, and on what condition.
  *  @param ifVersion the condition if the call names none */

@@ -1,5 +1,5 @@
-import { BACKUPS } from "./backups/subject.ts";
 import { CONFLICTS } from "../forward/conflicts.ts";
+import { BACKUPS } from "./backups/subject.ts";
 import { KEYS } from "./keys.ts";
 import { LOOKING } from "./looking.ts";
 import { QUERIES } from "./queries.ts";

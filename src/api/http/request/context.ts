@@ -28,3 +28,13 @@ export function writeContextOf(request: HttpRequest, query?: Query): Context {
   const reason = reasonOf(request.headers.get("starling-reason"));
   return reason === undefined ? context : { ...context, reason };
 }
+
+/** The same for a stream. Its caller's rights are renewed while it lasts. */
+export function lastingContextOf(request: HttpRequest): Context {
+  return {
+    ...contextOf(request),
+    get caller() {
+      return request.caller;
+    },
+  };
+}
