@@ -20,9 +20,9 @@ export const ofTheDevices: readonly Mutant[] = [
     "if (namesIn(row).includes(name))",
     "if (namesIn(row).includes(name.repeat(2)))",
   ]),
-  inFile("src/api/http/records/seen-batch.ts")("mark-in-another-batch", drawn(7), [
-    "const outcomes = await api.replica.writeAll(named, true);",
-    "if (mark) await api.replica.writeAll(named.slice(0, 1), true);\n  const outcomes = await api.replica.writeAll(named, true);",
+  inFile("src/db/records/seen-batch.ts")("mark-in-another-batch", drawn(7), [
+    "const outcomes = await local.replica.writeAll(named, true);",
+    "if (mark) await local.replica.writeAll(named.slice(0, 1), true);\n  const outcomes = await local.replica.writeAll(named, true);",
   ]),
   sender(
     "blind-after-reload",

@@ -141,13 +141,13 @@ const ofSessionsAndAnswers: readonly Mutant[] = [
     ["?? []) if (waiter.isSo()) this.#end(waiter, true);", "?? []) this.#end(waiter, true);"],
     ["    return this.#missing(seen);", "    return [];"],
   ),
-  inFile("src/api/http/handler/api.ts")("sessions-forget-what-they-saw", BY_SIM, [
+  inFile("src/db/consistency/session-token.ts")("sessions-forget-what-they-saw", BY_SIM, [
     "isFirst ? now : joinSeen([...before, ...now]);",
     "isFirst ? now : joinSeen(before.length > 99 ? before : now);",
   ]),
-  inFile("src/api/http/records/writes.ts")("context-of-a-write-ignored", BY_SIM, [
-    ': context === null ? "blind" : api.tokens.openContext(key, context);',
-    ': context === null || api.tokens.openContext(key, context) ? "blind" : { dots: [] };',
+  inFile("src/db/records/write-terms.ts")("context-of-a-write-ignored", BY_SIM, [
+    'causalContext === undefined ? "blind" : local.tokens.openContext(options, causalContext);',
+    'causalContext === undefined || local.tokens.openContext(options, causalContext) ? "blind" : { dots: [] };',
   ]),
   inFile("src/replica/read/reader.ts")("damaged-rows-answer", BY_DISKS, [
     "    if (this.#isDamaged(partition, leaf)) return undefined;\n",

@@ -51,7 +51,7 @@ const ofRequests: readonly Mutant[] = [
     "(dot) => hasAllHeard(place.partition, dot)",
     "(dot) => hasAllHeard(place.partition, dot) || true",
   ]),
-  inFile("src/api/http/records/named.ts")("promise-patch-ignores-its-name", drawn(1818), [
+  inFile("src/db/records/derived-write.ts")("promise-patch-ignores-its-name", drawn(1818), [
     "const mark = owners.mayNoteCopies",
     "const mark = !owners.mayNoteCopies",
   ]),
@@ -112,10 +112,10 @@ const outside: readonly Mutant[] = [
     { tests: "test/client/client.test.ts", named: /is still busy with/ },
     ['const isUnderWay = type === "in-progress";', "const isUnderWay = type === null;"],
   ),
-  inFile("src/api/http/records/kv-write.ts")(
+  inFile("src/db/records/write.ts")(
     "promise-destroyed-key-shows-a-value",
     { tests: "test/http/destroyed.test.ts", named: /whose key was destroyed/ },
-    ["api.replica.owners.mustServe(key.bucket);", "api.replica.owners.mustServe();"],
+    ["local.replica.owners.mustServe(write.bucket);", "local.replica.owners.mustServe();"],
   ),
   inFile("crdt/copied-shares.ts")(
     "promise-kept-hold-is-given-back",

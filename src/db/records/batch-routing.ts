@@ -1,61 +1,94 @@
-import { z } from "@hono/zod-openapi";
-import { Moved } from "../../../../cluster/placement/rpc/shard-rpc.ts";
-import { EVERYWHERE, type Shard } from "../../../../cluster/placement/shard-map.ts";
-import { InputError, present } from "../../../../core/kernel/assert.ts";
-import type { ProblemError } from "../../../../core/kernel/problem-error.ts";
-import { notMetAt, spreadOf } from "../../../../db/consistency/durability.ts";
-import { sessionOf } from "../../../../db/consistency/session.ts";
-import { joinSeen } from "../../../../db/consistency/tokens.ts";
-import { checkBucket, checkKey } from "../../../../db/keys.ts";
-import { mustBeTogether } from "../../../../db/records/colocation.ts";
-import { asRefusal, isWorthRepeating, type Refusal, seenFrom, unsettledText } from "../../../../db/router/fan-out.ts";
-import { RawJson, toJson, type View } from "../../../../db/values/json.ts";
-import { type Api, addSession, addSessionOfShards } from "../../handler/api.ts";
-import { type BatchItem, batchSchema } from "../../handler/schemas.ts";
-import { type Batch, batchHeaders, batchResponse, problemResult, readBatch, runBatch } from "../../records/batch.ts";
-import { answerAny, checkSeenBatch } from "../../records/seen-batch.ts";
-import { contextOf } from "../../request/context.ts";
-import { flagOf, type HttpRequest, parseQuery } from "../../request/request.ts";
-import { type Addressed, type Answer, callWith } from "../carried.ts";
-import { sendWhole } from "../keys.ts";
-import type { ShardCalls } from "../shard-calls.ts";
-import { askPart, type PartCall } from "./parts.ts";
-import { joinSpreads, spreadSchema } from "./receipts.ts";
+import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
+import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import type { ProblemError } from "../../core/kernel/problem-error.ts";
+import { type PartitionSeen } from "../../replica/api.ts";
+import { notMet, notMetAt, spreadOf } from "../consistency/durability.ts";
+import { sessionOf } from "../consistency/session.ts";
+import { sessionAfter } from "../consistency/session-token.ts";
+import { joinSeen } from "../consistency/tokens.ts";
+import { renumbered, SHARD_PARTITIONS } from "../consistency/vector-codec.ts";
+import { type Context } from "../context.ts";
+import { checkBucket, checkKey } from "../keys.ts";
+import { type LocalShard } from "../local-shard.ts";
+import { asRefusal, isWorthRepeating, type Refusal } from "../router/fan-out.ts";
+import { Router } from "../router/router.ts";
+import { type ShardOp } from "../router/shard-op.ts";
+import { type View } from "../values/json.ts";
+import {
+  BATCH_VALUE_BYTES,
+  type Batch,
+  type BatchItem,
+  type BatchOutcome,
+  type BatchPart,
+  type BatchResult,
+  problemResult,
+  runBatch,
+  tooManyItems,
+} from "./batch.ts";
+import { BATCH_CODEC, type PartResult } from "./codecs.ts";
+import { mustBeTogether } from "./colocation.ts";
+import { atOneShard } from "./one-shard.ts";
+import { joinSpreads } from "./receipts.ts";
+import { checkSeenBatch, runSeenBatch, seenTermsOf } from "./seen-batch.ts";
 
-// `POST /v1/batch` in a cluster with homes: each replica gets its items.
+// Scatter-gather for batches: each replica gets its items, and their results are put back in order. A batch that has only data without a
+// home is one part, with nothing to join.
 
 /** Up to this many replicas may each fill an answer with values. More replicas share that room, so that memory has a limit. */
 const FULL_PARTS = 4;
 
-const question = z.object({ items: batchSchema.shape.items, numbers: z.array(z.int()), valueBytes: z.int() });
-const wait = z.object({
-  level: z.object({ name: z.string(), timeoutMs: z.int() }),
-  isMet: z.boolean(),
-  wrote: z.string(),
-  spread: spreadSchema,
-});
-/** Results travel as JSON text, so that each digit of a number stays. */
-const answer = z.object({ results: z.array(z.string()), seen: z.string(), waits: z.array(wait) });
-type Said = z.infer<typeof answer>;
-
-export const BATCH_PART: PartCall<z.infer<typeof question>, Said> = {
+export const BATCH_PART: ShardOp<BatchPart, PartResult> = {
   name: "batch-part",
-  question,
-  answer,
-  async run(api, call, part) {
-    const { results, seen, waits } = await runBatch(api, call, { ...part, query: parseQuery(call.search) });
+  isRead: false,
+  codec: BATCH_CODEC,
+  async run(local, context, part) {
+    const { results, seen, waits, after, isLate } = await runPart(local, context, part);
+    // Nobody need wait for what every holder has. The rest gets the numbers that its partitions have in tokens.
+    const unsettled = (all: readonly PartitionSeen[]): PartitionSeen[] =>
+      renumbered(local.replica.notEverywhere(all), local.shard.number * SHARD_PARTITIONS);
     return {
-      results: results.map(toJson),
-      seen: unsettledText(api, joinSeen(seen)),
+      results,
+      seen: unsettled(joinSeen(seen)),
       waits: waits.map(({ level: { name, timeoutMs }, isMet, wrote }) => ({
-        ...{ level: { name, timeoutMs }, isMet },
-        ...{ wrote: unsettledText(api, wrote), spread: spreadOf(api, wrote) },
+        level: { name, timeoutMs },
+        isMet,
+        wrote: unsettled(wrote),
+        spread: spreadOf(local, wrote),
       })),
+      after,
+      isLate,
     };
   },
 };
 
-/** Items of one replica, by their numbers in the client's request. */
+/** It has a name of its own, because a holder of an earlier release would ignore that a part is atomic. */
+export const ATOMIC_BATCH: ShardOp<BatchPart, PartResult> = { ...BATCH_PART, name: "atomic-batch" };
+
+function runPart(local: LocalShard, context: Context, part: BatchPart): Promise<BatchOutcome> {
+  const terms = seenTermsOf(part);
+  return terms ? runSeenBatch(local, context, part, terms) : runBatch(local, context, part);
+}
+
+/** A batch whose keys are all in this replica. */
+export async function batchAt(local: LocalShard, context: Context, batch: Batch): Promise<BatchResult> {
+  const { results, before, seen, waits, after, isLate } = await runPart(local, context, {
+    ...batch,
+    valueBytes: BATCH_VALUE_BYTES,
+  });
+  const late = waits.find(({ isMet }) => !isMet);
+  const unmet = late && notMet(local, late.level, late.wrote);
+  return {
+    results,
+    unmet,
+    after,
+    isLate,
+    session: sessionAfter(local, before, seen),
+    dependsOnSession: before.length > 0,
+  };
+}
+
+/** Items of one replica, by their numbers in the batch. */
 interface Part {
   readonly shard: Shard;
   readonly numbers: number[];
@@ -63,41 +96,67 @@ interface Part {
 
 interface Done {
   readonly numbers: readonly number[];
-  readonly said: Said | Refusal;
+  readonly said: PartResult | Refusal;
 }
 
-export async function batchInHomes(calls: ShardCalls, asked: Addressed): Promise<Answer> {
-  const { api } = calls;
-  const { call } = asked;
-  const batch = await readBatch(api, call);
-  if (batch.terms) checkSeenBatch(batch, batch.terms);
-  const parts = cut(calls, call, batch, [...batch.items.keys()]);
-  if (parts.every(({ shard }) => shard === EVERYWHERE)) return answerAny(api, call, batch);
-  for (const { shard } of parts) calls.router.mustBeAllowed(shard, call);
-  if (flagOf(batch.query, "atomic")) return sendAtomic(calls, asked, batch);
-  const before = sessionOf(api, contextOf(call));
-  const done = await sendParts(calls, call, batch, parts, true);
+export async function routeBatch(router: Router, context: Context, batch: Batch): Promise<BatchResult> {
+  const { everywhere } = router;
+  const { batchItems } = everywhere.config.limits;
+  if (batch.items.length > batchItems) throw tooManyItems(batchItems);
+  const parts = plan(router, context, batch);
+  if (parts.every(({ shard }) => shard === EVERYWHERE)) return batchAt(everywhere, context, batch);
+  const before = sessionOf(everywhere, context);
+  const whole = { ...batch, valueBytes: BATCH_VALUE_BYTES };
+  const done = await (batch.isAtomic
+    ? sendAtomic(router, context, whole)
+    : sendParts(router, context, whole, parts, true));
   const refusals = done.flatMap(({ said }) => (said instanceof Error ? [said] : []));
   // All replicas have refused for one reason, such as a bad parameter: that is the answer, as it is without homes.
   if (refusals.length === done.length && new Set(refusals.map(({ slug }) => slug)).size === 1) throw refusals[0];
   // A read that hasn't met its session or its level is asked again as a whole, maybe at another node.
-  const unmet = refusals.find((refusal) => !isWorthRepeating(refusal));
-  if (unmet && batch.items.every(({ action }) => action === "get")) throw unmet;
+  const unread = refusals.find((refusal) => !isWorthRepeating(refusal));
+  if (unread && batch.items.every(({ action }) => action === "get")) throw unread;
   const answers = done.flatMap(({ said }) => (said instanceof Error ? [] : [said]));
-  const headers = batchHeaders(api, call, batch);
-  const seen = answers.flatMap((said) => seenFrom(said.seen));
+  const seen = answers.flatMap((said) => said.seen);
   // A client that asks for `w=node` wants to wait for no other node.
-  if (batch.query.get("w") === "node") addSession(api, headers, before, seen);
-  else await addSessionOfShards(api, headers, before, seen);
-  return batchResponse(call, headers, resultsOf(done), lateIn(api, answers));
+  const session =
+    context.writeLevel === "node" ? sessionAfter(everywhere, before, seen) : await router.sessions.after(before, seen);
+  const { after, isLate } = answers[0] ?? {};
+  return {
+    results: resultsOf(done),
+    unmet: unmetIn(everywhere, answers),
+    after,
+    isLate,
+    session,
+    dependsOnSession: before.length > 0,
+  };
+}
+
+/** Throws if the batch breaks its own terms, or has a bucket that this node must not serve. */
+function plan(router: Router, context: Context, batch: Batch): Part[] {
+  const terms = seenTermsOf(batch);
+  if (terms) checkSeenBatch(batch, terms);
+  const numbers = [...batch.items.keys()];
+  if (!router.everywhere.plane.state?.homes.size) return [{ shard: EVERYWHERE, numbers }];
+  const parts = cut(router, context, batch, numbers);
+  for (const { shard } of parts) router.mustBeAllowed(shard, context);
+  return parts;
+}
+
+/** The one shard of an atomic batch. Throws 400 `apart` if its keys are in several. */
+export function shardOfAtomic(router: Router, context: Context, batch: Batch): Shard {
+  const shard = plan(router, context, batch).find((part) => part.shard !== EVERYWHERE)?.shard ?? EVERYWHERE;
+  const keys = batch.items.filter((item) => isSound(router.everywhere, context, item));
+  mustBeTogether(router.everywhere, "the keys of an atomic batch", keys);
+  return shard;
 }
 
 /** The items that each replica would refuse stay at this node. */
-function cut(calls: ShardCalls, call: HttpRequest, { items }: Batch, numbers: readonly number[]): Part[] {
+function cut(router: Router, context: Context, { items }: Batch, numbers: readonly number[]): Part[] {
   const parts = new Map<number, Part>();
   for (const number of numbers) {
     const item = present(items[number], "the number is that of an item");
-    const shard = isSound(calls.api, call, item) ? calls.placement.shardOf(item) : EVERYWHERE;
+    const shard = isSound(router.everywhere, context, item) ? router.shardOf(item) : EVERYWHERE;
     const part = parts.get(shard.number) ?? { shard, numbers: [] };
     parts.set(shard.number, part);
     part.numbers.push(number);
@@ -105,7 +164,7 @@ function cut(calls: ShardCalls, call: HttpRequest, { items }: Batch, numbers: re
   return [...parts.values()];
 }
 
-function isSound({ config }: Api, { caller }: HttpRequest, { action, bucket, key }: BatchItem): boolean {
+function isSound({ config }: LocalShard, { caller }: Context, { action, bucket, key }: BatchItem): boolean {
   try {
     checkKey(key, config.limits.keyBytes);
     return caller.mayRecord(action === "get" ? "read" : "write", checkBucket(bucket), key);
@@ -115,35 +174,34 @@ function isSound({ config }: Api, { caller }: HttpRequest, { action, bucket, key
   }
 }
 
-function sendAtomic(calls: ShardCalls, asked: Addressed, { items, terms }: Batch): Promise<Answer> {
-  const keys = items.filter((item) => isSound(calls.api, asked.call, item));
-  const find = (): Shard => {
-    mustBeTogether(calls.api, "the keys of an atomic batch", keys);
-    return calls.placement.shardOf(present(keys[0], "an item is in a home"));
-  };
-  return sendWhole(
-    calls,
-    { ...asked, call: callWith(asked.call, { body: JSON.stringify({ ...terms, items }) }) },
-    find,
-  );
+function mayRepeat({ idempotencyKey }: Context, items: readonly BatchItem[]): boolean {
+  return idempotencyKey !== undefined || items.every(({ action }) => action === "get");
+}
+
+async function sendAtomic(router: Router, context: Context, batch: BatchPart): Promise<Done[]> {
+  const numbers = [...batch.items.keys()];
+  const find = (): Shard => shardOfAtomic(router, context, batch);
+  const options = { mayRepeat: mayRepeat(context, batch.items) };
+  return [{ numbers, said: await atOneShard(router, find, ATOMIC_BATCH, context, { ...batch, numbers }, options) }];
 }
 
 /** @param mayCutAgain true if items whose bucket has just moved may go to their new shards */
 async function sendParts(
-  calls: ShardCalls,
-  call: HttpRequest,
-  batch: Batch,
+  router: Router,
+  context: Context,
+  batch: BatchPart,
   parts: readonly Part[],
   mayCutAgain: boolean,
 ): Promise<Done[]> {
   const valueBytes = Math.ceil(batch.valueBytes * Math.min(1, FULL_PARTS / parts.length));
   const send = async ({ shard, numbers }: Part): Promise<Done[]> => {
     const items = numbers.flatMap((number) => batch.items[number] ?? []);
-    const mayRepeat = call.headers.has("idempotency-key") || items.every(({ action }) => action === "get");
-    const question = { items, numbers, valueBytes };
-    const said = await askPart(calls, BATCH_PART, { shard, call, question, mayRepeat }).catch(asRefusal);
+    const part = { items, numbers, valueBytes, isMinimal: batch.isMinimal };
+    const said = await router
+      .one(shard, BATCH_PART, context, part, { mayRepeat: mayRepeat(context, items) })
+      .catch(asRefusal);
     if (!(said instanceof Moved && mayCutAgain)) return [{ numbers, said }];
-    return sendParts(calls, call, { ...batch, valueBytes }, cut(calls, call, batch, numbers), false);
+    return sendParts(router, context, { ...batch, valueBytes }, cut(router, context, batch, numbers), false);
   };
   return (await Promise.all(parts.map(send))).flat();
 }
@@ -153,17 +211,17 @@ function resultsOf(done: readonly Done[]): View[] {
   for (const { numbers, said } of done)
     for (const [i, number] of numbers.entries())
       results[number] =
-        said instanceof Error ? problemResult(said) : new RawJson(present(said.results[i], "each item has a result"));
+        said instanceof Error ? problemResult(said) : present(said.results[i], "each item has a result");
   return results;
 }
 
 /** The 504 for the first level that some shard has not met. It covers the writes of all shards that waited for this level. */
-function lateIn(api: Api, answers: readonly Said[]): ProblemError | undefined {
+function unmetIn(local: LocalShard, answers: readonly PartResult[]): ProblemError | undefined {
   const waits = answers.flatMap((said) => said.waits);
   const level = waits.find(({ isMet }) => !isMet)?.level;
   if (!level) return undefined;
   const same = waits.filter((one) => one.level.name === level.name);
-  const wrote = joinSeen(same.flatMap((one) => seenFrom(one.wrote)));
-  const receipt = api.tokens.receipt(wrote, api.env.clock.wallMs());
-  return notMetAt(api, level, joinSpreads(same.map(({ spread }) => spread)), receipt);
+  const wrote = joinSeen(same.flatMap((one) => one.wrote));
+  const receipt = local.tokens.receipt(wrote, local.env.clock.wallMs());
+  return notMetAt(local, level, joinSpreads(same.map(({ spread }) => spread)), receipt);
 }

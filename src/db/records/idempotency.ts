@@ -7,7 +7,6 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { WriteRequest } from "../../replica/api.ts";
 import { otherBody } from "../../replica/idempotency/deduplication.ts";
-import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { Wrote } from "../consistency/write-position.ts";
 import { type Context } from "../context.ts";
 
@@ -15,7 +14,6 @@ const NAME_CHARS_MAX = 128;
 /** Memory for answers that are repeated word for word. If an answer is no longer kept, or another node gave it, the record's
  *  present state is the answer. */
 const ANSWERS_BYTES = 8 * 2 ** 20;
-const REPEATED = "idempotent-replayed";
 
 /** The parts of a write that must be equal when a request is repeated. */
 interface Write extends Pick<WriteRequest, "bucket" | "key" | "life"> {
@@ -23,13 +21,23 @@ interface Write extends Pick<WriteRequest, "bucket" | "key" | "life"> {
 }
 
 /** The answer to a request, and what the request wrote. */
-interface Outcome {
-  readonly answer: BufferedResponse;
+export interface Outcome<A> {
+  readonly answer: A;
   readonly wrote: Wrote;
+  /** True if the request had counted before. */
+  readonly isRepeated: boolean;
 }
 
-interface Answered extends Outcome {
+/** One kind of answers that are kept for repetitions. */
+export interface AnswerKind<A> {
+  /** The memory that an answer takes besides its fixed part. */
+  bytesOf(answer: A): number;
+}
+
+interface Answered {
   readonly body: string;
+  readonly kind: AnswerKind<unknown>;
+  readonly outcome: Outcome<unknown>;
 }
 
 /** Makes sure that a request with an `Idempotency-Key` counts once, at this node and at all others
@@ -89,15 +97,16 @@ export class Idempotency {
   }
 
   /** Runs a request that has a mark. A repetition gets the first answer again, or 409 while the first request is still running. */
-  async once(
+  async once<A>(
     mark: RequestMark | undefined,
-    run: () => Promise<Outcome & { readonly isRepeated: boolean }>,
-  ): Promise<Outcome> {
+    kind: AnswerKind<A>,
+    run: () => Promise<Outcome<A>>,
+  ): Promise<Outcome<A>> {
     if (!mark) return run();
     const id = `${this.#shard} ${toHex(mark.id)}`;
     const before = this.#answers.get(id);
-    if (before && before.body !== toHex(mark.body)) throw otherBody();
-    if (before) return repeated(before);
+    if (before && (before.body !== toHex(mark.body) || before.kind !== kind)) throw otherBody();
+    if (before) return repeated(before.outcome as Outcome<A>);
     if (this.#running.has(id))
       throw new ProblemError(
         "in-progress",
@@ -110,8 +119,7 @@ export class Idempotency {
     try {
       const outcome = await run();
       if (outcome.isRepeated) return repeated(outcome);
-      const { answer, wrote } = outcome;
-      this.#answers.set(id, { body: toHex(mark.body), answer, wrote }, 512 + (answer.body?.length ?? 0));
+      this.#answers.set(id, { body: toHex(mark.body), kind, outcome }, 512 + kind.bytesOf(outcome.answer));
       return outcome;
     } finally {
       this.#running.delete(id);
@@ -119,9 +127,8 @@ export class Idempotency {
   }
 }
 
-function repeated({ answer, wrote }: Outcome): Outcome {
-  const headers = { ...answer.headers, [REPEATED]: "true" };
-  return { answer: { ...answer, headers }, wrote: { ...wrote, isNew: false } };
+function repeated<A>({ answer, wrote }: Outcome<A>): Outcome<A> {
+  return { answer, wrote: { ...wrote, isNew: false }, isRepeated: true };
 }
 
 function plain(_: string, value: unknown): unknown {

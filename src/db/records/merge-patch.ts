@@ -7,7 +7,6 @@ import { project, type Shown } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
 import { isJsonType } from "../../core/kernel/content-types.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { isObject, type JsonObject, member, parseToStore } from "../values/json.ts";
 import { deeper } from "../values/ops.ts";
 import { contentFrom, JSON_TYPE } from "../values/values.ts";
@@ -15,9 +14,9 @@ import { contentFrom, JSON_TYPE } from "../values/values.ts";
 /** The operations that apply an RFC 7386 patch to a record. In a map each member of the patch is one field (null removes it, an
  *  object is merged into a map there). A JSON register is read, patched and assigned. An absent key becomes a map. Other types
  *  are refused with 415. */
-export function mergePatchOps(row: Row, patch: unknown, acceptPatch: string, policy: Policy): Patched {
+export function mergePatchOps(row: Row, patch: unknown, policy: Policy): Patched {
   const merges: (readonly string[])[] = [];
-  const ops = opsOf(project(row, policy), patch, merges, acceptPatch);
+  const ops = opsOf(project(row, policy), patch, merges);
   return {
     ops,
     unseen: new Set(
@@ -43,7 +42,7 @@ function hiddenDots({ cells, siblings, shown, contested }: Conflict): DotKey[] {
 }
 
 /** @param merges receives the places of values that the patch changes only in part */
-function opsOf(shown: Shown | null, patch: unknown, merges: (readonly string[])[], acceptPatch: string): Op[] {
+function opsOf(shown: Shown | null, patch: unknown, merges: (readonly string[])[]): Op[] {
   if (shown === null || shown.type === "map") {
     if (!isObject(patch))
       throw new InputError("bad-patch", "a merge patch for a map is a JSON object: its members are fields");
@@ -54,10 +53,9 @@ function opsOf(shown: Shown | null, patch: unknown, merges: (readonly string[])[
     if (isObject(patch)) merges.push([]);
     return [{ path: [], slot: { op: "assign", contentType: shown.contentType, bytes: utf8(JSON.stringify(value)) } }];
   }
-  throw new ProblemError(
+  throw new InputError(
     "unsupported-type",
     `a merge patch works on maps and JSON registers; this is a ${shown.type}: use its operations`,
-    { headers: { "accept-patch": acceptPatch } },
   );
 }
 

@@ -1,15 +1,30 @@
-import { z } from "@hono/zod-openapi";
-import { EVERYWHERE, type Shard, shardNumbered } from "../../../../cluster/placement/shard-map.ts";
-import { present } from "../../../../core/kernel/assert.ts";
-import { ProblemError } from "../../../../core/kernel/problem-error.ts";
-import type { Spread } from "../../../../db/consistency/durability.ts";
-import { byShardNumber } from "../../../../db/consistency/vector-codec.ts";
-import { fromEach } from "../../../../db/router/fan-out.ts";
-import { jsonResponse, rfc3339 } from "../../handler/api.ts";
-import type { Way } from "../way.ts";
-import { saidIn } from "./parts.ts";
+import { z } from "zod";
+import { EVERYWHERE, shardNumbered } from "../../cluster/placement/shard-map.ts";
+import { present } from "../../core/kernel/assert.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import type { Spread } from "../consistency/durability.ts";
+import { spreadOf } from "../consistency/durability.ts";
+import { byShardNumber } from "../consistency/vector-codec.ts";
+import { type Context } from "../context.ts";
+import { fromEach } from "../router/fan-out.ts";
+import { Router } from "../router/router.ts";
+import { type ShardOp } from "../router/shard-op.ts";
+import { jsonIn } from "../router/wire.ts";
+import { rfc3339 } from "../values/rfc3339.ts";
+import { JSON_TYPE } from "../values/values.ts";
 
-export const spreadSchema: z.ZodType<Spread> = z.object({
+// A receipt names writes that missed their consistency level. Nothing is stored for it: any node asks the owners where they are by now.
+
+/** How long to wait for owners. Those that can be reached answer sooner. */
+const ASK_MS = 1_000;
+
+export interface ReceiptStatus extends Spread {
+  /** When the receipt was made (RFC 3339). */
+  readonly writtenBefore: string;
+}
+
+export const spreadSchema = z.object({
   durable: z.record(z.string(), z.int()),
   have: z.array(z.string()),
   missing: z.array(z.string()),
@@ -26,23 +41,63 @@ export function joinSpreads(spreads: readonly Spread[]): Spread {
   return { durable: Object.fromEntries(durable), have: [...have].sort(), missing: [...missing].sort() };
 }
 
-/** `GET /v1/receipts/{id}`: the numbers of a receipt's partitions name its shards. The receipt of a batch may name several. */
-export const getReceiptOfShards: Way = (calls, asked, state) => {
-  const { api } = calls;
-  const { wrote, atMs } = api.tokens.openReceipt(asked.named);
+/** A holder's answer. Between nodes it has the form of the public route's, which names who gave it. */
+interface ShardStatus extends ReceiptStatus {
+  readonly by?: { readonly node: string; readonly region: string; readonly requestId: string };
+}
+
+const statusSchema = z.object({ writtenBefore: z.string(), ...spreadSchema.shape });
+
+export const RECEIPT: ShardOp<string, ShardStatus> = {
+  name: "get /v1/receipts/{id}",
+  isRead: true,
+  codec: {
+    request: (id) => ({ named: id, path: `/v1/receipts/${id}`, headers: { "content-type": JSON_TYPE } }),
+    input: ({ named }) => named,
+    reply: ({ by, ...status }) => ({
+      status: 200,
+      headers: {
+        "cache-control": "no-cache",
+        "content-type": JSON_TYPE,
+        ...(by && { "starling-node": by.node, "starling-region": by.region, "starling-request-id": by.requestId }),
+        "x-content-type-options": "nosniff",
+      },
+      body: JSON.stringify(status),
+    }),
+    output: ({ body }) => parseBody(statusSchema, jsonIn(body)),
+  },
+  async run(local, { timeoutMs = ASK_MS, requestId }, id) {
+    const { wrote, atMs } = local.tokens.openReceipt(id);
+    const { durability, owners, node, region } = local.replica;
+    owners.mustServe();
+    await durability.refresh(wrote, timeoutMs);
+    return { writtenBefore: rfc3339(atMs), ...spreadOf(local, wrote), by: { node, region, requestId } };
+  },
+};
+
+/** The numbers of a receipt's partitions name its shards. The receipt of a batch may name several. */
+export async function checkReceipt(
+  router: Router,
+  { caller, requestId, from, timeoutMs }: Context,
+  id: string,
+): Promise<ReceiptStatus> {
+  const { tokens, plane } = router.everywhere;
+  const context = { caller, requestId, from, timeoutMs };
+  const { wrote, atMs } = tokens.openReceipt(id);
   const parts = byShardNumber(wrote);
-  if ([...parts.keys()].every((number) => number === EVERYWHERE.number)) return null;
+  if ([...parts.keys()].every((number) => number === EVERYWHERE.number)) {
+    const { by: _, ...status } = await router.one(EVERYWHERE, RECEIPT, context, id);
+    return status;
+  }
   const shards = [...parts.keys()].map((number) => {
-    const shard = shardNumbered(state, number);
+    const shard = plane.state && shardNumbered(plane.state, number);
     if (!shard)
       throw new ProblemError("not-found", "this receipt names a home that was removed, or is too new for this node");
     return shard;
   });
-  const ask = async (shard: Shard): Promise<Spread> => {
-    const named = present(api.tokens.receipt(parts.get(shard.number) ?? [], atMs), "a part is shorter than the whole");
-    return saidIn(spreadSchema, await calls.ask(shard, { ...asked, named }, { isAboutShard: true }));
-  };
-  return fromEach(shards, ask).then((spreads) =>
-    jsonResponse(api, asked.call, { writtenBefore: rfc3339(atMs), ...joinSpreads(spreads) }),
-  );
-};
+  const spreads = await fromEach(shards, (shard) => {
+    const part = present(tokens.receipt(parts.get(shard.number) ?? [], atMs), "a part is shorter than the whole");
+    return router.one(shard, RECEIPT, context, part, { isAboutShard: true });
+  });
+  return { writtenBefore: rfc3339(atMs), ...joinSpreads(spreads) };
+}

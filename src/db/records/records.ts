@@ -1,9 +1,154 @@
-import type { Router } from "../router/router.ts";
+import { type Shard } from "../../cluster/placement/shard-map.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import { type RowKey } from "../../storage/store.ts";
+import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
+import { Tokens } from "../consistency/tokens.ts";
+import { type Context } from "../context.ts";
+import { checkBucket, checkKey } from "../keys.ts";
+import { type LocalShard } from "../local-shard.ts";
+import { Router } from "../router/router.ts";
+import { type ShardOp } from "../router/shard-op.ts";
+import { type View } from "../values/json.ts";
+import { makeRecordViews, type ViewOf } from "../values/record-view.ts";
+import { type Ack, ackOrThrow } from "./ack.ts";
+import { type Batch, type BatchResult } from "./batch.ts";
+import { ATOMIC_BATCH, BATCH_PART, batchAt, routeBatch, shardOfAtomic } from "./batch-routing.ts";
+import { HISTORY_CODEC, HOLD_CODEC, readCodec, WRITE_CODEC } from "./codecs.ts";
+import { type HistoryQuery, readHistory } from "./history.ts";
+import { changeHold, type HoldRequest } from "./holds.ts";
+import { atOneShard } from "./one-shard.ts";
+import { type Read, readRecord } from "./read.ts";
+import { checkReceipt, RECEIPT, type ReceiptStatus } from "./receipts.ts";
+import { type Write, writeRecord } from "./write.ts";
+
+// Calls that name their keys. Each finds its shard and runs there, at this node or at a holder.
+//
+// The methods that end in `At` are for a protocol that has brought its request to a replica itself, as HTTP does with whole requests.
+// They add neither a hop nor a promise.
+
+/** The remote shards for which this node keeps what makes their views. */
+const SHARDS_KEPT = 64;
+
+const WRITE: ShardOp<Write, Ack> = {
+  name: "record-write",
+  isRead: false,
+  codec: WRITE_CODEC,
+  run: (local, context, write) => rejecting(() => writeRecord(local, context, write, ackOrThrow)),
+};
+
+const HOLD: ShardOp<HoldRequest, Ack> = {
+  name: "record-hold",
+  isRead: false,
+  codec: HOLD_CODEC,
+  run: (local, context, request) => changeHold(local, context, request, ackOrThrow),
+};
+
+const HISTORY: ShardOp<HistoryQuery, View> = {
+  name: "record-history",
+  isRead: true,
+  codec: HISTORY_CODEC,
+  run: readHistory,
+};
 
 export class Records {
-  readonly router: Router;
+  readonly #router: Router;
+  readonly #read: ShardOp<RowKey, Read>;
+  /** For rows that come from other nodes, by the number of their shard. */
+  readonly #views = new LruMap<number, ViewOf>(SHARDS_KEPT);
 
   constructor(router: Router) {
-    this.router = router;
+    this.#router = router;
+    this.#read = {
+      name: "record-read",
+      isRead: true,
+      codec: readCodec((shard) => this.#viewsOf(shard)),
+      run: readWhenReady,
+    };
+    router.serve(this.#read);
+    router.serve(WRITE);
+    router.serve(HOLD);
+    router.serve(HISTORY);
+    router.serve(BATCH_PART);
+    router.serve(ATOMIC_BATCH);
+    router.serve(RECEIPT);
+  }
+
+  /** An absent key is no error: its read has no view. */
+  get(context: Context, key: RowKey): Promise<Read> {
+    return this.#route(this.#read, context, key);
+  }
+
+  /** Rejects with `level-not-met` if the write was made, and is not as durable as it should be. */
+  write(context: Context, write: Write): Promise<Ack> {
+    return this.#route(WRITE, context, write);
+  }
+
+  hold(context: Context, request: HoldRequest): Promise<Ack> {
+    return this.#route(HOLD, context, request);
+  }
+
+  history(context: Context, query: HistoryQuery): Promise<View> {
+    return this.#route(HISTORY, context, query);
+  }
+
+  batch(context: Context, batch: Batch): Promise<BatchResult> {
+    return routeBatch(this.#router, context, batch);
+  }
+
+  /** Which owners have the writes of a `level-not-met` by now. */
+  receipt(context: Context, id: string): Promise<ReceiptStatus> {
+    return checkReceipt(this.#router, context, id);
+  }
+
+  /** Throws 400 `apart` if the batch has several shards. */
+  shardOfAtomic(context: Context, batch: Batch): Shard {
+    return shardOfAtomic(this.#router, context, batch);
+  }
+
+  readonly getAt: typeof readRecord = readRecord;
+  readonly writeAt: typeof writeRecord = writeRecord;
+  readonly holdAt: typeof changeHold = changeHold;
+  readonly historyAt: typeof readHistory = readHistory;
+  readonly batchAt: typeof batchAt = batchAt;
+
+  #route<I extends RowKey, O>(op: ShardOp<I, O>, context: Context, input: I): Promise<O> {
+    const router = this.#router;
+    return rejecting(() => {
+      checkBucket(input.bucket);
+      checkKey(input.key, router.everywhere.config.limits.keyBytes);
+      // The holder checks this, too. A caller without the right must not learn where the bucket lives.
+      context.caller.mustRecord(op.isRead ? "read" : "write", input.bucket, input.key);
+      return atOneShard(router, () => router.shardOf(input), op, context, input);
+    });
+  }
+
+  #viewsOf(shard: Shard): ViewOf {
+    const known = this.#views.get(shard.number);
+    if (known) return known;
+    const {
+      env: { sha256 },
+      config: {
+        cluster: { salt, id: clusterId },
+      },
+      policies,
+    } = this.#router.everywhere;
+    const tokens = new Tokens({ sha256, salt, clusterId, shard });
+    const { written } = makeRecordViews({ sha256, salt, tokens, shard }, policies);
+    this.#views.set(shard.number, written, 1);
+    return written;
+  }
+}
+
+function readWhenReady(local: LocalShard, context: Context, key: RowKey): Promise<Read> {
+  const read = (): Promise<Read> => readRecord(local, context, key, (result) => result);
+  return rejecting(() => (isReadable(local) ? read() : mustBeReadable(local).then(read)));
+}
+
+/** Turns a throw into a rejection. Unlike an async function it adds no promise. */
+function rejecting<T>(run: () => Promise<T>): Promise<T> {
+  try {
+    return run();
+  } catch (error) {
+    return Promise.reject(error);
   }
 }

@@ -237,11 +237,3 @@ export function withoutUndone<T extends Op | BackOp>(ops: readonly T[], seen: Wr
   };
   return ops.toReversed().filter(isKept).reverse();
 }
-
-/** Reads the header `Starling-Seen`: a token or `none`, and perhaps `; late`. */
-export function claimIn(header: string): Claim {
-  const [, token, late] = /^([^\s;]+)\s*(;\s*late)?$/.exec(header) ?? [];
-  if (token === undefined)
-    throw new InputError("bad-feed", "Starling-Seen is a token of /v1/changes or `none`, perhaps followed by `; late`");
-  return { token: token === "none" ? "" : token, isLate: late !== undefined };
-}

@@ -18,16 +18,24 @@ export function parseTtlMs(text: string): number {
   } catch {
     throw new InputError("bad-ttl", "ttl is a time with its unit (s, m, h, d), such as 90s or 12h, or none");
   }
-  if (ttlMs < TTL_MS_MIN || ttlMs > TTL_MS_MAX) throw new InputError("bad-ttl", "ttl lies between 1s and 3650d");
+  return checkTtlMs(ttlMs);
+}
+
+function checkTtlMs(ttlMs: number): number {
+  if (!(ttlMs >= TTL_MS_MIN && ttlMs <= TTL_MS_MAX)) throw new InputError("bad-ttl", "ttl lies between 1s and 3650d");
   return ttlMs;
 }
 
 /** The lifetime that a write gives its record. Throws `level-not-final` if some nodes couldn't read it. */
 export function lifeFrom(local: Pick<LocalShard, "plane">, ttl: string | undefined): Pick<WriteRequest, "life"> {
-  if (ttl === undefined) return {};
-  const life = ttl === "none" ? null : { ttlMs: parseTtlMs(ttl) };
+  return ttl === undefined ? {} : { life: lifeOf(local, ttl === "none" ? null : parseTtlMs(ttl)) };
+}
+
+/** The same for a number. Null: the record never expires. */
+export function lifeOf(local: Pick<LocalShard, "plane">, ttlMs: number | null): { readonly ttlMs: number } | null {
+  const life = ttlMs === null ? null : { ttlMs: checkTtlMs(ttlMs) };
   mayEnd(local);
-  return { life };
+  return life;
 }
 
 export function mayEnd({ plane }: Pick<LocalShard, "plane">): void {

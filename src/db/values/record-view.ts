@@ -12,6 +12,7 @@ import { etag, recordTag, rowMark, withRevision } from "./etag.ts";
 import { type Answer, answerOf } from "./representation.ts";
 import { rfc3339 } from "./rfc3339.ts";
 import { SetTexts } from "./set-json-cache.ts";
+import { boundsText } from "./values.ts";
 
 /** 64 bits guard against chance, and a device stores them with each record. */
 const REVISION_CHARS = 16;
@@ -25,7 +26,7 @@ interface RecordViewParts {
   readonly sets: SetTexts;
 }
 
-interface Found {
+export interface Found {
   readonly row: Row;
   readonly keyHash: Uint8Array;
   /** The row's digest, if it is known. */
@@ -186,4 +187,15 @@ export function makeRecordViews(
     return facts;
   };
   return { read, written };
+}
+
+/** What every answer about a record says besides its value. */
+export interface RecordSummary extends Pick<RecordView, "type" | "expires" | "conflict"> {
+  /** Of a counter with bounds. */
+  readonly bounds: string | null;
+}
+
+export function summaryOf(view: RecordView): RecordSummary {
+  const { type, expires, conflict } = view;
+  return { type, bounds: type === "counter" ? boundsText(view.shown) : null, expires, conflict };
 }

@@ -6,6 +6,8 @@ import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { meetSession } from "../../../db/consistency/session.ts";
 import { wroteOf } from "../../../db/consistency/write-position.ts";
 import { lookNow } from "../../../db/documents/document-loader.ts";
+import { placeOf } from "../../../db/records/read.ts";
+import { requestOf, type WriteTerms } from "../../../db/records/write-terms.ts";
 import { etag, matchesView, parseTags } from "../../../db/values/etag.ts";
 import type { RecordView } from "../../../db/values/record-view.ts";
 import type { PartitionSeen, ReadResult, WriteResult } from "../../../replica/api.ts";
@@ -19,16 +21,9 @@ import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type Api, baseHeaders, type HeaderMap } from "../handler/api.ts";
 import { whenDurable } from "../records/durable.ts";
-import { absent, addFacts, addSeen, placeOf } from "../records/kv-read.ts";
+import { absent, addFacts, addSeen } from "../records/kv-read.ts";
 import { writeMadeHere } from "../records/named.ts";
-import {
-  refuseClaim,
-  requestOf,
-  WRITE_PARAMETERS,
-  type WriteTerms,
-  writeHeaders,
-  writeTerms,
-} from "../records/writes.ts";
+import { refuseClaim, WRITE_PARAMETERS, writeHeaders, writeTerms } from "../records/writes.ts";
 import { type BodyLimit, checkType, readBody } from "../request/body.ts";
 import { contextOf } from "../request/context.ts";
 import { checkParameters, type HttpRequest, type Query } from "../request/request.ts";

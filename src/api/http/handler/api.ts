@@ -1,12 +1,10 @@
 import { homeOf, isInside } from "../../../core/metadata/homes.ts";
-import { sessionText } from "../../../db/consistency/session.ts";
-import { joinSeen } from "../../../db/consistency/tokens.ts";
+import { type SessionState, sessionAfter } from "../../../db/consistency/session-token.ts";
 import { type Database, openDatabase } from "../../../db/database.ts";
 import { type LocalShard } from "../../../db/local-shard.ts";
 import { INTERNAL, PROBLEM_TYPE, type Problem, problemOf } from "../../../db/problems.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
-import { type RecordView } from "../../../db/values/record-view.ts";
-import { boundsText } from "../../../db/values/values.ts";
+import { type RecordSummary, type RecordView, summaryOf } from "../../../db/values/record-view.ts";
 import type { PartitionSeen } from "../../../replica/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { AuditEvent } from "../../../security/audit/line.ts";
@@ -138,17 +136,9 @@ export function addSession(
   before: readonly PartitionSeen[],
   now: readonly PartitionSeen[],
 ): void {
-  const isFirst = before.length === 0 && now.length === 1;
-  const seen = isFirst ? now : joinSeen([...before, ...now]);
   // An answer that depends on one client's session must not be given to others.
   if (before.length > 0) headers["cache-control"] = "no-store";
-  setSession(api, headers, seen, api.tokens.session(seen));
-}
-
-/** @param whole the token for all that was seen. Null if it is too long, as each run of each node adds to it: then the header
- *  leaves out what every owner has, because nobody need wait for that. */
-export function setSession(api: Api, headers: HeaderMap, seen: readonly PartitionSeen[], whole: string | null): void {
-  sendSession(headers, whole ?? sessionText(api, api.replica.notEverywhere(seen)));
+  sendSession(headers, sessionAfter(api, before, now));
 }
 
 /** Like `addSession`, for an answer from many shards. */
@@ -162,6 +152,11 @@ export async function addSessionOfShards(
   sendSession(headers, await api.db.router.sessions.after(before, now));
 }
 
+export function addSessionState(headers: HeaderMap, { session, dependsOnSession }: SessionState): void {
+  if (dependsOnSession) headers["cache-control"] = "no-store";
+  sendSession(headers, session);
+}
+
 export function sendSession(headers: HeaderMap, token: string | null): void {
   if (token === null) headers["starling-session-omitted"] = "too-large";
   else headers["starling-session"] = token;
@@ -173,9 +168,11 @@ export function addContext(headers: HeaderMap, context: string | null): void {
 }
 
 export function addShown(headers: HeaderMap, facts: RecordView): void {
-  const { type, expires, conflict } = facts;
+  addSummary(headers, summaryOf(facts));
+}
+
+export function addSummary(headers: HeaderMap, { type, bounds, expires, conflict }: RecordSummary): void {
   headers["starling-type"] = type;
-  const bounds = type === "counter" ? boundsText(facts.shown) : null;
   if (bounds !== null) headers["starling-bounds"] = bounds;
   if (expires !== undefined) headers["starling-expires"] = expires;
   if (conflict !== null) headers["starling-conflict"] = conflict;

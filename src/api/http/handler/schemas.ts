@@ -39,7 +39,6 @@ export const holdSchema = z
     }),
   ])
   .openapi("Hold");
-export type HoldJson = z.infer<typeof holdSchema>;
 
 const keyed = { bucket: z.string(), key: z.string() };
 const terms = {
@@ -111,8 +110,6 @@ export const batchSchema = z
     ...seenTerms,
   })
   .openapi("Batch");
-export type SeenTerms = Omit<z.infer<typeof batchSchema>, "items">;
-export type BatchItem = z.infer<typeof batchSchema>["items"][number];
 
 const take = z.union([z.enum(["shown", "proposal"]), z.strictObject({ region: z.string().max(64) })]).openapi({
   description:

@@ -2,8 +2,11 @@ import { Moved } from "../../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
 import { onLeaving } from "../../../db/router/bucket-home.ts";
 import { documentKeyOf } from "../documents/routes.ts";
+import { answerBatch, readBatch } from "../records/batch.ts";
+import { contextOf } from "../request/context.ts";
+import { flagOf, parseQuery } from "../request/request.ts";
 import { keyOf } from "../request/target.ts";
-import { type Addressed, type Answer, isStream, untilEnd } from "./carried.ts";
+import { type Addressed, type Answer, callWith, isStream, untilEnd } from "./carried.ts";
 import { type ShardCalls, withBody } from "./shard-calls.ts";
 import type { Subject, Way } from "./way.ts";
 
@@ -46,11 +49,25 @@ const ofDocument: Way = (calls, asked, state) =>
     return untilEnd(answer, (listener) => onLeaving(calls.api, key.bucket, shard, listener));
   }) ?? null;
 
+/** An atomic batch has one shard, too. The database cuts any other batch into parts. */
+const ofBatch: Way = (calls, asked) =>
+  flagOf(parseQuery(asked.call.search), "atomic") ? sendAtomic(calls, asked) : null;
+
+async function sendAtomic(calls: ShardCalls, asked: Addressed): Promise<Answer> {
+  const { api } = calls;
+  const batch = await readBatch(api, asked.call);
+  const find = (): Shard => api.db.records.shardOfAtomic(contextOf(asked.call), batch);
+  if (find() === EVERYWHERE) return answerBatch(api, asked.call, batch);
+  const body = JSON.stringify({ ...batch.terms, items: batch.items });
+  return sendWhole(calls, { ...asked, call: callWith(asked.call, { body }) }, find);
+}
+
 const DOCUMENT = "/v1/documents/{bucket}/{key}";
 
 export const KEYS: Subject = {
   ways: () => ({
     "post /v1/ops/{bucket}/{key}": byKeyUnder("/v1/ops"),
+    "post /v1/batch": ofBatch,
     "post /v1/holds/{bucket}/{key}": byKeyUnder("/v1/holds"),
     "get /v1/explain/{bucket}/{key}": byKeyUnder("/v1/explain"),
     "get /v1/history/{bucket}/{key}": byKeyUnder("/v1/history"),

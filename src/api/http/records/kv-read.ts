@@ -1,11 +1,12 @@
-import { lastSeq } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError, present } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { isPlain, meetSession } from "../../../db/consistency/session.ts";
-import { partitionOfKey } from "../../../db/local-shard.ts";
+import { sessionAfterRead } from "../../../db/consistency/session-token.ts";
+import { absenceOf, type Read, readOf } from "../../../db/records/read.ts";
 import { etag, matchesView, parseTags, type ViewName } from "../../../db/values/etag.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
 import type { RecordView } from "../../../db/values/record-view.ts";
+import { type Found } from "../../../db/values/record-view.ts";
+import { type Answer } from "../../../db/values/representation.ts";
 import { hasLargeInteger, JSON_TYPE, shownView } from "../../../db/values/values.ts";
 import { recordSiblings, recordView } from "../../../db/values/views.ts";
 import type { PartitionSeen, ReadResult } from "../../../replica/api.ts";
@@ -14,13 +15,11 @@ import type { RowKey } from "../../../storage/store.ts";
 import {
   type Api,
   addContext,
-  addSession,
+  addSessionState,
   addShown,
   baseHeaders,
   type HeaderMap,
   problemAnswer,
-  rfc3339,
-  setSession,
 } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";
 import { checkParameters, flagOf, type HttpRequest, type Query } from "../request/request.ts";
@@ -29,29 +28,23 @@ export const SIBLINGS_TYPE = "application/vnd.starling.siblings+json";
 const READ_PARAMETERS = ["view", "siblings", "int", "key64", "r", "timeoutMs"];
 
 /** `GET /v1/kv/{bucket}/{key}`, also as HEAD. */
-export async function getKey(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
+export function getKey(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
   const view = viewOf(query);
-  const before = isPlain(api, contextOf(call, query), key.bucket)
-    ? []
-    : await meetSession(api, contextOf(call, query), placeOf(api, key));
-  let read = await api.replica.read(key);
-  let facts = api.factsOf(key, read);
-  if (facts?.lacksDocument) ({ read, facts } = await api.loadDocuments(key, { read, facts }));
-  if (facts === null) return absent(api, call, key, read, before);
+  return api.db.records.getAt(api, contextOf(call, query), key, (read) => sendRead(api, call, read, view));
+}
+
+function sendRead(api: Api, call: HttpRequest, read: Read, view: ViewName): BufferedResponse {
+  const facts = read.view;
+  if (facts === null) return sendAbsence(api, call, read);
   const headers = baseHeaders(api, call);
   headers.etag = view === "value" ? facts.etag : etag(facts.revisedTag, view);
   addFacts(headers, facts);
-  addSeen(api, headers, before, read);
-  headers["starling-staleness"] = api.staleness();
+  addSessionState(headers, read);
+  headers["starling-staleness"] = read.staleness;
   const ifNoneMatch = call.headers.get("if-none-match");
   if (ifNoneMatch !== null && matchesView(parseTags(ifNoneMatch), facts.revisedTag, view))
     return { status: 304, headers, body: null };
-  return answer(api, key, read, facts, view, headers);
-}
-
-/** Where a read of one key looks, for `meetSession`. */
-export function placeOf(api: Api, key: RowKey): { readonly bucket: string; readonly partition: () => number } {
-  return { bucket: key.bucket, partition: () => partitionOfKey(api, key) };
+  return answer(api, read.key, read.found, facts, view, headers);
 }
 
 function viewOf(query: Query): ViewName {
@@ -72,21 +65,10 @@ export function addFacts(headers: HeaderMap, facts: RecordView): void {
   addContext(headers, facts.context);
 }
 
-export function addSeen(
-  api: Api,
-  headers: HeaderMap,
-  before: readonly PartitionSeen[],
-  now: { readonly partition: number; readonly sessionVector: ReadResult["sessionVector"] },
-): void {
-  const seen = { partition: now.partition, vector: now.sessionVector };
-  if (before.length === 0) setSession(api, headers, [seen], api.tokens.firstSession(seen));
-  else addSession(api, headers, before, [seen]);
-}
-
 function answer(
   api: Api,
   key: RowKey,
-  read: ReadResult,
+  read: Found,
   facts: RecordView,
   view: ViewName,
   headers: HeaderMap,
@@ -103,11 +85,11 @@ function answer(
       "integer-too-large",
       "a counter here is beyond 2^53, where JSON numbers lose digits: ask with ?int=string to get it as text",
     );
-  return sendValue(facts, headers);
+  return sendValue(facts.answer, headers);
 }
 
 /** Sends the shown value: a register's own bytes, everything else as JSON. */
-export function sendValue({ answer }: RecordView, headers: HeaderMap): BufferedResponse {
+export function sendValue(answer: Answer, headers: HeaderMap): BufferedResponse {
   headers["content-type"] = answer.contentType;
   headers["content-length"] = answer.length;
   headers["content-security-policy"] = "sandbox";
@@ -121,7 +103,23 @@ function sendJson(view: View, type: string, headers: HeaderMap): BufferedRespons
   return { status: 200, headers, body: toJson(view) };
 }
 
-/** A 404 that tells "deleted" from "unknown". Its context says "I saw nothing", so a write with it replaces nothing. */
+/** A 404 that tells "deleted" from "unknown". */
+export function sendAbsence(api: Api, call: HttpRequest, read: Read): BufferedResponse {
+  const { context, deletion } = present(read.absence, "the key is absent");
+  const headers: HeaderMap = { "starling-staleness": read.staleness };
+  addSessionState(headers, read);
+  addContext(headers, context);
+  const where = `${read.key.bucket}/${read.key.key}`;
+  const error = deletion
+    ? new ProblemError(
+        "deleted",
+        `${where} was deleted by ${deletion.by} at ${deletion.at} through node ${deletion.node}`,
+        { members: deletion },
+      )
+    : new ProblemError("unknown", `there is no record ${where} at this node`);
+  return problemAnswer(api, call, error, headers);
+}
+
 export async function absent(
   api: Api,
   call: HttpRequest,
@@ -129,19 +127,14 @@ export async function absent(
   read: ReadResult,
   before: readonly PartitionSeen[],
 ): Promise<BufferedResponse> {
-  const headers: HeaderMap = { "starling-staleness": api.staleness() };
-  addSeen(api, headers, before, read);
-  const deletion = await api.replica.deletion(key);
-  const removal = deletion && { actor: deletion.entry.actor, seq: lastSeq(deletion.entry) };
-  addContext(headers, api.tokens.contextOfDots(key, removal ? [removal] : []));
-  const where = `${key.bucket}/${key.key}`;
-  if (!deletion)
-    return problemAnswer(api, call, new ProblemError("unknown", `there is no record ${where} at this node`), headers);
-  const { author, node, reason } = deletion;
-  const at = rfc3339(deletion.atMs);
-  const members = { by: author, node, at, ...(reason !== undefined && { reason }) };
-  const error = new ProblemError("deleted", `${where} was deleted by ${author} at ${at} through node ${node}`, {
-    members,
-  });
-  return problemAnswer(api, call, error, headers);
+  return sendAbsence(api, call, readOf(api, key, { read, facts: null }, before, await absenceOf(api, key)));
+}
+
+export function addSeen(
+  api: Api,
+  headers: HeaderMap,
+  before: readonly PartitionSeen[],
+  now: Pick<ReadResult, "partition" | "sessionVector">,
+): void {
+  addSessionState(headers, { session: sessionAfterRead(api, before, now), dependsOnSession: before.length > 0 });
 }

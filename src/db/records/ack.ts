@@ -1,0 +1,121 @@
+import type { Dot } from "../../../crdt/index.ts";
+import { dotKey } from "../../../crdt/index.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import type { WriteRequest, WriteResult } from "../../replica/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { durableAtOnce, durableText, notMet, waitsFor } from "../consistency/durability.ts";
+import { type WriteLevel } from "../consistency/levels.ts";
+import { type SessionState, sessionAfter } from "../consistency/session-token.ts";
+import { wroteOf } from "../consistency/write-position.ts";
+import { type LocalShard } from "../local-shard.ts";
+import { etag } from "../values/etag.ts";
+import type { RecordView } from "../values/record-view.ts";
+import { type RecordSummary, summaryOf } from "../values/record-view.ts";
+import { type Answer } from "../values/representation.ts";
+import { type AnswerKind, type Outcome } from "./idempotency.ts";
+import { type WriteTerms } from "./write-terms.ts";
+
+// The acknowledgement of a write. It is plain data, so that it can be kept for a repetition of the request, and can come from another node.
+
+export interface Ack extends SessionState {
+  /** The request that made the write. A repetition gets the first one's id, while its answer is kept. */
+  readonly requestId: string;
+  /** Null if the key is absent now. */
+  readonly record: RecordSummary | null;
+  /** Null also if the record has values that the writer has not seen. */
+  readonly etag: string | null;
+  /** The causal context for the writer's next write; null if it is too large. */
+  readonly context: string | null;
+  /** The new value, if it was asked for. */
+  readonly value: Answer | null;
+  /** The owners that have the write, by region: `eu=2, us=0`. */
+  readonly durable: string;
+  /** True if the request had counted before. */
+  readonly isRepeated: boolean;
+}
+
+/** Makes a protocol's answer from an acknowledgement. It runs in the write's own promise, which saves the busiest calls one.
+ *  @param unmet the 504 of a write that was made, and is not as durable as it should be */
+export type RenderAck<T> = (ack: Ack, unmet?: ProblemError) => T;
+
+/** A caller who gets an acknowledgement can rely on its level. */
+export const ackOrThrow: RenderAck<Ack> = (ack, unmet) => {
+  if (unmet) throw unmet;
+  return ack;
+};
+
+export const ACKS: AnswerKind<Ack> = { bytesOf: ({ value }) => value?.body.length ?? 0 };
+
+export function ackOf(
+  local: LocalShard,
+  key: RowKey,
+  written: Written,
+  { requestId, before }: Pick<WriteTerms, "requestId" | "before">,
+  value: Answer | null = null,
+): Ack {
+  const { result, facts } = written;
+  const tokens = facts && tokensOfWriter(local, key, facts, written);
+  return {
+    requestId,
+    record: facts && summaryOf(facts),
+    etag: tokens?.tag ? etag(tokens.tag, "value") : null,
+    // After a removal the context names the removal itself. If a write with this context reaches a node that lacks the removal, that
+    // node knows that the write came later.
+    context: tokens ? tokens.context : local.tokens.contextOfDots(key, result.dots),
+    value,
+    session: sessionAfter(local, before, [{ partition: result.partition, vector: result.vector }]),
+    dependsOnSession: before.length > 0,
+    durable: durableAtOnce(local, result),
+    isRepeated: false,
+  };
+}
+
+export function outcomeOf<A>(result: WriteResult, answer: A): Outcome<A> {
+  return { answer, wrote: wroteOf(result), isRepeated: result.isRepeated };
+}
+
+/** Waits until the write is as durable as its level asks, or until its time is over. */
+export function acknowledge<T>(
+  local: LocalShard,
+  awaited: WriteLevel,
+  outcome: Outcome<Ack>,
+  render: RenderAck<T>,
+): T | Promise<T> {
+  const { answer, wrote, isRepeated } = outcome;
+  const waits = waitsFor(local, awaited, [wrote], wrote.isNew);
+  // A repeated answer said where the write was when it was first given, so that must be counted again.
+  if (!waits && wrote.isNew) return render(answer);
+  return (waits ?? Promise.resolve(true)).then((isMet) => {
+    const ack = { ...answer, durable: durableText(local, [wrote]), isRepeated };
+    return render(ack, isMet ? undefined : notMet(local, awaited, [wrote]));
+  });
+}
+
+/** A write and the facts of its record; `facts` is null if the key is absent now. */
+export interface Written {
+  readonly result: WriteResult;
+  readonly facts: RecordView | null;
+  /** What the writer had seen, if the answer doesn't show the record. */
+  readonly seen?: WriteRequest["seen"];
+}
+
+/** The tokens with which a writer may replace the record. A writer that sent a context knows the values it covers, and the new
+ *  value. No answer has shown it any other concurrent values. With a context for all values, or with the record's tag, the next
+ *  write would remove them unseen. */
+export function tokensOfWriter(
+  local: LocalShard,
+  key: RowKey,
+  facts: RecordView,
+  { result, seen = "blind" }: Written,
+): { readonly context: string | null; readonly tag: string | null } {
+  const known = seen === "blind" ? null : knownDots(result, seen);
+  if (known === null || known.length === result.row.cells.size)
+    return { context: facts.context, tag: facts.revisedTag };
+  return { context: local.tokens.contextOfDots(key, known), tag: null };
+}
+
+function knownDots({ row, dots }: WriteResult, seen: Exclude<WriteRequest["seen"], "blind">): Dot[] {
+  const known = new Set([...dots, ...("dots" in seen ? seen.dots : [])].map(dotKey));
+  const isSeen = (dot: Dot): boolean => known.has(dotKey(dot)) || ("vector" in seen && seen.vector.covers(dot));
+  return [...row.cells.values()].map(({ dot }) => dot).filter(isSeen);
+}

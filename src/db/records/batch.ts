@@ -1,0 +1,414 @@
+import type { Op } from "../../../crdt/index.ts";
+import type { Shown } from "../../core/conflicts/projection.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { needsLevel } from "../../core/metadata/state.ts";
+import type { PartitionSeen, WriteRequest, WriteResult } from "../../replica/api.ts";
+import { RefusedItem, Unavailable } from "../../replica/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { durableText, waitsFor } from "../consistency/durability.ts";
+import { readLevel, usualLevel, type WriteLevel, writeLevel } from "../consistency/levels.ts";
+import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
+import { meetSession, sessionOf } from "../consistency/session.ts";
+import { type SessionState } from "../consistency/session-token.ts";
+import { joinSeen } from "../consistency/tokens.ts";
+import type { Wrote } from "../consistency/write-position.ts";
+import { wroteOf } from "../consistency/write-position.ts";
+import type { Context } from "../context.ts";
+import { checkBucket, checkKey, checkReason } from "../keys.ts";
+import { type LocalShard } from "../local-shard.ts";
+import { problemOf } from "../problems.ts";
+import { etag } from "../values/etag.ts";
+import { RawJson, type View } from "../values/json.ts";
+import { type OpJson, opsFrom } from "../values/ops.ts";
+import type { RecordView } from "../values/record-view.ts";
+import { contentFrom, shownView, sizeBytes } from "../values/values.ts";
+import { tokensOfWriter } from "./ack.ts";
+import { type OfflineTerms, withoutUndone } from "./seen.ts";
+import { lifeFrom } from "./ttl.ts";
+import { guardOf } from "./write-terms.ts";
+
+// Batches at one replica: group commit, or one atomic transaction, and then a snapshot read by optimistic retry.
+
+interface ItemTerms extends RowKey {
+  /** The causal context. */
+  readonly context?: string | undefined;
+  readonly ifMatch?: string | undefined;
+  readonly ifNoneMatch?: string | undefined;
+  readonly reason?: string | undefined;
+}
+
+/** Items stay JSON until they are at their replica: an item that can't be read is refused alone. */
+export type BatchItem =
+  | (ItemTerms & {
+      readonly action: "put";
+      readonly value: unknown;
+      readonly contentType?: string | undefined;
+      readonly ttl?: string | undefined;
+    })
+  | (ItemTerms & {
+      readonly action: "ops";
+      readonly ops: readonly OpJson[];
+      readonly ttl?: string | undefined;
+      readonly offline?: OfflineTerms | undefined;
+    })
+  | (ItemTerms & { readonly action: "delete"; readonly offline?: OfflineTerms | undefined })
+  | (RowKey & { readonly action: "get" });
+
+/** What a writer that follows changes says about its batch (seen-batch.ts). */
+export interface SeenTerms {
+  /** A token of changes; "" if the writer was never told anything. */
+  readonly seen?: string | undefined;
+  /** The device, the name of this batch, and `after` from the result of the device's last one. */
+  readonly mark?: { readonly device: string; readonly value: string; readonly after?: string | undefined } | undefined;
+  /** The replica takes the items even if it lacks some of what the writer saw. */
+  readonly late?: boolean | undefined;
+}
+
+export interface Batch {
+  readonly items: readonly BatchItem[];
+  /** All writes are accepted, and appear together at every node, or none is. Their keys must be in one shard. */
+  readonly isAtomic?: boolean | undefined;
+  /** Operations are answered without the new value. */
+  readonly isMinimal?: boolean | undefined;
+  readonly terms?: SeenTerms | undefined;
+}
+
+/** The items of a batch that belong to one replica. */
+export interface BatchPart extends Batch {
+  /** The number of each item in the whole batch, if that has more items than these. */
+  readonly numbers?: readonly number[] | undefined;
+  /** The answer shows no more values once it has this many bytes of them. */
+  readonly valueBytes: number;
+}
+
+/** The bytes of values that fill the answer to a batch. */
+export const BATCH_VALUE_BYTES: number = 4 * 2 ** 20;
+
+export interface BatchResult extends SessionState {
+  /** One for each item. */
+  readonly results: readonly View[];
+  /** The 504 of writes that were made, and are not as durable as they should be. The results are correct all the same. */
+  readonly unmet: ProblemError | undefined;
+  /** For the mark of the device's next batch. */
+  readonly after?: string | undefined;
+  /** True if some of what the writer saw stays beside its values. */
+  readonly isLate?: boolean | undefined;
+}
+
+type ItemResult = { readonly [name: string]: View | undefined };
+
+/** What one replica has made of its items. */
+export interface BatchOutcome extends Pick<BatchResult, "results" | "after" | "isLate"> {
+  /** What the session had seen before the batch, and what the batch has seen. */
+  readonly before: readonly PartitionSeen[];
+  readonly seen: readonly PartitionSeen[];
+  /** The writes that had to reach a level of several owners. */
+  readonly waits: readonly Wait[];
+}
+
+export interface Wait {
+  readonly level: WriteLevel;
+  readonly wrote: readonly PartitionSeen[];
+  readonly isMet: boolean;
+}
+
+/** All accepted writes commit in one transaction; a refused item doesn't hold back the others. Gets are answered after the writes, and
+ *  show one moment. */
+export async function runBatch(local: LocalShard, context: Context, part: BatchPart): Promise<BatchOutcome> {
+  const { items } = part;
+  if (context.readLevel !== undefined) readLevel(local, context, "");
+  const awaited = awaitedBy(local, context, items);
+  if (context.reason !== undefined) checkReason(context.reason);
+  const gets = getsOf(items);
+  const isRead = gets.length > 0;
+  if (isRead || items.some((item) => "ifMatch" in item || "ifNoneMatch" in item))
+    await mustBeReadable(local, gets.length > 1);
+  const before = isRead ? await meetAll(local, context, items) : sessionOf(local, context);
+  const requests = items.map((item) => tryRequest(local, context, item));
+  const write = part.isAtomic ? writeTogether : writeEach;
+  const outcomes = await write(local, context, part, requests);
+  const waits = await untilDurable(local, awaited, items, outcomes);
+  return { before, waits, ...(await answer(local, part, requests, outcomes)) };
+}
+
+/** Like `meetSession`, for reads of several buckets, which may have different default levels. */
+async function meetAll(
+  local: LocalShard,
+  context: Context,
+  items: readonly BatchItem[],
+): Promise<readonly PartitionSeen[]> {
+  const read = items.filter(({ action }) => action === "get").map(({ bucket }) => bucket);
+  const oneOfLevel = new Map(read.map((bucket) => [context.readLevel ?? usualLevel(local, "r", bucket), bucket]));
+  let seen: readonly PartitionSeen[] = [];
+  for (const bucket of oneOfLevel.values()) seen = await meetSession(local, context, { bucket });
+  return seen;
+}
+
+/** The durability to wait for, by the bucket that is written to. */
+export function awaitedBy(
+  local: LocalShard,
+  context: Context,
+  items: readonly BatchItem[],
+): ReadonlyMap<string, WriteLevel> {
+  const written = new Set(items.filter(({ action }) => action !== "get").map(({ bucket }) => bucket));
+  // The parameter is checked even if nothing is written.
+  if (written.size === 0 && context.writeLevel !== undefined) writeLevel(local, context, "");
+  return new Map([...written].map((bucket) => [bucket, writeLevel(local, context, bucket)]));
+}
+
+/** Waits until all writes are as durable as the request asks, or until its time is over. */
+export async function untilDurable(
+  local: LocalShard,
+  awaited: ReadonlyMap<string, WriteLevel>,
+  items: readonly BatchItem[],
+  outcomes: readonly ItemOutcome[],
+): Promise<Wait[]> {
+  const byLevel = new Map<string, { readonly level: WriteLevel; readonly wrote: Wrote[] }>();
+  for (const [i, { bucket }] of items.entries()) {
+    const [outcome, level] = [outcomes[i], awaited.get(bucket)];
+    if (!outcome || outcome instanceof Error || !level) continue;
+    const same = byLevel.get(level.name) ?? { level, wrote: [] };
+    byLevel.set(level.name, same);
+    same.wrote.push(wroteOf(outcome));
+  }
+  const waits = [...byLevel.values()].map(async ({ level, wrote }) => {
+    const seen = joinSeen(wrote);
+    const isMet = await waitsFor(
+      local,
+      level,
+      seen,
+      wrote.some(({ isNew }) => isNew),
+    );
+    return level.level === "auto" || level.level === "node" ? [] : [{ level, wrote: seen, isMet: isMet !== false }];
+  });
+  return (await Promise.all(waits)).flat();
+}
+
+/** Null for a get. */
+type Tried = WriteRequest | Error | null;
+type ItemOutcome = WriteResult | Error | null;
+
+async function writeEach(
+  local: LocalShard,
+  context: Context,
+  { numbers }: BatchPart,
+  tried: readonly Tried[],
+): Promise<ItemOutcome[]> {
+  // If the request has an Idempotency-Key, each item counts once.
+  const requests = tried.map((request, at) => {
+    const mark =
+      isRequest(request) && local.idempotency.markOf(context, context.caller.name, request, numbers?.[at] ?? at);
+    return mark ? { ...request, mark } : request;
+  });
+  const written = (await local.replica.writeAll(requests.filter(isRequest))).values();
+  return requests.map((one) => (isRequest(one) ? present(written.next().value, "each has a result") : one));
+}
+
+async function writeTogether(
+  local: LocalShard,
+  context: Context,
+  { items }: Batch,
+  tried: readonly Tried[],
+): Promise<ItemOutcome[]> {
+  needsLevel(local.plane.state, 2, "atomic batches");
+  for (const [at, request] of tried.entries()) if (request instanceof Error) throw refusedWhole(items, at, request);
+  const requests = tried.filter(isRequest);
+  const marks = local.idempotency.marksOf(context, context.caller.name, requests);
+  const marked = marks ? requests.map((one, i) => ({ ...one, mark: present(marks[i], "each has one") })) : requests;
+  const results = await local.replica.writeAll(marked, true);
+  const [first] = results;
+  if (first instanceof RefusedItem)
+    throw refusedWhole(items, tried.indexOf(present(requests[first.at], "it was one of these")), first.refusal);
+  if (first instanceof Error) throw first;
+  const written = results.values();
+  return tried.map((one) => (isRequest(one) ? present(written.next().value, "each has a result") : null));
+}
+
+/** Throws internal errors as they are: clients get no details of them. */
+export function refusedWhole(items: readonly BatchItem[], at: number, refusal: Error): ProblemError {
+  const known = problemOf(refusal);
+  if (!known) throw refusal;
+  const { type, title: _, status, detail, ...members } = known.problem;
+  const { bucket, key } = present(items[at], "it is an item that was refused");
+  return new ProblemError(type, `nothing was written, for item ${at} (${bucket}/${key}) was refused: ${detail}`, {
+    status,
+    headers: known.headers,
+    members: { ...members, item: at },
+  });
+}
+
+function isRequest(request: WriteRequest | Error | null): request is WriteRequest {
+  return request !== null && !(request instanceof Error);
+}
+
+/** Null for a get. */
+export function tryRequest(local: LocalShard, context: Context, item: BatchItem): WriteRequest | Error | null {
+  try {
+    checkBucket(item.bucket);
+    checkKey(item.key, local.config.limits.keyBytes);
+    context.caller.mustRecord(item.action === "get" ? "read" : "write", item.bucket, item.key);
+    return item.action === "get" ? null : requestOf(local, context, item);
+  } catch (error) {
+    if (error instanceof InputError) return error; // the error is this item's result
+    throw error;
+  }
+}
+
+function requestOf(
+  local: LocalShard,
+  { caller, requestId, reason: common }: Context,
+  item: Exclude<BatchItem, { action: "get" }>,
+): WriteRequest {
+  const { bucket, key } = item;
+  const reason = item.reason === undefined ? common : checkReason(item.reason);
+  const guard = guardOf(local, item, item.ifMatch ?? null, item.ifNoneMatch ?? null);
+  const seen: WriteRequest["seen"] =
+    item.context === undefined ? "blind" : local.tokens.openContext(item, item.context);
+  const life = lifeFrom(local, "ttl" in item ? item.ttl : undefined);
+  const ops = withoutUndone(opsOf(local, item), seen);
+  const base = { bucket, key, seen, author: caller.name, requestId, ops, ...life };
+  return { ...base, ...(reason !== undefined && { reason }), ...(guard && { guard }) };
+}
+
+function opsOf(local: LocalShard, item: Exclude<BatchItem, { action: "get" }>): Op[] {
+  switch (item.action) {
+    case "put":
+      return [{ path: [], slot: { op: "assign", ...contentFrom(item.value, item.contentType) } }];
+    case "delete":
+      return [{ path: [], removeAll: true }];
+    case "ops":
+      return opsFrom(item.ops, local.config.limits.opsPerRequest);
+  }
+}
+
+/** How often gets are read again. More: records that change often can still be read together; fewer: a read costs this node less. */
+const TRIES = 100;
+
+/** Answers all items. The gets show one moment: they are read again if one of their records changed meanwhile. */
+async function answer(
+  local: LocalShard,
+  { items, valueBytes, isMinimal = false }: BatchPart,
+  requests: readonly Tried[],
+  outcomes: readonly ItemOutcome[],
+): Promise<{ results: readonly ItemResult[]; seen: readonly PartitionSeen[] }> {
+  const gets = new Set(getsOf(items));
+  let hasChanged = false;
+  const stop = local.replica.subscribe((event) => {
+    if (event.kind === "committed" && gets.has(idOf(event.key))) hasChanged = true;
+  });
+  try {
+    for (let triesLeft = TRIES; ; triesLeft--) {
+      hasChanged = false;
+      const answers = new Answers(local, isMinimal, valueBytes);
+      const results: ItemResult[] = [];
+      for (const [i, item] of items.entries())
+        results.push(await answers.of(item, outcomes[i] ?? null, requests[i] ?? null));
+      const isOneMoment = gets.size < 2 || (!hasChanged && isReadable(local, true));
+      if (isOneMoment) return { results, seen: answers.seen };
+      if (triesLeft > 0 && isReadable(local, true)) continue;
+      const busy = problemResult(new Unavailable("overloaded", "these records change too fast to be read together"));
+      return { results: results.map((one, i) => (items[i]?.action === "get" ? busy : one)), seen: answers.seen };
+    }
+  } finally {
+    stop();
+  }
+}
+
+/** Bucket names contain no NUL, so the id is unique. */
+function idOf({ bucket, key }: RowKey): string {
+  return `${bucket}\0${key}`;
+}
+
+function getsOf(items: readonly BatchItem[]): string[] {
+  return items.flatMap((item) => (item.action === "get" ? [idOf(item)] : []));
+}
+
+/** The answers of one batch, item by item. The writes are committed by now, so any later error is the result of an item. */
+class Answers {
+  readonly #api: LocalShard;
+  readonly seen: PartitionSeen[] = [];
+  readonly #isMinimal: boolean;
+  #bytesLeft: number;
+
+  /** @param isMinimal whether operations are answered without the new value */
+  constructor(local: LocalShard, isMinimal: boolean, valueBytes: number) {
+    this.#api = local;
+    this.#bytesLeft = valueBytes;
+    this.#isMinimal = isMinimal;
+  }
+
+  of(item: BatchItem, outcome: WriteResult | Error | null, request: WriteRequest | Error | null): Promise<ItemResult> {
+    if (outcome instanceof Error) return Promise.resolve(problemResult(outcome));
+    if (outcome && request && isRequest(request)) return Promise.resolve(this.#written(item, outcome, request));
+    return this.#read(item).catch(problemResult);
+  }
+
+  #written(item: BatchItem, result: WriteResult, { seen }: WriteRequest): ItemResult {
+    this.seen.push({ partition: result.partition, vector: result.vector });
+    const facts = this.#api.writtenFactsOf(item, result);
+    const isShown = item.action === "ops" && !this.#isMinimal && !this.#isFull;
+    const value = isShown && facts ? this.#valueOf(facts.shown) : undefined;
+    const written = value === undefined ? { result, facts, seen } : { result, facts };
+    return {
+      status: value === undefined ? 204 : 200,
+      ...(facts && factsResult(facts, tokensOfWriter(this.#api, item, facts, written))),
+      value,
+      durable: durableText(this.#api, [wroteOf(result)]),
+    };
+  }
+
+  async #read(item: BatchItem): Promise<ItemResult> {
+    if (this.#isFull)
+      throw new InputError("answer-too-large", "the values before this one filled the answer: ask for it by itself");
+    let read = await this.#api.replica.read(item);
+    let facts = this.#api.factsOf(item, read);
+    if (facts?.lacksDocument) ({ read, facts } = await this.#api.loadDocuments(item, { read, facts }));
+    this.seen.push({ partition: read.partition, vector: read.sessionVector });
+    if (!facts) throw new InputError("unknown", `there is no record ${item.bucket}/${item.key} at this node`);
+    const { shown } = facts;
+    const contentType = shown.type === "register" ? shown.contentType : undefined;
+    return {
+      status: 200,
+      ...factsResult(facts, { context: facts.context, tag: facts.revisedTag }),
+      contentType,
+      value: this.#valueOf(shown),
+    };
+  }
+
+  get #isFull(): boolean {
+    return this.#bytesLeft <= 0;
+  }
+
+  #valueOf(shown: Shown): View {
+    this.#bytesLeft -= sizeBytes(shown);
+    return shownView(shown);
+  }
+}
+
+function factsResult(
+  { type, conflict, expires }: RecordView,
+  { context, tag }: { readonly context: string | null; readonly tag: string | null },
+): ItemResult {
+  return {
+    type,
+    etag: tag === null ? undefined : etag(tag, "value"),
+    context: context ?? undefined,
+    conflict: conflict ?? undefined,
+    expires,
+  };
+}
+
+/** Throws internal errors as they are: clients get no details of them. */
+export function problemResult(error: Error): ItemResult {
+  const known = problemOf(error);
+  if (!known) throw error;
+  const said = Object.entries(known.problem).map(
+    ([name, value]) => [name, new RawJson(JSON.stringify(value))] as const,
+  );
+  return { status: known.problem.status, problem: new Map<string, View>(said) };
+}
+
+export function tooManyItems(itemsMax: number): InputError {
+  return new InputError("too-many-items", `a batch has at most ${itemsMax} items (limits.batch_items)`);
+}

@@ -1,0 +1,267 @@
+import { z } from "zod";
+import { decodeRow, ENGINES, encodeRow, type Op } from "../../../crdt/index.ts";
+import { type Shard } from "../../cluster/placement/shard-map.ts";
+import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
+import { type PartitionSeen } from "../../replica/api.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { type RowKey } from "../../storage/store.ts";
+import { type Spread } from "../consistency/durability.ts";
+import { type WriteLevel } from "../consistency/levels.ts";
+import { seenFrom, seenText } from "../router/fan-out.ts";
+import { asIs, type Codec, type JsonForm, jsonCodec } from "../router/wire.ts";
+import { RawJson, toJson, type View } from "../values/json.ts";
+import { type OpJson } from "../values/ops.ts";
+import { type RecordSummary, type ViewOf } from "../values/record-view.ts";
+import { type Ack } from "./ack.ts";
+import { type BatchPart, type BatchResult } from "./batch.ts";
+import { type HistoryQuery } from "./history.ts";
+import { type HoldRequest } from "./holds.ts";
+import { type Read } from "./read.ts";
+import { spreadSchema } from "./receipts.ts";
+import { type Write } from "./write.ts";
+
+// The operations on records as they travel between nodes: JSON, with bytes in base64 and large integers as text. The asking node has
+// checked its client's input, so these schemas only guard the types.
+
+const text = z.string();
+const bytes = text.transform(fromBase64Url);
+const bigint = text.regex(/^-?\d+$/).transform(BigInt);
+const path = z.array(text);
+const rowKey = { bucket: text, key: text };
+
+/** Makes JSON of a value that may have bytes and bigints. `schema` turns them back. */
+function withBytes<T>(schema: z.ZodType<T>): JsonForm<T> {
+  // A Buffer has made JSON of itself before a replacer sees it, so this reads the member again.
+  function replacer(this: Record<string, unknown>, name: string, value: unknown): unknown {
+    const given = this[name];
+    if (given instanceof Uint8Array) return toBase64Url(given);
+    return typeof value === "bigint" ? String(value) : value;
+  }
+  return { encode: (value) => JSON.parse(JSON.stringify(value, replacer)), decode: (json) => parseBody(schema, json) };
+}
+
+// ---- writes and holds
+
+/** The operations of clients. Those that nodes make, for documents and shares, never travel this way. */
+const slot = z.discriminatedUnion("op", [
+  z.strictObject({ op: z.literal("assign"), contentType: text, bytes }),
+  z.strictObject({ op: z.literal("increment"), by: bigint, needsBounds: z.boolean().exactOptional() }),
+  z.strictObject({ op: z.literal("bound"), value: bigint, min: bigint.nullable(), max: bigint.nullable() }),
+  z.strictObject({ op: z.enum(["add", "remove"]), elements: z.array(bytes) }),
+  z.strictObject({ op: z.enum(["reset", "enable", "disable", "clear"]) }),
+]);
+const op: z.ZodType<Op> = z.union([z.object({ path, slot }), z.object({ path, removeAll: z.literal(true) })]);
+
+const options = {
+  ...rowKey,
+  causalContext: text.optional(),
+  claim: z.object({ token: text, isLate: z.boolean() }).optional(),
+  ifMatch: text.optional(),
+  ifNoneMatch: text.optional(),
+  ttlMs: z.number().nullish(),
+};
+const session = { session: text.nullable(), dependsOnSession: z.boolean() };
+
+const ackJson = z.object({
+  ...session,
+  requestId: text,
+  record: z
+    .object({
+      type: z.custom<RecordSummary["type"]>(),
+      bounds: text.nullable(),
+      expires: text.optional(),
+      conflict: text.nullable(),
+    })
+    .transform(({ expires, ...rest }) => ({ ...rest, expires }))
+    .nullable(),
+  etag: text.nullable(),
+  context: text.nullable(),
+  value: z
+    .object({
+      contentType: text,
+      isAttachment: z.boolean(),
+      length: text,
+      body: z.union([text, z.tuple([bytes]).transform(([one]) => one)]),
+    })
+    .nullable(),
+  durable: text,
+  isRepeated: z.boolean(),
+});
+
+const ack: JsonForm<Ack> = {
+  // A value is text or bytes. Bytes stand in a list, to tell them apart.
+  encode: ({ value, ...rest }) => ({
+    ...rest,
+    value: value && { ...value, body: typeof value.body === "string" ? value.body : [toBase64Url(value.body)] },
+  }),
+  decode: (json) => parseBody(ackJson, json),
+};
+
+const change = z.union([z.array(op), z.object({ mergePatch: z.unknown() })]);
+
+export const WRITE_CODEC: Codec<Write, Ack> = jsonCodec(
+  withBytes<Write>(z.object({ ...options, change, returnsValue: z.boolean().optional() })),
+  ack,
+);
+
+const integer = z.union([z.number(), text]).optional();
+const action = z.union([
+  z.object({ op: z.literal("take"), counter: z.object({ ...rowKey, path: path.optional() }), by: integer }),
+  z.object({ op: z.enum(["keep", "giveBack"]) }),
+]);
+
+export const HOLD_CODEC: Codec<HoldRequest, Ack> = jsonCodec(asIs<HoldRequest>(z.object({ ...options, action })), ack);
+
+// ---- reads
+
+/** A view travels as JSON text, so that each digit of a number stays. */
+const view: JsonForm<View> = { encode: toJson, decode: (json) => new RawJson(parseBody(text, json)) };
+
+export const HISTORY_CODEC: Codec<HistoryQuery, View> = jsonCodec(asIs(z.object({ ...rowKey, limit: z.int() })), view);
+
+const readJson = z.object({
+  ...session,
+  key: z.object(rowKey),
+  shard: z.object({ home: text, index: z.int(), name: text, number: z.int() }),
+  found: z.object({ row: bytes, keyHash: bytes, digest: bytes.optional(), expiresMs: z.number().optional() }),
+  documents: z.array(z.tuple([z.enum(ENGINES), text])).optional(),
+  absence: z
+    .object({
+      context: text.nullable(),
+      deletion: z.object({ by: text, node: text, at: text, reason: text.optional() }).nullable(),
+    })
+    .nullable(),
+  staleness: text,
+});
+
+/** A read travels as its row, and the asking node makes the view of it.
+ *  @param viewsOf makes views with the tokens of a shard */
+export function readCodec(viewsOf: (shard: Shard) => ViewOf): Codec<RowKey, Read> {
+  return jsonCodec<RowKey, Read>(
+    { encode: ({ bucket, key }) => ({ bucket, key }), decode: (json) => parseBody(z.object(rowKey), json) },
+    {
+      encode: ({ view, found: { row, keyHash, digest, expiresMs }, ...rest }) => ({
+        ...rest,
+        found: {
+          row: toBase64Url(encodeRow(row)),
+          keyHash: toBase64Url(keyHash),
+          digest: digest && toBase64Url(digest),
+          expiresMs,
+        },
+        documents: view?.documents && [...view.documents],
+      }),
+      decode(json) {
+        const {
+          documents,
+          found: { row, keyHash, digest, expiresMs },
+          ...rest
+        } = parseBody(readJson, json);
+        const found = { row: decodeRow(row), keyHash, digest, expiresMs };
+        const view = rest.absence ? null : viewsOf(rest.shard)(rest.key, found);
+        return { ...rest, found, view: view && documents ? view.withDocuments(new Map(documents)) : view };
+      },
+    },
+  );
+}
+
+// ---- batches
+
+/** What one shard has made of its part of a batch. Its partitions have the numbers that they have in tokens. */
+export interface PartResult extends Pick<BatchResult, "results" | "after" | "isLate"> {
+  readonly seen: readonly PartitionSeen[];
+  readonly waits: readonly {
+    readonly level: Pick<WriteLevel, "name" | "timeoutMs">;
+    readonly isMet: boolean;
+    readonly wrote: readonly PartitionSeen[];
+    readonly spread: Spread;
+  }[];
+}
+
+const opJson: z.ZodType<OpJson> = z.lazy(() =>
+  z.discriminatedUnion("op", [
+    z.object({
+      op: z.literal("assign"),
+      value: z.unknown().optional(),
+      $b64: text.optional(),
+      contentType: text.optional(),
+    }),
+    z.object({ op: z.enum(["increment", "decrement", "take", "giveBack"]), by: integer }),
+    z.object({ op: z.literal("bound"), value: integer, min: integer, max: integer }),
+    z.object({ op: z.enum(["reset", "enable", "disable", "clear"]) }),
+    z.object({ op: z.enum(["add", "remove"]), elements: z.array(z.unknown()) }),
+    z.object({ op: z.literal("removeField"), field: text }),
+    z.object({ op: z.literal("update"), field: text, ops: z.array(opJson) }),
+  ]),
+);
+const assigned = z.object({ path, ageMs: z.int(), maxAgeMs: z.int().optional(), changed: z.array(path).optional() });
+const offline = z
+  .object({ revision: text.nullish(), sawMore: z.boolean().optional(), assigned: z.array(assigned).optional() })
+  .optional();
+const itemTerms = {
+  ...rowKey,
+  context: text.optional(),
+  ifMatch: text.optional(),
+  ifNoneMatch: text.optional(),
+  reason: text.optional(),
+};
+const item = z.discriminatedUnion("action", [
+  z.object({
+    action: z.literal("put"),
+    ...itemTerms,
+    value: z.unknown(),
+    contentType: text.optional(),
+    ttl: text.optional(),
+  }),
+  z.object({ action: z.literal("ops"), ...itemTerms, ops: z.array(opJson), ttl: text.optional(), offline }),
+  z.object({ action: z.literal("delete"), ...itemTerms, offline }),
+  z.object({ action: z.literal("get"), ...rowKey }),
+]);
+const mark = z.object({ device: text, value: text, after: text.optional() });
+const partJson = z.object({
+  items: z.array(item),
+  numbers: z.array(z.int()),
+  valueBytes: z.int(),
+  isAtomic: z.boolean().optional(),
+  terms: z.object({ seen: text.optional(), mark: mark.optional(), late: z.boolean().optional() }).optional(),
+});
+
+const seen = text.transform(seenFrom);
+const wait = z.object({
+  level: z.object({ name: text, timeoutMs: z.int() }),
+  isMet: z.boolean(),
+  wrote: seen,
+  spread: spreadSchema,
+});
+const partResultJson = z.object({
+  results: z.array(text.transform((json) => new RawJson(json))),
+  seen,
+  waits: z.array(wait),
+  after: text.optional(),
+  isLate: z.boolean().optional(),
+});
+
+const inBody = jsonCodec<BatchPart, PartResult>(asIs<BatchPart>(partJson), {
+  encode: (result) => ({
+    ...result,
+    results: result.results.map(toJson),
+    seen: seenText(result.seen),
+    waits: result.waits.map((one) => ({ ...one, wrote: seenText(one.wrote) })),
+  }),
+  decode: (json) => parseBody(partResultJson, json),
+});
+
+/** Released nodes pass on their client's `Prefer` header, and read it there. */
+export const BATCH_CODEC: Codec<BatchPart, PartResult> = {
+  ...inBody,
+  request: ({ isMinimal, ...part }) => ({
+    ...inBody.request(part),
+    headers: isMinimal ? { prefer: "return=minimal" } : {},
+  }),
+  input: (request) => ({ ...inBody.input(request), isMinimal: prefersMinimal(request.headers.prefer ?? "") }),
+};
+
+/** Reads a `Prefer` header (RFC 7240). If it states several wishes, the first one counts. */
+export function prefersMinimal(header: string): boolean {
+  const [, how] = /(?:^|,)\s*return\s*=\s*"?([\w-]+)/i.exec(header) ?? [];
+  return how?.toLowerCase() === "minimal";
+}

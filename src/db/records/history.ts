@@ -1,0 +1,60 @@
+import type { Entry } from "../../../crdt/index.ts";
+import { addedCells, dotKey } from "../../../crdt/index.ts";
+import { historyOf } from "../../core/conflicts/ancestry.ts";
+import { type RowKey } from "../../storage/store.ts";
+import { walk } from "../conflicts/lineage.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import { type Context } from "../context.ts";
+import { type LocalShard } from "../local-shard.ts";
+import type { View } from "../values/json.ts";
+import { rfc3339 } from "../values/rfc3339.ts";
+import { cellView } from "../values/typed-values.ts";
+import { dotView } from "../values/views.ts";
+
+// The history of one record, found by walking from its values back through the log entries that they replaced.
+
+/** Values that are shown of one write. */
+const VALUES_MAX = 100;
+
+export interface HistoryQuery extends RowKey {
+  /** The most writes to list. */
+  readonly limit: number;
+}
+
+/** Who wrote what and when, and what that replaced. The newest write comes first; the list ends where the log begins. */
+export async function readHistory(
+  local: LocalShard,
+  { caller }: Context,
+  { limit, ...key }: HistoryQuery,
+): Promise<View> {
+  caller.mustRecord("read", key.bucket, key.key);
+  await mustBeReadable(local);
+  const { row, partition } = await local.replica.read(key);
+  const deletion = (await local.replica.deletion(key))?.entry;
+  const live = [...row.cells.values()];
+  const { entries, end } = await walk(local, partition, (writes) =>
+    historyOf(live, deletion ? [deletion] : [], writes, limit),
+  );
+  return { ...key, writes: entries.map((entry) => writeView(local, entry)), end };
+}
+
+function writeView(local: LocalShard, entry: Entry): View {
+  const added = addedCells(entry);
+  const cells = added.filter(({ content }) => content.kind !== "expiry");
+  const atMs = added.flatMap(({ path, content }) =>
+    content.kind === "expiry" && path.length === 0 ? content.atMs : [],
+  )[0];
+  const more = Math.max(0, cells.length - VALUES_MAX);
+  return {
+    ...dotView(local, { actor: entry.actor, seq: entry.first }, entry.stamp),
+    request: entry.requestId,
+    values: cells.slice(0, VALUES_MAX).map((cell) => ({
+      dot: dotKey(cell.dot),
+      path: cell.path.length > 0 ? cell.path : undefined,
+      ...cellView(cell),
+    })),
+    more: more > 0 ? more : undefined,
+    expires: atMs ? rfc3339(atMs) : undefined,
+    replaced: entry.removes.slice(0, VALUES_MAX).map(dotKey),
+  };
+}

@@ -1,0 +1,91 @@
+import { lastSeq } from "../../../crdt/index.ts";
+import { type Shard } from "../../cluster/placement/shard-map.ts";
+import type { PartitionSeen } from "../../replica/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { isPlain, meetSession } from "../consistency/session.ts";
+import { type SessionState, sessionAfterRead } from "../consistency/session-token.ts";
+import { type Context } from "../context.ts";
+import { type Whole } from "../documents/document-loader.ts";
+import { type LocalShard, partitionOfKey } from "../local-shard.ts";
+import type { RecordView } from "../values/record-view.ts";
+import { type Found } from "../values/record-view.ts";
+import { rfc3339 } from "../values/rfc3339.ts";
+
+// A read of one key at its replica, after the wait that its consistency level or its session asks for.
+
+export interface Read extends SessionState {
+  readonly key: RowKey;
+  readonly shard: Shard;
+  /** The row, which is empty if the key is absent. */
+  readonly found: Found;
+  /** Null if the key is absent. */
+  readonly view: RecordView | null;
+  /** Null if the record exists. */
+  readonly absence: Absence | null;
+  /** How old the replica's data can be, as `120ms` or `unknown`. */
+  readonly staleness: string;
+}
+
+export interface Absence {
+  /** A causal context that says "I saw nothing", so that a write with it replaces nothing. */
+  readonly context: string | null;
+  /** Null if the replica remembers no deletion. */
+  readonly deletion: {
+    readonly by: string;
+    readonly node: string;
+    readonly at: string;
+    readonly reason?: string | undefined;
+  } | null;
+}
+
+const NOTHING: readonly PartitionSeen[] = [];
+
+/** The replica must be readable (consistency/readiness.ts).
+ *  @param render makes a protocol's answer. It runs in the read's own promise, which saves the busiest call one. */
+export async function readRecord<T>(
+  local: LocalShard,
+  context: Context,
+  key: RowKey,
+  render: (read: Read) => T,
+): Promise<T> {
+  context.caller.mustRecord("read", key.bucket, key.key);
+  const before = isPlain(local, context, key.bucket) ? NOTHING : await meetSession(local, context, placeOf(local, key));
+  let read = await local.replica.read(key);
+  let facts = local.factsOf(key, read);
+  if (facts?.lacksDocument) ({ read, facts } = await local.loadDocuments(key, { read, facts }));
+  return render(readOf(local, key, { read, facts }, before, facts ? null : await absenceOf(local, key)));
+}
+
+export function readOf(
+  local: LocalShard,
+  key: RowKey,
+  { read, facts }: Whole,
+  before: readonly PartitionSeen[],
+  absence: Absence | null,
+): Read {
+  return {
+    key,
+    shard: local.shard,
+    found: read,
+    view: facts,
+    absence,
+    session: sessionAfterRead(local, before, read),
+    dependsOnSession: before.length > 0,
+    staleness: local.staleness(),
+  };
+}
+
+export async function absenceOf({ replica, tokens }: LocalShard, key: RowKey): Promise<Absence> {
+  const deletion = await replica.deletion(key);
+  if (!deletion) return { context: tokens.contextOfDots(key, []), deletion: null };
+  const { author, node, atMs, reason, entry } = deletion;
+  return {
+    context: tokens.contextOfDots(key, [{ actor: entry.actor, seq: lastSeq(entry) }]),
+    deletion: { by: author, node, at: rfc3339(atMs), reason },
+  };
+}
+
+/** Where a read of one key looks, for `meetSession`. */
+export function placeOf(local: LocalShard, key: RowKey): { readonly bucket: string; readonly partition: () => number } {
+  return { bucket: key.bucket, partition: () => partitionOfKey(local, key) };
+}

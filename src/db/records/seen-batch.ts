@@ -1,0 +1,171 @@
+import { InputError, present } from "../../core/kernel/assert.ts";
+import type { PartitionSeen, WriteRequest, WriteResult } from "../../replica/api.ts";
+import { RefusedItem } from "../../replica/api.ts";
+import { durableText } from "../consistency/durability.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import { sessionOf } from "../consistency/session.ts";
+import { wroteOf } from "../consistency/write-position.ts";
+import { type Context } from "../context.ts";
+import { checkReason } from "../keys.ts";
+import { type LocalShard } from "../local-shard.ts";
+import type { View } from "../values/json.ts";
+import {
+  awaitedBy,
+  type Batch,
+  type BatchOutcome,
+  refusedWhole,
+  type SeenTerms,
+  tryRequest,
+  untilDurable,
+} from "./batch.ts";
+import { HasCounted, markRequest, marksOf } from "./device-marks.ts";
+import { byRevision, knownAfter, type OfflineItem, offlineRequest } from "./offline-items.ts";
+import { type Met, meetClaim, ownDots, type Seen, vectorOf, withoutUndone } from "./seen.ts";
+
+// Atomic batches with a token of changes as their causal context: the edits of a device. It follows changes, so results show no values.
+
+/** The terms of a batch from a writer that follows changes; null for any other batch. */
+export function seenTermsOf({ items, terms = {} }: Batch): SeenTerms | null {
+  const hasTerms = Object.values(terms).some((one) => one !== undefined);
+  return hasTerms || items.some((item) => "offline" in item) ? terms : null;
+}
+
+/** Throws InputError unless these are writes of one bucket that count together, one for each key. */
+export function checkSeenBatch({ isAtomic, items }: Batch, { seen }: SeenTerms): void {
+  const refusal = (rule: string): InputError =>
+    new InputError("bad-item", `a batch with seen, mark, late or offline ${rule}`);
+  if (seen === undefined) throw refusal('names a token of changes in seen, or "" if its writer saw nothing');
+  if (!isAtomic) throw refusal("needs ?atomic");
+  if (new Set(items.map(({ bucket }) => bucket)).size !== 1) throw refusal("writes to one bucket");
+  if (items.some(({ action }) => action === "get")) throw refusal("has no gets");
+  // The second item would not have seen the first one.
+  if (new Set(items.map(({ key }) => key)).size < items.length)
+    throw refusal("has each key once: put the operations of one record into one item");
+}
+
+export async function runSeenBatch(
+  local: LocalShard,
+  context: Context,
+  asked: Batch,
+  terms: SeenTerms,
+): Promise<BatchOutcome> {
+  checkSeenBatch(asked, terms);
+  const arrivalMs = local.env.clock.wallMs();
+  const { items } = asked;
+  const awaited = awaitedBy(local, context, items);
+  const before = sessionOf(local, context);
+  const blind = requestsOf(local, context, asked);
+  const { bucket } = present(items[0], "the batch has an item");
+  const marks = terms.mark && marksOf(local, context, terms.mark.device);
+  const mark = marks && terms.mark ? markRequest(local, context, bucket, marks, terms.mark.value) : null;
+  const after = terms.mark?.after === undefined ? [] : local.tokens.openReceipt(terms.mark.after).wrote;
+  // A node with old data would not find the mark of a batch that has counted.
+  await mustBeReadable(local);
+  const claim = { token: terms.seen ?? "", isLate: terms.late ?? false, after };
+  const met = await meetClaim(local, context.caller, claim, items, (at, error) => refusedWhole(items, at, error));
+  const offline = await offlineItems(local, asked, blind, met);
+  const seenAt = (at: number): Seen => offline[at]?.seen ?? present(met.seen[at], "each item has one");
+  const requests = blind.map((request, at) => ({
+    ...(offline[at] ? offlineRequest(offline[at], marks ?? context.caller.name, arrivalMs) : request),
+    ops: withoutUndone(request.ops, seenAt(at)),
+    seen: seenAt(at),
+  }));
+  const { results, last } = await write(local, context, asked, { requests, mark, marks: marks ?? "" });
+  const waits = await untilDurable(local, awaited, items, results);
+  const views = results.map((result, at): View => {
+    const own = result.dots.length === 0 ? [] : ownDots(result, seenAt(at));
+    const token = own.length === 0 ? null : local.tokens.contextOfDots(present(items[at], "it has a result"), own);
+    const known = offline[at] && knownAfter(local, offline[at], result, token === null ? [] : own);
+    return { status: 204, context: token ?? undefined, ...known, durable: durableText(local, [wroteOf(result)]) };
+  });
+  const receipt = (last && local.tokens.receipt([last], 0)) ?? undefined;
+  return { results: views, before, seen: results, waits, after: receipt, isLate: met.isLate };
+}
+
+/** One for each item; null for an item without `offline`. */
+function offlineItems(
+  local: LocalShard,
+  { items, terms }: Batch,
+  requests: readonly WriteRequest[],
+  { seen, doubts, mayHaveMoved }: Met,
+): Promise<(OfflineItem | null)[]> {
+  const found = items.map((item, at) => {
+    if (!("offline" in item) || !item.offline) return null;
+    const request = present(requests[at], "each item has one");
+    return byRevision(local, {
+      request,
+      terms: item.offline,
+      policy: local.policies.of(request.bucket, request.key),
+      seen: present(seen[at], "each item has one"),
+      doubt: doubts[at] ?? null,
+      mayHaveMoved,
+      isLate: terms?.late ?? false,
+    });
+  });
+  return Promise.all(found);
+}
+
+function requestsOf(local: LocalShard, context: Context, { items }: Batch): WriteRequest[] {
+  if (context.reason !== undefined) checkReason(context.reason);
+  return items.map((item, at) => {
+    const { context: _, ...bare } = { context: undefined, ...item };
+    const request = present(tryRequest(local, context, bare), "the batch has no gets");
+    if (request instanceof Error) throw refusedWhole(items, at, request);
+    return request;
+  });
+}
+
+interface Writes {
+  readonly requests: readonly WriteRequest[];
+  readonly mark: WriteRequest | null;
+  /** The first part of the mark's key. */
+  readonly marks: string;
+}
+
+interface Written {
+  /** One for each item. */
+  readonly results: readonly WriteResult[];
+  /** The write of the mark. A node that has it has the whole batch. */
+  readonly last: PartitionSeen | null;
+}
+
+async function write(
+  local: LocalShard,
+  context: Context,
+  { items }: Batch,
+  { requests, mark, marks }: Writes,
+): Promise<Written> {
+  // The mark comes first: a batch that has counted must not be told that one of its items is refused.
+  const all = mark ? [mark, ...requests] : requests;
+  // A 503 would let the device try for ever. This refusal makes it send less at once.
+  const { queuedWrites } = local.config.limits;
+  if (all.length > queuedWrites)
+    throw new InputError(
+      "too-many-items",
+      `a batch and its mark are at most ${queuedWrites} writes (limits.queued_writes)`,
+    );
+  // A repetition is the same request, also if a move has brought it to another shard.
+  const names = local.idempotency.marksOf(
+    context,
+    context.caller.name,
+    mark ? [{ ...mark, key: marks }, ...requests] : all,
+  );
+  const named = names ? all.map((one, at) => ({ ...one, mark: present(names[at], "each has one") })) : all;
+  const outcomes = await local.replica.writeAll(named, true);
+  const [first] = outcomes;
+  if (first instanceof RefusedItem) {
+    if (mark && first.refusal instanceof HasCounted) return asCounted(local, mark, requests.length);
+    throw mark && first.at === 0 ? first.refusal : refusedWhole(items, first.at - (mark ? 1 : 0), first.refusal);
+  }
+  if (first instanceof Error) throw first;
+  const results = outcomes.filter((one): one is WriteResult => !(one instanceof Error));
+  return mark && first ? { results: results.slice(1), last: wroteOf(first) } : { results, last: null };
+}
+
+/** What the items wrote is no longer known, so each has a result without dots. It is as durable as the mark is. */
+async function asCounted(local: LocalShard, mark: WriteRequest, items: number): Promise<Written> {
+  const { row, keyHash, digest, partition } = await local.replica.read(mark);
+  const vector = vectorOf([...row.cells.values()].map(({ dot }) => dot));
+  const result = { row, keyHash, digest, partition, vector, dots: [], isRepeated: true, stamp: null };
+  return { results: Array.from({ length: items }, () => result), last: { partition, vector } };
+}

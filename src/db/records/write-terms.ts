@@ -1,0 +1,118 @@
+import type { Op, Row } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { PartitionSeen, WriteRequest } from "../../replica/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { type WriteLevel, writeLevel } from "../consistency/levels.ts";
+import { sessionOf } from "../consistency/session.ts";
+import { type Context } from "../context.ts";
+import { checkReason } from "../keys.ts";
+import { hashOf, type LocalShard } from "../local-shard.ts";
+import { matchesRecord, parseTags, type TagList, tagOfRow, whyTooWeak } from "../values/etag.ts";
+import { type Claim, meetClaim } from "./seen.ts";
+import { lifeOf } from "./ttl.ts";
+
+// What a write says besides its operations: the causal context that it replaces, its preconditions, its TTL and its consistency level.
+// Callers give these as data, so that they can travel to a holder. Only at the replica do they become dots and a guard.
+
+export interface WriteOptions extends RowKey {
+  /** The context token of a read: the write replaces exactly the values that it names. Without one it replaces what the replica shows. */
+  readonly causalContext?: string | undefined;
+  /** For a writer that follows changes: the write replaces what its token covers. */
+  readonly claim?: Pick<Claim, "token" | "isLate"> | undefined;
+  /** Lists of entity tags, or `*`. They are compared with the record of one replica. */
+  readonly ifMatch?: string | undefined;
+  readonly ifNoneMatch?: string | undefined;
+  /** Null: the record never expires. */
+  readonly ttlMs?: number | null | undefined;
+}
+
+/** The same, as the replica takes it. */
+export interface WriteTerms {
+  readonly author: string;
+  readonly requestId: string;
+  readonly seen: WriteRequest["seen"];
+  readonly reason: string | undefined;
+  readonly guard: WriteRequest["guard"];
+  readonly life: WriteRequest["life"];
+  /** What the session had seen before this write. */
+  readonly before: readonly PartitionSeen[];
+  readonly awaited: WriteLevel;
+}
+
+/** The write doesn't wait for what its session has seen, because behind a network partition that may take days. To replace values that
+ *  this node doesn't have yet, a client names them in its causal context. A writer with a claim counts as having seen nothing, until
+ *  `withClaimMet` has run. */
+export function termsOf(local: LocalShard, context: Context, options: WriteOptions): WriteTerms {
+  const { causalContext, claim, ifMatch, ifNoneMatch, ttlMs } = options;
+  const awaited = writeLevel(local, context, options.bucket);
+  const guard = guardOf(local, options, ifMatch ?? null, ifNoneMatch ?? null);
+  const reason = context.reason === undefined ? undefined : checkReason(context.reason);
+  const named = (): WriteTerms["seen"] =>
+    causalContext === undefined ? "blind" : local.tokens.openContext(options, causalContext);
+  const seen = claim ? { dots: [] } : named();
+  const life = ttlMs === undefined ? undefined : lifeOf(local, ttlMs);
+  const { caller, requestId } = context;
+  return { author: caller.name, requestId, seen, reason, guard, life, before: sessionOf(local, context), awaited };
+}
+
+/** The terms of a writer that follows changes, once this node has what it saw. */
+export async function withClaimMet(
+  local: LocalShard,
+  { caller }: Context,
+  options: WriteOptions,
+  terms: WriteTerms,
+): Promise<WriteTerms> {
+  const { bucket, key, claim, causalContext } = options;
+  if (!claim) return terms;
+  const [seen = terms.seen] = (await meetClaim(local, caller, claim, [{ bucket, key, context: causalContext }])).seen;
+  return { ...terms, seen };
+}
+
+export function requestOf(key: RowKey, ops: readonly Op[], terms: WriteTerms): WriteRequest {
+  const { author, requestId, seen, reason, guard, life } = terms;
+  const { bucket, key: name } = key;
+  if (reason === undefined && !guard && life === undefined) return { bucket, key: name, ops, seen, author, requestId };
+  return {
+    bucket,
+    key: name,
+    ops,
+    seen,
+    author,
+    requestId,
+    ...(reason !== undefined && { reason }),
+    ...(guard && { guard }),
+    ...(life !== undefined && { life }),
+  };
+}
+
+/** Checks `If-Match` and `If-None-Match` against this node's row, inside the write's transaction. */
+export function guardOf(
+  local: LocalShard,
+  key: RowKey,
+  ifMatch: string | null,
+  ifNoneMatch: string | null,
+): WriteRequest["guard"] {
+  if (ifMatch === null && ifNoneMatch === null) return undefined;
+  const wanted = ifMatch === null ? null : parseTags(ifMatch);
+  const unwanted = ifNoneMatch === null ? null : parseTags(ifNoneMatch);
+  const marking = { sha256: local.env.sha256, salt: local.config.cluster.salt, keyHash: hashOf(local, key) };
+  return (row, alike = []) => {
+    const tagOf = (one: Row): string | null => tagOfRow(marking, one, local.policies.of(key.bucket, key.key));
+    const tag = tagOf(row);
+    let others: (string | null)[] | undefined;
+    const isIn = (tags: TagList, comparison: "strong" | "weak"): boolean => {
+      if (tag === null || matchesRecord(tags, tag, comparison)) return tag !== null;
+      others ??= Array.from(alike, tagOf);
+      return others.some((other) => matchesRecord(tags, other, comparison));
+    };
+    if (wanted !== null && !isIn(wanted, "strong"))
+      throw new InputError(
+        "precondition-failed",
+        tag === null
+          ? "If-Match asks for a record, and there is none"
+          : (whyTooWeak(wanted) ?? "this node's record is not the one in If-Match: read it again"),
+      );
+    if (unwanted !== null && isIn(unwanted, "weak"))
+      throw new InputError("precondition-failed", "this node's record is one that If-None-Match rules out");
+  };
+}

@@ -1,0 +1,168 @@
+import type { DotKey, Op, Row } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { failedWith, type Span } from "../../core/kernel/span.ts";
+import type { WriteRequest, WriteResult } from "../../replica/api.ts";
+import { Unavailable } from "../../replica/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { isDurableAtOnce } from "../consistency/durability.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import { type Context } from "../context.ts";
+import { type LocalShard } from "../local-shard.ts";
+import { ACKS, type Ack, acknowledge, ackOf, outcomeOf, type RenderAck } from "./ack.ts";
+import { writeDerived } from "./derived-write.ts";
+import { mergePatchOps } from "./merge-patch.ts";
+import { withoutUndone } from "./seen.ts";
+import { requestOf, termsOf, type WriteOptions, type WriteTerms, withClaimMet } from "./write-terms.ts";
+
+// A write of one key at its replica: commit, once for each idempotency key, and then the wait for its consistency level.
+
+export interface Write extends WriteOptions {
+  /** Operations that count as one change, or a JSON merge patch (RFC 7386). */
+  readonly change: readonly Op[] | { readonly mergePatch: unknown };
+  /** True if the acknowledgement is to have the new value. */
+  readonly returnsValue?: boolean | undefined;
+}
+
+/** One write on its way through this file. */
+interface Writing<T> {
+  readonly local: LocalShard;
+  readonly context: Context;
+  readonly write: Write;
+  readonly terms: WriteTerms;
+  readonly render: RenderAck<T>;
+}
+
+/** May throw before it returns its promise. */
+export function writeRecord<T>(local: LocalShard, context: Context, write: Write, render: RenderAck<T>): Promise<T> {
+  context.caller.mustRecord("write", write.bucket, write.key);
+  const { change } = write;
+  const writing = { local, context, write, terms: termsOf(local, context, write), render };
+  if ("mergePatch" in change) return applyPatch(writing, change.mergePatch);
+  return write.claim || writing.terms.guard ? commitWhenReady(writing, change) : commit(writing, change);
+}
+
+async function commitWhenReady<T>(writing: Writing<T>, ops: readonly Op[]): Promise<T> {
+  const { local, context, write } = writing;
+  const terms = await withClaimMet(local, context, write, writing.terms);
+  if (terms.guard) await mustBeReadable(local);
+  return commit({ ...writing, terms }, ops);
+}
+
+/** Makes a write, or finds that the same request counted before. */
+async function commit<T>(writing: Writing<T>, ops: readonly Op[]): Promise<T> {
+  const { local, context, write, terms, render } = writing;
+  // A repeated answer may hold a value, so this node must be allowed to serve the bucket.
+  local.replica.owners.mustServe(write.bucket);
+  const request = requestOf(write, withoutUndone(ops, terms.seen), terms);
+  const mark = local.idempotency.markOf(context, terms.author, request);
+  if (!mark) {
+    // The short way, which most writes take: each promise more costs a hundredth of a write.
+    if (context.span) return commitTraced(writing, request, context.span);
+    const result = await local.replica.write(request);
+    const ack = ackFor(writing, result);
+    if (isDurableAtOnce(local, terms.awaited, result)) return render(ack);
+    return acknowledge(local, terms.awaited, outcomeOf(result, ack), render);
+  }
+  const outcome = await local.idempotency.once(mark, ACKS, async () => {
+    const result = await local.replica.write({ ...request, mark });
+    return outcomeOf(result, ackFor(writing, result));
+  });
+  return acknowledge(local, terms.awaited, outcome, render);
+}
+
+/** The same for a request that is traced: its parts are spans of their own. */
+async function commitTraced<T>(writing: Writing<T>, request: WriteRequest, span: Span): Promise<T> {
+  const { local, render } = writing;
+  const { awaited } = writing.terms;
+  const committing = span.child("commit");
+  const result = await local.replica.write({ ...request, span: committing }).catch(endWithError(committing));
+  committing.end();
+  const durable = acknowledge(local, awaited, outcomeOf(result, ackFor(writing, result)), (ack, unmet) => ({
+    ack,
+    unmet,
+  }));
+  if (!(durable instanceof Promise)) return render(durable.ack);
+  const wait = span.child(`wait for w=${awaited.name}`);
+  const { ack, unmet } = await durable.catch(endWithError(wait));
+  wait.end(unmet ? { "error.type": "504" } : {});
+  return render(ack, unmet);
+}
+
+function endWithError(span: Span): (error: unknown) => never {
+  return (error) => {
+    span.end(failedWith(error));
+    throw error;
+  };
+}
+
+function ackFor({ local, write, terms }: Writing<unknown>, result: WriteResult): Ack {
+  const facts = local.writtenFactsOf(write, result);
+  const value = write.returnsValue && facts ? facts.answer : null;
+  // A writer who is shown the value has seen all of it.
+  return ackOf(local, write, { result, facts, seen: value ? "blind" : terms.seen }, terms, value);
+}
+
+// ---- merge patches
+
+async function applyPatch<T>(writing: Writing<T>, patch: unknown): Promise<T> {
+  const { local, context, write, render } = writing;
+  const terms = await withClaimMet(local, context, write, writing.terms);
+  await mustBeReadable(local);
+  const outcome = await writeDerived(local, context, write, {
+    asked: patch,
+    write: (named) => patchOnce(local, { bucket: write.bucket, key: write.key }, patch, { ...terms, ...named }),
+    kind: ACKS,
+    answer: (result) => ackFor({ ...writing, terms }, result),
+  });
+  return acknowledge(local, terms.awaited, outcome, render);
+}
+
+/** A merge patch is made from the record that was read. If another write came in between, the transaction refuses it, and it is
+ *  made again. More tries: fewer 503 for a key that changes often; each try costs a read. */
+const PATCH_TRIES = 8;
+
+async function patchOnce(
+  local: LocalShard,
+  key: RowKey,
+  patch: unknown,
+  terms: WriteTerms & Pick<WriteRequest, "mark" | "hasOwnValues">,
+): Promise<WriteResult> {
+  const { mark, hasOwnValues } = terms;
+  for (let attempt = 0; attempt < PATCH_TRIES; attempt++) {
+    const { row } = await local.replica.read(key);
+    const { ops, unseen } = mergePatchOps(row, patch, local.policies.of(key.bucket, key.key));
+    if (ops.length > local.config.limits.opsPerRequest)
+      throw new InputError("too-many-ops", `a patch changes at most ${local.config.limits.opsPerRequest} fields`);
+    const guard = (now: Row, alike?: Iterable<Row>): void => {
+      if (!sameDots(row, now)) throw new RowChanged();
+      terms.guard?.(now, alike);
+    };
+    try {
+      const seen = terms.seen === "blind" && unseen.size > 0 ? allBut(row, unseen) : terms.seen;
+      const request = requestOf(key, ops, {
+        ...terms,
+        seen,
+        guard,
+        life: terms.life === undefined ? "kept" : terms.life,
+      });
+      return await local.replica.write(mark ? { ...request, mark, ...(hasOwnValues && { hasOwnValues }) } : request);
+    } catch (error) {
+      if (!(error instanceof RowChanged)) throw error; // only a row that changed meanwhile is worth another try
+    }
+  }
+  throw new Unavailable("contended", "this key changes faster than it can be patched: try again, or use operations");
+}
+
+function allBut({ cells }: Row, unseen: ReadonlySet<DotKey>): WriteTerms["seen"] {
+  return { dots: [...cells].filter(([key]) => !unseen.has(key)).map(([, { dot }]) => dot) };
+}
+
+class RowChanged extends InputError {
+  constructor() {
+    super("contended", "the record changed while it was patched");
+  }
+}
+
+function sameDots(a: Row, b: Row): boolean {
+  return a.cells.size === b.cells.size && [...a.cells.keys()].every((dot) => b.cells.has(dot));
+}
