@@ -21,7 +21,7 @@ const jsonOf = (view: View): Json => JSON.parse(toJson(view));
 const put = (key: string): BatchItem => ({ action: "put", bucket: "b", key, value: key });
 const slug = (name: string): unknown => expect.objectContaining({ slug: name });
 
-function atLevel(opened: Opened, featureLevel: number): Opened {
+function atLevel<T extends { node: Pick<Opened["node"], "plane"> }>(opened: T, featureLevel: number): T {
   const { plane } = opened.node;
   const { seenAs } = plane;
   plane.seenAs = (state) => ({ ...seenAs(state), featureLevel });
@@ -30,7 +30,7 @@ function atLevel(opened: Opened, featureLevel: number): Opened {
 
 describe.each(SETUPS)("$name", (setup) => {
   const open = (index?: number): Opened => atLevel(setup.open(index), 4);
-  const valueIn = async ({ db }: Opened, key = "k"): Promise<unknown> =>
+  const valueIn = async ({ db }: Pick<Opened, "db">, key = "k"): Promise<unknown> =>
     (await db.records.get(ANYBODY, { bucket: "b", key })).view?.answer.body;
 
   test("a read shows what was written, with the tokens that HTTP gives", async () => {
@@ -166,6 +166,27 @@ describe.each(SETUPS)("$name", (setup) => {
     expect(writes.map(({ values }: Json) => values[0].value)).toEqual(["two", "one"]);
   });
 
+  test("a hold takes from its counter until it is given back", async () => {
+    const opened = atLevel(await setup.openReal(), 4);
+    const { db, node } = opened;
+    node.replica.owners.featureLevel = 3;
+    const counter = { bucket: "b", key: "seats" };
+    const isBeside = (key: string): boolean =>
+      db.router.shardOf({ bucket: "b", key }).number === db.router.shardOf(counter).number;
+    const hold = { bucket: "b", key: [..."abcdefghijklmnop"].find(isBeside) ?? "" };
+    await db.records.write(ANYBODY, { ...counter, change: opsFrom([{ op: "bound", value: 5, min: 0 }], 1) });
+    const taken = await db.records.hold(ANYBODY, { ...hold, ttlMs: 60_000, action: { op: "take", counter, by: 2 } });
+    expect(await valueIn(opened, "seats")).toBe("3");
+    const { view } = await db.records.get(ANYBODY, hold);
+    const { headers } = await node.call("GET", `/v1/kv/b/${hold.key}`);
+    expect([view?.etag, view?.context, view?.expires]).toEqual(
+      ["etag", "starling-context", "starling-expires"].map((name) => headers.get(name)),
+    );
+    expect(taken.record?.expires).toBe(view?.expires);
+    await db.records.hold(ANYBODY, { ...hold, action: { op: "giveBack" } });
+    expect(await valueIn(opened, "seats")).toBe("5");
+  });
+
   test("a hold that has ended can't be kept", async () => {
     const { records } = open().db;
     await expect(records.hold(ANYBODY, { ...KEY, action: { op: "keep" } })).rejects.toEqual(slug("hold-ended"));
@@ -184,7 +205,7 @@ describe.each(SETUPS)("$name", (setup) => {
   });
 
   test("an atomic batch writes all or nothing", async () => {
-    const opened = open();
+    const opened = atLevel(await setup.openReal(), 4);
     const { records } = opened.db;
     const refused = { items: [put("k"), { ...put("k"), ifMatch: '"other"' }], isAtomic: true };
     await expect(records.batch(ANYBODY, refused)).rejects.toEqual(slug("precondition-failed"));

@@ -2,6 +2,7 @@ import type { Context } from "../../src/db/context.ts";
 import type { Database } from "../../src/db/database.ts";
 import { EVERYBODY } from "../../src/security/auth/principal.ts";
 import { makeNode, type Node } from "../http/harness.ts";
+import { type RealNode, realNode } from "../http/real-node.ts";
 
 // The three places where a bucket can live, as a caller of `Database` meets them. A suite runs each of its cases in all three:
 // `describe.each(SETUPS)("$name", ({ open }) => …)`.
@@ -18,6 +19,8 @@ export interface Setup {
   readonly shards: number;
   /** @param index 0 or 1, for two owners that `exchange` their writes */
   open(index?: number): Opened;
+  /** The same over real replicas without peers, for transactions, holds and expiry. */
+  openReal(): Promise<{ readonly db: Database; readonly node: RealNode }>;
 }
 
 function setup(name: string, shards: number, holds: boolean): Setup {
@@ -25,7 +28,11 @@ function setup(name: string, shards: number, holds: boolean): Setup {
     const node = makeNode(index, { shards, holds });
     return { db: node.app.api.db, node };
   };
-  return { name, shards, open };
+  const openReal: Setup["openReal"] = async () => {
+    const node = await realNode({}, { shards, holds });
+    return { db: node.app.api.db, node };
+  };
+  return { name, shards, open, openReal };
 }
 
 export const SETUPS: readonly Setup[] = [

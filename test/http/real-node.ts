@@ -24,7 +24,10 @@ export interface RealNode extends Pick<Node, "app" | "call" | "json" | "advance"
 }
 
 /** The API before the real replica: no peers, a store in memory. */
-export async function realNode(limits: Partial<Config["limits"]> = {}): Promise<RealNode> {
+export async function realNode(
+  limits: Partial<Config["limits"]> = {},
+  home = { shards: inHome.shards, holds: false },
+): Promise<RealNode> {
   const node = nodeWithoutHome(0, { limits });
   const nowhere = (): Promise<never> => Promise.reject(new Error("this test has no network"));
   const nothing = (): never => {
@@ -71,11 +74,11 @@ export async function realNode(limits: Partial<Config["limits"]> = {}): Promise<
     });
   const store = openMemoryStore();
   const replica = await open(store);
-  const shards = await Promise.all(Array.from({ length: inHome.shards }, () => open(openMemoryStore())));
+  const shards = await Promise.all(Array.from({ length: home.shards }, () => open(openMemoryStore())));
   node.advance(ALONE_MS);
   const documents = new Documents({ replica, timers: env.timers, limits: node.config.limits, mayEdit: () => {} });
   const deps = { ...node.deps, replica, documents, env };
-  const app = inHome.shards > 0 ? outsideOf(deps, node.plane, shards).app : makeApp(deps);
+  const app = home.shards > 0 ? outsideOf(deps, node.plane, shards)[home.holds ? "holder" : "app"] : makeApp(deps);
   const { advance, plane } = node;
   return {
     app,
@@ -85,6 +88,6 @@ export async function realNode(limits: Partial<Config["limits"]> = {}): Promise<
     around: node,
     policies,
     store,
-    replica: inHome.shards > 0 ? asOne(shards, replica) : replica,
+    replica: home.shards > 0 ? asOne(shards, replica) : replica,
   };
 }
