@@ -5,7 +5,7 @@ import { CARRIED_HEADERS } from "../../src/api/http/homes/carried.ts";
 const HTTP = new URL("../../src/api/http/", import.meta.url);
 
 /** The code that runs only at the node that a client has asked: it admits the client, or answers about the cluster. */
-const AT_THE_DOOR = /^(?:door\/|security\/|cluster\/|placement\/|app\.ts|call\/proxies\.ts|api\/control\.ts)/;
+const AT_THE_DOOR = /^(?:auth\/|security\/|cluster\/|placement\/|app\.ts|request\/proxies\.ts|handler\/control\.ts)/;
 /** Headers that other code reads, and that a holder must not get. */
 const NOT_CARRIED = [
   // The node that a device has asked compresses what all holders tell.
