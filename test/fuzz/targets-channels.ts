@@ -1,4 +1,4 @@
-import { answerOn, bufferResponse } from "../../src/api/http/homes/carried.ts";
+import { answerOn, bufferResponse } from "../../src/api/http/forward/tunnel.ts";
 import { concatBytes, EMPTY_BYTES, utf8 } from "../../src/core/kernel/bytes.ts";
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import { CHANNELS_MAX, type Channel, type Message } from "../../src/runtime/transport/channels.ts";

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import { CARRIED_HEADERS } from "../../src/api/http/homes/carried.ts";
+import { CARRIED_HEADERS } from "../../src/api/http/forward/tunnel.ts";
 
 const HTTP = new URL("../../src/api/http/", import.meta.url);
 

@@ -1,6 +1,6 @@
 import { expect, it, vi } from "vitest";
 import { ShardLanes } from "../../src/api/http/homes/editors/shard-lanes.ts";
-import type { ShardCalls } from "../../src/api/http/homes/shard-calls.ts";
+import type { ShardCalls } from "../../src/api/http/forward/shard-proxy.ts";
 import { shardAt } from "../../src/cluster/placement/shard-map.ts";
 import { Unavailable } from "../../src/replica/api.ts";
 import { Channel } from "../../src/runtime/transport/channels.ts";

@@ -15,7 +15,7 @@ import type { HttpDeps } from "./deps.ts";
 import { type Api, baseHeaders, makeApi, problemAnswer, toResponse } from "./handler/api.ts";
 import type { Route } from "./handler/route.ts";
 import { makeHomeEditors } from "./homes/editors/editors.ts";
-import { Routing } from "./homes/routing.ts";
+import { Routing } from "./forward/forwarding.ts";
 import { pageRoutes } from "./pages.ts";
 import { KV, kv, OPS, ops } from "./records/kv.ts";
 import { wayOf } from "./request/proxies.ts";

@@ -1,9 +1,9 @@
 import { EVERYWHERE, holdersOf } from "../../../cluster/placement/shard-map.ts";
 import { shardOfConflict } from "../../../db/conflicts/scope.ts";
 import { Unavailable } from "../../../replica/api.ts";
-import { sendWhole } from "../homes/keys.ts";
-import { withBody } from "../homes/shard-calls.ts";
-import type { Subject, Way } from "../homes/way.ts";
+import { sendWhole } from "./keys.ts";
+import { withBody } from "./shard-proxy.ts";
+import type { Subject, Way } from "./rule.ts";
 
 // A request that names one conflict is about one key, so it goes whole to the shard that its id names.
 

@@ -6,8 +6,8 @@ import { toJson, type View } from "../../../db/values/json.ts";
 import { JSON_TYPE } from "../../../db/values/values.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import type { HttpRequest } from "../request/request.ts";
-import { type Addressed, type Answer, bufferResponse } from "./carried.ts";
-import type { ShardCalls } from "./shard-calls.ts";
+import { type Addressed, type Answer, bufferResponse } from "../forward/tunnel.ts";
+import type { ShardCalls } from "../forward/shard-proxy.ts";
 
 // Calls whose answer is made from the JSON answers of shards.
 

@@ -5,7 +5,7 @@ import { splitAutomergeRepo } from "../../../editors/automerge-repo.ts";
 import { splitHocuspocus } from "../../../editors/hocuspocus.ts";
 import { type Editors, untilMoved, whileOpen } from "../../documents/editors.ts";
 import type { HttpRequest } from "../../request/request.ts";
-import type { ShardCalls } from "../shard-calls.ts";
+import type { ShardCalls } from "../../forward/shard-proxy.ts";
 import { ClientLanes } from "./client-lanes.ts";
 import { type LaneAsked, ShardLanes } from "./shard-lanes.ts";
 

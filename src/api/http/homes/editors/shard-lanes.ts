@@ -11,7 +11,7 @@ import { CLOSE } from "../../../editors/queue.ts";
 import { callerSchema } from "../../../editors/shard-sockets.ts";
 import { serveYWebsocket } from "../../../editors/y-websocket.ts";
 import { automergeKeyOf, hocuspocusKeyOf, untilMoved, whileOpen } from "../../documents/editors.ts";
-import type { ShardCalls } from "../shard-calls.ts";
+import type { ShardCalls } from "../../forward/shard-proxy.ts";
 import { type LaneClient, type LaneEnd, laneHere, laneOn, serveLane } from "./lane-sockets.ts";
 
 const KIND = "editor";

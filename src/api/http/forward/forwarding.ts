@@ -8,11 +8,11 @@ import type { Route } from "../handler/route.ts";
 import { KV, kv, mustReach, OPS, ops } from "../records/kv.ts";
 import type { HttpRequest } from "../request/request.ts";
 import { targetOf } from "../request/target.ts";
-import { type Addressed, bufferResponse, callWith, responseOf } from "./carried.ts";
+import { type Addressed, bufferResponse, callWith, responseOf } from "./tunnel.ts";
 import { sendWhole } from "./keys.ts";
-import { type Handler, ShardCalls } from "./shard-calls.ts";
-import { SUBJECTS } from "./subjects.ts";
-import type { Way } from "./way.ts";
+import { type Handler, ShardCalls } from "./shard-proxy.ts";
+import { SUBJECTS } from "../homes/subjects.ts";
+import type { Way } from "./rule.ts";
 
 const nameOf = ({ method, path }: Route): string => `${method} ${path}`;
 

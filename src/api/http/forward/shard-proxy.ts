@@ -9,7 +9,7 @@ import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { type Api, apiOfShard, problemAnswer } from "../handler/api.ts";
 import { bodyIncomplete, readBody } from "../request/body.ts";
 import type { HttpRequest } from "../request/request.ts";
-import { type Addressed, type Answer, answerOn, callOn, headOf, isStream, sendAnswer, untilEnd } from "./carried.ts";
+import { type Addressed, type Answer, answerOn, callOn, headOf, isStream, sendAnswer, untilEnd } from "./tunnel.ts";
 
 /** A body up to this size is read before it is sent on, so that the next holder can get it too. A larger one goes on as a stream. */
 const KEPT_BODY = { bytes: 2 ** 20, slug: "body-too-large", setting: "of a request that is sent on" } as const;

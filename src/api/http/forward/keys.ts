@@ -6,9 +6,9 @@ import { answerBatch, readBatch } from "../records/batch.ts";
 import { contextOf } from "../request/context.ts";
 import { flagOf, parseQuery } from "../request/request.ts";
 import { keyOf } from "../request/target.ts";
-import { type Addressed, type Answer, callWith, isStream, untilEnd } from "./carried.ts";
-import { type ShardCalls, withBody } from "./shard-calls.ts";
-import type { Subject, Way } from "./way.ts";
+import { type Addressed, type Answer, callWith, isStream, untilEnd } from "./tunnel.ts";
+import { type ShardCalls, withBody } from "./shard-proxy.ts";
+import type { Subject, Way } from "./rule.ts";
 
 // Calls about one key go to its shard as they are.
 

@@ -6,10 +6,10 @@ import { reportsAt, standingsAt } from "../../health/shards.ts";
 import { loadView } from "../cluster/performance.ts";
 import type { Api } from "../handler/api.ts";
 import { type HttpRequest, parseQuery } from "../request/request.ts";
-import { type Answer, callWith } from "./carried.ts";
-import { jsonAnswer, jsonFrom, searchWith } from "./json-calls.ts";
-import type { ShardCalls } from "./shard-calls.ts";
-import type { Subject, Way } from "./way.ts";
+import { type Answer, callWith } from "./tunnel.ts";
+import { jsonAnswer, jsonFrom, searchWith } from "../homes/json-calls.ts";
+import type { ShardCalls } from "./shard-proxy.ts";
+import type { Subject, Way } from "./rule.ts";
 
 // Calls by which operators look into shards.
 

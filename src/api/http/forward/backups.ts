@@ -1,11 +1,11 @@
-import { inTurns } from "../../../../cluster/backup/archive/map-concurrently.ts";
-import { EVERYWHERE, type Shard, shardNumbered, shardsOf } from "../../../../cluster/placement/shard-map.ts";
-import { fromUtf8 } from "../../../../core/kernel/bytes.ts";
-import { homeOf } from "../../../../core/metadata/homes.ts";
-import { jsonResponse } from "../../handler/api.ts";
-import { flagOf, parseQuery } from "../../request/request.ts";
-import { type Answer, bufferResponse } from "../carried.ts";
-import type { Subject, Way } from "../way.ts";
+import { inTurns } from "../../../cluster/backup/archive/map-concurrently.ts";
+import { EVERYWHERE, type Shard, shardNumbered, shardsOf } from "../../../cluster/placement/shard-map.ts";
+import { fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { homeOf } from "../../../core/metadata/homes.ts";
+import { jsonResponse } from "../handler/api.ts";
+import { flagOf, parseQuery } from "../request/request.ts";
+import { type Answer, bufferResponse } from "./tunnel.ts";
+import type { Subject, Way } from "./rule.ts";
 
 // Changes from backups go to their shard. Calls about a bucket's key need no way, except the one that counts the bucket's records.
 

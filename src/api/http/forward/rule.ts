@@ -1,7 +1,7 @@
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Api } from "../handler/api.ts";
-import type { Addressed, Answer } from "./carried.ts";
-import type { Handler, ShardCalls } from "./shard-calls.ts";
+import type { Addressed, Answer } from "./tunnel.ts";
+import type { Handler, ShardCalls } from "./shard-proxy.ts";
 
 /** How a call finds its data in a cluster with homes. Returns null, having done nothing, if the call is only about the data that every
  *  node holds: the route's own handler answers then.
