@@ -1,6 +1,6 @@
 import { expect, it, vi } from "vitest";
+import type { ShardProxy } from "../../src/api/http/forward/shard-proxy.ts";
 import { ShardLanes } from "../../src/api/http/homes/editors/shard-lanes.ts";
-import type { ShardCalls } from "../../src/api/http/forward/shard-proxy.ts";
 import { shardAt } from "../../src/cluster/placement/shard-map.ts";
 import { Unavailable } from "../../src/replica/api.ts";
 import { Channel } from "../../src/runtime/transport/channels.ts";
@@ -32,7 +32,7 @@ it("the readers of one node follow at most 8,000 shards, and a holder serves at 
 it("a node carries at most 8,000 lanes of editors to other nodes", async () => {
   const nothing = (): void => {};
   const ask = async () => ({ here: null, node: "eu1", channel: new Channel(nothing, nothing, false) });
-  const lanes = new ShardLanes({ placement: { sending: { ask, serve: nothing } } } as unknown as ShardCalls);
+  const lanes = new ShardLanes({ placement: { sending: { ask, serve: nothing } } } as unknown as ShardProxy);
   const open = () =>
     lanes.open(
       shardAt({ home: "eu", first: 1 }, 0),

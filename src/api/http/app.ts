@@ -12,10 +12,10 @@ import { METRICS_ELSEWHERE, routesElsewhere, withHints } from "./aliases.ts";
 import { Origins } from "./auth/cors.ts";
 import { makeGuard } from "./auth/host-guard.ts";
 import type { HttpDeps } from "./deps.ts";
+import { Forwarding } from "./forward/forwarding.ts";
 import { type Api, baseHeaders, makeApi, problemAnswer, toResponse } from "./handler/api.ts";
 import type { Route } from "./handler/route.ts";
 import { makeHomeEditors } from "./homes/editors/editors.ts";
-import { Routing } from "./forward/forwarding.ts";
 import { pageRoutes } from "./pages.ts";
 import { KV, kv, OPS, ops } from "./records/kv.ts";
 import { wayOf } from "./request/proxies.ts";
@@ -46,8 +46,8 @@ export interface App {
 
 export function makeApp(deps: HttpDeps): App {
   const api = makeApi(deps);
-  const routing = deps.placement && new Routing(api, deps.placement, makeRoutes);
-  const routes = withHints(routing?.routes ?? makeRoutes(api));
+  const forwarding = deps.placement && new Forwarding(api, deps.placement, makeRoutes);
+  const routes = withHints(forwarding?.routes ?? makeRoutes(api));
   routes.push(...routesElsewhere(routes), ...selfRoutes(api, routes), ...pageRoutes(api));
   const table = routeTable(api, routes);
   const origins = new Origins(deps.config);
@@ -75,7 +75,7 @@ export function makeApp(deps: HttpDeps): App {
       const waiting = preflight ? null : letIn(api, call);
       if (waiting) await waiting;
       if (spans) trace(spans, call, isOps ? OPS_LABEL : kvLabel(call.path));
-      answer = preflight ?? (await (routing?.onKeys(call, isOps) ?? (isOps ? ops(api, call) : kv(api, call))));
+      answer = preflight ?? (await (forwarding?.onKeys(call, isOps) ?? (isOps ? ops(api, call) : kv(api, call))));
     } catch (error) {
       answer = problemAnswer(api, call, error);
     }
@@ -114,7 +114,7 @@ export function makeApp(deps: HttpDeps): App {
     load: (status) => api.load.now(status),
     api,
     routes,
-    sockets: makeSockets(api, guard, streams, routing && makeHomeEditors(routing.calls)),
+    sockets: makeSockets(api, guard, streams, forwarding && makeHomeEditors(forwarding.proxy)),
     fetch: (request, body, by) => fetch(request, body, by),
     async read({ target, headers }) {
       // The asking node holds all data itself, and has admitted its client. So only the client's own rights limit this read.

@@ -4,34 +4,33 @@ import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import { jsonResponse } from "../handler/api.ts";
 import { flagOf, parseQuery } from "../request/request.ts";
+import type { Rule } from "./rule.ts";
+import { type Rules } from "./rule.ts";
 import { type Answer, bufferResponse } from "./tunnel.ts";
-import type { Subject, Way } from "./rule.ts";
 
-// Changes from backups go to their shard. Calls about a bucket's key need no way, except the one that counts the bucket's records.
+// Changes from backups go to their shard. Calls about a bucket's key need no rule, except the one that counts the bucket's records.
 
-const offer: Way = (calls, asked, state) => {
+const offer: Rule = (proxy, asked, state) => {
   const shard = shardNumbered(state, Number(parseQuery(asked.call.search).get("shard") ?? EVERYWHERE.number));
   // An entry that a holder has already changes nothing.
-  return shard && shard !== EVERYWHERE ? calls.ask(shard, asked, { mayRepeat: true }) : null;
+  return shard && shard !== EVERYWHERE ? proxy.ask(shard, asked, { mayRepeat: true }) : null;
 };
 
 /** Each shard answers the dry run for itself. */
-const destroyKey: Way = (calls, asked, state) => {
+const destroyKey: Rule = (proxy, asked, state) => {
   const { call, named: bucket } = asked;
   const home = homeOf(state, bucket);
   if (!home || !flagOf(parseQuery(call.search), "dryRun")) return null;
   const ask = async (shard: Shard) =>
-    bufferResponse(await calls.ask(shard, asked, { mayRepeat: true, isAboutShard: true }));
+    bufferResponse(await proxy.ask(shard, asked, { mayRepeat: true, isAboutShard: true }));
   return inTurns(shardsOf(home), ask).then((answers): Answer => {
     const refused = answers.find(({ status }) => status !== 200);
     if (refused) return refused;
     const textOf = (body: (typeof answers)[number]["body"]): string =>
       body instanceof Uint8Array ? fromUtf8(body) : String(body);
     const counts = answers.map(({ body }) => (JSON.parse(textOf(body)) as { readonly records: number }).records);
-    return jsonResponse(calls.api, call, { bucket, dryRun: true, records: counts.reduce((sum, one) => sum + one, 0) });
+    return jsonResponse(proxy.api, call, { bucket, dryRun: true, records: counts.reduce((sum, one) => sum + one, 0) });
   });
 };
 
-export const BACKUPS: Subject = {
-  ways: () => ({ "post /cluster/offer": offer, "delete /v1/buckets/{bucket}/key": destroyKey }),
-};
+export const BACKUPS: Rules = { "post /cluster/offer": offer, "delete /v1/buckets/{bucket}/key": destroyKey };

@@ -1,19 +1,25 @@
 import { allShards, type Shard } from "../../../cluster/placement/shard-map.ts";
+import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { type RouteOptions } from "../../../db/router/router.ts";
 import type { View } from "../../../db/values/json.ts";
+import { toJson } from "../../../db/values/json.ts";
+import { JSON_TYPE } from "../../../db/values/values.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { reportsAt, standingsAt } from "../../health/shards.ts";
 import { loadView } from "../cluster/performance.ts";
 import type { Api } from "../handler/api.ts";
+import { baseHeaders } from "../handler/api.ts";
 import { type HttpRequest, parseQuery } from "../request/request.ts";
-import { type Answer, callWith } from "./tunnel.ts";
-import { jsonAnswer, jsonFrom, searchWith } from "../homes/json-calls.ts";
-import type { ShardCalls } from "./shard-proxy.ts";
-import type { Subject, Way } from "./rule.ts";
+import type { Rule } from "./rule.ts";
+import { type Rules } from "./rule.ts";
+import type { ShardProxy } from "./shard-proxy.ts";
+import { type Addressed, type Answer, bufferResponse, callWith } from "./tunnel.ts";
 
-// Calls by which operators look into shards.
+// Forwarding of the requests by which operators look into shards: only a holder knows a shard's sync state, partitions and hot keys.
 
-const HOT_KEYS = "hot-keys";
+/** A call that only nodes make of a holder. */
+export const HOT_KEYS = "hot-keys";
 const SHARDS_SHOWN = 20;
 const KEYS_SHOWN = 20;
 /** The holders that are asked for their hottest keys: those with most requests for one shard. */
@@ -25,7 +31,7 @@ interface HotKey {
 }
 
 /** `?shard=eu.7` lets a holder of that shard answer: this node, if it is one. */
-const ofShard: Way = (calls, asked, state) => {
+const ofShard: Rule = (proxy, asked, state) => {
   const query = parseQuery(asked.call.search);
   const name = query.get("shard");
   if (name === undefined) return null;
@@ -36,12 +42,12 @@ const ofShard: Way = (calls, asked, state) => {
       `there is no shard ${JSON.stringify(name.slice(0, 40))}: see GET /cluster/homes`,
     );
   const call = callWith(asked.call, { search: searchWith(query, { shard: undefined }) });
-  return calls.ask(shard, { ...asked, call }, { isAboutShard: true });
+  return proxy.ask(shard, { ...asked, call }, { isAboutShard: true });
 };
 
 /** `GET /cluster/load`, with the busiest shards and keys. */
-const load: Way = async (calls, { call }) => {
-  const { api } = calls;
+const load: Rule = async (proxy, { call }) => {
+  const { api } = proxy;
   const view = loadView(api, call);
   const busiest = standingsAt(api).sort((a, b) => b.reads + b.writes - a.reads - a.writes || b.bytes - a.bytes);
   const shards = busiest.slice(0, SHARDS_SHOWN).map(({ shard, holders, reads, writes, bytes }) => {
@@ -54,18 +60,18 @@ const load: Way = async (calls, { call }) => {
     }),
   );
   const asked = holders.filter(({ rate }) => rate > 0).sort((a, b) => b.rate - a.rate);
-  return jsonAnswer(api, call, { ...view, shards, hotKeys: await hotKeys(calls, call, asked.slice(0, ASKED_MAX)) });
+  return jsonAnswer(api, call, { ...view, shards, hotKeys: await hotKeys(proxy, call, asked.slice(0, ASKED_MAX)) });
 };
 
 async function hotKeys(
-  calls: ShardCalls,
+  proxy: ShardProxy,
   call: HttpRequest,
   holders: readonly { shard: Shard; node: string }[],
 ): Promise<View> {
-  const seconds = calls.placement.reports.everyMs / 1_000;
+  const seconds = proxy.placement.reports.everyMs / 1_000;
   const answers = holders.map(async ({ shard, node }) => {
     try {
-      const { keys } = await jsonFrom<{ keys: HotKey[] }>(calls, shard, { call, route: HOT_KEYS, named: "" }, { node });
+      const { keys } = await jsonFrom<{ keys: HotKey[] }>(proxy, shard, { call, route: HOT_KEYS, named: "" }, { node });
       return keys.map((key) => ({ ...key, shard: shard.name }));
     } catch (error) {
       // The holder is away, or its keys may not leave its home.
@@ -80,18 +86,45 @@ async function hotKeys(
   return hottest.map(({ target, shard, requests }) => ({ path: target, shard, requestsPerSecond: requests / seconds }));
 }
 
-function hotKeysOfShard(api: Api, call: HttpRequest): Answer {
+export function hotKeysOfShard(api: Api, call: HttpRequest): Answer {
   const hottest = api.placement?.shards.find(api.shard.number)?.load.hottest ?? [];
   const keys = hottest.filter(({ target }) => call.caller.may("read", target.slice(0, target.indexOf("/"))));
   return jsonAnswer(api, call, { keys: keys.map((key) => ({ ...key })) });
 }
 
-export const LOOKING: Subject = {
-  ways: () => ({
-    "get /cluster/load": load,
-    "get /cluster/sync/status": ofShard,
-    "get /v1/partitions": ofShard,
-    "get /v1/partitions/{id}": ofShard,
-  }),
-  handlers: (api) => ({ [HOT_KEYS]: (call) => hotKeysOfShard(api, call) }),
+export const DIAGNOSTICS: Rules = {
+  "get /cluster/load": load,
+  "get /cluster/sync/status": ofShard,
+  "get /v1/partitions": ofShard,
+  "get /v1/partitions/{id}": ofShard,
 };
+
+/** The JSON that one replica answers. Throws the replica's problem as if it were this node's. */
+async function jsonFrom<T>(proxy: ShardProxy, shard: Shard, asked: Addressed, asking?: RouteOptions): Promise<T> {
+  const answer = await proxy.ask(shard, asked, asking);
+  await mustBeAnswered(answer);
+  return JSON.parse(await textOf(answer)) as T;
+}
+
+async function mustBeAnswered(answer: Answer): Promise<void> {
+  if (answer.status < 400) return;
+  const { type, title: _, status, detail, instance: __, ...members } = JSON.parse(await textOf(answer));
+  throw new ProblemError(type, detail, { status, members });
+}
+
+async function textOf(answer: Answer): Promise<string> {
+  const { body } = await bufferResponse(answer);
+  return typeof body === "string" ? body : fromUtf8(body ?? new Uint8Array(0));
+}
+
+function jsonAnswer(api: Api, call: HttpRequest, view: View): Answer {
+  return { status: 200, headers: { ...baseHeaders(api, call), "content-type": JSON_TYPE }, body: toJson(view) };
+}
+
+/** The query with these parameters set, or left out if they are undefined. */
+function searchWith(query: ReadonlyMap<string, string>, changes: Record<string, string | undefined>): string {
+  const all = [...new Map([...query, ...Object.entries(changes)])];
+  return all
+    .flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`]))
+    .join("&");
+}

@@ -8,21 +8,30 @@ import type { Route } from "../handler/route.ts";
 import { KV, kv, mustReach, OPS, ops } from "../records/kv.ts";
 import type { HttpRequest } from "../request/request.ts";
 import { targetOf } from "../request/target.ts";
-import { type Addressed, bufferResponse, callWith, responseOf } from "./tunnel.ts";
-import { sendWhole } from "./keys.ts";
-import { type Handler, ShardCalls } from "./shard-proxy.ts";
-import { SUBJECTS } from "../homes/subjects.ts";
-import type { Way } from "./rule.ts";
+import { BACKUPS } from "./backups.ts";
+import { CONFLICTS } from "./conflicts.ts";
+import { DIAGNOSTICS, HOT_KEYS, hotKeysOfShard } from "./diagnostics.ts";
+import { KEYS, sendWhole } from "./keys.ts";
+import type { Rule } from "./rule.ts";
+import { type Handler, ShardProxy } from "./shard-proxy.ts";
+import { QUERIES } from "./sql.ts";
+import { bufferResponse, callWith, responseOf } from "./tunnel.ts";
+
+// A reverse proxy inside the node: a request about one key travels whole to a holder of its shard, and the holder's handler answers. So its
+// answer is the same at every node and in every release, and the node in between decodes no value.
+
+const RULES: ReadonlyMap<string, Rule> = new Map(
+  Object.entries({ ...KEYS, ...CONFLICTS, ...DIAGNOSTICS, ...QUERIES, ...BACKUPS }),
+);
 
 const nameOf = ({ method, path }: Route): string => `${method} ${path}`;
 
-/** Decides once for each call which replicas answer it. While a cluster has no homes, each route's own handler does. */
-export class Routing {
-  readonly calls: ShardCalls;
-  /** The node's routes, with the ways to other replicas. */
+/** Decides once for each request which replica answers it. While a cluster has no homes, each route's own handler does. */
+export class Forwarding {
+  readonly proxy: ShardProxy;
+  /** The node's routes, with their forwarding rules. */
   readonly routes: readonly Route[];
   readonly #api: Api;
-  readonly #ways: ReadonlyMap<string, Way>;
 
   /** @param routesOf makes the routes over one replica */
   constructor(api: Api, placement: Placement, routesOf: (api: Api) => readonly Route[]) {
@@ -33,9 +42,8 @@ export class Routing {
       everywhere ??= handlersOf(api, own);
       return everywhere;
     };
-    this.calls = new ShardCalls(api, placement, (one) => handlersOf(one, routesOf(one)), ofEverywhere);
-    this.#ways = waysOf(this.calls);
-    this.routes = own.map((route) => this.#withWay(route));
+    this.proxy = new ShardProxy(api, placement, (one) => handlersOf(one, routesOf(one)), ofEverywhere);
+    this.routes = own.map((route) => this.#withRule(route));
   }
 
   /** The state, if the cluster has homes. */
@@ -50,13 +58,13 @@ export class Routing {
     return short?.then((session) => callWith(call, { headers: { "starling-session": session } })) ?? null;
   }
 
-  #withWay(route: Route): Route {
+  #withRule(route: Route): Route {
     const name = nameOf(route);
-    const way = this.#ways.get(name);
-    if (!way) return route;
+    const rule = RULES.get(name);
+    if (!rule) return route;
     const go: Route["handle"] = (call, named) => {
       const state = this.#state;
-      const answer = state && way(this.calls, { call, route: name, named }, state);
+      const answer = state && rule(this.proxy, { call, route: name, named }, state);
       return answer ? answer.then(responseOf) : route.handle(call, named);
     };
     const withSession: Route["handle"] = (call, named) =>
@@ -64,7 +72,7 @@ export class Routing {
     return { ...route, handle: route.headers?.includes("Starling-Session") ? withSession : go };
   }
 
-  /** The answer to a call under `/v1/kv` or `/v1/ops`; null if only the data that every node holds is asked for. */
+  /** The answer to a call under `/v1/kv` or `/v1/ops`; null unless it names a key in a home. */
   onKeys(call: HttpRequest, isOps: boolean): Promise<BufferedResponse> | null {
     if (!this.#state) return null;
     const shortened = this.#shortened(call);
@@ -76,30 +84,13 @@ export class Routing {
     const state = this.#state;
     if (!state) return null;
     const { bucket, key } = targetOf(call, isOps ? OPS : KV);
-    const method = call.method === "HEAD" ? "get" : call.method.toLowerCase();
-    if (bucket === null) return isOps ? null : this.#onMany({ call, route: `${method} ${KV}`, named: "" }, state);
-    if (!homeOf(state, bucket)) return null;
-    mustReach(call.caller, method === "get" ? "read" : "write", { bucket, key });
-    if (key === null)
-      return isOps ? null : this.#onMany({ call, route: `${method} ${KV}/{bucket}`, named: bucket }, state);
+    if (bucket === null || !homeOf(state, bucket)) return null;
+    mustReach(call.caller, call.method === "GET" || call.method === "HEAD" ? "read" : "write", { bucket, key });
+    if (key === null) return null;
     const target = { bucket, key: checkKey(key, this.#api.config.limits.keyBytes) };
     const asked = { call, route: isOps ? "ops" : "kv", named: "" };
-    return sendWhole(this.calls, asked, () => this.calls.placement.shardOf(target)).then(bufferResponse);
+    return sendWhole(this.proxy, asked, () => this.proxy.placement.shardOf(target)).then(bufferResponse);
   }
-
-  #onMany(asked: Addressed, state: ControlState): Promise<BufferedResponse> | null {
-    return this.#ways.get(asked.route)?.(this.calls, asked, state)?.then(bufferResponse) ?? null;
-  }
-}
-
-/** Several subjects may have a way for one route, as for operations: the first way that takes a call answers it. */
-function waysOf(calls: ShardCalls): ReadonlyMap<string, Way> {
-  const all = new Map<string, Way>();
-  for (const [route, way] of SUBJECTS.flatMap(({ ways }) => Object.entries(ways(calls)))) {
-    const first = all.get(route);
-    all.set(route, first ? (...given) => first(...given) ?? way(...given) : way);
-  }
-  return all;
 }
 
 function handlersOf(api: Api, routes: readonly Route[]): ReadonlyMap<string, Handler> {
@@ -107,6 +98,6 @@ function handlersOf(api: Api, routes: readonly Route[]): ReadonlyMap<string, Han
     ...routes.map((route) => [nameOf(route), route.handle] as const),
     ["kv", (call) => kv(api, call)],
     ["ops", (call) => ops(api, call)],
-    ...SUBJECTS.flatMap(({ handlers }) => Object.entries(handlers?.(api) ?? {})),
+    [HOT_KEYS, (call) => hotKeysOfShard(api, call)],
   ]);
 }

@@ -6,33 +6,34 @@ import { answerBatch, readBatch } from "../records/batch.ts";
 import { contextOf } from "../request/context.ts";
 import { flagOf, parseQuery } from "../request/request.ts";
 import { keyOf } from "../request/target.ts";
+import type { Rule } from "./rule.ts";
+import { type Rules } from "./rule.ts";
+import { type ShardProxy, withBody } from "./shard-proxy.ts";
 import { type Addressed, type Answer, callWith, isStream, untilEnd } from "./tunnel.ts";
-import { type ShardCalls, withBody } from "./shard-proxy.ts";
-import type { Subject, Way } from "./rule.ts";
 
-// Calls about one key go to its shard as they are.
+// Forwarding by key: a request about one key goes to that key's shard as it is.
 
 /** Lets the shard that `find` returns answer. If the bucket has just moved, the call goes to its new shard. */
-export async function sendWhole(calls: ShardCalls, asked: Addressed, find: () => Shard): Promise<Answer> {
+export async function sendWhole(proxy: ShardProxy, asked: Addressed, find: () => Shard): Promise<Answer> {
   const shard = find();
-  const isHere = calls.placement.shards.find(shard.number)?.isReady;
+  const isHere = proxy.placement.shards.find(shard.number)?.isReady;
   // A body that was read can't be read again from its request.
-  if (!isHere) calls.router.mustBeAllowed(shard, asked.call);
+  if (!isHere) proxy.router.mustBeAllowed(shard, asked.call);
   const kept = isHere || asked.call.body ? asked : { ...asked, call: await withBody(asked.call) };
   try {
-    return await calls.ask(find(), kept);
+    return await proxy.ask(find(), kept);
   } catch (error) {
     if (!(error instanceof Moved)) throw error;
-    return calls.ask(find(), kept);
+    return proxy.ask(find(), kept);
   }
 }
 
-function byShard(find: (calls: ShardCalls, asked: Addressed) => Shard): Way {
-  return (calls, asked) =>
-    find(calls, asked) === EVERYWHERE ? null : sendWhole(calls, asked, () => find(calls, asked));
+function byShard(find: (proxy: ShardProxy, asked: Addressed) => Shard): Rule {
+  return (proxy, asked) =>
+    find(proxy, asked) === EVERYWHERE ? null : sendWhole(proxy, asked, () => find(proxy, asked));
 }
 
-function byKeyUnder(family: string): Way {
+function byKeyUnder(family: string): Rule {
   return byShard(({ api, placement }, { call }) =>
     placement.shardOf(keyOf(call, family, api.config.limits.keyBytes).key),
   );
@@ -41,39 +42,37 @@ function byKeyUnder(family: string): Way {
 const toDocument = byShard(({ api, placement }, { call }) => placement.shardOf(documentKeyOf(api, call)));
 
 /** A stream of a document's events breaks off when its home no longer lets it pass through this node. */
-const ofDocument: Way = (calls, asked, state) =>
-  toDocument(calls, asked, state)?.then((answer) => {
+const ofDocument: Rule = (proxy, asked, state) =>
+  toDocument(proxy, asked, state)?.then((answer) => {
     if (!isStream(answer)) return answer;
-    const key = documentKeyOf(calls.api, asked.call);
-    const shard = calls.placement.shardOf(key);
-    return untilEnd(answer, (listener) => onLeaving(calls.api, key.bucket, shard, listener));
+    const key = documentKeyOf(proxy.api, asked.call);
+    const shard = proxy.placement.shardOf(key);
+    return untilEnd(answer, (listener) => onLeaving(proxy.api, key.bucket, shard, listener));
   }) ?? null;
 
 /** An atomic batch has one shard, too. The database cuts any other batch into parts. */
-const ofBatch: Way = (calls, asked) =>
-  flagOf(parseQuery(asked.call.search), "atomic") ? sendAtomic(calls, asked) : null;
+const ofBatch: Rule = (proxy, asked) =>
+  flagOf(parseQuery(asked.call.search), "atomic") ? sendAtomic(proxy, asked) : null;
 
-async function sendAtomic(calls: ShardCalls, asked: Addressed): Promise<Answer> {
-  const { api } = calls;
+async function sendAtomic(proxy: ShardProxy, asked: Addressed): Promise<Answer> {
+  const { api } = proxy;
   const batch = await readBatch(api, asked.call);
   const find = (): Shard => api.db.records.shardOfAtomic(contextOf(asked.call), batch);
   if (find() === EVERYWHERE) return answerBatch(api, asked.call, batch);
   const body = JSON.stringify({ ...batch.terms, items: batch.items });
-  return sendWhole(calls, { ...asked, call: callWith(asked.call, { body }) }, find);
+  return sendWhole(proxy, { ...asked, call: callWith(asked.call, { body }) }, find);
 }
 
 const DOCUMENT = "/v1/documents/{bucket}/{key}";
 
-export const KEYS: Subject = {
-  ways: () => ({
-    "post /v1/ops/{bucket}/{key}": byKeyUnder("/v1/ops"),
-    "post /v1/batch": ofBatch,
-    "post /v1/holds/{bucket}/{key}": byKeyUnder("/v1/holds"),
-    "get /v1/explain/{bucket}/{key}": byKeyUnder("/v1/explain"),
-    "get /v1/history/{bucket}/{key}": byKeyUnder("/v1/history"),
-    ...Object.fromEntries(["get", "post", "put", "delete"].map((method) => [`${method} ${DOCUMENT}`, ofDocument])),
-    [`get ${DOCUMENT}/history`]: ofDocument,
-    [`post ${DOCUMENT}/undo`]: ofDocument,
-    [`get ${DOCUMENT}/events`]: ofDocument,
-  }),
+export const KEYS: Rules = {
+  "post /v1/ops/{bucket}/{key}": byKeyUnder("/v1/ops"),
+  "post /v1/batch": ofBatch,
+  "post /v1/holds/{bucket}/{key}": byKeyUnder("/v1/holds"),
+  "get /v1/explain/{bucket}/{key}": byKeyUnder("/v1/explain"),
+  "get /v1/history/{bucket}/{key}": byKeyUnder("/v1/history"),
+  ...Object.fromEntries(["get", "post", "put", "delete"].map((method) => [`${method} ${DOCUMENT}`, ofDocument])),
+  [`get ${DOCUMENT}/history`]: ofDocument,
+  [`post ${DOCUMENT}/undo`]: ofDocument,
+  [`get ${DOCUMENT}/events`]: ofDocument,
 };

@@ -27,7 +27,7 @@ interface Site {
 
 /** Lets one replica answer a call: a shard of this node, a shard at another node, or the data that every node holds. Each replica has the
  *  same handlers, and they know nothing of other replicas. */
-export class ShardCalls {
+export class ShardProxy {
   /** The API over the data that every node holds. */
   readonly api: Api;
   readonly placement: Placement;

@@ -1,12 +1,13 @@
 import { LivesElsewhere } from "../../../db/sql/api.ts";
 import { postQuery } from "../sql/query.ts";
-import type { Subject, Way } from "./rule.ts";
+import type { Rule } from "./rule.ts";
+import { type Rules } from "./rule.ts";
 
-/** Statements find their keepers below the HTTP API (src/db/sql/homes). This way adds the addresses of the nodes inside to a 421. */
-const query: Way = (calls, { call }) =>
-  postQuery(calls.api, call).catch((error: unknown) => {
-    if (error instanceof LivesElsewhere) calls.router.mustBeAllowed(error, call);
+/** Statements find their keepers below the HTTP API (src/db/sql/homes). This rule adds the addresses of the nodes inside to a 421. */
+const query: Rule = (proxy, { call }) =>
+  postQuery(proxy.api, call).catch((error: unknown) => {
+    if (error instanceof LivesElsewhere) proxy.router.mustBeAllowed(error, call);
     throw error;
   });
 
-export const QUERIES: Subject = { ways: () => ({ "post /v1/query": query }) };
+export const QUERIES: Rules = { "post /v1/query": query };

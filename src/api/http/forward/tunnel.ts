@@ -15,7 +15,7 @@ import { parseBody } from "../../../runtime/transport/frames.ts";
 import { callerFrom, grantsText } from "../../../security/auth/principal.ts";
 import type { HttpRequest } from "../request/request.ts";
 
-// How a call and its answer travel on a channel between two nodes.
+// HTTP over a channel between two nodes: a request and its answer travel as a head and a body, which may be a stream.
 
 /** A whole answer, or one whose body is a stream. */
 export type Answer = BufferedResponse | Response;

@@ -4,15 +4,15 @@ import type { MessageSocket } from "../../../../runtime/env/env.ts";
 import { splitAutomergeRepo } from "../../../editors/automerge-repo.ts";
 import { splitHocuspocus } from "../../../editors/hocuspocus.ts";
 import { type Editors, untilMoved, whileOpen } from "../../documents/editors.ts";
+import type { ShardProxy } from "../../forward/shard-proxy.ts";
 import type { HttpRequest } from "../../request/request.ts";
-import type { ShardCalls } from "../../forward/shard-proxy.ts";
 import { ClientLanes } from "./client-lanes.ts";
 import { type LaneAsked, ShardLanes } from "./shard-lanes.ts";
 
 /** Finds the editors of buckets in homes. The node that takes a socket checks the client's rights, and gives each message to the lane of its
  *  document's shard. Rooms and presence are at the holders. The function that is returned throws 421 `lives-elsewhere`. */
 export function makeHomeEditors(
-  calls: ShardCalls,
+  calls: ShardProxy,
 ): (home: Readonly<Home>, bucket: string, call: HttpRequest) => Editors {
   const shardLanes = new ShardLanes(calls);
   return (home, bucket, call) => {

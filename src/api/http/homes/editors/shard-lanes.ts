@@ -11,7 +11,7 @@ import { CLOSE } from "../../../editors/queue.ts";
 import { callerSchema } from "../../../editors/shard-sockets.ts";
 import { serveYWebsocket } from "../../../editors/y-websocket.ts";
 import { automergeKeyOf, hocuspocusKeyOf, untilMoved, whileOpen } from "../../documents/editors.ts";
-import type { ShardCalls } from "../../forward/shard-proxy.ts";
+import type { ShardProxy } from "../../forward/shard-proxy.ts";
 import { type LaneClient, type LaneEnd, laneHere, laneOn, serveLane } from "./lane-sockets.ts";
 
 const KIND = "editor";
@@ -39,10 +39,10 @@ export interface Lane extends LaneEnd {
 
 /** Opens lanes to shards, here or at a holder, and serves the lanes of other nodes. */
 export class ShardLanes {
-  readonly calls: ShardCalls;
+  readonly calls: ShardProxy;
   #carried = 0;
 
-  constructor(calls: ShardCalls) {
+  constructor(calls: ShardProxy) {
     this.calls = calls;
     calls.placement.sending.serve(KIND, (held, channel, first) => {
       const asked = parseBody(askedSchema, first.head);
