@@ -1,7 +1,7 @@
 import { expect, it, vi } from "vitest";
-import type { ShardProxy } from "../../src/api/http/forward/shard-proxy.ts";
-import { ShardLanes } from "../../src/api/http/homes/editors/shard-lanes.ts";
 import { shardAt } from "../../src/cluster/placement/shard-map.ts";
+import { ShardLanes } from "../../src/db/documents/shard-lanes.ts";
+import type { Router } from "../../src/db/router/router.ts";
 import { Unavailable } from "../../src/replica/api.ts";
 import { Channel } from "../../src/runtime/transport/channels.ts";
 import { runningAt } from "../sim/homes.ts";
@@ -32,7 +32,7 @@ it("the readers of one node follow at most 8,000 shards, and a holder serves at 
 it("a node carries at most 8,000 lanes of editors to other nodes", async () => {
   const nothing = (): void => {};
   const ask = async () => ({ here: null, node: "eu1", channel: new Channel(nothing, nothing, false) });
-  const lanes = new ShardLanes({ placement: { sending: { ask, serve: nothing } } } as unknown as ShardProxy);
+  const lanes = new ShardLanes({ everywhere: {}, placement: { sending: { ask } } } as unknown as Router);
   const open = () =>
     lanes.open(
       shardAt({ home: "eu", first: 1 }, 0),

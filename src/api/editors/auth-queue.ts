@@ -1,5 +1,5 @@
+import { CLOSE } from "../../db/documents/message-socket.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
-import { CLOSE } from "./queue.ts";
 
 /** What may arrive while a token is checked. A client sends little before it is let in. */
 const WAITING_BYTES_MAX = 2 ** 24;

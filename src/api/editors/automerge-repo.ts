@@ -2,13 +2,13 @@ import { Decoder, Encoder } from "cbor-x";
 import { z } from "zod";
 import { STOP_EARLY } from "../../core/kernel/abort-early.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { Caller, Hub, Relay } from "../../replica/documents/hub.ts";
-import type { Room, Viewer } from "../../replica/documents/room.ts";
+import type { ShardSockets } from "../../db/documents/client-lanes.ts";
+import type { Caller, Hub, Relay, Room, Viewer } from "../../db/documents/documents.ts";
+import { CLOSE, sendBounded } from "../../db/documents/message-socket.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { CLOSE, inOrder, sendBounded } from "./queue.ts";
+import { inOrder } from "./queue.ts";
 import { finalStatus, hasNoPlace, isBadMessage, lacksBase, reasonOf } from "./refusals.ts";
-import type { ShardSockets } from "./shard-sockets.ts";
 
 const FORM = { useRecords: false, tagUint8Array: false } as const;
 const encoder = new Encoder(FORM);

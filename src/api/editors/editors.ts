@@ -1,15 +1,17 @@
-import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
-import { checkKey } from "../../../db/keys.ts";
-import { onLeaving } from "../../../db/router/bucket-home.ts";
-import type { Caller } from "../../../replica/documents/hub.ts";
-import type { Config } from "../../../runtime/config/types.ts";
-import type { MessageSocket } from "../../../runtime/env/env.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import { type AutomergeRepoOptions, serveAutomergeRepo } from "../../editors/automerge-repo.ts";
-import { type HocuspocusOptions, serveHocuspocus } from "../../editors/hocuspocus.ts";
-import { CLOSE } from "../../editors/queue.ts";
-import { serveYWebsocket } from "../../editors/y-websocket.ts";
-import type { Api } from "../handler/api.ts";
+import type { Context } from "../../db/context.ts";
+import type { Database } from "../../db/database.ts";
+import type { ShardSockets } from "../../db/documents/client-lanes.ts";
+import type { Caller } from "../../db/documents/documents.ts";
+import { checkKey } from "../../db/keys.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { MessageSocket } from "../../runtime/env/env.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { type AutomergeRepoOptions, serveAutomergeRepo, splitAutomergeRepo } from "./automerge-repo.ts";
+import { type HocuspocusOptions, serveHocuspocus, serveHocuspocusLane, splitHocuspocus } from "./hocuspocus.ts";
+import { serveYWebsocket } from "./y-websocket.ts";
+
+// The adapter between the editors' protocols and `db.documents`. The node that takes a socket checks the client's rights. It serves the
+// protocol itself, or splits the socket's messages among the lanes to their documents' holders.
 
 /** Serves the sockets of one bucket's editors, once they are admitted. */
 export interface Editors {
@@ -18,22 +20,46 @@ export interface Editors {
   automergeRepo(options: AutomergeRepoOptions, socket: MessageSocket): void;
 }
 
-export const MOVED = "the bucket's home has changed: connect again";
+/** Finds the editors of a bucket. Throws 421 `lives-elsewhere`. */
+export type EditorsOf = (context: Pick<Context, "isSecure">, bucket: string) => Editors;
 
-/** The editors of a bucket that every node holds. */
-export function editorsEverywhere(api: Api, bucket: string): Editors {
-  const { hub } = api;
-  const over = (socket: MessageSocket): MessageSocket => untilMoved(api, bucket, EVERYWHERE, socket);
-  return {
-    yWebsocket: (key, caller, socket) => serveYWebsocket(hub, key, caller, over(socket)),
-    hocuspocus: (options, socket) => serveHocuspocus(hub, options, over(socket)),
-    automergeRepo: (options, socket) => serveAutomergeRepo(hub, options, over(socket)),
+/** Also serves the lanes that end at this node's shards. */
+export function openEditors({ documents }: Database, config: Pick<Config, "limits">): EditorsOf {
+  documents.serveLanes((hub, asked, socket) => {
+    const { bucket } = asked;
+    if (asked.protocol === "y-websocket") serveYWebsocket(hub, { bucket, key: asked.key }, asked.caller, socket);
+    else if (asked.protocol === "hocuspocus") serveHocuspocusLane(hub, hocuspocusKeyOf(config, bucket), socket);
+    else {
+      const { names, caller, writes } = asked;
+      serveAutomergeRepo(hub, { ...names, keyOf: automergeKeyOf(config, bucket), caller, writes }, socket);
+    }
+  });
+  return (context, bucket) => {
+    const connect = documents.connect(context, bucket);
+    return {
+      yWebsocket(key, caller, socket) {
+        const connection = connect(socket);
+        if (connection.hub) return serveYWebsocket(connection.hub, key, caller, connection.socket);
+        const lanes = connection.lanesFor({ protocol: "y-websocket", ...key, caller });
+        connection.socket.open({ onMessage: (message) => lanes.send(key, message), onClose: () => {} });
+        lanes.open(key);
+      },
+      hocuspocus(options, socket) {
+        const connection = connect(socket);
+        if (connection.hub) return serveHocuspocus(connection.hub, options, connection.socket);
+        splitHocuspocus(connection.lanesFor({ protocol: "hocuspocus", bucket }), options, connection.socket);
+      },
+      automergeRepo(options, socket) {
+        const connection = connect(socket);
+        if (connection.hub) return serveAutomergeRepo(connection.hub, options, connection.socket);
+        const { lanesFor } = connection;
+        const { peerId, storageId, caller, writes } = options;
+        const lanesOf = (joinedBy: string): ShardSockets =>
+          lanesFor({ protocol: "automerge-repo", bucket, caller, writes, names: { peerId, storageId, joinedBy } });
+        splitAutomergeRepo(lanesOf, options, connection.socket);
+      },
+    };
   };
-}
-
-/** The same socket, which is closed when its bucket leaves the home of this shard. */
-export function untilMoved(api: Api, bucket: string, shard: Shard, socket: MessageSocket): MessageSocket {
-  return whileOpen(socket, () => onLeaving(api, bucket, shard, () => socket.close(CLOSE.tryAgainLater, MOVED)));
 }
 
 export function hocuspocusKeyOf({ limits }: Pick<Config, "limits">, bucket: string): (name: string) => RowKey {
@@ -42,29 +68,4 @@ export function hocuspocusKeyOf({ limits }: Pick<Config, "limits">, bucket: stri
 
 export function automergeKeyOf({ limits }: Pick<Config, "limits">, bucket: string): (id: string) => RowKey {
   return (id) => ({ bucket, key: checkKey(`automerge/${id}`, limits.keyBytes) });
-}
-
-/** The same socket, with a watch that lasts while the socket is open.
- *  @param watch returns the function that ends the watch. It may close the socket */
-export function whileOpen(socket: MessageSocket, watch: () => () => void): MessageSocket {
-  return {
-    open: ({ onMessage, onClose }) => {
-      const watching = { stop: (): void => {}, isClosed: false };
-      socket.open({
-        onMessage,
-        onClose: () => {
-          watching.isClosed = true;
-          watching.stop();
-          onClose();
-        },
-      });
-      watching.stop = watch();
-      if (watching.isClosed) watching.stop();
-    },
-    send: (message) => socket.send(message),
-    get queuedBytes() {
-      return socket.queuedBytes;
-    },
-    close: (code, reason) => socket.close(code, reason),
-  };
 }

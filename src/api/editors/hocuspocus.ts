@@ -2,12 +2,14 @@ import { hasContent, readVarString, readVarUint } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
 import { z } from "zod";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { Caller, Hub } from "../../replica/documents/hub.ts";
+import type { ShardSockets } from "../../db/documents/client-lanes.ts";
+import type { Caller, Hub } from "../../db/documents/documents.ts";
+import { CLOSE, sendBounded } from "../../db/documents/message-socket.ts";
+import { callerSchema } from "../../db/documents/shard-lanes.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type Begun, CLOSE, inOrder, sendBounded } from "./queue.ts";
+import { type Begun, inOrder } from "./queue.ts";
 import { finalStatus, isBadMessage, reasonOf } from "./refusals.ts";
-import { callerSchema, type ShardSockets } from "./shard-sockets.ts";
 import { MESSAGE, type Message, reading, readMessage, Visit } from "./sync.ts";
 
 const TYPE = { ...MESSAGE, stateless: 5, close: 7, syncStatus: 8, ping: 9, pong: 10 } as const;

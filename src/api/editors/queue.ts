@@ -1,13 +1,5 @@
+import { CLOSE, WAITING_BYTES_MAX } from "../../db/documents/message-socket.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
-
-/** Bytes of messages that may wait to be handled. A client that sends more without waiting for answers is cut off. A single
- *  message may be larger. */
-export const WAITING_BYTES_MAX: number = 32 * 2 ** 20;
-/** Bytes that were sent but not yet read by the client. Above this the connection is closed; the client gets everything when it
- *  connects again. */
-const UNREAD_BYTES_MAX = 32 * 2 ** 20;
-/** Close codes of WebSockets (RFC 6455, 7.4.1). */
-export const CLOSE = { normal: 1000, protocolError: 1002, tooLarge: 1009, tryAgainLater: 1013 } as const;
 
 /** A message whose handling has begun. The next message may begin while the rest of this one goes on. */
 export interface Begun {
@@ -45,10 +37,4 @@ export function inOrder(socket: MessageSocket, handlers: MessageHandlers): void 
     },
     onClose: () => void rests.finally(() => handlers.end()),
   });
-}
-
-/** Sends a message, or closes the connection if the client doesn't read. */
-export function sendBounded(socket: MessageSocket, message: Uint8Array): void {
-  if (socket.queuedBytes > UNREAD_BYTES_MAX) socket.close(CLOSE.tryAgainLater, "this client reads too slowly");
-  else socket.send(message);
 }

@@ -1,8 +1,7 @@
 import { createDecoder, readVarUint, readVarUint8Array } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeVarUint, writeVarUint8Array } from "lib0/encoding";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { Caller, Hub, Seat } from "../../replica/documents/hub.ts";
-import type { Room, Viewer } from "../../replica/documents/room.ts";
+import type { Caller, Hub, Room, Seat, Viewer } from "../../db/documents/documents.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Begun } from "./queue.ts";
 import { lacksBase } from "./refusals.ts";

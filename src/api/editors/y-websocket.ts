@@ -1,9 +1,10 @@
 import { readVarUint } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
-import type { Caller, Hub } from "../../replica/documents/hub.ts";
+import type { Caller, Hub } from "../../db/documents/documents.ts";
+import { CLOSE, sendBounded } from "../../db/documents/message-socket.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { CLOSE, inOrder, sendBounded } from "./queue.ts";
+import { inOrder } from "./queue.ts";
 import { finalStatus, isBadMessage, reasonOf } from "./refusals.ts";
 import { MESSAGE, reading, readMessage, Visit } from "./sync.ts";
 

@@ -15,7 +15,6 @@ import type { HttpDeps } from "./deps.ts";
 import { Forwarding } from "./forward/forwarding.ts";
 import { type Api, baseHeaders, makeApi, problemAnswer, toResponse } from "./handler/api.ts";
 import type { Route } from "./handler/route.ts";
-import { makeHomeEditors } from "./homes/editors/editors.ts";
 import { pageRoutes } from "./pages.ts";
 import { KV, kv, OPS, ops } from "./records/kv.ts";
 import { wayOf } from "./request/proxies.ts";
@@ -114,7 +113,7 @@ export function makeApp(deps: HttpDeps): App {
     load: (status) => api.load.now(status),
     api,
     routes,
-    sockets: makeSockets(api, guard, streams, forwarding && makeHomeEditors(forwarding.proxy)),
+    sockets: makeSockets(api, guard, streams),
     fetch: (request, body, by) => fetch(request, body, by),
     async read({ target, headers }) {
       // The asking node holds all data itself, and has admitted its client. So only the client's own rights limit this read.

@@ -1,9 +1,54 @@
+import { EVERYWHERE, shardAt } from "../../cluster/placement/shard-map.ts";
+import { homeOf } from "../../core/metadata/homes.ts";
+import type { Hub } from "../../replica/documents/hub.ts";
+import type { MessageSocket } from "../../runtime/env/env.ts";
+import type { Context } from "../context.ts";
 import type { Router } from "../router/router.ts";
+import { ClientLanes } from "./client-lanes.ts";
+import { untilMoved, whileOpen } from "./message-socket.ts";
+import { type LaneAsked, type ServeLane, ShardLanes } from "./shard-lanes.ts";
 
+export type { Caller, Hub, Relay, Seat } from "../../replica/documents/hub.ts";
+export type { Room, Viewer } from "../../replica/documents/room.ts";
+
+/** An editor's socket, which is closed when its bucket gets another home. Its documents are in this node's hub if every node holds the
+ *  bucket, and else at the ends of lanes. */
+export type EditorConnection =
+  | { readonly socket: MessageSocket; readonly hub: Hub }
+  | { readonly socket: MessageSocket; readonly hub: null; readonly lanesFor: (asked: LaneAsked) => ClientLanes };
+
+/** Calls about the documents of Yjs and Automerge. */
 export class Documents {
-  readonly router: Router;
+  readonly #router: Router;
+  readonly #lanes: ShardLanes;
 
   constructor(router: Router) {
-    this.router = router;
+    this.#router = router;
+    this.#lanes = new ShardLanes(router);
+  }
+
+  /** Names the function that speaks the editors' protocols at this node's shards. */
+  serveLanes(serve: ServeLane): void {
+    this.#lanes.serveLane = serve;
+  }
+
+  /** Finds the documents of a bucket for an editor, before its socket is accepted. Throws 421 `lives-elsewhere`. An editor may show a token
+   *  for each document, so its rights come with each `Caller`. */
+  connect(context: Pick<Context, "isSecure">, bucket: string): (socket: MessageSocket) => EditorConnection {
+    const { everywhere } = this.#router;
+    const home = everywhere.placement && everywhere.plane.state && homeOf(everywhere.plane.state, bucket);
+    if (!home) return (socket) => ({ socket: untilMoved(everywhere, bucket, EVERYWHERE, socket), hub: everywhere.hub });
+    this.#router.mustBeAllowed(home, context);
+    return (socket) => {
+      let lanes: ClientLanes | null = null;
+      return {
+        socket: whileOpen(untilMoved(everywhere, bucket, shardAt(home, 0), socket), () => () => lanes?.end()),
+        hub: null,
+        lanesFor: (asked) => {
+          lanes = new ClientLanes(this.#lanes, asked, socket);
+          return lanes;
+        },
+      };
+    };
   }
 }

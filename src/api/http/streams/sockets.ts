@@ -1,20 +1,19 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { areSame } from "../../../core/kernel/key-ranges.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { type Home, homeOf } from "../../../core/metadata/homes.ts";
+import type { Caller } from "../../../db/documents/documents.ts";
+import { CLOSE } from "../../../db/documents/message-socket.ts";
 import { checkBucket } from "../../../db/keys.ts";
-import type { Caller } from "../../../replica/documents/hub.ts";
 import type { MessageSocket, SocketHandler } from "../../../runtime/env/env.ts";
 import type { Principal } from "../../../security/auth/principal.ts";
 import type { Meter } from "../../../security/auth/rate-limiter.ts";
 import { charsOf, type Seat } from "../../../security/auth/stream-budget.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { afterChecks } from "../../editors/auth-queue.ts";
+import { automergeKeyOf, type Editors, hocuspocusKeyOf, openEditors } from "../../editors/editors.ts";
 import { tokenIn } from "../../editors/hocuspocus.ts";
-import { CLOSE } from "../../editors/queue.ts";
 import type { Access, Credential, Looked } from "../auth/access.ts";
 import type { Guard } from "../auth/host-guard.ts";
-import { automergeKeyOf, type Editors, editorsEverywhere, hocuspocusKeyOf } from "../documents/editors.ts";
 import { type Api, problemAnswer } from "../handler/api.ts";
 import { wayOf } from "../request/proxies.ts";
 import { type HttpRequest, openWhole, parseQuery } from "../request/request.ts";
@@ -29,19 +28,10 @@ const AUTOMERGE = "/v1/automerge";
 const PATHS = [`${Y_WEBSOCKET}/{bucket}/{key}`, `${HOCUSPOCUS}/{bucket}`, `${AUTOMERGE}/{bucket}`];
 
 /** Accepts WebSockets: of pages that follow records, and of editors, whose URL names the document. All pass the same guard as
- *  requests.
- *  @param inHomes finds the editors of a bucket that has a home. Throws 421 */
-export function makeSockets(
-  api: Api,
-  guard: Guard,
-  streams: ReturnType<typeof makeStreamSockets>,
-  inHomes?: (home: Readonly<Home>, bucket: string, call: HttpRequest) => Editors,
-): SocketHandler {
-  const { config, access, plane } = api;
-  const editorsOf = (bucket: string, call: HttpRequest): Editors => {
-    const home = plane.state && homeOf(plane.state, bucket);
-    return home && inHomes ? inHomes(home, bucket, call) : editorsEverywhere(api, bucket);
-  };
+ *  requests. */
+export function makeSockets(api: Api, guard: Guard, streams: ReturnType<typeof makeStreamSockets>): SocketHandler {
+  const { config, access } = api;
+  const editorsOf = openEditors(api.db, config);
   let count = 0;
   return async (request, by) => {
     count += 1;
@@ -60,7 +50,7 @@ export function makeSockets(
         const { key } = keyOf(call, Y_WEBSOCKET, config.limits.keyBytes);
         const rights = new EditorRights(access, key.bucket, call);
         const caller = rights.of(access.admit(call, token), token, key.key);
-        const editors = editorsOf(key.bucket, call);
+        const editors = editorsOf(call, key.bucket);
         return (socket) => editors.yWebsocket(key, caller, rights.over(socket));
       }
       if (call.path.startsWith(`${HOCUSPOCUS}/`)) {
@@ -76,7 +66,7 @@ export function makeSockets(
           },
         };
         const isKnown = !access.asks || (token !== null && access.holderOf(token)?.mayAnyRecord("read", named));
-        const editors = isKnown ? editorsOf(named, call) : forStranger(() => editorsOf(named, call));
+        const editors = isKnown ? editorsOf(call, named) : forStranger(() => editorsOf(call, named));
         return (socket) =>
           editors.hocuspocus(
             options,
@@ -99,7 +89,7 @@ export function makeSockets(
         caller: rights.of(principal, token, null),
         writes: principal.keyRanges("write", named),
       };
-      const editors = editorsOf(named, call);
+      const editors = editorsOf(call, named);
       return (socket) => editors.automergeRepo(options, rights.over(socket));
     } catch (error) {
       return problemAnswer(api, call, error);

@@ -2,10 +2,10 @@ import { z } from "@hono/zod-openapi";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { EMPTY_BYTES, utf8 } from "../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { CLOSE } from "../../../db/documents/message-socket.ts";
 import { parseJson } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import type { HeaderView, MessageSocket, Timer } from "../../../runtime/env/env.ts";
-import { CLOSE } from "../../editors/queue.ts";
 import { type Api, problemAnswer, toResponse } from "../handler/api.ts";
 import { type HttpRequest, openWhole } from "../request/request.ts";
 

@@ -1,16 +1,22 @@
-import { EVERYWHERE, holdersOf, type Shard } from "../../../../cluster/placement/shard-map.ts";
-import { isServedBy } from "../../../../db/router/bucket-home.ts";
-import type { MessageSocket } from "../../../../runtime/env/env.ts";
-import type { RowKey } from "../../../../storage/store.ts";
-import { CLOSE, sendBounded, WAITING_BYTES_MAX } from "../../../editors/queue.ts";
-import { reasonOf } from "../../../editors/refusals.ts";
-import type { ShardSockets } from "../../../editors/shard-sockets.ts";
-import { MOVED } from "../../documents/editors.ts";
+import { EVERYWHERE, holdersOf, type Shard } from "../../cluster/placement/shard-map.ts";
+import type { MessageSocket } from "../../runtime/env/env.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { isServedBy } from "../router/bucket-home.ts";
 import type { LaneClient } from "./lane-sockets.ts";
+import { CLOSE, MOVED, sendBounded, WAITING_BYTES_MAX } from "./message-socket.ts";
 import type { Lane, LaneAsked, ShardLanes } from "./shard-lanes.ts";
 
 /** If a shard has no holder, its client is sent away after this time. y-websocket connects again at once. */
 const REFUSAL_MS = 1_000;
+
+/** The ways from one client's socket to the shards of its bucket. Each shard that the client uses gets a *lane*: a socket of its own to a
+ *  holder, where the protocol is served as for any client. What comes back goes to the client as it is. */
+export interface ShardSockets {
+  /** Sends a message to the shard of this document, and opens its lane if need be. */
+  send(key: RowKey, message: Uint8Array): void;
+  /** False if the client has used no document of that shard yet. */
+  has(key: RowKey): boolean;
+}
 
 interface Opened {
   readonly shard: Shard;
@@ -39,11 +45,11 @@ export class ClientLanes implements ShardSockets {
       send: (message) => sendBounded(socket, message),
       close: (code, reason) => this.#close(code, reason),
     };
-    this.#stop = lanes.calls.api.plane.onChange(() => this.#follow());
+    this.#stop = lanes.router.everywhere.plane.onChange(() => this.#follow());
   }
 
   has(key: RowKey): boolean {
-    return this.#opened.has(this.#lanes.calls.placement.shardOf(key).number);
+    return this.#opened.has(this.#lanes.router.shardOf(key).number);
   }
 
   send(key: RowKey, message: Uint8Array): void {
@@ -61,16 +67,18 @@ export class ClientLanes implements ShardSockets {
 
   /** Opens the lane to this document's shard, unless it is open. Null once the client's socket is being closed. */
   open(key: RowKey): Opened | null {
-    const { api, placement } = this.#lanes.calls;
-    const shard = placement.shardOf(key);
-    if (shard === EVERYWHERE || !isServedBy(api, key.bucket, shard)) this.#close(CLOSE.tryAgainLater, MOVED);
+    const { router } = this.#lanes;
+    const shard = router.shardOf(key);
+    if (shard === EVERYWHERE || !isServedBy(router.everywhere, key.bucket, shard))
+      this.#close(CLOSE.tryAgainLater, MOVED);
     if (this.#isEnded) return null;
     const known = this.#opened.get(shard.number);
     if (known) return known;
     const opened: Opened = { shard, lane: null, waiting: [] };
     this.#opened.set(shard.number, opened);
     this.#connect(opened).catch((error: unknown) => {
-      api.env.timers.after(REFUSAL_MS, () => this.#close(CLOSE.tryAgainLater, reasonOf(error)));
+      const reason = error instanceof Error ? error.message : "it failed";
+      router.everywhere.env.timers.after(REFUSAL_MS, () => this.#close(CLOSE.tryAgainLater, reason));
     });
     return opened;
   }
@@ -88,7 +96,7 @@ export class ClientLanes implements ShardSockets {
 
   /** A holder that was given up may not know that yet. */
   #follow(): void {
-    const { state } = this.#lanes.calls.api.plane;
+    const { state } = this.#lanes.router.everywhere.plane;
     for (const { shard, lane } of this.#opened.values())
       if (state && lane && !holdersOf(state, shard)?.holds.includes(lane.node))
         this.#close(CLOSE.tryAgainLater, `${lane.node} no longer holds the document: connect again`);

@@ -1,22 +1,28 @@
-import { z } from "@hono/zod-openapi";
-import type { Shard } from "../../../../cluster/placement/shard-map.ts";
-import type { HeldShard } from "../../../../cluster/placement/shards/held-shard.ts";
-import { Unavailable } from "../../../../replica/api.ts";
-import type { MessageSocket } from "../../../../runtime/env/env.ts";
-import { parseBody } from "../../../../runtime/transport/frames.ts";
-import { rangesSchema } from "../../../../security/auth/covered-keys.ts";
-import { serveAutomergeRepo } from "../../../editors/automerge-repo.ts";
-import { serveHocuspocusLane } from "../../../editors/hocuspocus.ts";
-import { CLOSE } from "../../../editors/queue.ts";
-import { callerSchema } from "../../../editors/shard-sockets.ts";
-import { serveYWebsocket } from "../../../editors/y-websocket.ts";
-import { automergeKeyOf, hocuspocusKeyOf, untilMoved, whileOpen } from "../../documents/editors.ts";
-import type { ShardProxy } from "../../forward/shard-proxy.ts";
+import { z } from "zod";
+import type { Shard } from "../../cluster/placement/shard-map.ts";
+import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
+import { present } from "../../core/kernel/assert.ts";
+import { Unavailable } from "../../replica/api.ts";
+import type { Hub } from "../../replica/documents/hub.ts";
+import type { MessageSocket } from "../../runtime/env/env.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { rangesSchema } from "../../security/auth/covered-keys.ts";
+import type { Router } from "../router/router.ts";
 import { type LaneClient, type LaneEnd, laneHere, laneOn, serveLane } from "./lane-sockets.ts";
+import { CLOSE, untilMoved, whileOpen } from "./message-socket.ts";
+
+// Multiplexing of editors' sockets. Rooms and presence are at the holders, so the node that takes a socket gives each message to the lane
+// of its document's shard.
 
 const KIND = "editor";
 /** Lanes from this node to other nodes. Each takes a channel, and a link must have some left for other calls. */
 const LANES_MAX = 8_000;
+
+/** A Caller as it travels to a holder. */
+export const callerSchema = z.object({
+  editor: z.object({ author: z.string(), requestId: z.string().exactOptional() }),
+  mayWrite: z.boolean(),
+});
 
 /** What a holder must know to serve a lane. The other node has admitted the client, and no token travels. */
 const askedSchema = z.discriminatedUnion("protocol", [
@@ -32,6 +38,9 @@ const askedSchema = z.discriminatedUnion("protocol", [
 ]);
 export type LaneAsked = z.infer<typeof askedSchema>;
 
+/** Speaks an editor's protocol at the holder's end of a lane. It must open the socket at once. */
+export type ServeLane = (hub: Hub, asked: LaneAsked, socket: MessageSocket) => void;
+
 /** A lane, and the holder at which it ends. */
 export interface Lane extends LaneEnd {
   readonly node: string;
@@ -39,12 +48,13 @@ export interface Lane extends LaneEnd {
 
 /** Opens lanes to shards, here or at a holder, and serves the lanes of other nodes. */
 export class ShardLanes {
-  readonly calls: ShardProxy;
+  readonly router: Router;
+  serveLane: ServeLane | undefined;
   #carried = 0;
 
-  constructor(calls: ShardProxy) {
-    this.calls = calls;
-    calls.placement.sending.serve(KIND, (held, channel, first) => {
+  constructor(router: Router) {
+    this.router = router;
+    router.everywhere.placement?.sending.serve(KIND, (held, channel, first) => {
       const asked = parseBody(askedSchema, first.head);
       return serveLane(channel, (socket) => this.#serve(held, asked, socket));
     });
@@ -52,7 +62,7 @@ export class ShardLanes {
 
   /** Rejects with Unavailable if no holder takes the lane. */
   async open(shard: Shard, asked: LaneAsked, client: LaneClient): Promise<Lane> {
-    const reached = await this.calls.placement.sending.ask(shard, { kind: KIND, head: asked, mayRepeat: true });
+    const reached = await this.router.placement.sending.ask(shard, { kind: KIND, head: asked, mayRepeat: true });
     const { here } = reached;
     if (here) {
       const end = laneHere(client, (socket) => this.#serve(here, asked, socket));
@@ -71,16 +81,9 @@ export class ShardLanes {
   }
 
   #serve(held: HeldShard, asked: LaneAsked, lane: MessageSocket): void {
-    const api = this.calls.apiOf(held);
-    const { bucket } = asked;
-    const { hub, config } = api;
+    const local = this.router.localShard(held);
     const gone = (): void => lane.close(CLOSE.tryAgainLater, "the document's holder has left: connect again");
-    const socket = whileOpen(untilMoved(api, bucket, held.shard, lane), () => held.onEnd(gone));
-    if (asked.protocol === "y-websocket") serveYWebsocket(hub, { bucket, key: asked.key }, asked.caller, socket);
-    else if (asked.protocol === "hocuspocus") serveHocuspocusLane(hub, hocuspocusKeyOf(config, bucket), socket);
-    else {
-      const { names, caller, writes } = asked;
-      serveAutomergeRepo(hub, { ...names, keyOf: automergeKeyOf(config, bucket), caller, writes }, socket);
-    }
+    const socket = whileOpen(untilMoved(local, asked.bucket, held.shard, lane), () => held.onEnd(gone));
+    present(this.serveLane, "editors are served before a node takes lanes")(local.hub, asked, socket);
   }
 }

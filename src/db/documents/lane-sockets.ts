@@ -1,10 +1,10 @@
-import { z } from "@hono/zod-openapi";
-import { EMPTY_BYTES } from "../../../../core/kernel/bytes.ts";
-import type { MessageSocket } from "../../../../runtime/env/env.ts";
-import type { Channel } from "../../../../runtime/transport/channels.ts";
-import { parseBody } from "../../../../runtime/transport/frames.ts";
-import { LinkError } from "../../../../runtime/transport/link.ts";
-import { CLOSE } from "../../../editors/queue.ts";
+import { z } from "zod";
+import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import type { MessageSocket } from "../../runtime/env/env.ts";
+import type { Channel } from "../../runtime/transport/channels.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
+import { CLOSE } from "./message-socket.ts";
 
 // The two ends of a lane. A holder sees a socket; the node that took the client's socket sees a `LaneEnd`.
 
