@@ -6,18 +6,22 @@ import type { DatabaseDeps } from "./deps.ts";
 // Where clients reach other nodes. A refusal names the node that can answer.
 
 /** True if all nodes speak TLS. While a cluster changes over to certificates, plain HTTP is all that every node understands. */
-export function isSecure({ config, env }: DatabaseDeps): boolean {
+export function isSecure({ config, env }: Pick<DatabaseDeps, "config" | "env">): boolean {
   return config.tls !== undefined && !env.certificates?.takesPlain;
 }
 
 /** The URL of a node's client port.
  *  @param context that of the request whose client gets the URL: a client that reached a proxy by HTTPS keeps using HTTPS */
-export function urlOf(deps: DatabaseDeps, address: Address, context?: Pick<Context, "isSecure">): string {
+export function urlOf(
+  deps: Pick<DatabaseDeps, "config" | "env">,
+  address: Address,
+  context?: Pick<Context, "isSecure">,
+): string {
   return `${context?.isSecure || isSecure(deps) ? "https" : "http"}://${formatAddress(address)}`;
 }
 
 /** The address at which clients reach a node, as gossip tells it. Null if gossip tells none, or something that is no address. */
-export function clientAddressOf(deps: DatabaseDeps, node: string): Address | null {
+export function clientAddressOf(deps: Pick<DatabaseDeps, "members">, node: string): Address | null {
   const told = deps
     .members()
     .find(({ id }) => id === node)

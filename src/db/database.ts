@@ -5,6 +5,7 @@ import { Documents } from "./documents/documents.ts";
 import { openEverywhere } from "./local-shard.ts";
 import { Ranges } from "./ranges/ranges.ts";
 import { Records } from "./records/records.ts";
+import { Rows } from "./records/rows.ts";
 import { Router } from "./router/router.ts";
 
 /** The one interface under all protocols. Each call takes a `Context`, finds the shards of its keys, and runs there. Callers don't know
@@ -17,6 +18,8 @@ export interface Database {
   readonly conflicts: Conflicts;
   readonly changes: Changes;
   readonly documents: Documents;
+  /** For protocols that lay out their own data in the records that every node holds. */
+  readonly rows: Rows;
   /** For operations that a protocol brings along. */
   readonly router: Router;
 }
@@ -29,6 +32,7 @@ export function openDatabase(deps: DatabaseDeps): Database {
     conflicts: new Conflicts(router),
     changes: new Changes(router),
     documents: new Documents(router),
+    rows: new Rows(router.everywhere),
     router,
   };
 }

@@ -273,7 +273,7 @@ function openApi(
   closers.push(async () => issuers.stop());
   const deps: HttpDeps = { ...depsOf({ ...parts, others }), issuers, services: (name) => gateways.services.list(name) };
   const app: App = makeApp(deps);
-  const gateways: Gateways = new Gateways(app.api, env, chunks);
+  const gateways: Gateways = new Gateways({ ...app.api, env }, chunks);
   closers.push(async () => conditions.stop());
   return { app, conditions, gateways };
 }

@@ -3,10 +3,9 @@ import { compareText } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { clientAddressOf } from "../../db/addresses.ts";
-import { mustBeReadable } from "../../db/consistency/readiness.ts";
+import { type Change, REMOVE_ALL, type Writer } from "../../db/records/rows.ts";
 import { Slots, Turns } from "../../storage/mutex.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
-import { type Change, REMOVE_ALL, type Writer } from "../gateway/records.ts";
 import type { Directory } from "./catalog-sync.ts";
 import {
   addressOf,
@@ -79,17 +78,17 @@ export class Agent {
   }
 
   get node(): string {
-    return this.#parts.api.replica.node;
+    return this.#parts.replica.node;
   }
 
   get address(): string {
-    const { api } = this.#parts;
-    return clientAddressOf(api, this.node)?.host ?? api.config.client.advertise.host;
+    const { config } = this.#parts;
+    return clientAddressOf(this.#parts, this.node)?.host ?? config.client.advertise.host;
   }
 
   /** A node with old data would bring back instances that are gone. */
   async ready(): Promise<void> {
-    await mustBeReadable(this.#parts.api);
+    await this.#parts.db.rows.mustBeReadable();
     await this.#directory.loaded();
   }
 
@@ -105,7 +104,7 @@ export class Agent {
   }
 
   async #write(writer: Writer, changes: readonly Change[]): Promise<void> {
-    await this.#parts.records.write(writer, changes, this.#commits);
+    await this.#parts.db.rows.write(writer, changes, this.#commits);
   }
 
   /** After a start, the stored status of a check holds for one time to live. */
@@ -130,7 +129,7 @@ export class Agent {
   /** Replaces this node's instance with the same id, and the same instance at other nodes. A check that stays the same keeps its status. */
   register(writer: Writer, registration: Registration, { host, replacesChecks }: Circumstances): Promise<void> {
     return this.#inTurn(registration.id, async () => {
-      const { api } = this.#parts;
+      const { env } = this.#parts;
       const asked: Instance = { layout: 1, ...registration, ...this.#site, host, registeredMs: 0 };
       const identity = identityOf(asked);
       const old = this.#directory.catalog
@@ -142,7 +141,7 @@ export class Agent {
       const { registeredMs: lastMs = 0, createdMs: firstMs } = mine ?? {};
       if (mine && old.length === 1 && isEqual({ ...asked, checks, registeredMs: lastMs, createdMs: firstMs }, mine))
         return;
-      const registeredMs = Math.max(api.env.clock.wallMs(), ...old.map((one) => one.registeredMs + 1));
+      const registeredMs = Math.max(env.clock.wallMs(), ...old.map((one) => one.registeredMs + 1));
       const createdMs = old.length > 0 ? Math.min(...old.map((one) => one.createdMs ?? one.registeredMs)) : undefined;
       const key = keyOf(asked);
       const removals = old
@@ -162,7 +161,7 @@ export class Agent {
   }
 
   get #site(): Pick<Instance, "node" | "nodeAddress" | "datacenter"> {
-    return { node: this.node, nodeAddress: this.address, datacenter: this.#parts.api.replica.region };
+    return { node: this.node, nodeAddress: this.address, datacenter: this.#parts.replica.region };
   }
 
   /** Names and ids may have slashes, so two instances can spell one key. */

@@ -1,5 +1,5 @@
 import { LruMap } from "../../core/kernel/lru-map.ts";
-import { Unavailable } from "../../replica/api.ts";
+import { Unavailable } from "../../db/records/rows.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 

@@ -1,12 +1,11 @@
 import type { Row } from "../../../crdt/index.ts";
 import { fromUtf8 } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
-import { isReadable } from "../../db/consistency/readiness.ts";
-import { ANSWER_BYTES_MAX } from "../../replica/api.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import type { Elsewhere } from "../gateway/rpc.ts";
+import { ANSWER_BYTES_MAX } from "../gateway/rpc.ts";
 import { Watches } from "./blocking-queries.ts";
 import { Catalog, type Listed } from "./catalog.ts";
 import { BUCKET, instanceIn, isSameInstance, sharingWith } from "./instance.ts";
@@ -66,7 +65,7 @@ export class Directory {
 
   /** Resolves when the catalog has all records of this node. Rejects if they can't be read; the next call tries again. */
   loaded(): Promise<void> {
-    this.#parts.records.mustLiveHere(BUCKET);
+    this.#parts.db.rows.mustLiveHere(BUCKET);
     this.#loading ??= this.#load().catch((error: unknown) => {
       this.#loading = undefined;
       throw error;
@@ -76,16 +75,16 @@ export class Directory {
 
   async #load(): Promise<void> {
     if (this.#isStopped) return;
-    const { records } = this.#parts;
+    const { rows } = this.#parts.db;
     // A page of the scan may be older than a commit that came while it was read.
     let changed: Set<string> | null = new Set();
     this.#unfollow?.();
-    this.#unfollow = records.follow(({ bucket, key }, row) => {
+    this.#unfollow = rows.follow(({ bucket, key }, row) => {
       if (bucket !== BUCKET) return;
       changed?.add(key);
       this.#take(key, row);
     });
-    for await (const { key, row } of records.scan(BUCKET, "")) if (!changed.has(key)) this.#take(key, row);
+    for await (const { key, row } of rows.scan(BUCKET, "")) if (!changed.has(key)) this.#take(key, row);
     changed = null;
     if (!this.#isStopped) this.#look();
   }
@@ -123,7 +122,7 @@ export class Directory {
   /** Resolves when the catalog has what the level of the bucket's reads asks for. Throws 503 `level-not-met`. */
   async levelled(): Promise<void> {
     await this.loaded();
-    await this.#levelling.run(BUCKET, () => this.#parts.records.meetReadLevel(BUCKET)).catch(this.#failInTurn);
+    await this.#levelling.run(BUCKET, () => this.#parts.db.rows.meetReadLevel(BUCKET)).catch(this.#failInTurn);
   }
 
   /** Thousands of clients may have waited for what failed. */
@@ -131,7 +130,7 @@ export class Directory {
 
   /** Asks a node that is ready while this one is catching up. Throws 503 `catching-up`, and never answers with too few instances. */
   async find(subject: Subject): Promise<Found> {
-    if (isReadable(this.#parts.api)) return this.findHere(subject);
+    if (this.#parts.db.rows.isReadable()) return this.findHere(subject);
     const asking = this.#asking.run(textOf(subject), async () => {
       const answer = await this.#elsewhere.whileBehind(`find/${JSON.stringify(subject)}`);
       return answer && (JSON.parse(fromUtf8(answer.body as Uint8Array)) as Found);

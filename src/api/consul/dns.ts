@@ -1,7 +1,7 @@
 import { bigEndian, Cursor } from "../../core/kernel/binary-cursor.ts";
 import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
 import { clientAddressOf } from "../../db/addresses.ts";
-import { isPassing } from "../../replica/api.ts";
+import { isPassing } from "../../db/records/rows.ts";
 import { isIn } from "../../runtime/config/networks.ts";
 import { type Address, type DatagramSocket, formatAddress, type Stream } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
@@ -35,8 +35,8 @@ export class Dns {
   #underWay = 0;
 
   constructor(parts: GatewayParts, directory: Directory) {
-    const { api, env } = parts;
-    const { owners, region } = api.replica;
+    const { env, replica } = parts;
+    const { owners, region } = replica;
     this.#parts = parts;
     this.#encoding = new Pace(env);
     this.#zone = {
@@ -47,7 +47,7 @@ export class Dns {
       instancesOf: async (datacenter, name) => (await directory.find({ datacenter, name })).listed,
       addressOfNode: (datacenter, node) =>
         owners.all.some((one) => one.id === node && one.region === datacenter)
-          ? (clientAddressOf(api, node)?.host ?? null)
+          ? (clientAddressOf(parts, node)?.host ?? null)
           : null,
       rng: env.rng,
     };
@@ -70,7 +70,7 @@ export class Dns {
   }
 
   #mayAsk({ host }: Address): boolean {
-    return isIn(this.#parts.api.config.settings["dns.networks"], host);
+    return isIn(this.#parts.config.settings["dns.networks"], host);
   }
 
   async #answer(message: Uint8Array, bytesMaxOf: (question: Question) => number): Promise<Uint8Array | null> {

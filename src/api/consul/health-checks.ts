@@ -48,9 +48,9 @@ export class Checker {
   }
 
   start(): void {
-    const { api, env } = this.#parts;
+    const { env, replica } = this.#parts;
     this.#timer = env.timers.after(TICK_MS, () => {
-      if (api.replica.readiness.check().ready) this.#tick(env.clock.monotonicMs());
+      if (replica.readiness.check().ready) this.#tick(env.clock.monotonicMs());
       this.start();
     });
   }
@@ -167,15 +167,15 @@ export class Checker {
 
   /** The instances of a node that is no member count as critical. They wait for a while, because a node with that id may still join. */
   async #removeOrphans(node: string, sinceMs: number): Promise<void> {
-    const { api, env } = this.#parts;
+    const { env, plane } = this.#parts;
     const forMs = env.clock.monotonicMs() - sinceMs;
     const over = this.#directory.catalog
       .ownedBy(node)
       .filter(({ checks }) => forMs >= Math.min(ORPHAN_MS, ...checks.map(removeAfterMsOf)));
     if (over.length === 0) return;
     // This node's list of members may be old.
-    await api.plane.read(CONFIRM_MS);
-    const isOrphan = (): boolean => api.plane.state?.members.has(node) === false;
+    await plane.read(CONFIRM_MS);
+    const isOrphan = (): boolean => plane.state?.members.has(node) === false;
     for (const instance of over) await this.#agent.remove(null, instance, "its node is no member", isOrphan);
   }
 }

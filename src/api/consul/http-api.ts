@@ -53,7 +53,7 @@ export class Consul implements Protocol {
     this.#reads = new ConsulReads(parts, parts.directory);
     this.#writing = new Pace(parts.env);
     // Each watched name holds a connection.
-    this.limits = { connections: { get: () => parts.api.config.limits.connections + WATCHES_MAX } };
+    this.limits = { connections: { get: () => parts.config.limits.connections + WATCHES_MAX } };
   }
 
   /** Consul's clients keep what they had after a 500, and know no 401. */
@@ -62,9 +62,9 @@ export class Consul implements Protocol {
   }
 
   async answer(call: HttpRequest): Promise<BufferedResponse | Response> {
-    const { access } = this.#parts.api;
+    const { access, credentials } = this.#parts;
     const query = new URLSearchParams(call.search);
-    const shown = call.headers.get("x-consul-token") || query.get("token") || access.shownBy(call);
+    const shown = call.headers.get("x-consul-token") || query.get("token") || credentials.shownBy(call);
     const isRead = call.method === "GET" || call.method === "HEAD";
     const verb = isRead ? "read" : "write";
     await access.check(shown);

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { compareHlc, type Op, type Row } from "../../../crdt/index.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
-import { storedIn } from "../gateway/records.ts";
+import { storedIn } from "../../db/records/rows.ts";
 
 // An instance of a service is one register with all its checks. In a map, a changed check would outlive a concurrent deregistration.
 

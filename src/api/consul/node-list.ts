@@ -44,11 +44,11 @@ export class Roster {
   constructor(parts: GatewayParts, elsewhere: Elsewhere) {
     this.#parts = parts;
     this.#elsewhere = elsewhere;
-    this.#standings = new Standings(parts.api.replica.region);
+    this.#standings = new Standings(parts.replica.region);
   }
 
   get runsChecks(): boolean {
-    return Boolean(this.#parts.api.config.settings["consul.bind"]);
+    return Boolean(this.#parts.config.settings["consul.bind"]);
   }
 
   of(node: string): NodeFacts {
@@ -68,16 +68,16 @@ export class Roster {
 
   /** Returns the earlier and the present facts of each node that has changed. @param owning the nodes that own instances */
   look(owning: readonly string[]): NodeFacts[] {
-    const { api, env } = this.#parts;
-    const members = api.members();
+    const { env, replica } = this.#parts;
+    const members = this.#parts.members();
     this.#alive = new Set(members.flatMap(({ id, state }) => (state === "alive" ? [id] : [])));
     this.#addresses = new Map(members.map(({ id, meta }) => [id, splitHostPort(meta.get("client") ?? "")?.host]));
-    const others = api.replica.heard().map(({ node, region, isSilent, heardMs }) => {
+    const others = replica.heard().map(({ node, region, isSilent, heardMs }) => {
       return { node, region, heardMs, isReached: !isSilent || this.#alive.has(node) };
     });
     this.#standings.see(others, env.clock.wallMs());
     this.#askAboutChecks(owning);
-    const wanted = new Set([...owning, ...api.replica.owners.all.map(({ id }) => id)]);
+    const wanted = new Set([...owning, ...replica.owners.all.map(({ id }) => id)]);
     return [...new Set([...wanted, ...this.#facts.keys()])].flatMap((node) => {
       const before = this.#facts.get(node);
       const now = this.#factsOf(node, before);
@@ -103,14 +103,14 @@ export class Roster {
   }
 
   #factsOf(node: string, before: NodeFacts | undefined): NodeFacts {
-    const { api, env } = this.#parts;
-    const { state } = api.plane;
+    const { config, env, plane, replica } = this.#parts;
+    const { state } = plane;
     const member = state?.members.get(node);
-    const isStranger = Boolean(state) && !member && !this.#alive.has(node) && node !== api.replica.node;
+    const isStranger = Boolean(state) && !member && !this.#alive.has(node) && node !== replica.node;
     return {
       node,
-      uuid: before?.uuid ?? uuidOf(env.sha256(utf8(JSON.stringify(["node", api.config.cluster.id, node])))),
-      region: api.replica.owners.all.find(({ id }) => id === node)?.region ?? null,
+      uuid: before?.uuid ?? uuidOf(env.sha256(utf8(JSON.stringify(["node", config.cluster.id, node])))),
+      region: replica.owners.all.find(({ id }) => id === node)?.region ?? null,
       address: this.#addresses.get(node) ?? before?.address ?? "",
       standing: this.#standingOf(node) ?? (isStranger ? "down" : "doubtful"),
       isRemoved: !member && state?.removed.ids.has(node) === true,
@@ -121,7 +121,7 @@ export class Roster {
   }
 
   #standingOf(node: string): Standing | undefined {
-    if (node === this.#parts.api.replica.node) return this.runsChecks ? "up" : "down";
+    if (node === this.#parts.replica.node) return this.runsChecks ? "up" : "down";
     return this.#withoutChecks.has(node) ? "down" : this.#standings.of(node);
   }
 }

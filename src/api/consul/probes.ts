@@ -23,7 +23,7 @@ export class Probes {
   constructor(parts: GatewayParts) {
     this.#parts = parts;
     const { sha256 } = parts.env;
-    this.#mac = new Mac(sha256, sha256(concatBytes([utf8("checks of services"), parts.api.config.cluster.salt])));
+    this.#mac = new Mac(sha256, sha256(concatBytes([utf8("checks of services"), parts.config.cluster.salt])));
   }
 
   /** The bucket is an ordinary one. Without this proof, a caller could write a check into it that it may not register. */
@@ -39,7 +39,7 @@ export class Probes {
   }
 
   #isAllowed(ip: string): boolean {
-    return isIn(this.#parts.api.config.settings["consul.check_networks"], ip);
+    return isIn(this.#parts.config.settings["consul.check_networks"], ip);
   }
 
   /** Never rejects. */

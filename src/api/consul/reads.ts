@@ -55,7 +55,7 @@ export class ConsulReads {
   }
 
   #datacenterOf(query: URLSearchParams): string {
-    const { region, owners } = this.#parts.api.replica;
+    const { region, owners } = this.#parts.replica;
     const asked = query.get("dc") || region;
     if (asked === region || owners.regionNames.some((name) => name === asked)) return asked;
     // An empty list would tell the client that its services are gone.
@@ -69,9 +69,9 @@ export class ConsulReads {
     query: URLSearchParams,
     list: List & { route: string; name: string },
   ): Promise<Answer> {
-    const { api, env } = this.#parts;
+    const { env, replica } = this.#parts;
     const { of, route, name } = list;
-    const datacenter = of === "agent" ? api.replica.region : this.#datacenterOf(query);
+    const datacenter = of === "agent" ? replica.region : this.#datacenterOf(query);
     const subject = { datacenter, name: of === "service" ? name : null };
     if (of !== "agent") await this.#wait(call, query, subject);
     const found = await this.#directory.find(subject);
@@ -79,7 +79,7 @@ export class ConsulReads {
     const wantsPassing = query.has("passing") && !/^(?:0|false)$/i.test(query.get("passing") ?? "");
     const order = near && [near, Math.floor(env.clock.monotonicMs() / NEAR_MS)];
     return this.#answers.to(JSON.stringify([route, name, datacenter, tags, wantsPassing, order]), found, () => {
-      const listed = found.listed.filter(({ instance }) => of !== "agent" || instance.node === api.replica.node);
+      const listed = found.listed.filter(({ instance }) => of !== "agent" || instance.node === replica.node);
       const all = this.#nearestFirst(judged(withTags(listed, tags)), near);
       return list.make({ name, datacenter, wantsPassing, all, index: found.index, roster: this.#directory.roster });
     });
@@ -95,29 +95,29 @@ export class ConsulReads {
 
   #nearestFirst(all: Judged[], near: string | null): Judged[] {
     if (!near) return all;
-    const { api } = this.#parts;
-    const from = near === "_agent" || near === "_ip" ? api.replica.node : near;
+    const { estimateRttMs, replica } = this.#parts;
+    const from = near === "_agent" || near === "_ip" ? replica.node : near;
     const nodes = [...new Set(all.map(({ instance }) => instance.node))];
-    const rttsMs = new Map(nodes.map((node) => [node, node === from ? 0 : api.estimateRttMs(from, node)]));
+    const rttsMs = new Map(nodes.map((node) => [node, node === from ? 0 : estimateRttMs(from, node)]));
     const rttMs = ({ instance }: Judged): number => rttsMs.get(instance.node) ?? Number.MAX_VALUE;
     return all.sort((a, b) => rttMs(a) - rttMs(b));
   }
 
   async #ownService(query: URLSearchParams, id: string): Promise<BufferedResponse> {
     if (query.get("hash")) throw notOffered("?hash is not offered: watch /v1/catalog/node/{node} with ?index");
-    const { api, env } = this.#parts;
-    const { listed } = await this.#directory.find({ datacenter: api.replica.region, name: null });
-    const own = listed.find(({ instance }) => instance.id === id && instance.node === api.replica.node);
+    const { env, replica } = this.#parts;
+    const { listed } = await this.#directory.find({ datacenter: replica.region, name: null });
+    const own = listed.find(({ instance }) => instance.id === id && instance.node === replica.node);
     if (!own) throw new InputError("not-found", `unknown service ID: ${id}`);
     const view = ownServiceView(own.instance);
     return jsonAnswer({ ...view, ContentHash: toHex(env.sha256(utf8(JSON.stringify(view)))).slice(0, 16) });
   }
 
   #aboutCluster(route: string): unknown {
-    const { api } = this.#parts;
-    const { node, region, owners } = api.replica;
+    const { replica, version } = this.#parts;
+    const { node, region, owners } = replica;
     const { roster } = this.#directory;
-    const members = api.members().filter((member) => member.region === region);
+    const members = this.#parts.members().filter((member) => member.region === region);
     const views = members.map(({ id, gossipAddress, state }) => {
       const { host: Addr, port: Port } = splitHostPort(gossipAddress) ?? {};
       const Tags = { dc: region, id: roster.of(id).uuid, role: "consul" };
@@ -125,9 +125,9 @@ export class ConsulReads {
     });
     const Config = {
       ...{ Datacenter: region, NodeName: node, NodeID: roster.of(node).uuid },
-      ...{ Revision: "", Server: true, Version: api.version },
+      ...{ Revision: "", Server: true, Version: version },
     };
-    const Stats = { build: { version: api.version } };
+    const Stats = { build: { version: version } };
     const answers: Readonly<Record<string, unknown>> = {
       "catalog/datacenters": [region, ...owners.regionNames.filter((name) => name !== region)],
       "agent/self": { Config, Member: views.find(({ Name }) => Name === node), Stats, Meta: {} },

@@ -2,7 +2,6 @@ import type { Closer } from "../../storage/close-all.ts";
 import { type Gateway, type GatewayParts, inBackground } from "../gateway/gateway.ts";
 import { openPort, textAnswer } from "../gateway/listener.ts";
 import { type Answerer, Elsewhere } from "../gateway/rpc.ts";
-import type { ServiceInstance } from "../http/deps.ts";
 import { Agent } from "./agent.ts";
 import { type Order, Orders } from "./agent-routing.ts";
 import { judged } from "./catalog.ts";
@@ -13,6 +12,20 @@ import { Consul } from "./http-api.ts";
 import { addressOf, type Check, isMaintenance, statusOf } from "./instance.ts";
 import { RUNS_CHECKS } from "./node-list.ts";
 import { Probes } from "./probes.ts";
+
+/** An instance of a service, as operators see it (docs/protocols/services.md). */
+export interface ServiceInstance {
+  readonly service: string;
+  readonly id: string;
+  readonly datacenter: string;
+  readonly address: string;
+  readonly port: number;
+  readonly tags: readonly string[];
+  readonly status: string;
+  readonly node: string;
+  readonly nodeIs: string;
+  readonly checks: readonly Readonly<Record<"check" | "kind" | "status" | "output", string>>[];
+}
 
 /** Operators get a reason also for a failing check that has no output. */
 function outputOf(check: Check): string {
@@ -31,20 +44,20 @@ export class Services implements Gateway {
 
   constructor(parts: GatewayParts) {
     this.#parts = parts;
-    this.#elsewhere = new Elsewhere(parts.api, "services");
+    this.#elsewhere = new Elsewhere(parts, "services");
     this.#directory = new Directory(parts, this.#elsewhere);
   }
 
   async open(closers: Closer[]): Promise<Record<string, string>> {
     const parts = this.#parts;
     const directory = this.#directory;
-    const { api, env } = parts;
-    const [consul, dns] = [api.config.settings["consul.bind"], api.config.settings["dns.bind"]];
+    const { config, env, replica } = parts;
+    const [consul, dns] = [config.settings["consul.bind"], config.settings["dns.bind"]];
     if (dns) await new Dns(parts, directory).open(dns, closers);
     if (consul) {
       const [agent, probes] = [new Agent(parts, directory), new Probes(parts)];
-      const orders = new Orders(agent, directory, this.#elsewhere, api.replica.region);
-      const port = await openPort(api, env, consul, new Consul({ ...parts, directory, agent, orders, probes }));
+      const orders = new Orders(agent, directory, this.#elsewhere, replica.region);
+      const port = await openPort(parts, consul, new Consul({ ...parts, directory, agent, orders, probes }));
       const checker = new Checker(parts, directory, agent, probes);
       checker.start();
       this.#orders = orders;

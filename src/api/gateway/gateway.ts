@@ -1,15 +1,35 @@
-import { isPassing } from "../../replica/api.ts";
+import type { Database } from "../../db/database.ts";
+import type { DatabaseDeps } from "../../db/deps.ts";
+import { isPassing } from "../../db/records/rows.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Closer } from "../../storage/close-all.ts";
-import type { Api } from "../http/handler/api.ts";
-import type { Records } from "./records.ts";
-import type { Answerer } from "./rpc.ts";
+import type { Access } from "../http/auth/access.ts";
+import type { Credentials } from "../listener/credentials.ts";
+import type { PortParts } from "./listener.ts";
+import type { Answerer, Peers } from "./rpc.ts";
 
-/** What a gateway gets from its node. */
-export interface GatewayParts {
-  readonly api: Api;
-  readonly env: Env;
-  readonly records: Records;
+/** A member as gossip knows it. This is hearsay (I11). */
+export interface Member {
+  readonly id: string;
+  readonly region: string;
+  readonly state: "alive" | "suspect" | "dead" | "left";
+  /** `host:port`. */
+  readonly gossipAddress: string;
+  readonly meta: ReadonlyMap<string, string>;
+}
+
+/** What a gateway gets from its node. All records come through `db`. */
+export interface GatewayParts extends PortParts {
+  readonly db: Database;
+  readonly access: Access;
+  readonly credentials: Credentials;
+  /** Who this node is, and what it knows of the other owners. */
+  readonly replica: Pick<DatabaseDeps["replica"], "node" | "region" | "owners" | "heard" | "readiness">;
+  readonly others: Peers;
+  readonly version: string;
+  members(): readonly Member[];
+  /** The round trip between two members, estimated from their network coordinates. */
+  estimateRttMs(from: string, to: string): number | null;
 }
 
 export interface Gateway {

@@ -1,13 +1,11 @@
 import type { ReadRequest } from "../../replica/api.ts";
 import type { Chunks } from "../../replica/chunks/chunks.ts";
-import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import { Services } from "../consul/services.ts";
 import { KeyServer } from "../hkp/key-server.ts";
-import type { Api } from "../http/handler/api.ts";
 import { ObjectStore } from "../s3/object-store.ts";
-import type { Gateway } from "./gateway.ts";
-import { Records } from "./records.ts";
+import type { Gateway, GatewayParts } from "./gateway.ts";
 import { type Answerer, answerOthers } from "./rpc.ts";
 
 /** The gateways that have a port of their own. A gateway whose port is off does nothing until another node asks it. */
@@ -16,8 +14,7 @@ export class Gateways {
   readonly #all: ReadonlyMap<string, Gateway>;
   readonly #answerers: ReadonlyMap<string, Answerer>;
 
-  constructor(api: Api, env: Env, chunks: Chunks) {
-    const parts = { api, env, records: new Records(api) };
+  constructor(parts: GatewayParts, chunks: Chunks) {
     this.services = new Services(parts);
     this.#all = new Map<string, Gateway>([
       ["hkp", new KeyServer(parts)],

@@ -12,10 +12,12 @@ import {
 } from "../../runtime/env/env.ts";
 import { Origins } from "../http/auth/cors.ts";
 import { makeGuard } from "../http/auth/host-guard.ts";
-import { type Api, problemAnswer, toResponse } from "../http/handler/api.ts";
-import { clientLimits } from "../http/listener.ts";
 import { wayOf } from "../http/request/proxies.ts";
 import { cutTarget, type HttpRequest, openCall } from "../http/request/request.ts";
+import { clientLimits } from "../listener/limits.ts";
+import type { Responder } from "../listener/responses.ts";
+import { problemAnswer, toResponse } from "../listener/responses.ts";
+import type { RequestFigures } from "../metrics/request-stats.ts";
 
 /** A protocol of another system that runs over HTTP. */
 export interface Protocol {
@@ -31,35 +33,44 @@ export interface Protocol {
   readonly limits?: PropertyDescriptorMap & ThisType<HttpLimits>;
 }
 
+export interface PortParts extends Responder {
+  readonly config: Config;
+  readonly env: Env;
+  readonly requests: RequestFigures;
+}
+
 /** Opens a gateway's port, with the TLS, the guard against foreign web pages, the figures and the audit log of the client port. */
-export async function openPort(api: Api, env: Env, bind: Address, protocol: Protocol): Promise<Listener> {
-  const { config } = api;
+export async function openPort(parts: PortParts, bind: Address, protocol: Protocol): Promise<Listener> {
+  const { config, env, requests } = parts;
   // Derived and not copied, because a reload changes settings in place.
   const client: Config["client"] = Object.create(config.client, { bind: { value: bind } });
   const origins = new Origins({ client, dev: config.dev }, protocol.exposed);
   const guard = makeGuard({ client }, origins, { takesForms: true });
   const idPrefix = `${protocol.name}-${env.rng.u32().toString(16)}`;
   let calls = 0;
-  const answer = async (call: HttpRequest, parts?: AsyncIterable<Uint8Array>): Promise<BufferedResponse | Response> => {
+  const answer = async (
+    call: HttpRequest,
+    pieces?: AsyncIterable<Uint8Array>,
+  ): Promise<BufferedResponse | Response> => {
     try {
       guard(call);
-      return origins.preflight(call) ?? (await protocol.answer(call, parts));
+      return origins.preflight(call) ?? (await protocol.answer(call, pieces));
     } catch (error) {
-      const { body, headers } = problemAnswer(api, call, error);
+      const { body, headers } = problemAnswer(parts, call, error);
       const own = protocol.refusal(JSON.parse(typeof body === "string" ? body : fromUtf8(body as Uint8Array)), call);
       return { ...own, headers: { ...headers, ...own.headers } };
     }
   };
-  const handle: HttpHandler = async (request, body, by, target, parts) => {
+  const handle: HttpHandler = async (request, body, by, target, pieces) => {
     const startedMs = env.clock.monotonicMs();
     const way = wayOf(client.proxies, request.headers, by);
     const opened = openCall(request, `${idPrefix}-${(++calls).toString(36)}`, body, way);
     const call = target?.startsWith("/") ? Object.assign(opened, cutTarget(target, 0, target.length)) : opened;
-    const answered = await answer(call, parts);
+    const answered = await answer(call, pieces);
     // Then the server drops what is left of the body, and can keep the connection.
-    void parts?.return(undefined);
+    void pieces?.return(undefined);
     const response = isWhole(answered) ? toResponse(answered) : answered;
-    api.requests.note(protocol.name, call.method, response.status, (env.clock.monotonicMs() - startedMs) / 1000);
+    requests.note(protocol.name, call.method, response.status, (env.clock.monotonicMs() - startedMs) / 1000);
     return origins.response(call, call.method === "HEAD" ? new Response(null, response) : response);
   };
   const limits: HttpLimits = Object.create(clientLimits(config), protocol.limits ?? {});

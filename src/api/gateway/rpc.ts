@@ -1,9 +1,10 @@
 import { InputError } from "../../core/kernel/assert.ts";
-import { untilReadable } from "../../db/consistency/readiness.ts";
+import type { Database } from "../../db/database.ts";
 import type { ReadRequest } from "../../replica/api.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
-import type { Api } from "../http/handler/api.ts";
+
+export { ANSWER_BYTES_MAX } from "../../replica/api.ts";
 
 // A gateway asks the same gateway of another node over the links between nodes. The asking node has checked its client's rights.
 
@@ -15,19 +16,28 @@ const MARK = "starling-gateway";
 /** Answers a question of another node. After null, that node does what it does without an answer. */
 export type Answerer = (question: string, headers: ReadRequest["headers"]) => Promise<BufferedResponse | null>;
 
+/** The links to other nodes. */
+export interface Peers {
+  /** Lets a node that is ready answer; null if no such node can be reached. */
+  read(request: ReadRequest): Promise<BufferedResponse | null>;
+  askNode(node: string, request: ReadRequest, timeoutMs?: number): Promise<BufferedResponse>;
+}
+
 export class Elsewhere {
-  readonly #api: Api;
+  readonly #db: Database;
+  readonly #others: Peers;
   readonly #gateway: string;
 
-  constructor(api: Api, gateway: string) {
-    this.#api = api;
+  constructor({ db, others }: { readonly db: Database; readonly others: Peers }, gateway: string) {
+    this.#db = db;
+    this.#others = others;
     this.#gateway = gateway;
   }
 
   /** Returns the answer of a node that is ready, or null as soon as this node may answer by itself. Throws 503 `catching-up`. */
   whileBehind(question: string, headers: ReadRequest["headers"] = {}): Promise<BufferedResponse | null> {
     const request = this.#requestOf(question, headers);
-    return untilReadable(this.#api, async () => ofGateway(await this.#api.others.read(request)));
+    return this.#db.rows.untilReadable(async () => ofGateway(await this.#others.read(request)));
   }
 
   /** Null if the node can't be reached, or doesn't run this gateway. */
@@ -38,7 +48,7 @@ export class Elsewhere {
     timeoutMs?: number,
   ): Promise<BufferedResponse | null> {
     try {
-      return ofGateway(await this.#api.others.askNode(node, this.#requestOf(question, headers), timeoutMs));
+      return ofGateway(await this.#others.askNode(node, this.#requestOf(question, headers), timeoutMs));
     } catch (error) {
       if (error instanceof LinkError || error instanceof InputError) return null;
       throw error;

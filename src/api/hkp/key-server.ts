@@ -10,8 +10,8 @@ import { Turns } from "../../storage/mutex.ts";
 import { type Gateway, type GatewayParts, inBackground } from "../gateway/gateway.ts";
 import { openPort, textAnswer } from "../gateway/listener.ts";
 import { type Answerer, Elsewhere } from "../gateway/rpc.ts";
-import { noteAct } from "../http/handler/api.ts";
 import { type HttpRequest, parseQuery } from "../http/request/request.ts";
+import { noteAct } from "../listener/responses.ts";
 import { packetBytesIn, SIGNATURE } from "./bodies.ts";
 import { Keyring } from "./keyring.ts";
 import { BUCKET } from "./layout.ts";
@@ -37,7 +37,7 @@ export class KeyServer implements Gateway {
   #isOpen = false;
 
   constructor(parts: GatewayParts) {
-    const { api, env, records } = parts;
+    const { db, env } = parts;
     this.#parts = parts;
     // One signature at a time: the store needs the other threads.
     const turns = new Turns();
@@ -46,23 +46,23 @@ export class KeyServer implements Gateway {
       verify: (signed) => turns.run(() => env.cryptography.verify(signed)),
     };
     this.#pace = new Pace(() => new Promise((resolve) => env.timers.soon(resolve)));
-    this.#keyring = new Keyring(records, { cryptography, pace: this.#pace });
+    this.#keyring = new Keyring(db.rows, { cryptography, pace: this.#pace });
     this.#lookups = new Lookups(env, this.#keyring, this.#pace);
     this.#uploads = new Uploads(parts, this.#keyring, this.#pace);
-    this.#elsewhere = new Elsewhere(api, NAME);
+    this.#elsewhere = new Elsewhere(parts, NAME);
   }
 
   async open(closers: Closer[]): Promise<Record<string, string>> {
-    const { api, env, records } = this.#parts;
-    const bind = api.config.settings["hkp.bind"];
+    const { config, db, env } = this.#parts;
+    const bind = config.settings["hkp.bind"];
     if (!bind) return {};
-    const port = await openPort(api, env, bind, {
+    const port = await openPort(this.#parts, bind, {
       name: NAME,
       answer: (call) => this.#answer(call),
       refusal: ({ status, detail }) => textAnswer(status, `${detail}\n`),
     });
     this.#isOpen = true;
-    const unfollow = records.follow(({ bucket, key }, row) => {
+    const unfollow = db.rows.follow(({ bucket, key }, row) => {
       const mayBeLeft = row.cells.size > 0 && (bucket === BUCKET.certificates || bucket === BUCKET.forgotten);
       if (mayBeLeft) inBackground(env, "hkp.not-erased", this.#keyring.erase(key));
     });
@@ -77,7 +77,7 @@ export class KeyServer implements Gateway {
 
   /** A node may have stopped between a flag and its delete. */
   async #eraseAll(): Promise<void> {
-    for await (const { key } of this.#parts.records.scan(BUCKET.forgotten, "")) {
+    for await (const { key } of this.#parts.db.rows.scan(BUCKET.forgotten, "")) {
       if (!this.#isOpen) return;
       await this.#keyring.erase(key);
     }
@@ -94,7 +94,7 @@ export class KeyServer implements Gateway {
     }
     if (method === "POST" && path === "/pks/forget") return this.#forget(call, hasToken);
     const isRead = method === "GET" || method === "HEAD";
-    const lookup = isRead && lookupOf(call, this.#parts.api.config.settings["hkp.show_names"]);
+    const lookup = isRead && lookupOf(call, this.#parts.config.settings["hkp.show_names"]);
     if (!lookup) throw new InputError("not-found", "this is an OpenPGP key server: GET /pks/lookup, or POST /pks/add");
     this.#must(call, "read");
     return this.#lookUp(call, lookup);
@@ -102,10 +102,10 @@ export class KeyServer implements Gateway {
 
   /** A token may come as the password of HTTP's Basic scheme. Returns false if the client shows none. */
   async #admit(call: HttpRequest): Promise<boolean> {
-    const { access, config } = this.#parts.api;
+    const { access, config, credentials } = this.#parts;
     const basic = /^Basic +(\S+)$/i.exec(call.headers.get("authorization") ?? "")?.[1];
     const pair = basic === undefined ? null : unlessMalformed(() => new TextDecoder().decode(fromBase64(basic)));
-    const shown = pair?.slice(pair.indexOf(":") + 1) ?? access.shownBy(call);
+    const shown = pair?.slice(pair.indexOf(":") + 1) ?? credentials.shownBy(call);
     await access.check(shown);
     if (shown !== null || !access.asks) return access.admit(call, shown).name !== ANONYMOUS;
     const verbs = { nothing: [], read: ["read"], add: ["read", "write"] } as const;
@@ -145,15 +145,15 @@ export class KeyServer implements Gateway {
   }
 
   #anotherServer(call: HttpRequest): string | null {
-    const { api } = this.#parts;
+    const { replica } = this.#parts;
     if (parseQuery(call.search).has(REDIRECTED)) return null;
-    const others = api
+    const others = this.#parts
       .members()
-      .filter(({ id, meta, state }) => id !== api.replica.node && meta.has(NAME) && state !== "left");
+      .filter(({ id, meta, state }) => id !== replica.node && meta.has(NAME) && state !== "left");
     const other = others.find(({ state }) => state === "alive") ?? others[0];
-    const host = other && clientAddressOf(api, other.id)?.host;
+    const host = other && clientAddressOf(this.#parts, other.id)?.host;
     if (!other || !host) return null;
-    const url = urlOf(api, { host, port: Number(other.meta.get(NAME)) }, call);
+    const url = urlOf(this.#parts, { host, port: Number(other.meta.get(NAME)) }, call);
     return `${url}${call.path}?${call.search}&${REDIRECTED}`;
   }
 
@@ -167,7 +167,7 @@ export class KeyServer implements Gateway {
     const [signature] = packetsOf(await packetBytesIn(call, "keysig", SIGNATURE, this.#pace));
     if (signature?.tag !== TAG.signature) throw malformed("send a detached signature: gpg --detach-sign");
     await this.#keyring.forget(call, search.text, signature);
-    noteAct(this.#parts.api, call, "hkp.forget", { fingerprint: search.text });
+    noteAct(this.#parts, call, "hkp.forget", { fingerprint: search.text });
     return textAnswer(200, `${search.text} is forgotten\n`);
   }
 }

@@ -2,7 +2,7 @@ import type { Op, Row } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes, utf8 } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { type Change, REMOVE_ALL, type Records, seenIn, type Writer } from "../gateway/records.ts";
+import { type Change, REMOVE_ALL, type Rows, seenIn, type Writer } from "../../db/records/rows.ts";
 import { addTo, CERTIFICATE_BYTES_MAX, type Certificate, PRIMARY, sizeOf } from "./certificate.ts";
 import { readKey } from "./keys.ts";
 import { BUCKET, certificateIn, ENABLE, opsToStore } from "./layout.ts";
@@ -29,10 +29,10 @@ export interface Added {
 
 /** The certificates of the cluster, in ordinary records. */
 export class Keyring {
-  readonly #records: Records;
+  readonly #records: Rows;
   readonly #parts: VettingParts;
 
-  constructor(records: Records, parts: VettingParts) {
+  constructor(records: Rows, parts: VettingParts) {
     this.#records = records;
     this.#parts = parts;
   }

@@ -1,7 +1,7 @@
 import type { Op, Row } from "../../../crdt/index.ts";
 import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
-import { type Stored, storedIn } from "../gateway/records.ts";
+import { type Stored, storedIn } from "../../db/records/rows.ts";
 import { addTo, type Certificate, PRIMARY } from "./certificate.ts";
 import { type Hashing, readKey } from "./keys.ts";
 import { encodePacket, type Packet, packetsOf, TAG } from "./packets.ts";
@@ -9,7 +9,7 @@ import { readSignature } from "./signatures.ts";
 import type { Steps } from "./throttle.ts";
 import { unlessMalformed } from "./validation.ts";
 
-// How certificates stand in records (docs/protocols/key-server.md, Records).
+// How certificates stand in records (docs/protocols/key-server.md, Rows).
 
 export const BUCKET = {
   certificates: "pgp",

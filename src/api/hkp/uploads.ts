@@ -2,7 +2,7 @@ import { isLoopbackHost } from "../../core/kernel/host-port.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { problemOf } from "../../db/problems.ts";
-import { Unavailable } from "../../replica/api.ts";
+import { Unavailable } from "../../db/records/rows.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import { textAnswer } from "../gateway/listener.ts";
@@ -48,7 +48,7 @@ export class Uploads {
     const known = this.#counts.get(from);
     const counted = known && known.untilMs > nowMs ? known : { count: 0, untilMs: nowMs + MINUTE_MS };
     this.#counts.set(from, counted, 1);
-    const most = this.#parts.api.config.settings["hkp.uploads_per_minute"];
+    const most = this.#parts.config.settings["hkp.uploads_per_minute"];
     if (counted.count >= most)
       throw new ProblemError(
         "too-many-requests",

@@ -139,9 +139,9 @@ interface Bindings {
 }
 
 /** Finds the caller, unless another node has admitted it already. Returns a promise only if a JWT has to be checked first. */
-function letIn({ access }: Api, call: HttpRequest): Promise<unknown> | null {
+function letIn({ access, credentials }: Api, call: HttpRequest): Promise<unknown> | null {
   if (call.caller !== STRANGER) return null;
-  const shown = access.shownBy(call);
+  const shown = credentials.shownBy(call);
   const checking = shown === null ? null : access.check(shown);
   if (checking) return checking.then(() => access.admit(call, shown));
   access.admit(call, shown);

@@ -15,6 +15,7 @@ import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
 import type { ShapedNetwork } from "../../runtime/env/network-shaping.ts";
 import type { AuditLog } from "../../security/audit/log.ts";
 import type { Issuers } from "../../security/oidc/issuers.ts";
+import type { ServiceInstance } from "../consul/services.ts";
 import type { MetricSources } from "../metrics/metrics.ts";
 
 /** The parts from which the HTTP API is built. Time, random numbers and timers come only from this Env, so the simulator can
@@ -82,20 +83,6 @@ export interface HttpDeps {
   readonly invitations?: Invitations;
   /** Present if the cluster has its own certificate authority. */
   readonly security?: ClusterSecurity;
-}
-
-/** An instance of a service, as operators see it (docs/protocols/services.md). */
-export interface ServiceInstance {
-  readonly service: string;
-  readonly id: string;
-  readonly datacenter: string;
-  readonly address: string;
-  readonly port: number;
-  readonly tags: readonly string[];
-  readonly status: string;
-  readonly node: string;
-  readonly nodeIs: string;
-  readonly checks: readonly Readonly<Record<"check" | "kind" | "status" | "output", string>>[];
 }
 
 /** The tasks of a node for its cluster's security. */

@@ -49,10 +49,10 @@ export class ObjectStore implements Gateway {
   }
 
   async open(closers: Closer[]): Promise<Record<string, string>> {
-    const { api, env } = this.#parts;
-    const bind = api.config.settings["s3.bind"];
+    const { config } = this.#parts;
+    const bind = config.settings["s3.bind"];
     if (!bind) return {};
-    const port = await openPort(api, env, bind, {
+    const port = await openPort(this.#parts, bind, {
       name: "s3",
       answer: async (call, parts) => withId(await this.#answer(requestOf(call, parts)), call),
       refusal: (problem, call) => refusalOf(problem, call.id),
@@ -77,7 +77,7 @@ export class ObjectStore implements Gateway {
       throw s3Error("MethodNotAllowed", "name a bucket in the path: this server knows path style only");
     mustBeOffered(request.headers);
     await holdings.mustBeReady();
-    if (key !== "") checkKey(key, this.#parts.api.config.limits.keyBytes);
+    if (key !== "") checkKey(key, this.#parts.config.limits.keyBytes);
     const isOfOneObject = key !== "" && !request.query.has("uploadId");
     if (isRead) await holdings.records.meetReadLevel(bucket, isOfOneObject ? [BUCKET_KEY, key] : null);
     if (bucket === "") return this.#listBuckets(request);

@@ -3,7 +3,7 @@ import type { Limits } from "../../core/metadata/schemas.ts";
 import type { Connection } from "../../runtime/env/env.ts";
 
 /** The parts of a request that count towards limits. */
-interface Asked {
+export interface Asked {
   readonly method: string;
   readonly path?: string;
   readonly body: Uint8Array | undefined;

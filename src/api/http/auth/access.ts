@@ -7,17 +7,15 @@ import type { ApiToken } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Config } from "../../../runtime/config/types.ts";
-import type { ClientCertificate, Timer } from "../../../runtime/env/env.ts";
+import type { ClientCertificate, Env, Timer } from "../../../runtime/env/env.ts";
 import { JOBS_PER_TURN, Pace } from "../../../runtime/env/pace.ts";
 import { fillIn } from "../../../security/auth/key-rules.ts";
 import { ANONYMOUS, EVERYBODY, Principal } from "../../../security/auth/principal.ts";
+import type { Asked } from "../../../security/auth/rate-limiter.ts";
 import { letGo } from "../../../security/auth/rate-limiter.ts";
 import { StreamRoom } from "../../../security/auth/stream-budget.ts";
 import { isJwt, JwtRefused } from "../../../security/oidc/jwt.ts";
-import type { HttpDeps } from "../deps.ts";
-import type { HttpRequest } from "../request/request.ts";
-import { isOwnPage } from "./host-guard.ts";
-import { Persons } from "./persons.ts";
+import { Persons, type PersonsDeps } from "./persons.ts";
 import { Meters } from "./rate-limiters.ts";
 
 /** Tokens whose holders are cached, so that the agreed state needn't be searched; the least used are forgotten. */
@@ -36,8 +34,6 @@ const END_COST = 100;
 /** Addresses whose failures are remembered. */
 const ADDRESSES_MAX = 4_096;
 
-export const COOKIE = "starling-token";
-const IN_COOKIE = new RegExp(`(?:^|; *)${COOKIE}=([^;]*)`);
 /** What a caller shows to say who it is: a token, or its connection's certificate. */
 export type Credential = string | ClientCertificate;
 
@@ -45,10 +41,23 @@ export type Credential = string | ClientCertificate;
 const TOKEN = /^[\w-]{4,32}\.[\w-]{16,128}$/;
 const DISK_ID = "disk";
 
-/** The parts of a call that a login needs. Clients of other protocols have no HTTP connection. */
-type Caller = Pick<HttpRequest, "from" | "id"> & Partial<Pick<HttpRequest, "connection">>;
+/** The parts of a call that a login needs. */
+interface Caller extends Partial<Pick<Asked, "connection">> {
+  /** The client's address. */
+  readonly from: string;
+  readonly id: string;
+}
 
-type Deps = Pick<HttpDeps, "plane" | "env" | "diskTokenHash" | "issuers">;
+/** A request of any protocol. Admission sets its caller. */
+interface Admitted extends Asked, Pick<Caller, "from" | "id"> {
+  caller: Principal;
+}
+
+interface Deps extends PersonsDeps {
+  readonly env: PersonsDeps["env"] & Pick<Env, "heapBytes" | "log">;
+  /** SHA-256 of the token in the data directory. */
+  readonly diskTokenHash?: () => Uint8Array;
+}
 
 /** What a lasting call has done to check its rights. */
 export interface Looked {
@@ -80,7 +89,6 @@ export class Access {
   /** True if every client must show a token. */
   readonly asks: boolean;
   readonly room: StreamRoom;
-  readonly #client: Config["client"];
   readonly #deps: Deps;
   readonly #known = new LruMap<Credential, Holder & { readonly changes: number }>(KNOWN_MAX);
   #followed: ControlState | null = null;
@@ -92,8 +100,6 @@ export class Access {
   #unlimited: ControlState | null | undefined;
   readonly #failures = new LruMap<string, Failures>(ADDRESSES_MAX);
 
-  /** The header of the last request: most requests send the same one as the request before. */
-  #last: { readonly header: string; readonly token: string | null } = { header: "", token: null };
   readonly #looks = new Set<() => void>();
   readonly #pace: Pace;
   readonly #sending: Pace;
@@ -101,7 +107,6 @@ export class Access {
 
   constructor(config: Pick<Config, "clients" | "client">, deps: Deps) {
     this.asks = config.clients === "tokens";
-    this.#client = config.client;
     this.#deps = deps;
     this.#meters = new Meters(this.asks && !isLoopbackHost(config.client.bind.host));
     this.#persons = new Persons(deps, this.#meters);
@@ -128,7 +133,7 @@ export class Access {
 
   /** Finds the caller and counts the request. Throws 401 if clients must show a token, and 429 over a limit. If they needn't, a
    *  token of the cluster only says who the author of a write is; a person has the rights of the person's roles all the same. */
-  admit(call: HttpRequest, shown: Credential | null = this.shownBy(call)): Principal {
+  admit(call: Admitted, shown: Credential | null): Principal {
     const principal =
       this.asks || this.#isOfPerson(shown)
         ? this.login(call, shown)
@@ -137,14 +142,14 @@ export class Access {
   }
 
   /** Counts the request of a caller that has proved who it is. Throws 429 over a limit. */
-  admitAs(call: HttpRequest, principal: Principal): Principal {
+  admitAs(call: Admitted, principal: Principal): Principal {
     call.caller = principal; // if the request is refused now, the log can say whose it was
     if (principal.meter) principal.meter.admit(call, this.#deps.env.clock.monotonicMs());
     else if (call.connection) letGo(call.connection);
     return principal;
   }
 
-  #anybody({ from }: HttpRequest): Principal {
+  #anybody({ from }: Admitted): Principal {
     const { state } = this.#deps.plane;
     if (state === this.#unlimited) return EVERYBODY;
     const meter = this.#meters.ofStranger(state, from);
@@ -243,8 +248,7 @@ export class Access {
   }
 
   /** Updates the rights of a call that lasts. False if its caller is no longer admitted. */
-  renew(call: HttpRequest): boolean {
-    const shown = this.shownBy(call);
+  renew(call: Pick<Admitted, "caller">, shown: Credential | null): boolean {
     const principal = shown === null ? null : this.holderOf(shown, call.caller);
     if (principal) call.caller = principal;
     return principal !== null;
@@ -280,31 +284,6 @@ export class Access {
       this.#timer = this.#lookAgain();
       for (const task of [...this.#looks]) this.#pace.addOrRun(task);
     });
-  }
-
-  /** The request's token, else its connection's certificate; null if it has neither. */
-  shownBy(call: HttpRequest): Credential | null {
-    const { headers, method, connection } = call;
-    const certificate = connection?.certificate ?? null;
-    const header = headers.get("authorization");
-    if (header !== null) {
-      if (header !== this.#last.header) this.#last = { header, token: /^Bearer +(\S+)$/i.exec(header)?.[1] ?? null };
-      return this.#last.token;
-    }
-    const cookie = headers.get("cookie");
-    if ((cookie === null && certificate === null) || !this.#isOwnPage(call)) return null;
-    // A request that changes something always names the origin of its page.
-    const mayHaveCookie = method === "GET" || method === "HEAD" || headers.has("origin");
-    return (mayHaveCookie && cookie !== null && IN_COOKIE.exec(cookie)?.[1]) || certificate;
-  }
-
-  /** Browsers add cookies and certificates by themselves, also for pages from other ports. So both count only for this node's own
-   *  pages, and for clients that are no browser. */
-  #isOwnPage({ headers, authority }: HttpRequest): boolean {
-    const origin = headers.get("origin");
-    const site = headers.get("sec-fetch-site");
-    if (site !== null && site !== "same-origin" && site !== "none") return false;
-    return origin === null || isOwnPage(origin, authority, this.#client.names);
   }
 
   #mayTry(from: string): void {

@@ -1,14 +1,15 @@
+import type { PlaneApi } from "../../../cluster/control-plane/api.ts";
 import { ownText } from "../../../core/kernel/bytes.ts";
 import { LruMap } from "../../../core/kernel/lru-map.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import type { Env } from "../../../runtime/env/env.ts";
 import { Pace } from "../../../runtime/env/pace.ts";
 import { fillIn } from "../../../security/auth/key-rules.ts";
 import { Principal } from "../../../security/auth/principal.ts";
-import type { Verified } from "../../../security/oidc/issuers.ts";
+import type { Issuers, Verified } from "../../../security/oidc/issuers.ts";
 import type { IssuerKeys } from "../../../security/oidc/jwks.ts";
 import { endOf, issuerOf, JwtRefused, readJwt } from "../../../security/oidc/jwt.ts";
 import { nameOf, rolesOf, whyNoRole } from "../../../security/oidc/person.ts";
-import type { HttpDeps } from "../deps.ts";
 import type { Meters } from "./rate-limiters.ts";
 
 /** The JWTs whose signatures needn't be checked again: some 20,000 usual tokens. The least used are forgotten. */
@@ -26,6 +27,12 @@ const RULES_FREE = 32;
 /** If more persons than this sign in at once, one turn takes only so many steps for them. A step, with the request that goes on after
  *  it, costs up to a millisecond. */
 const STEPS_IN_TURN = 16;
+
+export interface PersonsDeps {
+  readonly plane: Pick<PlaneApi, "state">;
+  readonly env: Pick<Env, "clock" | "timers" | "sha256">;
+  readonly issuers: Pick<Issuers, "verify" | "keys">;
+}
 
 /** A JWT whose signature is right. */
 interface Signed {
@@ -50,7 +57,7 @@ interface Person extends Signed {
 export class Persons {
   /** The rules made since the start. */
   rulesMade = 0;
-  readonly #deps: Pick<HttpDeps, "plane" | "env" | "issuers">;
+  readonly #deps: PersonsDeps;
   readonly #meters: Meters;
   readonly #signed = new LruMap<string, Signed>(SIGNED_BYTES_MAX);
   readonly #known = new LruMap<string, Person>(KNOWN_BYTES_MAX);
@@ -63,7 +70,7 @@ export class Persons {
   /** Counts the states whose issuers, roles or limits may differ from those before. */
   #changes = 0;
 
-  constructor(deps: Pick<HttpDeps, "plane" | "env" | "issuers">, meters: Meters) {
+  constructor(deps: PersonsDeps, meters: Meters) {
     this.#deps = deps;
     this.#meters = meters;
     this.#pace = new Pace(deps.env, RULES_IN_TURN);

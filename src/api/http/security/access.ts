@@ -5,7 +5,8 @@ import { type ApiToken, tokenId } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
-import { COOKIE, textOfCertificate } from "../auth/access.ts";
+import { COOKIE } from "../../listener/credentials.ts";
+import { textOfCertificate } from "../auth/access.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   type Ask,

@@ -1,12 +1,13 @@
 import { concatBytes, toHex, utf8 } from "../../../core/kernel/bytes.ts";
 import { MAC_BYTES, Mac } from "../../../core/kernel/mac.ts";
 import type { ApiToken } from "../../../core/metadata/schemas.ts";
-import type { Api } from "../handler/api.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Env } from "../../../runtime/env/env.ts";
 
 /** S3's clients sign with a secret that the node must know, and the cluster keeps only the hashes of tokens. So the secret is made from
  *  that hash and the cluster's salt, and ends with its token. Null for the token of a certificate. */
 export function s3SecretOf(
-  { env, config }: Pick<Api, "env" | "config">,
+  { env, config }: { readonly env: Pick<Env, "sha256">; readonly config: Pick<Config, "cluster"> },
   { token, hash }: Pick<ApiToken, "token" | "hash">,
 ): string | null {
   if (token.startsWith("cert-")) return null;

@@ -44,7 +44,7 @@ export function makeSockets(api: Api, guard: Guard, streams: ReturnType<typeof m
       if (!PATHS.some((path) => call.path.startsWith(path.slice(0, path.indexOf("{")))))
         throw new ProblemError("not-found", `WebSockets are at ${[STREAM_SOCKET, ...PATHS].join(", ")}`);
       // A page can't add headers to the request for a WebSocket.
-      const token = parseQuery(call.search).get("access_token") ?? access.shownBy(call);
+      const token = parseQuery(call.search).get("access_token") ?? api.credentials.shownBy(call);
       await access.check(token);
       if (call.path.startsWith(`${Y_WEBSOCKET}/`)) {
         const { key } = keyOf(call, Y_WEBSOCKET, config.limits.keyBytes);

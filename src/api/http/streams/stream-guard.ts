@@ -26,7 +26,7 @@ export async function whileAllowed(
   const reader = readerOf(response);
   if (!reader) return response;
   const { access } = api;
-  const tokenChars = charsOf(access.shownBy(call));
+  const tokenChars = charsOf(api.credentials.shownBy(call));
   try {
     access.room.mustFit(before, tokenChars);
   } catch (error) {
@@ -128,7 +128,7 @@ function whileRead(response: Response, reader: Reader, begin: () => () => void):
 
 function isAllowed(api: Api, call: HttpRequest, route: Route, right: Exclude<Right, "open">): boolean {
   try {
-    if (!api.access.renew(call)) return false;
+    if (!api.access.renew(call, api.credentials.shownBy(call))) return false;
     demand(call, route, right);
     return true;
   } catch (error) {

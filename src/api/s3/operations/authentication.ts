@@ -6,11 +6,11 @@ import type { Claim, PieceCheck } from "../wire/sigv4.ts";
 
 /** Finds the caller, and counts the request. Where clients need no token, any access key will do, as S3's clients must sign with
  *  something. Returns what checks a body's signed pieces; null if the signature is not checked. */
-export function admit({ api, env }: GatewayParts, call: HttpRequest, claim: Claim | null): PieceCheck | null {
-  const { access, plane } = api;
+export function admit(parts: GatewayParts, call: HttpRequest, claim: Claim | null): PieceCheck | null {
+  const { access, env, plane } = parts;
   claim?.checkTime(env.clock.wallMs());
   const signer = claim && access.signerOf(claim.accessKey);
-  const secret = signer && s3SecretOf(api, signer.token);
+  const secret = signer && s3SecretOf(parts, signer.token);
   if (!claim || !signer || !secret) {
     if (!access.asks) {
       access.admit(call, null);

@@ -33,7 +33,7 @@ export async function postForm(kit: Kit, request: S3Request): Promise<BufferedRe
   const { cryptography } = parts.env;
   const { fields, fileName, file } = await readForm(rawBody(request), request.headers.get("content-type") ?? "");
   const key = (fields.get("key") ?? "").replace(/\$\{filename\}/g, () => fileName.split(/[/\\]/).at(-1) ?? "");
-  checkKey(key, parts.api.config.limits.keyBytes);
+  checkKey(key, parts.config.limits.keyBytes);
   admit(parts, call, claimOfForm(cryptography, fields));
   call.caller.must("write", bucket);
   const policy = fields.get("policy");

@@ -1,5 +1,5 @@
 import { fromBase64, fromHex, toBase64, toHex } from "../../../core/kernel/bytes.ts";
-import { ignorePassing } from "../../../replica/api.ts";
+import { ignorePassing } from "../../../db/records/rows.ts";
 import type { Pins } from "../../../replica/chunks/chunk-store.ts";
 import type { Piece } from "../../../replica/chunks/manifest.ts";
 import { hashOf } from "../../../runtime/env/cryptography.ts";

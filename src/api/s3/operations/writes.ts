@@ -53,7 +53,7 @@ export async function sourceOf(exchange: Exchange): Promise<Source> {
   const [, bucket, key] = /^\/?([^/]+)\/(.+)$/s.exec(percentDecode(path, "InvalidArgument")) ?? [];
   if (bucket === undefined || key === undefined) throw s3Error("InvalidArgument", "x-amz-copy-source is bucket/key");
   call.caller.must("read", bucket);
-  checkKey(key, holdings.parts.api.config.limits.keyBytes);
+  checkKey(key, holdings.parts.config.limits.keyBytes);
   await holdings.records.meetReadLevel(bucket, [BUCKET_KEY, key]);
   await buckets.find(bucket);
   const object = await objects.find({ bucket, key }, version, (found) => {

@@ -1,7 +1,7 @@
+import { type Change, REMOVE_ALL, storedIn } from "../../../db/records/rows.ts";
 import { BUCKET_KEY, OWN_KEYS } from "../../../replica/chunks/manifest.ts";
-import { REMOVE_ALL, storedIn } from "../../gateway/records.ts";
-import { noteAct } from "../../http/handler/api.ts";
 import type { HttpRequest } from "../../http/request/request.ts";
+import { noteAct } from "../../listener/responses.ts";
 import { s3Error } from "../wire/errors.ts";
 import { assign, versionsIn } from "./layout.ts";
 import type { Holdings } from "./object-storage.ts";
@@ -54,11 +54,11 @@ export class Buckets {
 
   /** Those that the caller may read. */
   async list({ caller }: HttpRequest): Promise<Bucket[]> {
-    const { api } = this.#holdings.parts;
+    const { records, parts } = this.#holdings;
     const found: Bucket[] = [];
-    for (const { bucket } of await api.replica.buckets()) {
-      const isListed = NAME.test(bucket) && caller.may("read", bucket) && this.#holdings.records.livesHere(bucket);
-      const one = isListed && !api.replica.owners.destroyed.has(bucket) && (await this.#here(bucket));
+    for (const bucket of await records.buckets()) {
+      const isListed = NAME.test(bucket) && caller.may("read", bucket) && records.livesHere(bucket);
+      const one = isListed && !parts.replica.owners.destroyed.has(bucket) && (await this.#here(bucket));
       if (one) found.push(one);
     }
     return found;
@@ -100,9 +100,9 @@ export class Buckets {
     await this.#change(call, name, "s3.delete-bucket", REMOVE_ALL);
   }
 
-  async #change(call: HttpRequest, bucket: string, what: string, ops: typeof REMOVE_ALL): Promise<void> {
+  async #change(call: HttpRequest, bucket: string, what: string, ops: Change["ops"]): Promise<void> {
     const life = ops === REMOVE_ALL ? {} : { life: null };
     await this.#holdings.write(call, [{ bucket, key: BUCKET_KEY, ops, ...life }], { reach: "everywhere" });
-    noteAct(this.#holdings.parts.api, call, what, { bucket });
+    noteAct(this.#holdings.parts, call, what, { bucket });
   }
 }

@@ -1,9 +1,8 @@
 import type { Cell, Op } from "../../../../crdt/index.ts";
 import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
-import { ignorePassing } from "../../../replica/api.ts";
+import { type Change, ignorePassing, REMOVE_ALL } from "../../../db/records/rows.ts";
 import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import { type Change, REMOVE_ALL } from "../../gateway/records.ts";
 import { Lanes } from "./keyed-semaphore.ts";
 import type { Holdings } from "./object-storage.ts";
 import { type Majority, tryAgain } from "./quorum.ts";

@@ -1,7 +1,7 @@
 import { problemOf } from "../../../db/problems.ts";
+import type { Writer } from "../../../db/records/rows.ts";
 import { Principal } from "../../../security/auth/principal.ts";
 import { textAnswer } from "../../gateway/listener.ts";
-import type { Writer } from "../../gateway/records.ts";
 import type { Answerer } from "../../gateway/rpc.ts";
 import { s3Error } from "../wire/errors.ts";
 import { Claims } from "./claims.ts";
@@ -33,7 +33,7 @@ export class ConditionalWrites {
 
   /** Carries out an order that has conditions. */
   async change(writer: Writer, order: Order): Promise<Outcome> {
-    checkKey(order.key, this.#holdings.parts.api.config.limits.keyBytes);
+    checkKey(order.key, this.#holdings.parts.config.limits.keyBytes);
     // A node that is far behind refuses now. After the write, a refusal would leave a lock that nobody holds.
     await this.#majority.mustGather(order.bucket);
     const mustHold = (): Promise<void> => this.#objects.mustAllow(order);

@@ -1,13 +1,11 @@
 import { toBase64, toHex } from "../../../core/kernel/bytes.ts";
-import { mustBeReadable } from "../../../db/consistency/readiness.ts";
 import { joinSeen } from "../../../db/consistency/tokens.ts";
 import { wroteOf } from "../../../db/consistency/write-position.ts";
-import type { Level, PartitionSeen, WriteResult } from "../../../replica/api.ts";
+import type { Change, Level, PartitionSeen, Rows, WriteResult, Writer } from "../../../db/records/rows.ts";
 import type { Chunks } from "../../../replica/chunks/chunks.ts";
 import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
-import type { Change, Records, Writer } from "../../gateway/records.ts";
 import { s3Error } from "../wire/errors.ts";
 import { Versions } from "./versions.ts";
 
@@ -32,7 +30,7 @@ export type Reach = "region" | "everywhere";
 /** The gateway's records and chunks, with what S3's clients expect of them: they read their writes at any node. */
 export class Holdings {
   readonly parts: S3Parts;
-  readonly records: Records;
+  readonly records: Rows;
   readonly chunks: Chunks;
   /** Lets other requests run. */
   readonly pause = (): Promise<void> => new Promise((resume) => this.parts.env.timers.soon(resume));
@@ -41,7 +39,7 @@ export class Holdings {
 
   constructor(parts: S3Parts) {
     this.parts = parts;
-    this.records = parts.records;
+    this.records = parts.db.rows;
     this.chunks = parts.chunks;
   }
 
@@ -56,13 +54,13 @@ export class Holdings {
 
   /** In an encrypted bucket each body has a key of its own. The key stands in a record, which the bucket's key seals. */
   newKey(bucket: string): string | undefined {
-    const { api, env } = this.parts;
-    return api.plane.state?.bucketKeys.has(bucket) ? toBase64(env.secretBytes(KEY_BYTES)) : undefined;
+    const { env, plane } = this.parts;
+    return plane.state?.bucketKeys.has(bucket) ? toBase64(env.secretBytes(KEY_BYTES)) : undefined;
   }
 
   /** Throws 503 while this node lacks records. */
   mustBeReady(): Promise<void> {
-    return mustBeReadable(this.parts.api);
+    return this.parts.db.rows.mustBeReadable();
   }
 
   /** The level that all live nodes in reach meet; null if there is no other one. */
@@ -107,7 +105,7 @@ export class Holdings {
 
   /** A node that leaves hands over its chunks once, so it takes no new ones. */
   #mustStay(): void {
-    const { plane, replica } = this.parts.api;
+    const { plane, replica } = this.parts;
     const state = plane.state?.members.get(replica.node)?.state;
     if (state === "draining") throw s3Error("SlowDown", "this node is leaving the cluster: upload to another one");
   }
@@ -129,21 +127,20 @@ export class Holdings {
   async #confirm(
     first: RowKey,
     results: readonly WriteResult[],
-    awaited: ReturnType<Records["levelOf"]>,
+    awaited: ReturnType<Rows["levelOf"]>,
     how: WriteWay,
   ): Promise<void> {
     if (results.every(({ dots }) => dots.length === 0)) return;
     const wrote = results.map(wroteOf);
     const ofFirst = wrote[0] as PartitionSeen;
     if (how.hasChunks) this.#noteUpload(first, ofFirst);
-    const { durability } = this.parts.api.replica;
     const everywhere = how.reach === "everywhere" && this.#levelOf("everywhere");
     const reach = (level: typeof awaited.level): Promise<boolean> =>
       this.chunks.spreading.reach(first, ofFirst, { ...awaited, level }, how.hasChunks ?? false);
     const met = await Promise.all([
       reach(awaited.level),
       how.level === undefined || reach(how.level),
-      !everywhere || durability.reach(joinSeen(wrote), everywhere, ASK_MS).then(() => true),
+      !everywhere || this.records.spread(joinSeen(wrote), everywhere, ASK_MS).then(() => true),
     ]);
     if (met.includes(false))
       throw s3Error(

@@ -1,8 +1,8 @@
 import type { Dot, Op, Row } from "../../../../crdt/index.ts";
 import { utf8Length } from "../../../core/kernel/bytes.ts";
+import { type Change, REMOVE_ALL, type Writer } from "../../../db/records/rows.ts";
 import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import { type Change, REMOVE_ALL, type Writer } from "../../gateway/records.ts";
 import { s3Error } from "../wire/errors.ts";
 import type { Versioning } from "./buckets.ts";
 import { type Conditions, mustHold } from "./conditions.ts";
@@ -72,7 +72,7 @@ export class Objects {
   }
 
   async #stored(key: RowKey): Promise<readonly Version[]> {
-    checkKey(key.key, this.#holdings.parts.api.config.limits.keyBytes);
+    checkKey(key.key, this.#holdings.parts.config.limits.keyBytes);
     return this.#holdings.versions.in(await this.#holdings.records.read({ bucket: key.bucket, key: key.key }));
   }
 

@@ -1,4 +1,4 @@
-import type { Level } from "../../../replica/api.ts";
+import type { Level } from "../../../db/records/rows.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { s3Error } from "../wire/errors.ts";
 import type { Holdings } from "./object-storage.ts";

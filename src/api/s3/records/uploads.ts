@@ -1,9 +1,9 @@
 import { z } from "zod";
 import type { Row } from "../../../../crdt/index.ts";
-import type { Page } from "../../../replica/api.ts";
+import type { Page } from "../../../db/records/rows.ts";
+import { REMOVE_ALL, type Writer } from "../../../db/records/rows.ts";
 import { keySchema, MANIFEST_TYPE, manifestIn } from "../../../replica/chunks/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import { REMOVE_ALL, type Writer } from "../../gateway/records.ts";
 import { s3Error } from "../wire/errors.ts";
 import {
   assign,

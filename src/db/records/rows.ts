@@ -1,11 +1,7 @@
 import type { Cell, Row } from "../../../crdt/index.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
-import { notMet, waitsFor } from "../../db/consistency/durability.ts";
-import { readLevel, type WriteLevel, writeLevel } from "../../db/consistency/levels.ts";
-import { joinSeen } from "../../db/consistency/tokens.ts";
-import { wroteOf } from "../../db/consistency/write-position.ts";
-import { livesHere } from "../../db/local-shard.ts";
+import type { PartitionSeen } from "../../replica/api.ts";
 import {
   type Level,
   levelName,
@@ -16,15 +12,27 @@ import {
 } from "../../replica/api.ts";
 import type { Slots } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { Api } from "../http/handler/api.ts";
-import type { HttpRequest } from "../http/request/request.ts";
+import { notMet, waitsFor } from "../consistency/durability.ts";
+import { readLevel, type WriteLevel, writeLevel } from "../consistency/levels.ts";
+import { isReadable, mustBeReadable, untilReadable } from "../consistency/readiness.ts";
+import { joinSeen } from "../consistency/tokens.ts";
+import { wroteOf } from "../consistency/write-position.ts";
+import type { Context } from "../context.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { livesHere } from "../local-shard.ts";
+
+export type { Level, Page, PartitionSeen, WriteResult } from "../../replica/api.ts";
+export { ignorePassing, isPassing, Unavailable } from "../../replica/api.ts";
+
+// Row-level access, for protocols that lay out their own data in records. They see each concurrent value with its dot, where other clients
+// get a projection. Their rights are about certificates, services and objects, so each protocol checks its own.
 
 /** One write of a gateway. Without `seen` it replaces what this node shows. */
 export type Change = Pick<WriteRequest, "bucket" | "key" | "ops" | "guard" | "life" | "reason" | "settles"> &
   Partial<Pick<WriteRequest, "seen">>;
 
 /** The client for which a gateway writes; null if the node writes by itself. */
-export type Writer = Pick<HttpRequest, "caller" | "id"> | null;
+export type Writer = { readonly caller: Context["caller"]; readonly id: Context["requestId"] } | null;
 
 /** A page is decoded in one turn of the event loop. */
 const PAGE = { limit: 500, maxBytes: 2 ** 20 };
@@ -33,36 +41,55 @@ const LEVEL_MS = 3_000;
 /** Entries of the log that are read at a time. */
 const ENTRIES_AT_ONCE = 64;
 
-/** The ordinary records of this node, as gateways read and write them. Callers check rights, and call `meetReadLevel` once
- *  before the reads that answer a client. */
-export class Records {
-  readonly #api: Api;
+/** The rows of one replica at this node. Callers call `meetReadLevel` once before the reads that answer a client. */
+export class Rows {
+  readonly #local: LocalShard;
 
-  constructor(api: Api) {
-    this.#api = api;
+  constructor(local: LocalShard) {
+    this.#local = local;
   }
 
   get opsMax(): number {
-    return this.#api.config.limits.opsPerRequest;
+    return this.#local.config.limits.opsPerRequest;
   }
 
   /** The clocks that hide expired records, and that allow their removal. */
-  get clocks(): Api["replica"]["ends"] {
-    return this.#api.replica.ends;
+  get clocks(): LocalShard["replica"]["ends"] {
+    return this.#local.replica.ends;
   }
 
   /** The default TTL of a bucket's records; undefined if they don't expire. */
   ttlMsOf(bucket: string): number | undefined {
-    return this.#api.plane.state?.buckets.get(bucket)?.ttlMs;
+    return this.#local.plane.state?.buckets.get(bucket)?.ttlMs;
+  }
+
+  /** False while this node catches up after a start. */
+  isReadable(): boolean {
+    return isReadable(this.#local);
+  }
+
+  /** Waits until `isReadable`. Throws 503 `catching-up`. */
+  mustBeReadable(): Promise<void> {
+    return mustBeReadable(this.#local);
+  }
+
+  /** Calls `ask` until it has an answer, or `isReadable`. Throws 503 `catching-up`. */
+  untilReadable<T>(ask: () => Promise<T | null>): Promise<T | null> {
+    return untilReadable(this.#local, ask);
+  }
+
+  /** The buckets that have records here. */
+  async buckets(): Promise<string[]> {
+    return (await this.#local.replica.buckets()).map(({ bucket }) => bucket);
   }
 
   livesHere(bucket: string): boolean {
-    return livesHere(this.#api, bucket);
+    return livesHere(this.#local, bucket);
   }
 
   /** A gateway that answered from the wrong replica would call existing records missing. */
   mustLiveHere(bucket: string): void {
-    const { state } = this.#api.plane;
+    const { state } = this.#local.plane;
     const home = state && homeOf(state, bucket);
     if (!home) return;
     const why = `bucket ${bucket} lives in home ${home.home}, and gateways serve only buckets that live everywhere`;
@@ -73,12 +100,12 @@ export class Records {
    *  @param bucket "" for a read that is about no one bucket, which has the node's level
    *  @param keys null if any record may be read */
   async meetReadLevel(bucket: string, keys: readonly string[] | null = null): Promise<void> {
-    const { level, name } = readLevel(this.#api, {}, bucket);
+    const { level, name } = readLevel(this.#local, {}, bucket);
     // The clients of gateways have no session.
     if (level === "node" || level === "session") return;
     const missing = await this.join(level, keys?.map((key) => ({ bucket, key })) ?? null, LEVEL_MS);
     if (missing.length === 0) return;
-    this.#api.requests.noteNotMet("read", levelName(name));
+    this.#local.noteNotMet("read", levelName(name));
     const whose = bucket === "" ? "this node" : `bucket ${bucket}`;
     const why = `r=${name}, the level of ${whose}, was not met within ${LEVEL_MS} ms, for lack of ${missing.join(", ")}: try again`;
     throw new ProblemError("level-not-met", why, { status: 503 });
@@ -86,16 +113,21 @@ export class Records {
 
   /** Fetches what enough nodes for a level have of these records, or of all. Returns the nodes that the level lacks. */
   async join(level: Level, keys: readonly RowKey[] | null, timeoutMs: number): Promise<readonly string[]> {
-    const { replica } = this.#api;
+    const { replica } = this.#local;
     const partitions = keys
       ? await Promise.all(keys.map(async (key) => (await replica.read(key)).partition))
       : Array.from({ length: 2 ** replica.layout.partitionBits }, (_, partition) => partition);
     return replica.durability.join([...new Set(partitions)], level, timeoutMs);
   }
 
+  /** Waits until enough nodes for a level have these writes. False if they don't in time. */
+  spread(wrote: readonly PartitionSeen[], level: Level, timeoutMs: number): Promise<boolean> {
+    return this.#local.replica.durability.reach(wrote, level, timeoutMs);
+  }
+
   /** Waits until enough nodes for a level have all that this node has now. False if they don't in time. */
   spreadAll(level: Level, timeoutMs: number): Promise<boolean> {
-    const { replica } = this.#api;
+    const { replica } = this.#local;
     const { seen } = replica.changes(() => false, null);
     return replica.durability.reach(replica.notEverywhere(seen), level, timeoutMs);
   }
@@ -103,7 +135,7 @@ export class Records {
   /** Returns a function that counts the writes of a record, deletes included, that this node has made or got since this call. It
    *  gives infinity if the log doesn't have them all. */
   async countingWrites({ bucket, key }: RowKey): Promise<() => Promise<number>> {
-    const { replica } = this.#api;
+    const { replica } = this.#local;
     const { partition, contextVector: before } = await replica.read({ bucket, key });
     return async () => {
       const { sessionVector: after } = await replica.read({ bucket, key });
@@ -123,13 +155,13 @@ export class Records {
 
   async read(key: RowKey): Promise<Row> {
     this.mustLiveHere(key.bucket);
-    return (await this.#api.replica.read(key)).row;
+    return (await this.#local.replica.read(key)).row;
   }
 
   /** The records after a key, in the order of their keys. */
   page(bucket: string, prefix: string, after: string | undefined, limit = PAGE.limit): Promise<Page> {
     this.mustLiveHere(bucket);
-    return this.#api.replica.scan({ bucket, prefix, ...PAGE, limit, ...(after !== undefined && { after }) });
+    return this.#local.replica.scan({ bucket, prefix, ...PAGE, limit, ...(after !== undefined && { after }) });
   }
 
   async *scan(bucket: string, prefix: string): AsyncGenerator<RowKey & { readonly row: Row }> {
@@ -144,7 +176,7 @@ export class Records {
   /** Writes all changes or none. Waits for the default level of the first change's bucket, and rejects like a write over HTTP.
    *  @param slots one of them is held until this node's disk has the changes */
   async write(writer: Writer, changes: readonly Change[], slots?: Slots): Promise<WriteResult[]> {
-    const api = this.#api;
+    const local = this.#local;
     const [first] = changes;
     if (!first) return [];
     const awaited = this.levelOf(first.bucket);
@@ -152,13 +184,13 @@ export class Records {
     const results = await (slots ? slots.run(commit) : commit());
     const wrote = joinSeen(results.map(wroteOf));
     const isNew = results.some(({ dots }) => dots.length > 0);
-    if (writer && (await waitsFor(api, awaited, wrote, isNew)) === false) throw notMet(api, awaited, wrote);
+    if (writer && (await waitsFor(local, awaited, wrote, isNew)) === false) throw notMet(local, awaited, wrote);
     return results;
   }
 
   /** The default level of a bucket's writes. Throws if the present owners can't meet it. */
   levelOf(bucket: string): WriteLevel {
-    return writeLevel(this.#api, {}, bucket);
+    return writeLevel(this.#local, {}, bucket);
   }
 
   /** Like `write`, but waits for this node's disk only. */
@@ -166,7 +198,7 @@ export class Records {
     for (const { bucket } of changes) this.mustLiveHere(bucket);
     const by = writer ? { author: writer.caller.name, requestId: writer.id } : { author: "starling" };
     const requests = changes.map((change): WriteRequest => ({ seen: "blind", ...change, ...by }));
-    return (await this.#api.replica.writeAll(requests, requests.length > 1)).map((result) => {
+    return (await this.#local.replica.writeAll(requests, requests.length > 1)).map((result) => {
       if (result instanceof Error) throw result instanceof RefusedItem ? result.refusal : result;
       return result;
     });
@@ -174,7 +206,7 @@ export class Records {
 
   /** Calls the listener after each commit with each record that changed, until the returned function is called. */
   follow(listener: (key: RowKey, row: Row) => void): () => void {
-    return this.#api.replica.subscribe((event) => {
+    return this.#local.replica.subscribe((event) => {
       if (event.kind === "committed") listener(event.key, event.row);
     });
   }

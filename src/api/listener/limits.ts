@@ -1,0 +1,29 @@
+import type { Config } from "../../runtime/config/types.ts";
+import type { HttpLimits } from "../../runtime/env/env.ts";
+
+// The limits of the client port, from which those of the gateways' ports are derived.
+
+/** An editor sends its whole document in one message. Messages that are somewhat too large are read as well, because only then can the
+ *  editor be told which document is refused. */
+const MESSAGE_DOCUMENTS = 4;
+/** Room for the document's address in the protocol, and for the sender. */
+const MESSAGE_ADDRESS_BYTES = 64 * 2 ** 10;
+
+/** A listener must see limits that a reload has changed. */
+export function clientLimits({ limits }: Config): HttpLimits {
+  return {
+    headerBytes: limits.headerBytes,
+    get requestTimeoutMs() {
+      return limits.requestTimeoutMs;
+    },
+    get idleTimeoutMs() {
+      return limits.idleTimeoutMs;
+    },
+    get connections() {
+      return limits.connections;
+    },
+    get messageBytes() {
+      return MESSAGE_DOCUMENTS * limits.documentBytes + MESSAGE_ADDRESS_BYTES;
+    },
+  };
+}

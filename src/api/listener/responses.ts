@@ -1,0 +1,89 @@
+import { homeOf, isInside } from "../../core/metadata/homes.ts";
+import type { DatabaseDeps } from "../../db/deps.ts";
+import { INTERNAL, PROBLEM_TYPE, type Problem, problemOf } from "../../db/problems.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
+import type { AuditEvent } from "../../security/audit/line.ts";
+import { STRANGER } from "../../security/auth/principal.ts";
+import type { HttpRequest } from "../http/request/request.ts";
+
+// Problem responses (RFC 9457) and the headers of every response. All ports make their errors here, so that none forgets the audit log.
+
+export type HeaderMap = Record<string, string>;
+
+/** The node that answers. */
+export interface Responder extends Pick<DatabaseDeps, "plane" | "audit"> {
+  readonly env: Pick<DatabaseDeps["env"], "log">;
+  readonly replica: Pick<DatabaseDeps["replica"], "node" | "region">;
+}
+
+export function baseHeaders(responder: Responder, call: HttpRequest): HeaderMap {
+  return {
+    // Without this header caches choose by themselves how long to keep a 200 or a 404, but the next write can make any answer
+    // old.
+    "cache-control": "no-cache",
+    "starling-node": responder.replica.node,
+    "starling-region": responder.replica.region,
+    "starling-request-id": call.id,
+    "x-content-type-options": "nosniff",
+  };
+}
+
+export function problemAnswer(
+  responder: Responder,
+  call: HttpRequest,
+  error: unknown,
+  more: HeaderMap = {},
+): BufferedResponse {
+  const known = problemOf(error);
+  if (known && REFUSED.has(known.problem.status)) noteRefusal(responder, call, known.problem.type);
+  if (known) return sendProblem(responder, call, known.problem, { ...known.headers, ...more });
+  const failure = error instanceof Error ? (error.stack ?? error.message) : String(error);
+  responder.env.log.error("http.failed", {
+    request: call.id,
+    method: call.method,
+    path: pathToKeep(responder, call),
+    failure,
+  });
+  return sendProblem(responder, call, INTERNAL, more);
+}
+
+/** The caller is unknown, lacks a right, or asks too often. */
+const REFUSED: ReadonlySet<number> = new Set([401, 403, 429]);
+
+const WITH_KEY = /^(\/v1\/\w+\/([^/]+))\//;
+
+/** A call's path as logs may have it. Outside a home's regions no file has a key of that home. */
+function pathToKeep({ plane, replica }: Responder, { path }: HttpRequest): string {
+  const [, upToBucket, bucket = ""] = WITH_KEY.exec(path) ?? [];
+  if (upToBucket === undefined || !plane.state || plane.state.homes.size === 0) return path;
+  const home = homeOf(plane.state, bucket);
+  // A bucket's name needs no escape, but it may have one.
+  return bucket.includes("%") || (home && !isInside(home, replica.region)) ? upToBucket : path;
+}
+
+function noteRefusal(responder: Responder, call: HttpRequest, why: string): void {
+  const { env, audit } = responder;
+  const { id, caller, from, method } = call;
+  const said = { request: id, by: caller.name, from, method, path: pathToKeep(responder, call) };
+  if (why === "forbidden") env.log.info("http.forbidden", said);
+  audit.refused({ ...said, why, by: caller === STRANGER ? null : caller.name });
+}
+
+/** Writes an administrative act to the audit log. */
+export function noteAct(
+  { audit }: Responder,
+  { id, caller, from }: HttpRequest,
+  what: string,
+  details: Omit<AuditEvent, "what" | "by"> = {},
+): void {
+  audit.note({ what, by: caller.name, from, request: id, ...details });
+}
+
+function sendProblem(responder: Responder, call: HttpRequest, problem: Problem, more: HeaderMap): BufferedResponse {
+  const headers = { ...baseHeaders(responder, call), "content-type": PROBLEM_TYPE, ...more };
+  return { status: problem.status, headers, body: JSON.stringify({ ...problem, instance: call.id }) };
+}
+
+export function toResponse({ status, headers, body }: BufferedResponse): Response {
+  return new Response(body, { status, headers });
+}
