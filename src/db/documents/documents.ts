@@ -5,9 +5,14 @@ import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { Context } from "../context.ts";
 import type { Router } from "../router/router.ts";
 import { ClientLanes } from "./client-lanes.ts";
+import { eventsOf } from "./events.ts";
+import { listEdits, undoEdits } from "./history.ts";
 import { untilMoved, whileOpen } from "./message-socket.ts";
+import { readDocument } from "./read.ts";
 import { type LaneAsked, type ServeLane, ShardLanes } from "./shard-lanes.ts";
+import { applyUpdate, replaceText } from "./write.ts";
 
+export type { EngineName } from "../../replica/documents/engine.ts";
 export type { Caller, Hub, Relay, Seat } from "../../replica/documents/hub.ts";
 export type { Room, Viewer } from "../../replica/documents/room.ts";
 
@@ -17,7 +22,8 @@ export type EditorConnection =
   | { readonly socket: MessageSocket; readonly hub: Hub }
   | { readonly socket: MessageSocket; readonly hub: null; readonly lanesFor: (asked: LaneAsked) => ClientLanes };
 
-/** Calls about the documents of Yjs and Automerge. */
+/** Calls about the documents of Yjs and Automerge. Those that end in `At` run at a replica to which the protocol has brought its request,
+ *  as HTTP does with whole requests. Sockets are routed here. */
 export class Documents {
   readonly #router: Router;
   readonly #lanes: ShardLanes;
@@ -26,6 +32,13 @@ export class Documents {
     this.#router = router;
     this.#lanes = new ShardLanes(router);
   }
+
+  readonly readAt: typeof readDocument = readDocument;
+  readonly updateAt: typeof applyUpdate = applyUpdate;
+  readonly replaceTextAt: typeof replaceText = replaceText;
+  readonly historyAt: typeof listEdits = listEdits;
+  readonly undoAt: typeof undoEdits = undoEdits;
+  readonly eventsAt: typeof eventsOf = eventsOf;
 
   /** Names the function that speaks the editors' protocols at this node's shards. */
   serveLanes(serve: ServeLane): void {

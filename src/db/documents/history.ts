@@ -1,14 +1,8 @@
-import type { Part } from "../../../../crdt/index.ts";
-import { compareDots, compareHlc, dotKey, parseDotKey } from "../../../../crdt/index.ts";
-import { InputError, present } from "../../../core/kernel/assert.ts";
-import { nodeOfActor } from "../../../core/kernel/ids.ts";
-import { parseMomentMs } from "../../../core/kernel/parse-time.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { documentJson } from "../../../db/documents/document-loader.ts";
-import { checkReason } from "../../../db/keys.ts";
-import { RawJson, toJson, type View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
-import { JSON_TYPE } from "../../../db/values/values.ts";
+import type { Part } from "../../../crdt/index.ts";
+import { compareDots, compareHlc, dotKey, parseDotKey } from "../../../crdt/index.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { nodeOfActor } from "../../core/kernel/ids.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import {
   isMixed,
   newestFirst,
@@ -16,46 +10,66 @@ import {
   sessionsOf,
   undoneIn,
   undoReason,
-} from "../../../replica/documents/history.ts";
-import { lookAt } from "../../../replica/documents/inspect.ts";
-import { findUndo } from "../../../replica/documents/server-edits.ts";
-import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import { type Api, baseHeaders, rfc3339 } from "../handler/api.ts";
-import { undoSchema } from "../handler/schemas.ts";
-import { WRITE_PARAMETERS } from "../records/writes.ts";
-import { checkType, readJson } from "../request/body.ts";
-import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../request/request.ts";
-import { editorOf, termsOf, written } from "./documents.ts";
-import { momentOf, type StoredDocument, storedDocument } from "./stored-document.ts";
+} from "../../replica/documents/history.ts";
+import { lookAt } from "../../replica/documents/inspect.ts";
+import { findUndo } from "../../replica/documents/server-edits.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { Context } from "../context.ts";
+import { checkReason } from "../keys.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { RawJson, type View } from "../values/json.ts";
+import { rfc3339 } from "../values/rfc3339.ts";
+import { documentJson } from "./document-loader.ts";
+import { type StoredDocument, storedDocument } from "./stored-document.ts";
+import { acknowledgeEdit, type Edited, type EditOptions, editorOf, editTermsOf } from "./write.ts";
 
-export const HISTORY_PARAMETERS = ["author", "region", "from", "to", "each", "limit", "cursor", "key64"];
+// The history of a document, and selective undo. Each stored edit has its author and its time, so both need no log of their own.
 
-async function storedOrThrow(api: Api, key: RowKey): Promise<StoredDocument> {
-  const stored = await storedDocument(api, key);
+export interface EditFilter {
+  readonly author?: string | undefined;
+  readonly region?: string | undefined;
+  readonly fromMs?: number | undefined;
+  readonly toMs?: number | undefined;
+}
+
+export interface EditsQuery extends EditFilter {
+  readonly limit: number;
+  /** Lists each edit alone. Otherwise the edits by one author at one node form one item until a pause. */
+  readonly isEach?: boolean;
+  readonly cursor?: string | undefined;
+}
+
+export interface Undo {
+  readonly author: string;
+  readonly fromMs: number;
+  /** Absent: now. */
+  readonly toMs?: number | undefined;
+  readonly reason?: string | undefined;
+  readonly isDryRun?: boolean;
+}
+
+async function storedOrThrow(local: LocalShard, key: RowKey): Promise<StoredDocument> {
+  const stored = await storedDocument(local, key);
   if (stored) return stored;
   throw new ProblemError("unknown", `there is no document ${key.bucket}/${key.key} at this node`);
 }
 
-function historyFromMs({ env, config, replica }: Api, { bucket }: RowKey): number {
+function historyFromMs({ env, config, replica }: LocalShard, { bucket }: RowKey): number {
   return env.clock.wallMs() - replica.owners.rules.historyMsOf(bucket, config.replication.historyMs);
 }
 
-function regionOf(api: Api, { dot }: Part): string | null {
-  return api.replica.owners.regions.get(nodeOfActor(dot.actor)) ?? null;
+function regionOf(local: LocalShard, { dot }: Part): string | null {
+  return local.replica.owners.regions.get(nodeOfActor(dot.actor)) ?? null;
 }
 
-/** `GET …/history`: who edited the document and when, the newest edit first. Edits by one author at one node form one item until
- *  a pause; `?each` lists them one by one. */
-export async function getHistory(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
-  checkParameters(query, HISTORY_PARAMETERS);
-  const limit = integerOf(query, "limit", { min: 1, max: 1_000, otherwise: 100 });
-  const isEach = flagOf(query, "each");
-  const isWanted = wantedBy(api, key, query);
+/** Who edited the document and when, the newest edit first. The replica must be readable. */
+export async function listEdits(local: LocalShard, { caller }: Context, key: RowKey, query: EditsQuery): Promise<View> {
+  caller.mustRecord("read", key.bucket, key.key);
+  const { limit, isEach, cursor } = query;
+  const isWanted = wantedBy(local, key, query);
   const scope = `history\0${key.bucket}\0${key.key}`;
-  const cursor = query.get("cursor");
-  const after = cursor === undefined ? null : api.tokens.openCursor(scope, cursor);
-  const { parts, engine, deletion } = await storedOrThrow(api, key);
+  const after = cursor === undefined ? null : local.tokens.openCursor(scope, cursor);
+  const { parts, engine, deletion } = await storedOrThrow(local, key);
   const undone = undoneIn(parts);
   const left = newestFirst(parts).filter((part) => isWanted(part) && (after === null || isAfter(part, after)));
   const sessions = isEach
@@ -68,22 +82,19 @@ export async function getHistory(api: Api, call: HttpRequest, key: RowKey, query
     key: key.key,
     engine,
     deleted: deletion ? { by: deletion.author, at: rfc3339(deletion.atMs), reason: deletion.reason } : undefined,
-    edits: shown.map((session) => sessionView(api, key, session)),
-    cursor: last && api.tokens.cursor(scope, placeOf(last)),
+    edits: shown.map((session) => sessionView(local, key, session)),
+    cursor: last && local.tokens.cursor(scope, placeOf(last)),
   };
-  return { status: 200, headers: { ...baseHeaders(api, call), "content-type": JSON_TYPE }, body: toJson(view) };
+  return view;
 }
 
-function wantedBy(api: Api, key: RowKey, query: Query): (part: Part) => boolean {
-  const author = query.get("author");
-  const region = query.get("region");
-  const since = historyFromMs(api, key);
-  const fromMs = momentOf(query, "from") ?? Number.NEGATIVE_INFINITY;
-  const toMs = momentOf(query, "to") ?? Number.POSITIVE_INFINITY;
+function wantedBy(local: LocalShard, key: RowKey, filter: EditFilter): (part: Part) => boolean {
+  const { author, region, fromMs = Number.NEGATIVE_INFINITY, toMs = Number.POSITIVE_INFINITY } = filter;
+  const since = historyFromMs(local, key);
   return (part) =>
     ((author === undefined && region === undefined) || !isMixed(part, since)) &&
     (author === undefined || part.stamp.author === author) &&
-    (region === undefined || regionOf(api, part) === region) &&
+    (region === undefined || regionOf(local, part) === region) &&
     part.stamp.hlc.ms >= fromMs &&
     part.sinceMs <= toMs;
 }
@@ -97,15 +108,15 @@ function isAfter({ dot, stamp }: Part, [ms, counter, last]: readonly string[]): 
   return order < 0 || (order === 0 && compareDots(dot, parseDotKey(last ?? "")) < 0);
 }
 
-function sessionView(api: Api, key: RowKey, { parts, isUndone }: Session): View {
+function sessionView(local: LocalShard, key: RowKey, { parts, isUndone }: Session): View {
   const newest = present(parts[0], "a session has an edit");
-  const isKnown = !parts.some((part) => isMixed(part, historyFromMs(api, key)));
+  const isKnown = !parts.some((part) => isMixed(part, historyFromMs(local, key)));
   const sum = (of: (part: Part) => number): number => parts.reduce((total, part) => total + of(part), 0);
   return {
     // Null if the edits may come from several authors, and are too old to tell.
     author: isKnown ? newest.stamp.author : null,
     node: isKnown ? nodeOfActor(newest.dot.actor) : null,
-    region: isKnown ? regionOf(api, newest) : null,
+    region: isKnown ? regionOf(local, newest) : null,
     from: rfc3339(Math.min(...parts.map(({ sinceMs }) => sinceMs))),
     to: rfc3339(newest.stamp.hlc.ms),
     edits: sum(({ edits }) => edits),
@@ -115,27 +126,30 @@ function sessionView(api: Api, key: RowKey, { parts, isUndone }: Session): View 
   };
 }
 
-/** `POST …/undo`: takes back the edits of one author in a span of time. */
-export async function postUndo(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
-  checkParameters(query, [...WRITE_PARAMETERS, "dryRun"]);
-  const isDryRun = flagOf(query, "dryRun");
-  checkType(call, [JSON_TYPE]);
-  const body = check(undoSchema, await readJson(call, api.config.limits.bodyBytes), "bad-undo");
-  const terms = await termsOf(api, call, key, query);
-  const fromMs = Math.max(parseMomentMs(body.from, "zone", "from", "bad-undo"), historyFromMs(api, key));
-  const toMs = body.to === undefined ? api.env.clock.wallMs() : parseMomentMs(body.to, "zone", "to", "bad-undo");
-  if (toMs < historyFromMs(api, key))
+/** Takes back the edits of one author in a span of time, by a new edit. The replica must be readable.
+ *  @returns `edited` is null if nothing was written */
+export async function undoEdits(
+  local: LocalShard,
+  context: Context,
+  options: EditOptions,
+  asked: Undo,
+): Promise<{ readonly view: View; readonly edited: Edited | null }> {
+  const key = { bucket: options.bucket, key: options.key };
+  const terms = editTermsOf(local, context, options);
+  const { author, isDryRun, toMs = local.env.clock.wallMs() } = asked;
+  const fromMs = Math.max(asked.fromMs, historyFromMs(local, key));
+  if (toMs < historyFromMs(local, key))
     throw new InputError(
       "too-long-ago",
-      `who wrote what is known from ${rfc3339(historyFromMs(api, key))} on (replication.history, or the bucket's history): older edits can't be undone`,
+      `who wrote what is known from ${rfc3339(historyFromMs(local, key))} on (replication.history, or the bucket's history): older edits can't be undone`,
     );
   const span = [rfc3339(fromMs), rfc3339(toMs)] as const;
-  const reason = checkReason(undoReason(body.author, ...span, body.reason ?? terms.reason));
-  const { engine, parts, deletion } = await storedOrThrow(api, key);
+  const reason = checkReason(undoReason(author, ...span, asked.reason ?? terms.reason));
+  const { engine, parts, deletion } = await storedOrThrow(local, key);
   if (deletion)
     throw new ProblemError("deleted", `${key.bucket}/${key.key} was deleted: there is nothing to undo in it`);
-  const undo = await findUndo(api.documents, engine, parts, { author: body.author, fromMs, toMs }, api.env.sha256);
-  const shown = await lookAt(api.documents, engine, parts, async (doc) => {
+  const undo = await findUndo(local.documents, engine, parts, { author, fromMs, toMs }, local.env.sha256);
+  const shown = await lookAt(local.documents, engine, parts, async (doc) => {
     if (undo.update) await doc.apply(undo.update);
     return documentJson(doc);
   });
@@ -143,18 +157,14 @@ export async function postUndo(api: Api, call: HttpRequest, key: RowKey, query: 
     bucket: key.bucket,
     key: key.key,
     dryRun: isDryRun ? true : undefined,
-    author: body.author,
+    author,
     from: span[0],
     to: span[1],
     edits: undo.parts.reduce((sum, { edits }) => sum + edits, 0),
     shown: new RawJson(shown),
   };
-  const json = { "content-type": JSON_TYPE };
-  if (isDryRun || !undo.update)
-    return { status: 200, headers: { ...baseHeaders(api, call), ...json }, body: toJson(view) };
+  if (isDryRun || !undo.update) return { view, edited: null };
   const make = async (): Promise<Uint8Array | null> => undo.update;
-  const result = await api.documents.use(key, engine, (room) => room.change(make, editorOf({ ...terms, reason })));
-  const answer = await written(api, call, key, result, terms);
-  if (answer.status !== 204) return answer;
-  return { status: 200, headers: { ...answer.headers, ...json }, body: toJson(view) };
+  const result = await local.documents.use(key, engine, (room) => room.change(make, editorOf({ ...terms, reason })));
+  return { view, edited: await acknowledgeEdit(local, key, result, terms) };
 }

@@ -1,10 +1,9 @@
 import { ENGINES } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { documentJson } from "../../../db/documents/document-loader.ts";
-import type { ViewName } from "../../../db/values/etag.ts";
+import type { EngineName } from "../../../db/documents/documents.ts";
+import type { Form, Selection } from "../../../db/documents/read.ts";
 import { fromBase64, JSON_TYPE } from "../../../db/values/values.ts";
-import type { EngineName, OpenDocument } from "../../../replica/documents/engine.ts";
 import type { HttpRequest, Query } from "../request/request.ts";
 
 /** The content type of each library's updates. */
@@ -14,14 +13,17 @@ export const UPDATE_TYPES: Readonly<Record<EngineName, string>> = {
 };
 export const TEXT_TYPE = "text/plain";
 
-/** The forms in which a document can be sent. */
-export type Form = Extract<ViewName, "json" | "text" | "update">;
-
 export function engineOfType(type: string): EngineName {
   const engine = ENGINES.find((name) => UPDATE_TYPES[name] === type);
   if (!engine)
     throw new InputError("unsupported-type", `updates are of type ${Object.values(UPDATE_TYPES).join(" or ")}`);
   return engine;
+}
+
+/** The libraries whose updates the client accepts. */
+export function enginesAccepted({ headers }: HttpRequest): EngineName[] {
+  const accept = headers.get("accept") ?? "";
+  return ENGINES.filter((name) => accept.includes(UPDATE_TYPES[name]));
 }
 
 /** The form that `Accept` prefers (RFC 9110, 12.5.1); JSON without that header. Throws 406, and 409 `wrong-engine` if the client
@@ -69,12 +71,7 @@ function weightOf(type: string, ranges: readonly Range[]): number {
   return 0;
 }
 
-export interface FormOptions {
-  readonly field: string | undefined;
-  readonly since: Uint8Array | undefined;
-}
-
-export function formOptions(query: Query, form: Form): FormOptions {
+export function selectionOf(query: Query, form: Form): Selection {
   const field = query.get("field");
   const since = query.get("since");
   if (field !== undefined && form !== "text")
@@ -82,27 +79,9 @@ export function formOptions(query: Query, form: Form): FormOptions {
   if (since !== undefined && form !== "update")
     throw new InputError("bad-parameter", `since goes with Accept: ${UPDATE_TYPES.yjs}, or another library's`);
   // In a query a plus sign arrives as a space.
-  return { field, since: since === undefined ? undefined : fromBase64(since.replaceAll(" ", "+")) };
+  return { form, field, since: since === undefined ? undefined : fromBase64(since.replaceAll(" ", "+")) };
 }
 
-export interface FormBody {
-  readonly type: string;
-  /** Null if the client lacks nothing since `since`. */
-  readonly body: string | Uint8Array | null;
-}
-
-export async function bodyOf(
-  doc: OpenDocument,
-  engine: EngineName,
-  form: Form,
-  options: FormOptions,
-): Promise<FormBody> {
-  switch (form) {
-    case "json":
-      return { type: JSON_TYPE, body: await documentJson(doc) };
-    case "text":
-      return { type: `${TEXT_TYPE}; charset=utf-8`, body: await doc.text(options.field) };
-    case "update":
-      return { type: UPDATE_TYPES[engine], body: await doc.encode(options.since) };
-  }
+export function contentTypeOf(form: Form, engine: EngineName): string {
+  return { json: JSON_TYPE, text: `${TEXT_TYPE}; charset=utf-8`, update: UPDATE_TYPES[engine] }[form];
 }

@@ -10,10 +10,17 @@ import { deleteKey } from "../records/kv-write.ts";
 import { WRITE_PARAMETERS } from "../records/writes.ts";
 import type { HttpRequest, Query } from "../request/request.ts";
 import { cutDocumentPath, DOCUMENT_PARTS, DOCUMENTS, type DocumentPart, keyOf } from "../request/target.ts";
-import { DOCUMENT_PARAMETERS, getDocument, postUpdate, putDocument } from "./documents.ts";
+import {
+  DOCUMENT_PARAMETERS,
+  getDocument,
+  getHistory,
+  HISTORY_PARAMETERS,
+  postUndo,
+  postUpdate,
+  putDocument,
+} from "./documents.ts";
 import { makeDocumentEvents } from "./events.ts";
 import { TEXT_TYPE, UPDATE_TYPES } from "./formats.ts";
-import { getHistory, HISTORY_PARAMETERS, postUndo } from "./history.ts";
 
 const PATH = `${DOCUMENTS}/{bucket}/{key}`;
 

@@ -1,13 +1,13 @@
-import type { Part } from "../../../../crdt/index.ts";
-import { documentValue } from "../../../../crdt/index.ts";
-import { documentIn } from "../../../core/conflicts/projection.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { parseMomentMs, withPlusSign } from "../../../core/kernel/parse-time.ts";
-import type { Deletion, ReadResult } from "../../../replica/api.ts";
-import type { EngineName } from "../../../replica/documents/engine.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import type { Api } from "../handler/api.ts";
-import type { Query } from "../request/request.ts";
+import type { Part } from "../../../crdt/index.ts";
+import { documentValue } from "../../../crdt/index.ts";
+import { documentIn } from "../../core/conflicts/projection.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Deletion, ReadResult } from "../../replica/api.ts";
+import type { EngineName } from "../../replica/documents/engine.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { LocalShard } from "../local-shard.ts";
+
+// The edits of a document as they are stored. They outlast a deletion for a while, so that its history and its past can be read.
 
 /** A document with its edits. It may have been deleted, if its edits are still stored. */
 export interface StoredDocument {
@@ -19,12 +19,12 @@ export interface StoredDocument {
 }
 
 /** Finds a document or what is left of it; null if there is nothing. Rejects with `wrong-type` if the key holds something else. */
-export async function storedDocument(api: Api, key: RowKey): Promise<StoredDocument | null> {
-  const { parts, ...read } = await api.replica.documents.read(key);
+export async function storedDocument(local: LocalShard, key: RowKey): Promise<StoredDocument | null> {
+  const { parts, ...read } = await local.replica.documents.read(key);
   const engine = engineAt(read);
   if (engine) return { read, engine, parts: parts.filter((part) => part.engine === engine), deletion: null };
-  const deletion = await api.replica.deletion(key);
-  const left = await api.replica.documents.all(key);
+  const deletion = await local.replica.deletion(key);
+  const left = await local.replica.documents.all(key);
   const last = [...left.values()].at(-1);
   if (!deletion || !last) return null;
   const dots = [...left.values()].filter((part) => part.engine === last.engine).map(({ dot }) => dot);
@@ -37,10 +37,4 @@ export function engineAt({ row }: Pick<ReadResult, "row">): EngineName | null {
   if (!found && row.cells.size > 0)
     throw new InputError("wrong-type", "this key holds no document: read and write it at /v1/kv");
   return found?.engine ?? null;
-}
-
-/** The time in a parameter, in ms; null if it is missing. */
-export function momentOf(query: Query, name: string): number | null {
-  const text = query.get(name);
-  return text === undefined ? null : parseMomentMs(withPlusSign(text), "zone", name, "bad-parameter");
 }
