@@ -1,7 +1,6 @@
 import { InputError, present } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { sessionAfterRead } from "../../../db/consistency/session-token.ts";
-import { absenceOf, type Read, readOf } from "../../../db/records/read.ts";
+import { type Read } from "../../../db/records/read.ts";
 import { etag, matchesView, parseTags, type ViewName } from "../../../db/values/etag.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
 import type { RecordView } from "../../../db/values/record-view.ts";
@@ -9,7 +8,6 @@ import { type Found } from "../../../db/values/record-view.ts";
 import { type Answer } from "../../../db/values/representation.ts";
 import { hasLargeInteger, JSON_TYPE, shownView } from "../../../db/values/values.ts";
 import { recordSiblings, recordView } from "../../../db/values/views.ts";
-import type { PartitionSeen, ReadResult } from "../../../replica/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import {
@@ -118,23 +116,4 @@ export function sendAbsence(api: Api, call: HttpRequest, read: Read): BufferedRe
       )
     : new ProblemError("unknown", `there is no record ${where} at this node`);
   return problemAnswer(api, call, error, headers);
-}
-
-export async function absent(
-  api: Api,
-  call: HttpRequest,
-  key: RowKey,
-  read: ReadResult,
-  before: readonly PartitionSeen[],
-): Promise<BufferedResponse> {
-  return sendAbsence(api, call, readOf(api, key, { read, facts: null }, before, await absenceOf(api, key)));
-}
-
-export function addSeen(
-  api: Api,
-  headers: HeaderMap,
-  before: readonly PartitionSeen[],
-  now: Pick<ReadResult, "partition" | "sessionVector">,
-): void {
-  addSessionState(headers, { session: sessionAfterRead(api, before, now), dependsOnSession: before.length > 0 });
 }

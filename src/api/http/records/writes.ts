@@ -4,7 +4,6 @@ import { type Ack, ackOf, type Written } from "../../../db/records/ack.ts";
 import { type Claim } from "../../../db/records/seen.ts";
 import { parseTtlMs } from "../../../db/records/ttl.ts";
 import { type Write } from "../../../db/records/write.ts";
-import { termsOf, type WriteTerms } from "../../../db/records/write-terms.ts";
 import type { PartitionSeen } from "../../../replica/api.ts";
 import { type BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
@@ -17,7 +16,6 @@ import {
   type HeaderMap,
   problemAnswer,
 } from "../handler/api.ts";
-import { writeContextOf } from "../request/context.ts";
 import { MINIMAL } from "../request/prefer.ts";
 import type { HttpRequest, Query } from "../request/request.ts";
 import { sendValue } from "./kv-read.ts";
@@ -76,10 +74,6 @@ function claimIn(header: string): Claim {
   if (token === undefined)
     throw new InputError("bad-feed", "Starling-Seen is a token of /v1/changes or `none`, perhaps followed by `; late`");
   return { token: token === "none" ? "" : token, isLate: late !== undefined };
-}
-
-export function writeTerms(api: Api, call: HttpRequest, key: RowKey, query: Query): WriteTerms {
-  return termsOf(api, writeContextOf(call, query), writeOf(call, key, query));
 }
 
 /** 200 with the new value, 204 without one, or 504 with the headers of the write that was made.
