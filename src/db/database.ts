@@ -1,3 +1,4 @@
+import { RoutedRows } from "./records/routed-rows.ts";
 import { Changes } from "./changes/changes.ts";
 import { Conflicts } from "./conflicts/conflicts.ts";
 import type { DatabaseDeps } from "./deps.ts";
@@ -20,6 +21,8 @@ export interface Database {
   readonly documents: Documents;
   /** For protocols that lay out their own data in the records that every node holds. */
   readonly rows: Rows;
+  /** The part of that which also works for buckets with a home. */
+  readonly routedRows: RoutedRows;
   /** For operations that a protocol brings along. */
   readonly router: Router;
 }
@@ -33,6 +36,7 @@ export function openDatabase(deps: DatabaseDeps): Database {
     changes: new Changes(router),
     documents: new Documents(router),
     rows: new Rows(router.everywhere),
+    routedRows: new RoutedRows(router),
     router,
   };
 }

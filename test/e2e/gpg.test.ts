@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { ClientRecord } from "./client-record.ts";
-import { freePorts, RealCluster } from "./cluster.ts";
+import { freePorts, json, RealCluster, until } from "./cluster.ts";
 import { starlingNow } from "./command.ts";
 import { missing } from "./faults.ts";
 
@@ -213,5 +213,25 @@ describe.skipIf(lacking)("the key server (skipped without gpg, sq and debian-key
     const { said } = await tryGpg("user", [...at("us"), "--refresh-keys"]);
     expect(said).toMatch(new RegExp(`unchanged: ${ids.length}\\n`));
     gpgRecord.works("the names, subkeys and expiry times of Debian's keyring come back as they went in");
+  });
+
+  test("gpg sends and fetches a key at nodes outside the home of its buckets", { timeout: 240_000 }, async () => {
+    const { url } = cluster.node("eu");
+    const home = { regions: { eu: 1 }, buckets: ["keys"], shards: 2 };
+    const isTaken = async (path: string, init: RequestInit): Promise<boolean> => (await fetch(url + path, init)).ok;
+    await until("a home is made", () => isTaken("/cluster/homes/eu", json("PUT", home)), 30_000);
+    for (const bucket of ["pgp", "pgp-index"])
+      await until(`${bucket} moves`, () => isTaken(`/v1/buckets/${bucket}/move`, json("POST", { to: "eu" })), 60_000);
+    const hasMoved = async (node: { readonly url: string }, bucket: string): Promise<boolean> => {
+      const view = (await (await fetch(`${node.url}/v1/buckets/${bucket}/move`)).json()) as Record<string, unknown>;
+      return view.to === "eu" && view.finished !== null && view.phase === null;
+    };
+    for (const bucket of ["pgp", "pgp-index"])
+      await until(`${bucket} has moved`, () => cluster.every((node) => hasMoved(node, bucket)), 90_000);
+    const hal = await newKey("hal", "Hal <hal@example.org>");
+    await gpg("hal", ...at("us"), "--send-keys", hal);
+    await gpg("ida", ...at("ap"), "--recv-keys", hal);
+    expect(await factsOf("ida", "-k")).toEqual(await factsOf("hal", "-k"));
+    expect(await gpg("ida", ...at("us"), "--with-colons", "--search-keys", "hal@example.org")).toContain(`pub:${hal}:`);
   });
 });

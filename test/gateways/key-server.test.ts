@@ -4,7 +4,7 @@ import { CERTIFICATES_MAX, SIGNATURE, UPLOAD } from "../../src/api/hkp/bodies.ts
 import { HITS_MAX, OPS_AT_ONCE } from "../../src/api/hkp/keyring.ts";
 import { UNDER_WAY_MAX } from "../../src/api/hkp/uploads.ts";
 import { bearer, type SimCluster } from "../sim/cluster.ts";
-import { sendJson, setHomeUnchecked } from "../sim/homes.ts";
+import { sendJson } from "../sim/homes.ts";
 import { field, Owner, packet, VERSION_6 } from "./owner.ts";
 import { askAt, type Reply, type Sent, withPorts } from "./ports.ts";
 
@@ -252,10 +252,4 @@ it("at r=quorum a cut-off node takes a revocation of a key that it has, and call
       await ask(c, "eu", "GET /pks/lookup?op=index&search=smith"),
     ];
     expect(replies.map(({ status }) => status)).toEqual([200, 503, 503, 503]);
-  }));
-
-it("a key server whose buckets have a home says so, and calls no key missing", () =>
-  withPorts(9, HKP, async (c) => {
-    await setHomeUnchecked(c, "eu", "pgp");
-    expect([(await send(c, "eu", ANN)).status, (await get(c, "us")).status]).toEqual([409, 409]);
   }));

@@ -7,7 +7,7 @@ import type { Config } from "../../src/runtime/config/types.ts";
 import type { Json } from "../http/harness.ts";
 import { inCluster } from "../plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
-import { founded, newestState, nodesIn, sendJson, setHome, setHomeUnchecked } from "../sim/homes.ts";
+import { founded, newestState, nodesIn, sendJson, setHome } from "../sim/homes.ts";
 import { moved } from "../sim/moves.ts";
 import { put } from "../sim/scenarios/kit.ts";
 
@@ -36,7 +36,7 @@ async function ask(c: SimCluster, method: string, path: string, body?: unknown):
 const move = (c: SimCluster, bucket: string, to: string, dryRun = false): Promise<[number, Json]> =>
   ask(c, "POST", `/v1/buckets/${bucket}/move`, { to, dryRun });
 
-it("no bucket of a gateway gets a home, by a move or by a prefix, and dry runs say so", () =>
+it("no bucket of the registry, of locks or of objects gets a home, by a move or by a prefix, and dry runs say so", () =>
   withNodes(
     async (c) => {
       expect([...GATEWAY_BUCKETS.keys()]).toEqual(["locks", ...Object.values(KEY_SERVER), SERVICES].sort());
@@ -44,7 +44,7 @@ it("no bucket of a gateway gets a home, by a move or by a prefix, and dry runs s
       const ops = [{ path: [], slot: { op: "assign", contentType: "text/plain", bytes: Uint8Array.of(1) } }] as const;
       await c.replica("us1").write({ bucket: "photos", key: BUCKET_KEY, ops, seen: "blind", author: "ada" });
       const before = newestState(c).homes;
-      for (const bucket of [...GATEWAY_BUCKETS.keys(), "photos"])
+      for (const bucket of [SERVICES, "locks", "photos"])
         for (const dryRun of [true, false]) {
           const refusal = [409, { type: bucket === "photos" ? "has-objects" : "gateway-bucket" }];
           const buckets = ["b", bucket.slice(0, -1)];
@@ -60,16 +60,6 @@ it("no bucket of a gateway gets a home, by a move or by a prefix, and dry runs s
 it("an application may give a home to its own bucket with such a name, while no node has that gateway's port", () =>
   withNodes(async (c) => {
     expect(await ask(c, "PUT", "/cluster/homes/eu", { ...EU, buckets: ["services", "p"] })).toMatchObject([200, {}]);
-  }));
-
-it("the bucket of a gateway that has a home already can move back, and its home can still be changed", () =>
-  withNodes(async (c) => {
-    const lock = async (): Promise<number> => (await ask(c, "POST", "/v1/locks/a", { ttl: "30s" }))[0];
-    await setHomeUnchecked(c, "eu", "lo");
-    expect(await lock()).toBe(409);
-    await setHome(c, "eu", { buckets: ["lo", "b"] });
-    await moved(c, "us1", "everywhere", "locks");
-    expect(await lock()).toBeLessThan(300);
   }));
 
 it("a node that replaces the only holder of a shard is told that the shard is lost", () =>

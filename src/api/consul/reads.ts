@@ -127,7 +127,7 @@ export class ConsulReads {
       ...{ Datacenter: region, NodeName: node, NodeID: roster.of(node).uuid },
       ...{ Revision: "", Server: true, Version: version },
     };
-    const Stats = { build: { version: version } };
+    const Stats = { build: { version } };
     const answers: Readonly<Record<string, unknown>> = {
       "catalog/datacenters": [region, ...owners.regionNames.filter((name) => name !== region)],
       "agent/self": { Config, Member: views.find(({ Name }) => Name === node), Stats, Meta: {} },

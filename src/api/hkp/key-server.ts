@@ -2,8 +2,9 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { fromBase64 } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { clientAddressOf, urlOf } from "../../db/addresses.ts";
+import type { KeyPage } from "../../db/records/routed-rows.ts";
 import type { Cryptography } from "../../runtime/env/cryptography.ts";
-import type { BufferedResponse } from "../../runtime/env/env.ts";
+import type { BufferedResponse, Timer } from "../../runtime/env/env.ts";
 import { ANONYMOUS, Principal } from "../../security/auth/principal.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import { Turns } from "../../storage/mutex.ts";
@@ -26,6 +27,9 @@ const NAME = "hkp";
 /** Marks a request that another node has sent here, so that no client is sent in a circle. */
 const REDIRECTED = "redirected";
 
+/** How often a node looks for what is left of forgotten certificates in homes, whose commits it doesn't see. */
+export const SWEEP_EVERY_MS = 600_000;
+
 /** An OpenPGP key server, for gpg and other clients of HKP (docs/protocols/key-server.md). */
 export class KeyServer implements Gateway {
   readonly #parts: GatewayParts;
@@ -35,6 +39,7 @@ export class KeyServer implements Gateway {
   readonly #uploads: Uploads;
   readonly #elsewhere: Elsewhere;
   #isOpen = false;
+  #sweep: Timer | undefined;
 
   constructor(parts: GatewayParts) {
     const { db, env } = parts;
@@ -46,7 +51,7 @@ export class KeyServer implements Gateway {
       verify: (signed) => turns.run(() => env.cryptography.verify(signed)),
     };
     this.#pace = new Pace(() => new Promise((resolve) => env.timers.soon(resolve)));
-    this.#keyring = new Keyring(db.rows, { cryptography, pace: this.#pace });
+    this.#keyring = new Keyring(db.routedRows, { cryptography, pace: this.#pace });
     this.#lookups = new Lookups(env, this.#keyring, this.#pace);
     this.#uploads = new Uploads(parts, this.#keyring, this.#pace);
     this.#elsewhere = new Elsewhere(parts, NAME);
@@ -67,9 +72,11 @@ export class KeyServer implements Gateway {
       if (mayBeLeft) inBackground(env, "hkp.not-erased", this.#keyring.erase(key));
     });
     inBackground(env, "hkp.not-erased", this.#eraseAll());
+    this.#sweepLater();
     closers.push(() => {
       this.#isOpen = false;
       unfollow();
+      this.#sweep?.cancel();
       return port.close();
     });
     return { [NAME]: String(port.local.port) };
@@ -77,10 +84,32 @@ export class KeyServer implements Gateway {
 
   /** A node may have stopped between a flag and its delete. */
   async #eraseAll(): Promise<void> {
-    for await (const { key } of this.#parts.db.rows.scan(BUCKET.forgotten, "")) {
-      if (!this.#isOpen) return;
-      await this.#keyring.erase(key);
+    for (let after: string | null | undefined; after !== null; ) {
+      const { keys, next }: KeyPage = await this.#parts.db.routedRows.keys(BUCKET.forgotten, "", after);
+      for (const key of keys) {
+        if (!this.#isOpen) return;
+        await this.#keyring.erase(key);
+      }
+      after = next;
     }
+  }
+
+  get #hasHome(): boolean {
+    const { rows } = this.#parts.db;
+    return !Object.values(BUCKET).every((bucket) => rows.livesHere(bucket));
+  }
+
+  #sweepLater(): void {
+    const { env } = this.#parts;
+    if (!this.#isOpen) return;
+    this.#sweep = env.timers.after(SWEEP_EVERY_MS, () => {
+      const sweep = this.#hasHome ? this.#eraseAll() : Promise.resolve();
+      inBackground(
+        env,
+        "hkp.not-erased",
+        sweep.finally(() => this.#sweepLater()),
+      );
+    });
   }
 
   readonly answerOthers: Answerer = (question) => this.#lookups.answer(JSON.parse(question) as Lookup);
@@ -167,6 +196,7 @@ export class KeyServer implements Gateway {
     const [signature] = packetsOf(await packetBytesIn(call, "keysig", SIGNATURE, this.#pace));
     if (signature?.tag !== TAG.signature) throw malformed("send a detached signature: gpg --detach-sign");
     await this.#keyring.forget(call, search.text, signature);
+    if (this.#hasHome) inBackground(this.#parts.env, "hkp.not-erased", this.#keyring.erase(search.text));
     noteAct(this.#parts, call, "hkp.forget", { fingerprint: search.text });
     return textAnswer(200, `${search.text} is forgotten\n`);
   }

@@ -1,8 +1,9 @@
-import type { Op, Row } from "../../../crdt/index.ts";
+import type { Row } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes, utf8 } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { type Change, REMOVE_ALL, type Rows, seenIn, type Writer } from "../../db/records/rows.ts";
+import type { PlainChange, PlainOp, RoutedRows } from "../../db/records/routed-rows.ts";
+import { REMOVE_ALL, seenIn, type Writer } from "../../db/records/rows.ts";
 import { addTo, CERTIFICATE_BYTES_MAX, type Certificate, PRIMARY, sizeOf } from "./certificate.ts";
 import { readKey } from "./keys.ts";
 import { BUCKET, certificateIn, ENABLE, opsToStore } from "./layout.ts";
@@ -29,10 +30,10 @@ export interface Added {
 
 /** The certificates of the cluster, in ordinary records. */
 export class Keyring {
-  readonly #records: Rows;
+  readonly #records: RoutedRows;
   readonly #parts: VettingParts;
 
-  constructor(records: Rows, parts: VettingParts) {
+  constructor(records: RoutedRows, parts: VettingParts) {
     this.#records = records;
     this.#parts = parts;
   }
@@ -71,11 +72,11 @@ export class Keyring {
     // Anybody can name somebody else's key as a subkey. Such a certificate is no answer beside the real one.
     if (own) return [own];
     const term = `${termOf(search)}/`;
-    const { rows } = await this.#records.page(BUCKET.index, term, undefined, CANDIDATES_MAX);
+    const { keys } = await this.#records.keys(BUCKET.index, term, undefined, CANDIDATES_MAX);
     const { cryptography, pace } = this.#parts;
     const hits: Certificate[] = [];
     let bytes = 0;
-    for (const { key } of rows) {
+    for (const key of keys) {
       const certificate = await this.#shown(key.slice(term.length), names);
       if (!certificate || !(await pace.finish(matches(cryptography, certificate, search)))) continue;
       bytes += sizeOf(certificate);
@@ -120,6 +121,7 @@ export class Keyring {
     const entries = terms.map((term) => ({ ...entryOf(term, fingerprint), ops: ENABLE }));
     const changes = this.#changesTo(fingerprint, row, await pace.finish(opsToStore(row, whole)));
     // The terms go with the first change after which anything new shows, because a repeated upload takes shown terms for stored.
+    // In a home they may be in other shards, and are written before it.
     const withTerms = stored.has(PRIMARY) ? 0 : changes.length - 1;
     for (const [i, change] of changes.entries()) {
       await pace.spend(TURN_BYTES * (change.ops.length / OPS_AT_ONCE));
@@ -138,7 +140,7 @@ export class Keyring {
     return [...(await pace.finish(termsOf(cryptography, whole, known, TERMS_MAX)))];
   }
 
-  #changesTo(fingerprint: string, row: Row, ops: readonly Op[]): Change[] {
+  #changesTo(fingerprint: string, row: Row, ops: readonly PlainOp[]): PlainChange[] {
     const opsMax = Math.min(this.#records.opsMax, OPS_AT_ONCE);
     const place = { bucket: BUCKET.certificates, key: fingerprint, seen: seenIn(row) };
     return Array.from({ length: Math.ceil(ops.length / opsMax) }, (_, i) => ({
@@ -189,10 +191,11 @@ export class Keyring {
     if (!(await this.#has(BUCKET.forgotten, fingerprint))) return;
     const row = await this.#rowOf(fingerprint);
     if (row.cells.size === 0) return;
-    const confirmed = await this.#records.page(BUCKET.confirmed, `${fingerprint}/`, undefined);
+    const addresses = await this.#records.keys(BUCKET.confirmed, `${fingerprint}/`, undefined);
+    const confirmed = addresses.keys.map((key) => ({ bucket: BUCKET.confirmed, key }));
     const terms = [...(await this.#termsOf(await this.#certificateIn(row)))];
     const removal = { ops: REMOVE_ALL, reason: "forgotten" };
-    const remove = (keys: readonly Pick<Change, "bucket" | "key">[]): Promise<unknown> =>
+    const remove = (keys: readonly Pick<PlainChange, "bucket" | "key">[]): Promise<unknown> =>
       this.#records.write(
         null,
         keys.map(({ bucket, key }) => ({ bucket, key, ...removal })),
@@ -200,12 +203,12 @@ export class Keyring {
     // The certificate goes last, because it is the only list of its terms.
     for (let i = 0; i < terms.length; i += TERMS_MAX)
       await remove(terms.slice(i, i + TERMS_MAX).map((term) => entryOf(term, fingerprint)));
-    for (let i = 0; i < confirmed.rows.length; i += TERMS_MAX) await remove(confirmed.rows.slice(i, i + TERMS_MAX));
+    for (let i = 0; i < confirmed.length; i += TERMS_MAX) await remove(confirmed.slice(i, i + TERMS_MAX));
     await this.#records.write(null, [{ bucket: BUCKET.certificates, key: fingerprint, seen: seenIn(row), ...removal }]);
   }
 }
 
-function entryOf(term: string, fingerprint: string): Pick<Change, "bucket" | "key"> {
+function entryOf(term: string, fingerprint: string): Pick<PlainChange, "bucket" | "key"> {
   return { bucket: BUCKET.index, key: `${term}/${fingerprint}` };
 }
 

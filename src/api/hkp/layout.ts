@@ -1,6 +1,7 @@
-import type { Op, Row } from "../../../crdt/index.ts";
+import type { Row } from "../../../crdt/index.ts";
 import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
+import type { PlainOp } from "../../db/records/routed-rows.ts";
 import { type Stored, storedIn } from "../../db/records/rows.ts";
 import { addTo, type Certificate, PRIMARY } from "./certificate.ts";
 import { type Hashing, readKey } from "./keys.ts";
@@ -9,7 +10,7 @@ import { readSignature } from "./signatures.ts";
 import type { Steps } from "./throttle.ts";
 import { unlessMalformed } from "./validation.ts";
 
-// How certificates stand in records (docs/protocols/key-server.md, Rows).
+// How certificates stand in records (docs/protocols/key-server.md, Records).
 
 export const BUCKET = {
   certificates: "pgp",
@@ -19,7 +20,7 @@ export const BUCKET = {
 } as const;
 
 const PACKET_FIELD = "packet";
-const LAYOUT: Op = { path: ["layout"], slot: { op: "assign", contentType: "application/json", bytes: utf8("1") } };
+const LAYOUT: PlainOp = { path: ["layout"], slot: { op: "assign", contentType: "application/json", bytes: utf8("1") } };
 const PART_TAGS: readonly number[] = [TAG.key, TAG.userId, TAG.photo, TAG.subkey];
 
 /** The bucket is an ordinary one, so a client of the HTTP API may have written anything. Such values are ignored. */
@@ -55,15 +56,15 @@ export function* certificateIn(hashing: Hashing, row: Row): Steps<Certificate> {
 
 /** The operations after which a row holds exactly one form of each packet of a certificate. So they also settle concurrent forms.
  *  Each packet follows its signatures, and the primary key is last, so neither a new part nor a new certificate shows before it is whole. */
-export function* opsToStore(row: Row, whole: Certificate): Steps<Op[]> {
+export function* opsToStore(row: Row, whole: Certificate): Steps<PlainOp[]> {
   const stored = groupBy(storedIn(row), ({ path }) => path.join("/"));
-  const assign = (path: readonly string[], packet: Packet): Op[] => {
+  const assign = (path: readonly string[], packet: Packet): PlainOp[] => {
     const bytes = encodePacket(packet);
     const [only, other] = stored.get(path.join("/")) ?? [];
     if (only && !other && equalBytes(only.bytes, bytes)) return [];
     return [{ path, slot: { op: "assign", contentType: "application/pgp-keys", bytes } }];
   };
-  const ops: Op[] = [];
+  const ops: PlainOp[] = [];
   const parts = [...whole].sort(([a], [b]) => Number(a === PRIMARY) - Number(b === PRIMARY));
   for (const [name, { packet, signatures }] of parts) {
     for (const [field, body] of signatures) {
@@ -76,4 +77,4 @@ export function* opsToStore(row: Row, whole: Certificate): Steps<Op[]> {
   return ops.length > 0 && !stored.has("layout") ? [LAYOUT, ...ops] : ops;
 }
 
-export const ENABLE: readonly Op[] = [{ path: [], slot: { op: "enable" } }];
+export const ENABLE: readonly PlainOp[] = [{ path: [], slot: { op: "enable" } }];

@@ -1,4 +1,4 @@
-import type { Cell, Row } from "../../../crdt/index.ts";
+import type { Cell, Dot, Row } from "../../../crdt/index.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
@@ -91,7 +91,7 @@ export class Rows {
   mustLiveHere(bucket: string): void {
     const { state } = this.#local.plane;
     const home = state && homeOf(state, bucket);
-    if (!home) return;
+    if (!home || this.livesHere(bucket)) return;
     const why = `bucket ${bucket} lives in home ${home.home}, and gateways serve only buckets that live everywhere`;
     throw new ProblemError("has-a-home", why, { status: 409 });
   }
@@ -224,9 +224,15 @@ export function storedIn(row: Row): Stored[] {
   );
 }
 
+export interface SeenDots {
+  readonly dots: readonly Dot[];
+}
+
 /** Makes a write replace exactly what was read, so that a value which came meanwhile stays. */
-export function seenIn(row: Row): WriteRequest["seen"] {
+export function seenIn(row: Row): SeenDots {
   return { dots: [...row.cells.values()].map(({ dot }) => dot) };
 }
 
-export const REMOVE_ALL: WriteRequest["ops"] = [{ path: [], removeAll: true }];
+export const REMOVE_ALL: readonly { readonly path: readonly string[]; readonly removeAll: true }[] = [
+  { path: [], removeAll: true },
+];

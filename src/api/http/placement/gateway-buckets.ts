@@ -1,5 +1,5 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { GATEWAY_BUCKETS, type Gateway } from "../../../core/metadata/gateway-buckets.ts";
+import { GATEWAY_BUCKETS, GATEWAY_HOMES_LEVEL, type Gateway } from "../../../core/metadata/gateway-buckets.ts";
 import { BUCKET_KEY } from "../../../replica/chunks/manifest.ts";
 import type { Api } from "../handler/api.ts";
 
@@ -11,7 +11,8 @@ export async function mustBeFreeOfGateways(api: Api, bucket: string, advice = ""
       status: 409,
     });
   const gateway = GATEWAY_BUCKETS.get(bucket);
-  if (gateway && (await mayBeOn(api, gateway))) throw refusal("gateway-bucket", gateway.name);
+  const mayHaveHome = gateway?.servesHomes && (api.plane.state?.featureLevel ?? 0) >= GATEWAY_HOMES_LEVEL;
+  if (gateway && !mayHaveHome && (await mayBeOn(api, gateway))) throw refusal("gateway-bucket", gateway.name);
   // Nodes would take the files of its objects for garbage.
   if ((await api.replica.read({ bucket, key: BUCKET_KEY })).row.cells.size > 0)
     throw refusal("has-objects", "the object store");

@@ -1,0 +1,242 @@
+import { z } from "zod";
+import { decodeRow, dotKey, encodeRow, parseDotKey, type Row } from "../../../crdt/index.ts";
+import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
+import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
+import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
+import { groupBy } from "../../core/kernel/group-by.ts";
+import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
+import { levelName } from "../../replica/api.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import { Principal } from "../../security/auth/principal.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { usualLevel } from "../consistency/levels.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import type { Context } from "../context.ts";
+import { type LocalShard, livesHere } from "../local-shard.ts";
+import { shardsOfPrefix, whileUnmoved } from "../router/fan-out.ts";
+import { MergedScan, type Scan } from "../router/merged-scan.ts";
+import type { Router } from "../router/router.ts";
+import type { ShardOp } from "../router/shard-op.ts";
+import { asIs, type JsonForm, jsonCodec } from "../router/wire.ts";
+import { Rows, type SeenDots, type Writer } from "./rows.ts";
+
+// Row-level access through the router, for a protocol whose buckets may have a home. It offers only what can travel to a holder: no guard,
+// and no feed of commits. Holders know these operations from feature level 4 on.
+
+export type PlainOp =
+  | { readonly path: readonly string[]; readonly removeAll: true }
+  | {
+      readonly path: readonly string[];
+      readonly slot:
+        | { readonly op: "enable" }
+        | { readonly op: "assign"; readonly contentType: string; readonly bytes: Uint8Array };
+    };
+
+/** One write. Without `seen` it replaces what the holder shows. */
+export interface PlainChange extends RowKey {
+  readonly ops: readonly PlainOp[];
+  readonly seen?: SeenDots;
+  readonly reason?: string;
+}
+
+export interface KeyPage {
+  readonly keys: readonly string[];
+  /** The key after which the next page begins; null at the end. */
+  readonly next: string | null;
+}
+
+const PAGE_KEYS = 500;
+const PAGE_BYTES = 2 ** 20;
+
+/** For reads, and for writes that no client has asked for. */
+const OWN: Context = { caller: new Principal("starling", null), requestId: "gateway", from: "" };
+
+/** The rows of buckets with or without a home. Callers check rights. Each call throws 409 `has-a-home` below feature level 4. */
+export class RoutedRows {
+  readonly #router: Router;
+  readonly #everywhere: Rows;
+
+  constructor(router: Router) {
+    this.#router = router;
+    this.#everywhere = new Rows(router.everywhere);
+    router.serve(READ);
+    router.serve(KEYS);
+    router.serve(WRITE);
+    router.serve(MEET_LEVEL);
+  }
+
+  get opsMax(): number {
+    return this.#everywhere.opsMax;
+  }
+
+  /** Waits until a holder of each shard has what the default level of the bucket's reads asks for. Throws 503 `level-not-met`. */
+  async meetReadLevel(bucket: string): Promise<void> {
+    const router = this.#router;
+    if (["node", "session"].includes(levelName(usualLevel(router.everywhere, "r", bucket)))) return;
+    await this.#reading(bucket, () =>
+      Promise.all(shardsOfPrefix(router, bucket, "").map((shard) => router.one(shard, MEET_LEVEL, OWN, { bucket }))),
+    );
+  }
+
+  read(key: RowKey): Promise<Row> {
+    return this.#reading(key.bucket, () => this.#router.one(this.#router.shardOf(key), READ, OWN, key));
+  }
+
+  /** The keys after a key, in their order. */
+  keys(bucket: string, prefix: string, after: string | undefined, limit: number = PAGE_KEYS): Promise<KeyPage> {
+    const router = this.#router;
+    const pageAt = (shard: Shard, from: string | undefined, most: number): Promise<KeyPage> =>
+      router.one(shard, KEYS, OWN, { bucket, prefix, after: from, limit: most });
+    const scanOf =
+      (shard: Shard): Scan =>
+      async (from, size) => {
+        const { keys, next } = await pageAt(shard, from, size.limit);
+        return { entries: keys.map((key) => [key, key]), next };
+      };
+    return this.#reading(bucket, async () => {
+      const shards = shardsOfPrefix(router, bucket, prefix);
+      const [only] = shards;
+      if (only && shards.length === 1) return pageAt(only, after, limit);
+      const { entries, next } = await new MergedScan(shards.map(scanOf), after).page({ limit, maxBytes: PAGE_BYTES });
+      return { keys: entries.map(([key]) => key), next };
+    });
+  }
+
+  /** The changes of one shard count together, at the default level of their first bucket. The shard of the first change is written last,
+   *  so that change counts only if all others do. A change may be made twice if a link breaks, or a bucket moves. */
+  async write(writer: Writer, changes: readonly PlainChange[]): Promise<void> {
+    const router = this.#router;
+    const context: Context = writer ? { ...OWN, caller: writer.caller, requestId: writer.id } : OWN;
+    const writeAt = ([shard, own]: readonly [Shard, readonly PlainChange[]]): Promise<null> =>
+      router.one(shard, WRITE, context, { changes: own, isOfClient: writer !== null }, { mayRepeat: true });
+    const once = async (): Promise<void> => {
+      for (const { bucket } of changes) this.#mustBeServed(bucket);
+      const [last, ...others] = [...groupBy(changes, (change) => router.shardOf(change).number).values()].map(
+        (own) => [router.shardOf(own[0] as PlainChange), own] as const,
+      );
+      if (others.length > 0) await Promise.all(others.map(writeAt));
+      if (last) await writeAt(last);
+    };
+    await once().catch((error: unknown) => (error instanceof Moved ? once() : Promise.reject(error)));
+  }
+
+  async #reading<T>(bucket: string, read: () => Promise<T>): Promise<T> {
+    this.#mustBeServed(bucket);
+    return this.#router.everywhere.plane.state?.homes.size ? whileUnmoved(this.#router, read) : read();
+  }
+
+  #mustBeServed(bucket: string): void {
+    const level = this.#router.everywhere.plane.state?.featureLevel ?? 0;
+    if (level < GATEWAY_HOMES_LEVEL) this.#everywhere.mustLiveHere(bucket);
+  }
+}
+
+// ---- at the holder
+
+/** A gateway decides by itself what to do while the data without a home is old. Of a shard it can't know that. */
+async function readable(local: LocalShard, bucket: string): Promise<Rows> {
+  if (local.shard.number !== EVERYWHERE.number) await mustBeReadable(local);
+  return rowsOf(local, [{ bucket }]);
+}
+
+function rowsOf(local: LocalShard, places: readonly Pick<RowKey, "bucket">[]): Rows {
+  if (!places.every(({ bucket }) => livesHere(local, bucket))) throw new Moved();
+  return new Rows(local);
+}
+
+const keySchema = z.object({ bucket: z.string(), key: z.string() });
+const NOTHING = asIs(z.null());
+
+const READ: ShardOp<RowKey, Row> = {
+  name: "rows-read",
+  isRead: true,
+  codec: jsonCodec<RowKey, Row>(asIs(keySchema), {
+    encode: (row) => toBase64Url(encodeRow(row)),
+    decode: (json) => decodeRow(fromBase64Url(parseBody(z.string(), json))),
+  }),
+  run: async (local, _, key) => (await readable(local, key.bucket)).read(key),
+};
+
+const rangeSchema = z.object({
+  bucket: z.string(),
+  prefix: z.string(),
+  after: z.string().optional(),
+  limit: z.int().min(1),
+});
+
+const KEYS: ShardOp<z.infer<typeof rangeSchema>, KeyPage> = {
+  name: "rows-keys",
+  isRead: true,
+  codec: jsonCodec(
+    asIs(rangeSchema),
+    asIs<KeyPage>(z.object({ keys: z.array(z.string()), next: z.string().nullable() })),
+  ),
+  async run(local, _, { bucket, prefix, after, limit }) {
+    const { rows, next } = await (await readable(local, bucket)).page(bucket, prefix, after, limit);
+    return { keys: rows.map(({ key }) => key), next: next?.key ?? null };
+  },
+};
+
+const MEET_LEVEL: ShardOp<Pick<RowKey, "bucket">, null> = {
+  name: "rows-meet-level",
+  isRead: true,
+  codec: jsonCodec(asIs(keySchema.pick({ bucket: true })), NOTHING),
+  async run(local, _, { bucket }) {
+    await rowsOf(local, [{ bucket }]).meetReadLevel(bucket);
+    return null;
+  },
+};
+
+interface Write {
+  readonly changes: readonly PlainChange[];
+  /** Only the write of a client waits for its level. */
+  readonly isOfClient: boolean;
+}
+
+const path = z.array(z.string());
+const slotSchema = z.union([
+  z.object({ op: z.literal("enable") }),
+  z.object({
+    op: z.literal("assign"),
+    contentType: z.string(),
+    bytes: z.string().transform((text) => fromBase64Url(text)),
+  }),
+]);
+const writeSchema = z.object({
+  isOfClient: z.boolean(),
+  changes: z.array(
+    keySchema.extend({
+      ops: z.array(z.union([z.object({ path, removeAll: z.literal(true) }), z.object({ path, slot: slotSchema })])),
+      seen: z.object({ dots: z.array(z.string().transform((text) => parseDotKey(text))) }).exactOptional(),
+      reason: z.string().exactOptional(),
+    }),
+  ),
+});
+
+const WRITE_FORM: JsonForm<Write> = {
+  encode: ({ changes, isOfClient }) => ({
+    isOfClient,
+    changes: changes.map(({ bucket, key, ops, seen, reason }) => ({
+      bucket,
+      key,
+      ops: ops.map((op) =>
+        "slot" in op && op.slot.op === "assign"
+          ? { ...op, slot: { ...op.slot, bytes: toBase64Url(op.slot.bytes) } }
+          : op,
+      ),
+      seen: seen && { dots: seen.dots.map(dotKey) },
+      reason,
+    })),
+  }),
+  decode: (json) => parseBody(writeSchema, json),
+};
+
+const WRITE: ShardOp<Write, null> = {
+  name: "rows-write",
+  isRead: false,
+  codec: jsonCodec(WRITE_FORM, NOTHING),
+  async run(local, { caller, requestId }, { changes, isOfClient }) {
+    await rowsOf(local, changes).write(isOfClient ? { caller, id: requestId } : null, changes);
+    return null;
+  },
+};
