@@ -1,11 +1,12 @@
-import { RoutedRows } from "./records/routed-rows.ts";
 import { Changes } from "./changes/changes.ts";
 import { Conflicts } from "./conflicts/conflicts.ts";
 import type { DatabaseDeps } from "./deps.ts";
 import { Documents } from "./documents/documents.ts";
 import { openEverywhere } from "./local-shard.ts";
 import { Ranges } from "./ranges/ranges.ts";
+import { Locks } from "./records/locks.ts";
 import { Records } from "./records/records.ts";
+import { RoutedRows } from "./records/routed-rows.ts";
 import { Rows } from "./records/rows.ts";
 import { Router } from "./router/router.ts";
 
@@ -19,6 +20,7 @@ export interface Database {
   readonly conflicts: Conflicts;
   readonly changes: Changes;
   readonly documents: Documents;
+  readonly locks: Locks;
   /** For protocols that lay out their own data in the records that every node holds. */
   readonly rows: Rows;
   /** The part of that which also works for buckets with a home. */
@@ -35,6 +37,7 @@ export function openDatabase(deps: DatabaseDeps): Database {
     conflicts: new Conflicts(router),
     changes: new Changes(router),
     documents: new Documents(router),
+    locks: new Locks(router),
     rows: new Rows(router.everywhere),
     routedRows: new RoutedRows(router),
     router,

@@ -1,6 +1,8 @@
 import { expect, it } from "vitest";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { clientAt } from "../homes/records-kit.ts";
+import { nodesIn, setHome } from "../sim/homes.ts";
+import { moved } from "../sim/moves.ts";
 import { withPorts } from "./ports.ts";
 
 const TTL = { ttl: "10s" };
@@ -26,6 +28,31 @@ it("a lock has one holder until its lease ends, and any node renews and releases
     expect((await eu("POST /v1/locks/job", TTL)).status).toBe(200);
     for (const ttl of ["999ms", "25h"]) expect((await eu("POST /v1/locks/other", { ttl })).status).toBe(400);
   }));
+
+it("a lock keeps its holder while its bucket moves to a home and back, and a node outside the home serves it", () =>
+  withPorts(
+    1,
+    {},
+    async (c) => {
+      const [eu, us] = [clientAt(c, "eu1"), clientAt(c, "us1")];
+      const long = { ttl: "1h" };
+      const { lease } = (await us("POST /v1/locks/job", { ...long, holder: "ann" })).json;
+      await setHome(c, "eu", { buckets: ["b"], regions: { eu: 3 }, shards: 2 });
+      await moved(c, "us1", "eu", "locks");
+      for (const node of [eu, us])
+        expect(await node("POST /v1/locks/job", long)).toMatchObject({
+          status: 409,
+          json: { type: "lock-held", holder: "ann" },
+        });
+      expect((await us("PUT /v1/locks/job", { ...long, lease })).json).toMatchObject({ lease, holder: "ann" });
+      expect((await us(`DELETE /v1/locks/job?lease=${lease}`)).status).toBe(204);
+      expect((await us("POST /v1/locks/job", { ...long, holder: "bob" })).status).toBe(200);
+      expect((await us("GET /v1/locks/job")).json.claims).toMatchObject([{ holder: "bob" }]);
+      await moved(c, "us1", "everywhere", "locks");
+      expect((await eu("POST /v1/locks/job", long)).json).toMatchObject({ type: "lock-held", holder: "bob" });
+    },
+    { nodes: nodesIn({ eu: 3, us: 1 }) },
+  ));
 
 it("the smaller side of a cut gets no lock, unless it asks for a weaker level: then both sides have it", () =>
   withPorts(2, {}, async (c) => {

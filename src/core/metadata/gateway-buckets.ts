@@ -16,7 +16,7 @@ export interface Gateway {
   readonly servesHomes: boolean;
 }
 
-const LOCKS: Gateway = { name: "advisory locks", ports: [], servesHomes: false };
+const LOCKS: Gateway = { name: "advisory locks", ports: [], servesHomes: true };
 const KEY_SERVER: Gateway = { name: "the key server", ports: ["hkp.bind"], servesHomes: true };
 const SERVICES: Gateway = { name: "the registry of services", ports: ["consul.bind", "dns.bind"], servesHomes: false };
 

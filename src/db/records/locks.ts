@@ -1,36 +1,33 @@
-import { z } from "@hono/zod-openapi";
-import type { Op, Row } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { notMet, waitsFor } from "../../../db/consistency/durability.ts";
-import { writeLevel } from "../../../db/consistency/levels.ts";
-import { mustBeReadable } from "../../../db/consistency/readiness.ts";
-import { meetSession } from "../../../db/consistency/session.ts";
-import { wroteOf } from "../../../db/consistency/write-position.ts";
-import { checkKey } from "../../../db/keys.ts";
-import { livesHere, partitionOfKey } from "../../../db/local-shard.ts";
-import { check } from "../../../db/values/validate.ts";
-import type { WriteRequest } from "../../../replica/api.ts";
-import { parseDurationMs } from "../../../runtime/config/units.ts";
-import type { RowKey } from "../../../storage/store.ts";
-import { type Api, rfc3339 } from "../handler/api.ts";
-import { checkType, readJson } from "../request/body.ts";
-import { contextOf } from "../request/context.ts";
-import { checkParameters, type HttpRequest, parseQuery, type Query } from "../request/request.ts";
+import { z } from "zod";
+import type { Op, Row } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { toHex, utf8 } from "../../core/kernel/bytes.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
+import type { WriteRequest } from "../../replica/api.ts";
+import { Unavailable } from "../../replica/api.ts";
+import { parseDurationMs } from "../../runtime/config/units.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { notMet, waitsFor } from "../consistency/durability.ts";
+import { writeLevel } from "../consistency/levels.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import { meetSession } from "../consistency/session.ts";
+import { wroteOf } from "../consistency/write-position.ts";
+import type { Context } from "../context.ts";
+import { checkKey } from "../keys.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { livesHere, partitionOfKey } from "../local-shard.ts";
+import type { Router } from "../router/router.ts";
+import type { ShardOp } from "../router/shard-op.ts";
+import { asIs, jsonCodec } from "../router/wire.ts";
+import { rfc3339 } from "../values/rfc3339.ts";
+import { atOneShard } from "./one-shard.ts";
 
 // A lock is a map of claims. A client writes its claim to a quorum, then reads a quorum, and has the lock if it finds no other claim.
 // Of two clients, at least one reads after the other has written, so at most one succeeds. No leader is needed (I10).
 
-const BUCKET = "locks";
-const LEVELS: readonly string[] = ["quorum", "local-quorum", "node"];
+export const LOCKS_BUCKET = "locks";
 const TTL_MS = { min: 1_000, max: 86_400_000 };
-const BODY_BYTES = 4_096;
-
-const leaseId = z.string().regex(/^[0-9a-f]{32}$/, "must be the lease of an earlier answer");
-const ttl = z.string().max(32).openapi({ description: "How long the lease lasts, from 1s to 24h." });
-export const acquireRequest = z.strictObject({ ttl, holder: z.string().max(256).optional() }).openapi("LockRequest");
-export const renewRequest = z.strictObject({ ttl, lease: leaseId }).openapi("LeaseRequest");
 
 const claimSchema = z.object({ layout: z.literal(1), holder: z.string(), untilMs: z.number().min(0).max(8e15) });
 
@@ -59,40 +56,115 @@ const viewOf = ({ holder, untilMs }: Claim): { holder: string; expires: string }
   expires: rfc3339(untilMs),
 });
 
-/** One request about one lock. */
-export class Lock {
-  readonly #api: Api;
-  readonly #call: HttpRequest;
-  readonly #key: RowKey;
-  readonly #query: Query;
+const requestSchema = z.discriminatedUnion("action", [
+  z.object({ action: z.literal("claims") }),
+  z.object({ action: z.literal("acquire"), lease: z.string(), holder: z.string(), ttlMs: z.number() }),
+  z.object({ action: z.literal("renew"), lease: z.string(), ttlMs: z.number() }),
+  z.object({ action: z.literal("release"), lease: z.string() }),
+]);
+type LockRequest = z.infer<typeof requestSchema>;
 
-  constructor(api: Api, call: HttpRequest, name: string) {
-    call.caller.must(call.method === "GET" || call.method === "HEAD" ? "read" : "write", BUCKET);
-    const query = parseQuery(call.search);
-    checkParameters(query, ["level", "timeoutMs", ...(call.method === "DELETE" ? ["lease"] : [])]);
-    const level = query.get("level") ?? "quorum";
-    if (!LEVELS.includes(level)) throw new InputError("bad-level", `the level of a lock is ${LEVELS.join(", ")}`);
-    if (!livesHere(api, BUCKET))
-      throw new ProblemError("has-a-home", `bucket ${BUCKET} must live everywhere`, { status: 409 });
-    this.#api = api;
-    this.#call = call;
-    this.#key = { bucket: BUCKET, key: checkKey(name, api.config.limits.keyBytes) };
-    this.#query = new Map([...query, ["r", level], ["w", level]]);
+const heldSchema = z.object({ holder: z.string(), expires: z.string() });
+const viewSchema = z.union([
+  z.object({ lock: z.string(), claims: z.array(heldSchema) }),
+  z.object({ lock: z.string(), lease: z.string(), ...heldSchema.shape }),
+  z.null(),
+]);
+export type LockView = z.infer<typeof viewSchema>;
+
+/** All steps of a request run at one replica, so its quorums are those of the lock's shard. */
+const LOCK: ShardOp<{ readonly name: string; readonly request: LockRequest }, LockView> = {
+  name: "lock",
+  isRead: false,
+  codec: jsonCodec(asIs(z.object({ name: z.string(), request: requestSchema })), asIs(viewSchema)),
+  run(local, context, { name, request }) {
+    const lock = new Lock(local, context, name);
+    switch (request.action) {
+      case "claims":
+        return lock.claims();
+      case "acquire":
+        return lock.acquire(request.lease, request.holder, request.ttlMs);
+      case "renew":
+        return lock.renew(request.lease, request.ttlMs);
+      case "release":
+        return lock.release(request.lease);
+    }
+  },
+};
+
+/** Advisory locks with leases. The context's read and write levels say whose agreement a lock needs. */
+export class Locks {
+  readonly #router: Router;
+
+  constructor(router: Router) {
+    this.#router = router;
+    router.serve(LOCK);
+  }
+
+  claims(context: Context, name: string): Promise<LockView> {
+    return this.#run(context, name, { action: "claims" });
+  }
+
+  /** A request with an idempotency key gets the same lease when it is repeated, at any node. */
+  async acquire(context: Context, name: string, ttl: string, holder: string = context.caller.name): Promise<LockView> {
+    const { env } = this.#router.everywhere;
+    const { caller, idempotencyKey: named } = context;
+    const bytes = named === undefined ? env.secretBytes(16) : env.sha256(utf8(JSON.stringify([caller.name, named])));
+    const lease = toHex(bytes.subarray(0, 16));
+    return this.#run(context, name, { action: "acquire", lease, holder, ttlMs: ttlMsOf(ttl) });
+  }
+
+  async renew(context: Context, name: string, ttl: string, lease: string): Promise<LockView> {
+    return this.#run(context, name, { action: "renew", lease, ttlMs: ttlMsOf(ttl) });
+  }
+
+  async release(context: Context, name: string, lease: string): Promise<void> {
+    await this.#run(context, name, { action: "release", lease });
+  }
+
+  async #run(context: Context, name: string, request: LockRequest): Promise<LockView> {
+    const router = this.#router;
+    const { config, plane } = router.everywhere;
+    const isRead = request.action === "claims";
+    context.caller.must(isRead ? "read" : "write", LOCKS_BUCKET);
+    if (!livesHere(router.everywhere, LOCKS_BUCKET) && (plane.state?.featureLevel ?? 0) < GATEWAY_HOMES_LEVEL)
+      throw new ProblemError("has-a-home", `bucket ${LOCKS_BUCKET} must live everywhere`, { status: 409 });
+    const key = { bucket: LOCKS_BUCKET, key: checkKey(name, config.limits.keyBytes) };
+    return atOneShard(
+      router,
+      () => router.shardOf(key),
+      LOCK,
+      context,
+      { name, request },
+      isRead ? { mayRepeat: true } : {},
+    );
+  }
+}
+
+/** One request about one lock, at a replica. */
+class Lock {
+  readonly #local: LocalShard;
+  readonly #context: Context;
+  readonly #key: RowKey;
+
+  constructor(local: LocalShard, context: Context, name: string) {
+    this.#local = local;
+    this.#context = context;
+    this.#key = { bucket: LOCKS_BUCKET, key: name };
   }
 
   get #nowMs(): number {
-    return this.#api.env.clock.wallMs();
+    return this.#local.env.clock.wallMs();
   }
 
-  async claims(): Promise<unknown> {
+  async claims(): Promise<LockView> {
     const live = claimsIn(await this.#read()).filter((claim) => this.#blocks(claim));
     const latest = live.filter((claim) => live.find(({ lease }) => lease === claim.lease) === claim);
     return { lock: this.#key.key, claims: latest.map(viewOf) };
   }
 
-  async acquire(): Promise<unknown> {
-    const { holder = this.#call.caller.name, ...body } = await this.#body(acquireRequest);
-    const claim = { lease: this.#newLease(), holder, untilMs: this.#nowMs + ttlMsOf(body.ttl) };
+  async acquire(own: string, holder: string, ttlMs: number): Promise<LockView> {
+    const claim = { lease: own, holder, untilMs: this.#nowMs + ttlMs };
     const mustBeFree = (row: Row): void => {
       const other = claimsIn(row).find((one) => one.lease !== claim.lease && this.#blocks(one));
       if (!other) return;
@@ -113,16 +185,14 @@ export class Lock {
       if (this.#nowMs >= claim.untilMs) throw leaseLost();
     } catch (error) {
       // A claim that failed would keep others out. But the first try of a repeated request may have got the lock.
-      if (!isRepeated) await this.#api.replica.write(this.#requestOf([removalOf(claim.lease)], "blind"));
+      if (!isRepeated) await this.#local.replica.write(this.#requestOf([removalOf(claim.lease)], "blind"));
       throw error;
     }
     return this.#leaseView(claim);
   }
 
   /** Nobody else can get the lock if the new end is on a quorum before the old end has come. */
-  async renew(): Promise<unknown> {
-    const { lease, ttl: asked } = await this.#body(renewRequest);
-    const ttlMs = ttlMsOf(asked);
+  async renew(lease: string, ttlMs: number): Promise<LockView> {
     const untilMs = this.#nowMs + ttlMs;
     const row = await this.#read();
     const old = claimsIn(row).find((claim) => claim.lease === lease);
@@ -135,56 +205,46 @@ export class Lock {
     return this.#leaseView(claim);
   }
 
-  async release(): Promise<void> {
-    const lease = check(leaseId, this.#query.get("lease"), "bad-parameter");
+  async release(lease: string): Promise<null> {
     await this.#write([removalOf(lease)], await this.#read());
+    return null;
   }
 
   /** The holder's clock may be behind, and this node's clock ahead. */
   #blocks({ untilMs }: Claim): boolean {
-    return this.#nowMs < untilMs + 2 * this.#api.config.clock.maxDriftMs;
-  }
-
-  /** A repeated request gets the same lease, at any node. */
-  #newLease(): string {
-    const { env } = this.#api;
-    const named = this.#call.headers.get("idempotency-key");
-    const bytes =
-      named === null ? env.secretBytes(16) : env.sha256(utf8(JSON.stringify([this.#call.caller.name, named])));
-    return toHex(bytes.subarray(0, 16));
-  }
-
-  async #body<T>(schema: z.ZodType<T>): Promise<T> {
-    checkType(this.#call, ["application/json"]);
-    return check(schema, await readJson(this.#call, BODY_BYTES), "bad-lock");
+    return this.#nowMs < untilMs + 2 * this.#local.config.clock.maxDriftMs;
   }
 
   async #read(): Promise<Row> {
-    const api = this.#api;
-    await mustBeReadable(api);
-    await meetSession(api, contextOf(this.#call, this.#query), {
-      bucket: BUCKET,
-      partition: () => partitionOfKey(api, this.#key),
+    const local = this.#local;
+    await mustBeReadable(local);
+    await meetSession(local, this.#context, {
+      bucket: LOCKS_BUCKET,
+      partition: () => partitionOfKey(local, this.#key),
     });
-    return (await api.replica.read(this.#key)).row;
+    const { row } = await local.replica.read(this.#key);
+    // The old home deletes its copy, and knows nothing of claims in the new one.
+    if (!livesHere(local, LOCKS_BUCKET))
+      throw new Unavailable("moved", `bucket ${LOCKS_BUCKET} has just moved: try again`);
+    return row;
   }
 
   #requestOf(ops: readonly Op[], seen: WriteRequest["seen"]): WriteRequest {
-    return { ...this.#key, ops, seen, author: this.#call.caller.name, requestId: this.#call.id };
+    return { ...this.#key, ops, seen, author: this.#context.caller.name, requestId: this.#context.requestId };
   }
 
   /** @param read a claim that was renewed since this row was read is not removed */
   async #write(ops: readonly Op[], read: Row, guard?: (row: Row) => void): Promise<void> {
-    const api = this.#api;
-    const awaited = writeLevel(api, contextOf(this.#call, this.#query), BUCKET);
+    const local = this.#local;
+    const awaited = writeLevel(local, this.#context, LOCKS_BUCKET);
     const request = this.#requestOf(ops, { dots: [...read.cells.values()].map(({ dot }) => dot) });
     // The record outlives each lease, and then goes by itself.
     const life = ops.some((op) => "slot" in op) ? { life: { ttlMs: 2 * TTL_MS.max } } : {};
-    const wrote = wroteOf(await api.replica.write({ ...request, ...life, ...(guard && { guard }) }));
-    if ((await waitsFor(api, awaited, [wrote], wrote.isNew)) === false) throw notMet(api, awaited, [wrote]);
+    const wrote = wroteOf(await local.replica.write({ ...request, ...life, ...(guard && { guard }) }));
+    if ((await waitsFor(local, awaited, [wrote], wrote.isNew)) === false) throw notMet(local, awaited, [wrote]);
   }
 
-  #leaseView(claim: Claim): unknown {
+  #leaseView(claim: Claim): LockView {
     return { lock: this.#key.key, lease: claim.lease, ...viewOf(claim) };
   }
 }

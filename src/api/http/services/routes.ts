@@ -1,13 +1,42 @@
+import { z } from "@hono/zod-openapi";
+import { InputError } from "../../../core/kernel/assert.ts";
 import { utf8 } from "../../../core/kernel/bytes.ts";
+import type { Context } from "../../../db/context.ts";
+import { LOCKS_BUCKET } from "../../../db/records/locks.ts";
+import { check } from "../../../db/values/validate.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { get, type Route } from "../handler/route.ts";
 import { linesResponse } from "../records/export.ts";
+import { checkType, readJson } from "../request/body.ts";
+import { contextOf } from "../request/context.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
-import { acquireRequest, Lock, renewRequest } from "./locks.ts";
 
 const LOCK = "/v1/locks/{id}";
 const LEVEL = ["level", "timeoutMs"];
 const NOT_MET = { 504: "`level-not-met`: too few nodes can be reached" };
+
+const LEVELS: readonly string[] = ["quorum", "local-quorum", "node"];
+const BODY_BYTES = 4_096;
+
+const leaseId = z.string().regex(/^[0-9a-f]{32}$/, "must be the lease of an earlier answer");
+const ttl = z.string().max(32).openapi({ description: "How long the lease lasts, from 1s to 24h." });
+const acquireRequest = z.strictObject({ ttl, holder: z.string().max(256).optional() }).openapi("LockRequest");
+const renewRequest = z.strictObject({ ttl, lease: leaseId }).openapi("LeaseRequest");
+
+/** Refuses a caller without the right before its body is read. */
+function lockContextOf(call: HttpRequest): Context {
+  call.caller.must(call.method === "GET" || call.method === "HEAD" ? "read" : "write", LOCKS_BUCKET);
+  const query = parseQuery(call.search);
+  checkParameters(query, [...LEVEL, ...(call.method === "DELETE" ? ["lease"] : [])]);
+  const level = query.get("level") ?? "quorum";
+  if (!LEVELS.includes(level)) throw new InputError("bad-level", `the level of a lock is ${LEVELS.join(", ")}`);
+  return { ...contextOf(call, query), readLevel: level, writeLevel: level };
+}
+
+async function lockBodyOf<T>(call: HttpRequest, schema: z.ZodType<T>): Promise<T> {
+  checkType(call, ["application/json"]);
+  return check(schema, await readJson(call, BODY_BYTES), "bad-lock");
+}
 
 const SLICE_CHARS = 256 * 2 ** 10;
 
@@ -26,6 +55,7 @@ async function* slicesOf({ env }: Api, instances: readonly unknown[]): AsyncGene
 
 /** The routes for the registry of services, and for locks. */
 export function serviceRoutes(api: Api): Route[] {
+  const { locks } = api.db;
   const json = (call: HttpRequest, value: unknown): Response =>
     new Response(JSON.stringify(value), { headers: { ...baseHeaders(api, call), "content-type": "application/json" } });
   return [
@@ -44,7 +74,9 @@ export function serviceRoutes(api: Api): Route[] {
       query: ["service"],
     },
     {
-      ...get(LOCK, "Says who holds a lock", async (call, id) => json(call, await new Lock(api, call, id).claims())),
+      ...get(LOCK, "Says who holds a lock", async (call, id) =>
+        json(call, await locks.claims(lockContextOf(call), id)),
+      ),
       id: "getLock",
       right: "read some",
       response: "services.lock",
@@ -58,7 +90,11 @@ export function serviceRoutes(api: Api): Route[] {
       headers: ["Idempotency-Key"],
       body: { "application/json": acquireRequest },
       answers: { 200: "the lease", 409: "`lock-held`", ...NOT_MET },
-      handle: async (call, id) => json(call, await new Lock(api, call, id).acquire()),
+      handle: async (call, id) => {
+        const context = lockContextOf(call);
+        const { ttl, holder } = await lockBodyOf(call, acquireRequest);
+        return json(call, await locks.acquire(context, id, ttl, holder));
+      },
     },
     {
       ...{ method: "put", path: LOCK, summary: "Renews the lease of a lock", query: LEVEL },
@@ -67,7 +103,11 @@ export function serviceRoutes(api: Api): Route[] {
       response: "services.lease",
       body: { "application/json": renewRequest },
       answers: { 200: "the lease", 409: "`lease-lost`", ...NOT_MET },
-      handle: async (call, id) => json(call, await new Lock(api, call, id).renew()),
+      handle: async (call, id) => {
+        const context = lockContextOf(call);
+        const { ttl, lease } = await lockBodyOf(call, renewRequest);
+        return json(call, await locks.renew(context, id, ttl, lease));
+      },
     },
     {
       ...{ method: "delete", path: LOCK, summary: "Gives a lock back", query: ["lease", ...LEVEL] },
@@ -75,7 +115,8 @@ export function serviceRoutes(api: Api): Route[] {
       right: "write some",
       answers: { 204: "the lease has ended", ...NOT_MET },
       handle: async (call, id) => {
-        await new Lock(api, call, id).release();
+        const context = lockContextOf(call);
+        await locks.release(context, id, check(leaseId, parseQuery(call.search).get("lease"), "bad-parameter"));
         return new Response(null, { status: 204, headers: baseHeaders(api, call) });
       },
     },
