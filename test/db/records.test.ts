@@ -175,7 +175,11 @@ describe.each(SETUPS)("$name", (setup) => {
       db.router.shardOf({ bucket: "b", key }).number === db.router.shardOf(counter).number;
     const hold = { bucket: "b", key: [..."abcdefghijklmnop"].find(isBeside) ?? "" };
     await db.records.write(ANYBODY, { ...counter, change: opsFrom([{ op: "bound", value: 5, min: 0 }], 1) });
-    const taken = await db.records.hold(ANYBODY, { ...hold, ttlMs: 60_000, action: { op: "take", counter, by: 2 } });
+    const taken = await db.records.hold(contextWith({ idempotencyKey: "take" }), {
+      ...hold,
+      ttlMs: 60_000,
+      action: { op: "take", counter, by: 2 },
+    });
     expect(await valueIn(opened, "seats")).toBe("3");
     const { view } = await db.records.get(ANYBODY, hold);
     const { headers } = await node.call("GET", `/v1/kv/b/${hold.key}`);
