@@ -75,8 +75,8 @@ export interface Place {
   readonly counted: number;
   /** The largest value that the node takes. Older nodes don't say. */
   readonly valueBytesMax?: number | undefined;
-  /** The last records that this device has deleted, in case that a restore brings them back. */
-  readonly deleted?: readonly Told[];
+  /** What this device has done to the last records that have left the copy, in case that a restore loses it. */
+  readonly departed?: readonly Told[];
 }
 
 /** How far the queue was sent. */
@@ -96,6 +96,10 @@ export interface Sending {
   readonly clock?: Clock | undefined;
   /** Names the last batch that was taken. A node takes the next one only after it. */
   readonly after?: string | undefined;
+  /** The number of the last edit that was taken. */
+  readonly takenTo?: number;
+  /** A node has taken later batches although it may lack the edits up to `from`. A mark up to `to` doesn't show that these are there. */
+  readonly gaps?: readonly (readonly [from: number, to: number])[];
   /** This state as it was before the last batch was taken. If the feed doesn't tell that batch, the sender goes back to it. */
   readonly taken?: Sending | undefined;
 }

@@ -5,8 +5,6 @@ import { plain } from "../typed-values.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Part, Path, Saw } from "./device.ts";
 
-/** The refusals after which the person decides on what shows now. */
-const DECIDED_ANEW = /seen-lost|restored/;
 // Maps nest so deep, and nodes compare no deeper.
 const DEPTH_MAX = 16;
 
@@ -27,7 +25,8 @@ export function removes(op: Op): boolean {
 export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: Edit): Omit<Edit, "n" | "parts"> {
   const { place, sending, device } = copy;
   const made = { name: device.newName(), atMs: device.nowMs(), clock: sending.clock, repeats: old?.repeats };
-  if (old && !DECIDED_ANEW.test(old.refusal?.slug ?? ""))
+  // After these refusals, the person decides on what shows now.
+  if (old && !old.repeats && old.refusal?.slug !== "seen-lost")
     return { ...made, seen: old.seen, counted: old.counted, saw: old.saw };
   // An edit that waits may hide what the feed has told since. An edit of the same place has seen no more than that one.
   const waiting = first && first.seen !== place.token ? copy.queue : [];

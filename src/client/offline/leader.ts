@@ -1,4 +1,5 @@
 import { StarlingError } from "../errors.ts";
+import { numberIn } from "./batch.ts";
 import { type Ask, type Link, OTHER_RIGHTS } from "./connection.ts";
 import type { Copy } from "./copy.ts";
 import type { News, Status, Told } from "./device.ts";
@@ -214,13 +215,20 @@ export class Leader {
       const last = copy.queue.findLast(({ name }) => marks.some((mark) => mark.endsWith(name)));
       // Without the right to a feed, nothing will tell the edits that nodes have taken.
       const counted = Math.max(copy.place.counted, isWhole && !token ? copy.sending.answered : (last?.n ?? 0));
-      const deleted = noteOwn(copy, told, counted);
+      const departed = noteOwn(copy, told, counted);
       const records = [...told.values()].filter((record) => {
         const old = copy.records.get(record.key);
         return old ? JSON.stringify(record) !== JSON.stringify(old) : record.type;
       });
       const gone = copy.queue.filter(({ refusal }) => marks.includes(refusal?.batch as string));
+      // A gap ends when the batch that was missing has arrived, with its mark.
+      const { gaps = [] } = copy.sending;
+      const [from, to] = gaps.at(-1) ?? [];
+      const isFilled = to === Infinity && marks.some((mark) => numberIn(mark) === from);
       return {
+        ...(isFilled && {
+          sending: { ...copy.sending, gaps: [...gaps.slice(0, -1), [from as number, counted] as const] },
+        }),
         records,
         isWhole,
         gone,
@@ -229,7 +237,7 @@ export class Leader {
           counted,
           serial: copy.place.serial + 1,
           valueBytesMax: this.#valueBytesMax,
-          deleted: isWhole && !token ? [] : deleted,
+          departed,
         },
       };
     });

@@ -6,34 +6,43 @@ import type { Copy } from "./copy.ts";
 import type { Edit, OwnOp, Refusal, Told } from "./device.ts";
 import { placeOf } from "./edit-context.ts";
 
-const LACKS = "the cluster was restored from a backup that lacks this work";
-/** The operations that a device remembers of each record, and the deleted records. Operations that a later one has replaced don't count. */
+const LACKS = { slug: "restored", detail: "the cluster was restored from a backup that lacks this work" };
+const MAY_LACK = { slug: "outcome-unknown", detail: "the cluster was restored from a backup that may lack this work" };
+/** The operations that a device remembers of each record, and of all records that have left the copy. Those that a later one has replaced
+ *  don't count. */
 const OWN_MAX = 200;
 
 type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly OwnOp[] };
 
 const isDelete = ({ op }: OwnOp): boolean => op.op === "delete";
 
-/** Notes in each record that the feed tells what this device has done to it. Returns the records that this device has deleted. */
+/** Notes in each record that the feed tells what this device has done to it. Returns these notes for records that have left the copy. */
 export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number): Told[] {
-  const deleted = new Map(copy.place.deleted?.map((record) => [record.key, record]));
+  const departed = new Map(copy.place.departed?.map((record) => [record.key, record]));
+  const before = (key: string): Told => copy.records.get(key) ?? departed.get(key) ?? { key };
   for (const [key, record] of told) {
-    const { own, forgotten } = copy.records.get(key) ?? deleted.get(key) ?? {};
+    const { own, forgotten } = before(key);
     if (own) told.set(key, { ...record, own: record.own ?? own, forgotten });
   }
   for (const { n, atMs, parts, refusal, saw, repeats } of counted > copy.place.counted ? copy.queue : [])
     for (const { key, ops, ttl } of saw && !refusal && n > copy.place.counted && n <= counted ? parts : []) {
-      const record = told.get(key);
-      if (!record) continue;
+      const record = told.get(key) ?? before(key);
       let own = record.own ?? [];
       for (const [at, op] of ops.entries()) own = [...outlasting(own, op), { ...repeats?.[at], n, atMs, op, ttl }];
       told.set(key, { ...record, own: own.slice(-OWN_MAX), forgotten: own.at(-OWN_MAX - 1)?.n ?? record.forgotten });
     }
   for (const { key, type, own } of told.values()) {
-    deleted.delete(key);
-    if (!type && own?.some(isDelete)) deleted.set(key, { key, own: own.filter(isDelete) });
+    departed.delete(key);
+    if (!type && own?.length) departed.set(key, { key, own });
   }
-  return [...deleted.values()].slice(-OWN_MAX);
+  let room = OWN_MAX;
+  return [...departed.values()]
+    .reverse()
+    .filter(({ own = [] }) => {
+      room -= own.length;
+      return room >= 0;
+    })
+    .reverse();
 }
 
 /** Moves the operations that the backup lacks from their records to refused edits, and takes back the refused edits that it has. These
@@ -41,16 +50,22 @@ export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number): T
  *  @param told the snapshot of the restored cluster
  *  @param marks the device's last batches in the backup */
 export async function offerLost(copy: Copy, told: Map<string, Told>, marks: readonly string[]): Promise<void> {
-  const { counted, deleted = [] } = copy.place;
+  const { counted, departed = [] } = copy.place;
+  const { gaps = [] } = copy.sending;
+  const lasts = marks.map(numberIn);
+  const skips = (last: number, n: number): boolean => gaps.some(([from, to]) => n <= from && from < last && last <= to);
   const isKept = ({ n, spans = [] }: Pick<OwnOp, "n" | "spans">): boolean =>
-    marks.map(numberIn).some((last) => last >= n || spans.some(([from, to]) => from <= last && last <= to));
+    lasts.some(
+      (last) =>
+        (last >= n && !skips(last, n)) || spans.some(([from, to]) => from <= last && last <= to && !skips(last, from)),
+    );
   const keep = (key: string, own: readonly OwnOp[]): void => {
     const record = told.get(key);
     told.set(key, { ...record, key, own: [...(record?.own ?? []), ...own] });
   };
-  const offer = async (key: string, repeats: readonly OwnOp[], detail: string, old?: Edit): Promise<void> => {
+  const offer = async (key: string, repeats: readonly OwnOp[], why: Refusal, old?: Edit): Promise<void> => {
     const parts = [{ key, ops: repeats.map(({ op }) => op), ttl: repeats.findLast(({ ttl }) => ttl)?.ttl }];
-    const refusal = { slug: "restored", detail, key };
+    const refusal = { ...why, key };
     const name = copy.device.newName();
     const edits = repeats.slice(-1).map(({ atMs }) => ({ name, parts, seen: "", counted: 0, atMs, refusal, repeats }));
     // A full disk must not stop the snapshot: only edits that are sent make room.
@@ -61,20 +76,29 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
     offered.flatMap(({ refusal, repeats }) => repeats.map(({ spans }) => `${spans?.at(-1)?.[0]} ${refusal.key}`)),
   );
   const { unsent } = copy;
-  for (const { key, own, forgotten } of [...copy.records.values(), ...deleted]) {
+  for (const { key, own, forgotten, revision } of [...copy.records.values(), ...departed]) {
     if (!own) continue;
-    keep(key, own.filter(isKept));
+    const now = told.get(key);
+    const isSame = revision && revision === now?.revision;
+    keep(key, isSame ? own : own.filter(isKept));
     // The tab may have ended between an offer and its snapshot.
-    let lost = own.filter((one) => !isKept(one) && !spanned.has(`${one.n} ${key}`));
+    let lost = own.filter((one) => !isSame && !isKept(one) && !spanned.has(`${one.n} ${key}`));
+    // Marks belong to the name under which the cluster knows the person. If there are none, that name may have changed.
+    const why =
+      now?.type && (lasts.length === 0 || lost.some(({ n }) => lasts.some((last) => last >= n))) ? MAY_LACK : LACKS;
     // An older operation must not undo one that is still to be sent.
     for (const part of unsent.flatMap(({ parts }) => parts))
       if (part.key === key) lost = part.ops.reduce(outlasting, lost);
     lost = lost.map((one) => ({ ...one, n: Infinity, spans: [...(one.spans ?? []), [one.n, counted]] }));
     const isCut = forgotten && !isKept({ n: forgotten });
     // A delete can't share an edit with other operations of its record.
-    await offer(key, told.get(key)?.type ? lost.filter(isDelete) : [], LACKS);
+    await offer(key, now?.type ? lost.filter(isDelete) : [], why);
     const rest = lost.filter((one) => !isDelete(one));
-    await offer(key, rest, isCut ? `${LACKS}, of which only the last ${OWN_MAX} operations are here` : LACKS);
+    await offer(
+      key,
+      rest,
+      isCut ? { ...why, detail: `${why.detail}, of which only the last ${OWN_MAX} operations are here` } : why,
+    );
   }
   for (const old of offered) {
     const [key, kept] = [old.refusal.key as string, old.repeats.filter(isKept)];
@@ -86,7 +110,7 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
     await offer(
       key,
       old.repeats.filter((one) => !isKept(one)),
-      old.refusal.detail,
+      old.refusal,
       old,
     );
   }

@@ -19,6 +19,7 @@ const EDITS_MAX = 1_024;
 const CHARS_MIN = 50_000;
 // After this time, a request that broke off is no longer under way at its node.
 const UNDER_WAY_MS = 10_000;
+const GAPS_MAX = 8;
 const LOST = { slug: "seen-lost", detail: "this node can't tell which values the author saw, so they may have stayed" };
 const NOT_HERE = { slug: "seen-not-here", detail: "the node that has what the author saw is away" };
 const UNKNOWN = { slug: "outcome-unknown", detail: "a node may have taken this edit" };
@@ -206,9 +207,17 @@ export class Sender {
       if (context) own.set(key, [context, last]);
     }
     this.#editsMax = Math.min(EDITS_MAX, 2 * this.#editsMax);
+    const { gaps = [], takenTo = 0 } = sending;
+    const isGap = late && this.#isOver("lack") && gaps.at(-1)?.[1] !== Infinity;
     // As long as the node lacks something, the next batch would only wait again. The edits behind this batch have waited, too.
     if (!late && !(this.#isOver("lack") && queue.some(({ n }) => n > last))) delete this.#sinceMs.lack;
-    const more = { own, after, wrote: this.#wrote(edits, results) };
+    const more = {
+      own,
+      after,
+      takenTo: last,
+      gaps: isGap ? [...gaps, [takenTo, Infinity] as const].slice(-GAPS_MAX) : gaps,
+      wrote: this.#wrote(edits, results),
+    };
     // A node of an earlier release says only afterwards that removals may have missed. The other operations have counted.
     const missed = late && this.#isPlain ? edits.filter((edit) => this.#removes(edit)).map(asMissed) : [];
     // The other node has added the counts to its own sum. A delete that misses this sum would bring all of it back.

@@ -119,3 +119,86 @@ it("through restores of older and newer backups, a device offers exactly the wor
     },
     { everyMs: 3_600_000, tuning: () => ({}) },
   ));
+
+it.each([
+  { isHealed: false, offered: ["dev-title outcome-unknown"] },
+  { isHealed: true, offered: [] },
+])("a later batch at another node doesn't vouch for an earlier one behind a cut: %j", ({ isHealed, offered }) =>
+  withBackups(
+    1,
+    { eu: 1, us: 1 },
+    async (c) => {
+      let request: SimCluster["request"] = (node, ...rest) =>
+        node === reachable ? c.request(node, ...rest) : Promise.reject(new TypeError("no route"));
+      let reachable = "us1";
+      const way: typeof request = (...asked) => request(...asked);
+      const phone = new Phone({ cluster: c, bucket: "b", nodes: ["us1", "eu1"], rng: seededRng(1), request: way });
+      await ops(c, "eu1", "dev-title", [{ op: "increment", by: 1 }]);
+      await c.converged();
+      c.cutRegion("us");
+      phone.connect();
+      await phone.load();
+      const { copy } = phone;
+      const reconnect = async (): Promise<void> => {
+        phone.disconnect();
+        await c.until(() => copy.status === "offline", 10_000, "the phone is offline");
+        phone.connect();
+        await c.until(() => copy.status === "live" && copy.unsent.length === 0, 300_000, "all is sent");
+        await c.kernel.sleep(3_000);
+      };
+      await copy.at("dev-title").edit((it) => it.increment(10));
+      await reconnect();
+      reachable = "eu1";
+      phone.disconnect();
+      await copy.at("dev-status").set("later");
+      await reconnect();
+      if (isHealed) {
+        c.heal();
+        await c.converged();
+        await c.kernel.sleep(3_000);
+        await copy.at("dev-status").set("last");
+        await c.kernel.sleep(3_000);
+      }
+      await backUpNow(c, "eu1");
+      await ops(c, "eu1", "dev-title", [{ op: "increment", by: 100 }]);
+      await c.kernel.sleep(3_000);
+      request = await restoredNode(c);
+      await reconnect();
+      expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`)).toEqual(offered);
+      phone.kill();
+    },
+    { everyMs: 3_600_000, tuning: () => ({}) },
+  ),
+);
+
+it("without a mark in the backup, work is offered as unsure, also that on a record which others have deleted since", () =>
+  withBackups(
+    1,
+    { eu: 1 },
+    async (c) => {
+      let request: SimCluster["request"] = c.request.bind(c);
+      const way: typeof request = (...asked) => request(...asked);
+      const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request: way });
+      await ops(c, "eu1", "dev-title", [{ op: "increment", by: 1 }]);
+      await c.kernel.sleep(5_000);
+      await backUpNow(c, "eu1");
+      phone.connect();
+      await phone.load();
+      const { copy } = phone;
+      await copy.edit((at) => [at("dev-title").increment(10), at("dev-status").set("new")]);
+      await c.kernel.sleep(3_000);
+      await c.request("eu1", { method: "DELETE", path: "/v1/kv/b/dev-title" });
+      await c.until(() => copy.at("dev-title").now === undefined, 10_000, "the delete is told");
+      phone.disconnect();
+      await c.until(() => copy.status === "offline", 10_000, "the phone is offline");
+      request = await restoredNode(c);
+      phone.connect();
+      await c.until(() => copy.at("dev-title").now === 1, 60_000, "the snapshot of the restored cluster");
+      expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual([
+        "dev-status restored",
+        "dev-title outcome-unknown",
+      ]);
+      phone.kill();
+    },
+    { everyMs: 3_600_000, tuning: () => ({}) },
+  ));
