@@ -22,17 +22,18 @@ async function told(feed: Texts, count: number): Promise<{ keys: string[]; token
 }
 
 describe.each(SETUPS)("changes $name", ({ open, shards }) => {
-  it("begin with a snapshot, and go on from a token", async () => {
+  it("begin with a snapshot, tell what is new, and go on from a token", async () => {
     const { db, node } = open();
     for (const key of ["x", "y", "z"]) await node.call("PUT", `/v1/kv/b/${key}`, { body: key });
     const first = await db.changes.watch(contextWith(), ALL);
     const { keys, token } = await told(first, 3);
-    first.end();
     expect([keys, token.startsWith("~")]).toEqual([["x", "y", "z"], shards > 0]);
-    // These replicas have no log, so the feed tells only what is written while it is open.
-    const second = await db.changes.watch(contextWith(), { ...ALL, since: token });
     await node.call("PUT", "/v1/kv/b/new", { body: "new" });
-    expect((await told(second, 1)).keys).toEqual(["new"]);
+    const news = await told(first, 1);
+    first.end();
+    expect(news.keys).toEqual(["new"]);
+    const second = await db.changes.watch(contextWith(), { ...ALL, since: news.token });
+    expect((await told(second, 0)).keys).toEqual([]);
   });
 
   it("keep to the caller's rights", async () => {
