@@ -71,6 +71,7 @@ describe("imports point one way", () => {
     ["a cycle of two files", "crdt/dot.ts", "crdt/set.ts", inCycles],
     ["a cycle of types alone", "src/replica/api.ts", "src/replica/replica.ts", inCycles],
     ["an import of a higher layer", "src/replica/replica.ts", "src/api/http/app.ts", wrongImports],
+    ["an import of the HTTP API by a gateway", "src/api/hkp/uploads.ts", "src/api/http/app.ts", wrongImports],
     ["an import of a driver", "src/replica/replica.ts", "src/storage/sqlite/store.ts", wrongImports],
     ["an import of the real environment", "src/node/node.ts", "src/runtime/env/real/env.ts", wrongImports],
     ["an import of a test", "src/node/node.ts", "test/sim/cluster.ts", wrongImports],

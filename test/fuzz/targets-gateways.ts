@@ -7,7 +7,7 @@ import { encodeCertificate } from "../../src/api/hkp/certificate.ts";
 import { listingOf } from "../../src/api/hkp/listing.ts";
 import { termsOf } from "../../src/api/hkp/search.ts";
 import { atOnce } from "../../src/api/hkp/throttle.ts";
-import { cutTarget } from "../../src/api/http/request/request.ts";
+import { cutTarget } from "../../src/api/listener/request.ts";
 import { unframed } from "../../src/api/s3/wire/aws-chunked.ts";
 import { readForm } from "../../src/api/s3/wire/form-data.ts";
 import { requestOf } from "../../src/api/s3/wire/request.ts";

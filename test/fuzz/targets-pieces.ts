@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { MAX_DEPTH, type Row, writeDots } from "../../crdt/index.ts";
 import { linesOf } from "../../src/api/http/request/lines.ts";
-import type { HttpRequest } from "../../src/api/http/request/request.ts";
+import type { HttpRequest } from "../../src/api/listener/request.ts";
 import { targetOf } from "../../src/api/http/request/target.ts";
 import { LWW, Policies } from "../../src/core/conflicts/policy.ts";
 import { InputError } from "../../src/core/kernel/assert.ts";

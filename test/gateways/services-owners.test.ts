@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Orders } from "../../src/api/consul/agent-routing.ts";
 import { CODE, encodeName } from "../../src/api/consul/dns-wire.ts";
-import { textAnswer } from "../../src/api/gateway/listener.ts";
+import { textAnswer } from "../../src/api/listener/gateway-port.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { concatBytes, fromHex } from "../../src/core/kernel/bytes.ts";
 import { settingsOf } from "../config/settings-of.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { wayOf } from "../../src/api/http/request/proxies.ts";
+import { wayOf } from "../../src/api/listener/proxies.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { type Network, parseNetwork } from "../../src/runtime/config/networks.ts";
 import type { MessageSocket } from "../../src/runtime/env/env.ts";

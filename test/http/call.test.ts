@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type HttpRequest, openCall, openWhole } from "../../src/api/http/request/request.ts";
+import { type HttpRequest, openCall, openWhole } from "../../src/api/listener/request.ts";
 import { keyOf } from "../../src/api/http/request/target.ts";
 
 function heapBytes(): number {

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { openCall } from "../../src/api/http/request/request.ts";
+import { openCall } from "../../src/api/listener/request.ts";
 import { Payload } from "../../src/api/s3/operations/payload.ts";
 import { readForm } from "../../src/api/s3/wire/form-data.ts";
 import { requestOf } from "../../src/api/s3/wire/request.ts";

@@ -39,6 +39,9 @@ const DRIVERS: Readonly<Record<string, readonly string[]>> = {
   "src/node/node.ts": ["src/main.ts"],
 };
 
+/** These share the listener with the HTTP API, and nothing else. */
+const BESIDE_HTTP = /^src\/api\/(?:s3|hkp|consul|postgres|editors|gateway|listener)\//;
+
 const isUnder = (path: string, name: string): boolean => path === name || path.startsWith(`${name}/`);
 
 /** The index in LAYERS; -1 for a file that is in none. */
@@ -50,6 +53,7 @@ export function layerOf(path: string): number {
 /** May a file of the product import this other file of the repository? */
 export function mayImport(from: string, to: string): boolean {
   if (layerOf(to) < 0 || layerOf(to) > layerOf(from)) return false;
+  if (BESIDE_HTTP.test(from) && isUnder(to, "src/api/http")) return false;
   // The client library is bundled alone, for browsers.
   if (isUnder(from, "src/client")) return isUnder(to, "src/client");
   return Object.entries(DRIVERS).every(

@@ -5,7 +5,7 @@ import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
-import type { HttpRequest } from "../http/request/request.ts";
+import type { HttpRequest } from "../listener/request.ts";
 import { type Judged, judged, withTags } from "./catalog.ts";
 import type { Directory, Subject } from "./catalog-sync.ts";
 import { LISTS, type List } from "./lists.ts";

@@ -2,7 +2,7 @@ import { utf8 } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
-import { PLAIN_HEADERS } from "../gateway/listener.ts";
+import { PLAIN_HEADERS } from "../listener/gateway-port.ts";
 import type { Found } from "./catalog-sync.ts";
 
 /** A slice ends with the item that reaches this length. A client gets its next slice when it has taken the one before. */

@@ -1,6 +1,6 @@
 import type { Closer } from "../../storage/close-all.ts";
 import { type Gateway, type GatewayParts, inBackground } from "../gateway/gateway.ts";
-import { openPort, textAnswer } from "../gateway/listener.ts";
+import { openPort, textAnswer } from "../listener/gateway-port.ts";
 import { type Answerer, Elsewhere } from "../gateway/rpc.ts";
 import { Agent } from "./agent.ts";
 import { type Order, Orders } from "./agent-routing.ts";

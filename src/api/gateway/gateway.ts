@@ -3,9 +3,9 @@ import type { DatabaseDeps } from "../../db/deps.ts";
 import { isPassing } from "../../db/records/rows.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Closer } from "../../storage/close-all.ts";
-import type { Access } from "../http/auth/access.ts";
+import type { Access } from "../../security/auth/access.ts";
 import type { Credentials } from "../listener/credentials.ts";
-import type { PortParts } from "./listener.ts";
+import type { PortParts } from "../listener/gateway-port.ts";
 import type { Answerer, Peers } from "./rpc.ts";
 
 /** A member as gossip knows it. This is hearsay (I11). */

@@ -1,7 +1,7 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
-import { arrived, type BodyLimit, checkEncoding, mediaType, readBody } from "../http/request/body.ts";
-import type { HttpRequest } from "../http/request/request.ts";
+import { arrived, type BodyLimit, checkEncoding, mediaType, readBody } from "../listener/body.ts";
+import type { HttpRequest } from "../listener/request.ts";
 import { secretSent, unarmoring } from "./armor.ts";
 import { malformed, packetsOf, TAG } from "./packets.ts";
 import { type Pace, type Steps, TURN_BYTES } from "./throttle.ts";

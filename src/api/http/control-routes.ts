@@ -36,7 +36,7 @@ import {
   removeSchema,
   setPolicySchema,
 } from "./handler/schemas.ts";
-import type { HttpRequest } from "./request/request.ts";
+import type { HttpRequest } from "../listener/request.ts";
 import { destroyBucketKey, getBucketKey, putBucketKey } from "./security/bucket-keys.ts";
 import { invite } from "./security/invite.ts";
 import { createToken, listTokens, revokeToken } from "./security/join-tokens.ts";

@@ -34,7 +34,7 @@ import { SIBLINGS_TYPE } from "./records/kv-read.ts";
 import { MERGE_PATCH_TYPE, OPS_TYPE } from "./records/kv-write.ts";
 import { getReceipt } from "./records/receipts.ts";
 import { VALUE_PARAMETERS, WRITE_PARAMETERS } from "./records/writes.ts";
-import type { HttpRequest } from "./request/request.ts";
+import type { HttpRequest } from "../listener/request.ts";
 import { changeGossipKeys, listGossipKeys } from "./security/gossip-keys.ts";
 import { accessRoutes } from "./security/routes.ts";
 import { serviceRoutes } from "./services/routes.ts";

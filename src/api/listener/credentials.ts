@@ -1,7 +1,7 @@
 import type { Config } from "../../runtime/config/types.ts";
-import type { Credential } from "../http/auth/access.ts";
-import { isOwnPage } from "../http/auth/host-guard.ts";
-import type { HttpRequest } from "../http/request/request.ts";
+import type { Credential } from "../../security/auth/access.ts";
+import { isOwnPage } from "./host-guard.ts";
+import type { HttpRequest } from "./request.ts";
 
 export const COOKIE = "starling-token";
 const IN_COOKIE = new RegExp(`(?:^|; *)${COOKIE}=([^;]*)`);

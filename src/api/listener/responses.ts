@@ -4,7 +4,7 @@ import { INTERNAL, PROBLEM_TYPE, type Problem, problemOf } from "../../db/proble
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { AuditEvent } from "../../security/audit/line.ts";
 import { STRANGER } from "../../security/auth/principal.ts";
-import type { HttpRequest } from "../http/request/request.ts";
+import type { HttpRequest } from "./request.ts";
 
 // Problem responses (RFC 9457) and the headers of every response. All ports make their errors here, so that none forgets the audit log.
 

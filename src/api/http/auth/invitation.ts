@@ -3,8 +3,8 @@ import type { Answer, Question } from "../../../cluster/bootstrap/messages.ts";
 import { QUESTION_BYTES_MAX } from "../../../cluster/bootstrap/shared-secret.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { readBody } from "../request/body.ts";
-import type { HttpRequest } from "../request/request.ts";
+import { readBody } from "../../listener/body.ts";
+import type { HttpRequest } from "../../listener/request.ts";
 
 const SMALL = { bytes: QUESTION_BYTES_MAX, slug: "body-too-large", setting: "of this call" } as const;
 

@@ -7,7 +7,7 @@ import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, stateOf, timeoutOf, wishOf } from "../handler/control.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { RULES_LEVEL } from "./settings.ts";
 
 /** `POST /v1/buckets/{bucket}/drop`. A repeated request answers with the drop that runs. */

@@ -19,7 +19,7 @@ import {
   timeoutOf,
   versionTag,
 } from "../handler/control.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { settingsRequest } from "./schemas.ts";
 
 /** Nodes of earlier levels can read these settings, but would not keep to them. */

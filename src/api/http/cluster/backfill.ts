@@ -3,8 +3,8 @@ import { toBase64 } from "../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
 import { stateOf } from "../handler/control.ts";
-import { checkType, readBody } from "../request/body.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkType, readBody } from "../../listener/body.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 export const OFFER_TYPE = "application/octet-stream";
 

@@ -7,7 +7,7 @@ import { formatDuration } from "../../../runtime/config/units.ts";
 import { type Api, jsonResponse, noteAct, rfc3339 } from "../handler/api.ts";
 import { readSmallJsonIfAny } from "../handler/control.ts";
 import { backupSchema } from "../handler/schemas.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers that begin a backup and show its progress.
 

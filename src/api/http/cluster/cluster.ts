@@ -8,7 +8,7 @@ import { agreementOf, agreementView } from "../../health/convergence.ts";
 import { ownShardsView, replicasOf, shardsSummary } from "../../health/shards.ts";
 import type { MemberView } from "../deps.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { departureOf } from "./decommission.ts";
 
 // The handlers that show the cluster and its members, as this node sees them.

@@ -3,7 +3,7 @@ import type { VersionEvent } from "../../../core/metadata/watch-feed.ts";
 import type { View } from "../../../db/values/json.ts";
 import { type Api, rfc3339 } from "../handler/api.ts";
 import { eventStream, eventText, MAX_STREAMS } from "../handler/sse.ts";
-import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { getConfig } from "./config.ts";
 import { AgreedStream, withId } from "./config-stream.ts";
 

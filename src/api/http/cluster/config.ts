@@ -14,7 +14,7 @@ import {
   timeoutOf,
   versionTag,
 } from "../handler/control.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers that read the agreed configuration, and set autopilot.
 

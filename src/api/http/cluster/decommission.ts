@@ -18,7 +18,7 @@ import {
 import { leaveSchema, ofClusterSchema, removeSchema } from "../handler/schemas.ts";
 import { deletionView } from "../records/deleting.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { lastCopiesAt, quorumLossAt, shardsOfDrain } from "./decommission-shards.ts";
 
 // Ways for members to leave the cluster: after handing over their data (drain, decommission, leave), or by force (remove).

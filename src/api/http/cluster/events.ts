@@ -5,7 +5,7 @@ import type { ConflictChange, ReplicaEvent } from "../../../replica/api.ts";
 import type { MemberChange, MemberView } from "../deps.ts";
 import { type Api, rfc3339 } from "../handler/api.ts";
 import { eventStream, MAX_STREAMS } from "../handler/sse.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { nodeViews } from "./cluster.ts";
 
 /** `GET /cluster/events`: changes of members, links, conflicts, damage, leaders and the configuration, as they happen at this

@@ -8,9 +8,9 @@ import { replicasOf } from "../../health/shards.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { networkSchema } from "../handler/schemas.ts";
 import { deletionView } from "../records/deleting.ts";
-import { checkType, readJson } from "../request/body.ts";
+import { checkType, readJson } from "../../listener/body.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { operationOf } from "./decommission.ts";
 
 /** `POST /cluster/repair`: answers 202 with the place where progress is shown. */

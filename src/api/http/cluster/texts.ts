@@ -24,8 +24,8 @@ import {
   versionTag,
 } from "../handler/control.ts";
 import { eventStream, eventText } from "../handler/sse.ts";
-import { checkType, readBody } from "../request/body.ts";
-import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
+import { checkType, readBody } from "../../listener/body.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { AgreedStream, withId } from "./config-stream.ts";
 import { sinceOf } from "./config-watch.ts";
 import { checkSyntax } from "./text-syntax.ts";

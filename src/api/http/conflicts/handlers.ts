@@ -13,9 +13,9 @@ import { readOr } from "../handler/read-forwarding.ts";
 import { bringBackSchema, resolveAllSchema, resolveSchema } from "../handler/schemas.ts";
 import { eventStream } from "../handler/sse.ts";
 import { refuseIdempotencyKey, writeHeaders } from "../records/writes.ts";
-import { checkType, readJson } from "../request/body.ts";
+import { checkType, readJson } from "../../listener/body.ts";
 import { contextOf, lastingContextOf, writeContextOf } from "../request/context.ts";
-import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery, type Query } from "../request/request.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery, type Query } from "../../listener/request.ts";
 import { keyOf } from "../request/target.ts";
 import { placeOf } from "./policies.ts";
 

@@ -9,9 +9,9 @@ import { type Api, addSessionState, baseHeaders, type HeaderMap } from "../handl
 import { undoSchema } from "../handler/schemas.ts";
 import { addFacts, sendAbsence } from "../records/kv-read.ts";
 import { refuseClaim, sendAck, WRITE_PARAMETERS, writeOf } from "../records/writes.ts";
-import { type BodyLimit, checkType, readBody, readJson } from "../request/body.ts";
+import { type BodyLimit, checkType, readBody, readJson } from "../../listener/body.ts";
 import { contextOf, writeContextOf } from "../request/context.ts";
-import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../request/request.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 import {
   contentTypeOf,
   engineOfType,

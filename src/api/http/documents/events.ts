@@ -4,7 +4,7 @@ import type { RowKey } from "../../../storage/store.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { MAX_STREAMS } from "../handler/sse.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, type HttpRequest, type Query } from "../request/request.ts";
+import { checkParameters, type HttpRequest, type Query } from "../../listener/request.ts";
 
 /** `GET …/events`: a document's edits, as soon as they are on this node's disk (SSE). The stream ends when the bucket gets
  *  another home. */

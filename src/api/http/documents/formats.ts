@@ -4,7 +4,7 @@ import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { EngineName } from "../../../db/documents/documents.ts";
 import type { Form, Selection } from "../../../db/documents/read.ts";
 import { fromBase64, JSON_TYPE } from "../../../db/values/values.ts";
-import type { HttpRequest, Query } from "../request/request.ts";
+import type { HttpRequest, Query } from "../../listener/request.ts";
 
 /** The content type of each library's updates. */
 export const UPDATE_TYPES: Readonly<Record<EngineName, string>> = {

@@ -8,7 +8,7 @@ import { readOr } from "../handler/read-forwarding.ts";
 import { undoSchema } from "../handler/schemas.ts";
 import { deleteKey } from "../records/kv-write.ts";
 import { WRITE_PARAMETERS } from "../records/writes.ts";
-import type { HttpRequest, Query } from "../request/request.ts";
+import type { HttpRequest, Query } from "../../listener/request.ts";
 import { cutDocumentPath, DOCUMENT_PARTS, DOCUMENTS, type DocumentPart, keyOf } from "../request/target.ts";
 import {
   DOCUMENT_PARAMETERS,

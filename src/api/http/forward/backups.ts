@@ -3,7 +3,7 @@ import { EVERYWHERE, type Shard, shardNumbered, shardsOf } from "../../../cluste
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import { jsonResponse } from "../handler/api.ts";
-import { flagOf, parseQuery } from "../request/request.ts";
+import { flagOf, parseQuery } from "../../listener/request.ts";
 import type { Rule } from "./rule.ts";
 import { type Rules } from "./rule.ts";
 import { type Answer, bufferResponse } from "./tunnel.ts";

@@ -10,7 +10,7 @@ import { reportsAt, standingsAt } from "../../health/shards.ts";
 import { loadView } from "../cluster/performance.ts";
 import type { Api } from "../handler/api.ts";
 import { baseHeaders } from "../handler/api.ts";
-import { type HttpRequest, parseQuery } from "../request/request.ts";
+import { type HttpRequest, parseQuery } from "../../listener/request.ts";
 import type { Rule } from "./rule.ts";
 import { type Rules } from "./rule.ts";
 import type { ShardProxy } from "./shard-proxy.ts";

@@ -6,7 +6,7 @@ import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Api } from "../handler/api.ts";
 import type { Route } from "../handler/route.ts";
 import { KV, kv, mustReach, OPS, ops } from "../records/kv.ts";
-import type { HttpRequest } from "../request/request.ts";
+import type { HttpRequest } from "../../listener/request.ts";
 import { targetOf } from "../request/target.ts";
 import { BACKUPS } from "./backups.ts";
 import { CONFLICTS } from "./conflicts.ts";

@@ -4,7 +4,7 @@ import { onLeaving } from "../../../db/router/bucket-home.ts";
 import { documentKeyOf } from "../documents/routes.ts";
 import { answerBatch, readBatch } from "../records/batch.ts";
 import { contextOf } from "../request/context.ts";
-import { flagOf, parseQuery } from "../request/request.ts";
+import { flagOf, parseQuery } from "../../listener/request.ts";
 import { keyOf } from "../request/target.ts";
 import type { Rule } from "./rule.ts";
 import { type Rules } from "./rule.ts";

@@ -7,8 +7,8 @@ import { asUnknownOutcome, type RouteOptions, type Router } from "../../../db/ro
 import { KIND, sendStream } from "../../../db/router/wire.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { type Api, apiOfShard, problemAnswer } from "../handler/api.ts";
-import { bodyIncomplete, readBody } from "../request/body.ts";
-import type { HttpRequest } from "../request/request.ts";
+import { bodyIncomplete, readBody } from "../../listener/body.ts";
+import type { HttpRequest } from "../../listener/request.ts";
 import { type Addressed, type Answer, answerOn, callOn, headOf, isStream, sendAnswer, untilEnd } from "./tunnel.ts";
 
 /** A body up to this size is read before it is sent on, so that the next holder can get it too. A larger one goes on as a stream. */

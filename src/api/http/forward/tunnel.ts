@@ -13,7 +13,7 @@ import type { BufferedResponse, HeaderView } from "../../../runtime/env/env.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { parseBody } from "../../../runtime/transport/frames.ts";
 import { callerFrom, grantsText } from "../../../security/auth/principal.ts";
-import type { HttpRequest } from "../request/request.ts";
+import type { HttpRequest } from "../../listener/request.ts";
 
 // HTTP over a channel between two nodes: a request and its answer travel as a head and a body, which may be a stream.
 

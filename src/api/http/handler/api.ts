@@ -8,9 +8,9 @@ import { Credentials } from "../../listener/credentials.ts";
 import { baseHeaders, type HeaderMap } from "../../listener/responses.ts";
 import { LoadWatch } from "../../metrics/load-sampler.ts";
 import { RequestFigures } from "../../metrics/request-stats.ts";
-import { Access } from "../auth/access.ts";
+import { Access } from "../../../security/auth/access.ts";
 import type { HttpDeps } from "../deps.ts";
-import type { HttpRequest } from "../request/request.ts";
+import type { HttpRequest } from "../../listener/request.ts";
 
 export { rfc3339 } from "../../../db/values/rfc3339.ts";
 export { baseHeaders, type HeaderMap, noteAct, problemAnswer, toResponse } from "../../listener/responses.ts";

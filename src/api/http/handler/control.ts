@@ -5,9 +5,9 @@ import { clientAddressOf, urlOf } from "../../../db/addresses.ts";
 import { stateOf } from "../../../db/local-shard.ts";
 import { parseTags, whyTooWeak } from "../../../db/values/etag.ts";
 import { parseJson } from "../../../db/values/json.ts";
-import { checkType, mediaType, readBody } from "../request/body.ts";
+import { checkType, mediaType, readBody } from "../../listener/body.ts";
 import { reasonOf } from "../request/reason.ts";
-import { checkParameters, type HttpRequest, integerOf, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "./api.ts";
 
 // Helpers that the calls about the cluster's configuration share.

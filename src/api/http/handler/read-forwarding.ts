@@ -1,7 +1,7 @@
 import { isReadable, untilReadable } from "../../../db/consistency/readiness.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { GRANTS_HEADER, grantsText } from "../../../security/auth/principal.ts";
-import type { HttpRequest } from "../request/request.ts";
+import type { HttpRequest } from "../../listener/request.ts";
 import { type Api, toResponse } from "./api.ts";
 import type { Route } from "./route.ts";
 

@@ -1,4 +1,4 @@
-import type { HttpRequest } from "../request/request.ts";
+import type { HttpRequest } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "./api.ts";
 
 export { eventText, HEARTBEAT_MS, MAX_STREAMS } from "../../../db/event-queue.ts";

@@ -32,7 +32,7 @@ import {
   versionTag,
   wishOf,
 } from "../handler/control.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { mustHaveKeysFor } from "../security/bucket-keys.ts";
 import { mustBeFreeOfGateways } from "./gateway-buckets.ts";
 import { homeIn, homeView } from "./homes.ts";

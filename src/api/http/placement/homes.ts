@@ -7,7 +7,7 @@ import { check } from "../../../db/values/validate.ts";
 import { adviceAt, reportsAt } from "../../health/shards.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { stateOf, versionTag } from "../handler/control.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers that show homes, with the holders of their shards.
 

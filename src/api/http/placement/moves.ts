@@ -21,7 +21,7 @@ import {
   wishOf,
 } from "../handler/control.ts";
 import { change, get, type Route } from "../handler/route.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { mustBeFreeOfGateways } from "./gateway-buckets.ts";
 
 // The routes and handlers that move a bucket to another home, and that show, pause or cancel the move.

@@ -6,7 +6,7 @@ import { type Outlook, outlook, transferView } from "../cluster/transfers.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJsonIfAny, stateOf } from "../handler/control.ts";
 import { change, get, type Route } from "../handler/route.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The calls by which operators see and steer the moving of shards between nodes.
 

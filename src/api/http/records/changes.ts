@@ -5,7 +5,7 @@ import { EVENTS, LINES, type Texts } from "../../../db/changes/feed-forms.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { eventStream } from "../handler/sse.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 const NDJSON = "application/x-ndjson";
 const TAKES_GZIP = /(?:^|,)\s*gzip\s*(?:,|$|;\s*q=(?:1|0\.0*[1-9]))/i;

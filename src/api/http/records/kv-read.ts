@@ -20,7 +20,7 @@ import {
   problemAnswer,
 } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, flagOf, type HttpRequest, type Query } from "../request/request.ts";
+import { checkParameters, flagOf, type HttpRequest, type Query } from "../../listener/request.ts";
 
 export const SIBLINGS_TYPE = "application/vnd.starling.siblings+json";
 const READ_PARAMETERS = ["view", "siblings", "int", "key64", "r", "timeoutMs"];

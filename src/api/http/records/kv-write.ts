@@ -8,10 +8,10 @@ import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { Api } from "../handler/api.ts";
 import { opsSchema } from "../handler/op-schemas.ts";
-import { bodyAtHand, checkType, readBody, readJson, readList } from "../request/body.ts";
+import { bodyAtHand, checkType, readBody, readJson, readList } from "../../listener/body.ts";
 import { writeContextOf } from "../request/context.ts";
 import { wantsMinimal } from "../request/prefer.ts";
-import { checkParameters, type HttpRequest, type Query } from "../request/request.ts";
+import { checkParameters, type HttpRequest, type Query } from "../../listener/request.ts";
 import { sendAck, VALUE_PARAMETERS, WRITE_PARAMETERS, writeOf } from "./writes.ts";
 
 export const OPS_TYPE = "application/vnd.starling.ops+json";

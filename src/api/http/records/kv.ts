@@ -6,7 +6,7 @@ import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Principal, Verb } from "../../../security/auth/principal.ts";
 import type { Api } from "../handler/api.ts";
 import { answerElsewhere } from "../handler/read-forwarding.ts";
-import type { HttpRequest } from "../request/request.ts";
+import type { HttpRequest } from "../../listener/request.ts";
 import { keyOf, type Target, targetOf } from "../request/target.ts";
 import { deleteKeys } from "./deleting.ts";
 import { getKey } from "./kv-read.ts";

@@ -3,7 +3,7 @@ import { JSON_TYPE } from "../../../db/values/values.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { type Api, baseHeaders, type HeaderMap, sendSession } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../request/request.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 
 /** `GET /v1/kv`. */
 export async function listBuckets(api: Api, call: HttpRequest, query: Query): Promise<BufferedResponse> {

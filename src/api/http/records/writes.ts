@@ -17,7 +17,7 @@ import {
   problemAnswer,
 } from "../handler/api.ts";
 import { MINIMAL } from "../request/prefer.ts";
-import type { HttpRequest, Query } from "../request/request.ts";
+import type { HttpRequest, Query } from "../../listener/request.ts";
 import { sendValue } from "./kv-read.ts";
 
 export const WRITE_PARAMETERS = ["key64", "w", "timeoutMs"];

@@ -1,7 +1,7 @@
 import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
 import { SavedText, withoutMark } from "../../../core/kernel/text-encoding.ts";
 import type { Line } from "../../../db/ranges/shard-import.ts";
-import { arrived } from "./body.ts";
+import { arrived } from "../../listener/body.ts";
 
 export type { Line };
 

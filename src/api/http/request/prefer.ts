@@ -1,5 +1,5 @@
 import { prefersMinimal } from "../../../db/records/codecs.ts";
-import type { HttpRequest } from "./request.ts";
+import type { HttpRequest } from "../../listener/request.ts";
 
 /** The value of the header `Preference-Applied` if the new value is left out of an answer. */
 export const MINIMAL = "return=minimal";

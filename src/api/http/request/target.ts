@@ -2,7 +2,7 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import { fromBase64Url, fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { checkBucket, checkKey } from "../../../db/keys.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import { type HttpRequest, parseQuery, percentDecode, type Query } from "./request.ts";
+import { type HttpRequest, parseQuery, percentDecode, type Query } from "../../listener/request.ts";
 
 /** The bucket, key and query that follow `/v1/kv` and similar paths. */
 export interface Target {

@@ -6,7 +6,7 @@ import { sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { COOKIE } from "../../listener/credentials.ts";
-import { textOfCertificate } from "../auth/access.ts";
+import { textOfCertificate } from "../../../security/auth/access.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   type Ask,
@@ -19,9 +19,9 @@ import {
   wishOf,
 } from "../handler/control.ts";
 import { apiTokenRequestSchema, loginSchema, renewSchema } from "../handler/schemas.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { BUILT_IN, grantView } from "./roles.ts";
-import { s3SecretOf } from "./s3-secret.ts";
+import { s3SecretOf } from "../../../security/auth/s3-secret.ts";
 
 // The handlers of clients' tokens, and of the login to the console.
 

@@ -2,7 +2,7 @@ import { utf8 } from "../../../core/kernel/bytes.ts";
 import { parseMomentMs, withPlusSign } from "../../../core/kernel/parse-time.ts";
 import { type ReadLine, readLine } from "../../../security/audit/line.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
-import { checkParameters, type HttpRequest, integerOf, parseQuery, type Query } from "../request/request.ts";
+import { checkParameters, type HttpRequest, integerOf, parseQuery, type Query } from "../../listener/request.ts";
 
 /** The most lines in one answer. `since` reads further ones. */
 const LIMIT_MAX = 10_000;

@@ -6,7 +6,7 @@ import { check } from "../../../db/values/validate.ts";
 import type { KeyStateOf } from "../../../replica/encryption/bucket-keys.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, elsewhere, stateOf, timeoutOf } from "../handler/control.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers of encryption at rest: they show, make and destroy the key of a bucket.
 

@@ -8,8 +8,8 @@ import { Unavailable } from "../../../replica/api.ts";
 import type { GossipKeyReport } from "../deps.ts";
 import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
 import { gossipKeySchema } from "../handler/schemas.ts";
-import { checkType, readJson } from "../request/body.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkType, readJson } from "../../listener/body.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers that list and rotate the keys that encrypt gossip.
 

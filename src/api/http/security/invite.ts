@@ -5,7 +5,7 @@ import { Principal } from "../../../security/auth/principal.ts";
 import { answerInvited } from "../auth/invitation.ts";
 import { heardAtMs } from "../cluster/join.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { makeJoinToken } from "./join-tokens.ts";
 
 /** The node joins at once, or asks again. */

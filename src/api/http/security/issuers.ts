@@ -7,7 +7,7 @@ import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../handler/control.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { haveBuiltIn } from "./access.ts";
 import { mustStayApart } from "./issuer-overlap.ts";
 

@@ -19,7 +19,7 @@ import {
   versionTag,
   wishOf,
 } from "../handler/control.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { mustStayApart } from "./issuer-overlap.ts";
 import { casesSchema, tryCases } from "./rule-tests.ts";
 

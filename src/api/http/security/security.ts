@@ -23,7 +23,7 @@ import {
   stateOf,
 } from "../handler/control.ts";
 import { ofClusterSchema, rotateSchema } from "../handler/schemas.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers that turn on, show and rotate the cluster's own authority, its certificates and its gossip key.
 

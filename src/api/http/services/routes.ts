@@ -7,9 +7,9 @@ import { check } from "../../../db/values/validate.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { get, type Route } from "../handler/route.ts";
 import { linesResponse } from "../records/export.ts";
-import { checkType, readJson } from "../request/body.ts";
+import { checkType, readJson } from "../../listener/body.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 const LOCK = "/v1/locks/{id}";
 const LEVEL = ["level", "timeoutMs"];

@@ -11,7 +11,7 @@ import type { Timer } from "../../../runtime/env/env.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { readSmallJson } from "../handler/control.ts";
 import { eventStream, eventText, HEARTBEAT_MS } from "../handler/sse.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../request/request.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 const BODY_BYTES = 2 ** 20;
 const PART_ROWS = 500;

@@ -1,6 +1,6 @@
 import type { GatewayParts } from "../../gateway/gateway.ts";
-import type { HttpRequest } from "../../http/request/request.ts";
-import { s3SecretOf } from "../../http/security/s3-secret.ts";
+import type { HttpRequest } from "../../listener/request.ts";
+import { s3SecretOf } from "../../../security/auth/s3-secret.ts";
 import { s3Error } from "../wire/errors.ts";
 import type { Claim, PieceCheck } from "../wire/sigv4.ts";
 

@@ -1,5 +1,5 @@
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import { mediaType } from "../../http/request/body.ts";
+import { mediaType } from "../../listener/body.ts";
 import { checkKey } from "../records/objects.ts";
 import { s3Error } from "../wire/errors.ts";
 import { readForm } from "../wire/form-data.ts";

@@ -1,7 +1,7 @@
 import { concatBytes, EMPTY_BYTES, fromUtf8, toBase64, toHex } from "../../../core/kernel/bytes.ts";
 import type { Cryptography, Hasher } from "../../../runtime/env/cryptography.ts";
 import { finishInTurns } from "../../../storage/mutex.ts";
-import { bodyIncomplete } from "../../http/request/body.ts";
+import { bodyIncomplete } from "../../listener/body.ts";
 import { CHECKSUMS, type Checksum, type ChecksumName } from "../records/layout.ts";
 import { unframed } from "../wire/aws-chunked.ts";
 import { s3Error } from "../wire/errors.ts";

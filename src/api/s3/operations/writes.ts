@@ -1,7 +1,7 @@
 import { toHex } from "../../../core/kernel/bytes.ts";
 import { BUCKET_KEY } from "../../../replica/chunks/manifest.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import { percentDecode } from "../../http/request/request.ts";
+import { percentDecode } from "../../listener/request.ts";
 import { conditionsOf, failed, isWanted, writeConditions } from "../records/conditions.ts";
 import { isoTime, NULL_VERSION, quoted, type Version } from "../records/layout.ts";
 import { checkKey, type Order, type Outcome } from "../records/objects.ts";

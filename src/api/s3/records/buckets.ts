@@ -1,6 +1,6 @@
 import { type Change, REMOVE_ALL, storedIn } from "../../../db/records/rows.ts";
 import { BUCKET_KEY, OWN_KEYS } from "../../../replica/chunks/manifest.ts";
-import type { HttpRequest } from "../../http/request/request.ts";
+import type { HttpRequest } from "../../listener/request.ts";
 import { noteAct } from "../../listener/responses.ts";
 import { s3Error } from "../wire/errors.ts";
 import { assign, versionsIn } from "./layout.ts";

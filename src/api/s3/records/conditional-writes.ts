@@ -1,7 +1,7 @@
 import { problemOf } from "../../../db/problems.ts";
 import type { Writer } from "../../../db/records/rows.ts";
 import { Principal } from "../../../security/auth/principal.ts";
-import { textAnswer } from "../../gateway/listener.ts";
+import { textAnswer } from "../../listener/gateway-port.ts";
 import type { Answerer } from "../../gateway/rpc.ts";
 import { s3Error } from "../wire/errors.ts";
 import { Claims } from "./claims.ts";

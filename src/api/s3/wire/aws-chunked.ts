@@ -1,5 +1,5 @@
 import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
-import { bodyIncomplete } from "../../http/request/body.ts";
+import { bodyIncomplete } from "../../listener/body.ts";
 import { s3Error } from "./errors.ts";
 import { bytesOfHeader } from "./request.ts";
 import type { PieceCheck } from "./sigv4.ts";

@@ -1,5 +1,5 @@
 import { concatBytes, fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
-import { bodyIncomplete } from "../../http/request/body.ts";
+import { bodyIncomplete } from "../../listener/body.ts";
 import { s3Error } from "./errors.ts";
 
 /** A node reads the fields before it knows who sends them. */

@@ -1,5 +1,5 @@
 import { utf8 } from "../../../core/kernel/bytes.ts";
-import { type HttpRequest, percentDecode } from "../../http/request/request.ts";
+import { type HttpRequest, percentDecode } from "../../listener/request.ts";
 import { s3Error } from "./errors.ts";
 
 /** A request in path style: `/bucket/key`. */

@@ -1,7 +1,7 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { hasLongList, parseToStore } from "../../../db/values/json.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { hasLongList, parseToStore } from "../../db/values/json.ts";
 import type { HttpRequest } from "./request.ts";
 
 export interface BodyLimit {

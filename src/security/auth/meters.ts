@@ -1,8 +1,8 @@
-import { LruMap } from "../../../core/kernel/lru-map.ts";
-import type { ApiToken, Limits } from "../../../core/metadata/schemas.ts";
-import type { ControlState } from "../../../core/metadata/state.ts";
-import { ANONYMOUS } from "../../../security/auth/principal.ts";
-import { Meter } from "../../../security/auth/rate-limiter.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import type { ApiToken, Limits } from "../../core/metadata/schemas.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import { ANONYMOUS } from "./principal.ts";
+import { Meter } from "./rate-limiter.ts";
 
 /** Callers whose last second is remembered; the least used are forgotten. */
 const METERS_MAX = 4_096;

@@ -1,9 +1,9 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { isLoopbackHost } from "../../../core/kernel/host-port.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { Config } from "../../../runtime/config/types.ts";
-import { mediaType } from "../request/body.ts";
-import type { HttpRequest } from "../request/request.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { isLoopbackHost } from "../../core/kernel/host-port.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import { mediaType } from "./body.ts";
+import type { HttpRequest } from "./request.ts";
 import type { Origins } from "./cors.ts";
 
 /** Content types that a browser sends without a preflight request: those of forms. */

@@ -1,8 +1,8 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromUtf8, ownText } from "../../../core/kernel/bytes.ts";
-import type { Span } from "../../../core/kernel/span.ts";
-import type { BufferedRequest, HeaderView } from "../../../runtime/env/env.ts";
-import { type Principal, STRANGER } from "../../../security/auth/principal.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { fromUtf8, ownText } from "../../core/kernel/bytes.ts";
+import type { Span } from "../../core/kernel/span.ts";
+import type { BufferedRequest, HeaderView } from "../../runtime/env/env.ts";
+import { type Principal, STRANGER } from "../../security/auth/principal.ts";
 import { NO_WAY, type Way } from "./proxies.ts";
 
 /** One request, with its URL split into parts. */

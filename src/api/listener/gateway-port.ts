@@ -10,13 +10,13 @@ import {
   type HttpLimits,
   type Listener,
 } from "../../runtime/env/env.ts";
-import { Origins } from "../http/auth/cors.ts";
-import { makeGuard } from "../http/auth/host-guard.ts";
-import { wayOf } from "../http/request/proxies.ts";
-import { cutTarget, type HttpRequest, openCall } from "../http/request/request.ts";
-import { clientLimits } from "../listener/limits.ts";
-import type { Responder } from "../listener/responses.ts";
-import { problemAnswer, toResponse } from "../listener/responses.ts";
+import { Origins } from "./cors.ts";
+import { makeGuard } from "./host-guard.ts";
+import { wayOf } from "./proxies.ts";
+import { cutTarget, type HttpRequest, openCall } from "./request.ts";
+import { clientLimits } from "./limits.ts";
+import type { Responder } from "./responses.ts";
+import { problemAnswer, toResponse } from "./responses.ts";
 import type { RequestFigures } from "../metrics/request-stats.ts";
 
 /** A protocol of another system that runs over HTTP. */

@@ -1,6 +1,6 @@
-import type { Config } from "../../../runtime/config/types.ts";
-import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import type { HttpRequest } from "../request/request.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
+import type { HttpRequest } from "./request.ts";
 
 /** Developers serve pages from many different ports. */
 const THIS_MACHINE = /^http:\/\/(?:localhost|127\.0\.0\.1)(?::\d{1,5})?$/;

@@ -1,5 +1,5 @@
-import { isIn, type Network } from "../../../runtime/config/networks.ts";
-import type { Connection, HeaderView } from "../../../runtime/env/env.ts";
+import { isIn, type Network } from "../../runtime/config/networks.ts";
+import type { Connection, HeaderView } from "../../runtime/env/env.ts";
 
 /** Proxies in a row that are looked at; further ones are ignored. */
 const HOPS_MAX = 16;

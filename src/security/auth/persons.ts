@@ -1,16 +1,16 @@
-import type { PlaneApi } from "../../../cluster/control-plane/api.ts";
-import { ownText } from "../../../core/kernel/bytes.ts";
-import { LruMap } from "../../../core/kernel/lru-map.ts";
-import type { ControlState } from "../../../core/metadata/state.ts";
-import type { Env } from "../../../runtime/env/env.ts";
-import { Pace } from "../../../runtime/env/pace.ts";
-import { fillIn } from "../../../security/auth/key-rules.ts";
-import { Principal } from "../../../security/auth/principal.ts";
-import type { Issuers, Verified } from "../../../security/oidc/issuers.ts";
-import type { IssuerKeys } from "../../../security/oidc/jwks.ts";
-import { endOf, issuerOf, JwtRefused, readJwt } from "../../../security/oidc/jwt.ts";
-import { nameOf, rolesOf, whyNoRole } from "../../../security/oidc/person.ts";
-import type { Meters } from "./rate-limiters.ts";
+import type { PlaneApi } from "../../cluster/control-plane/api.ts";
+import { ownText } from "../../core/kernel/bytes.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { Pace } from "../../runtime/env/pace.ts";
+import { fillIn } from "./key-rules.ts";
+import { Principal } from "./principal.ts";
+import type { Issuers, Verified } from "../oidc/issuers.ts";
+import type { IssuerKeys } from "../oidc/jwks.ts";
+import { endOf, issuerOf, JwtRefused, readJwt } from "../oidc/jwt.ts";
+import { nameOf, rolesOf, whyNoRole } from "../oidc/person.ts";
+import type { Meters } from "./meters.ts";
 
 /** The JWTs whose signatures needn't be checked again: some 20,000 usual tokens. The least used are forgotten. */
 const SIGNED_BYTES_MAX = 16 * 2 ** 20;

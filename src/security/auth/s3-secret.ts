@@ -1,8 +1,8 @@
-import { concatBytes, toHex, utf8 } from "../../../core/kernel/bytes.ts";
-import { MAC_BYTES, Mac } from "../../../core/kernel/mac.ts";
-import type { ApiToken } from "../../../core/metadata/schemas.ts";
-import type { Config } from "../../../runtime/config/types.ts";
-import type { Env } from "../../../runtime/env/env.ts";
+import { concatBytes, toHex, utf8 } from "../../core/kernel/bytes.ts";
+import { MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
+import type { ApiToken } from "../../core/metadata/schemas.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type { Env } from "../../runtime/env/env.ts";
 
 /** S3's clients sign with a secret that the node must know, and the cluster keeps only the hashes of tokens. So the secret is made from
  *  that hash and the cluster's salt, and ends with its token. Null for the token of a certificate. */
