@@ -3,7 +3,7 @@ import type { RunNode } from "../src/cli/node/node-command.ts";
 import { runProgram } from "../src/cli/run.ts";
 import { startNode } from "../src/node/node.ts";
 import { VERSION } from "../src/package.ts";
-import { COPY_SIZES } from "../src/replica/sync/snapshot-sizes.ts";
+import { SNAPSHOT_SIZES } from "../src/replica/sync/snapshot-sizes.ts";
 import { makeRealEnv } from "../src/runtime/env/real/env.ts";
 import { makeLog } from "../src/runtime/logging/log.ts";
 
@@ -12,9 +12,9 @@ import { makeLog } from "../src/runtime/logging/log.ts";
 const runNode: RunNode = async (config) => {
   const smaller = (bytes: number): number => Math.ceil(bytes / Number(process.env.BENCH_SCALE ?? 1));
   const copySizes = {
-    partBytes: smaller(COPY_SIZES.partBytes),
-    answerBytes: smaller(COPY_SIZES.answerBytes),
-    stepBytes: smaller(COPY_SIZES.stepBytes),
+    partBytes: smaller(SNAPSHOT_SIZES.partBytes),
+    answerBytes: smaller(SNAPSHOT_SIZES.answerBytes),
+    stepBytes: smaller(SNAPSHOT_SIZES.stepBytes),
   };
   const log = makeLog(config.log, { write: (line) => process.stdout.write(line) });
   const node = await startNode(config, makeRealEnv({ log }), { version: VERSION, tuning: { copySizes } });

@@ -4,8 +4,8 @@ import type { ActorId } from "../src/core/kernel/ids.ts";
 import { parseActorId } from "../src/core/kernel/ids.ts";
 import type { Look } from "./blocks.ts";
 import { readContent, writeContent } from "./content.ts";
-import { readCopies, writeCopies } from "./copies.ts";
 import { compareDots, dotKey, readDots, writeDots } from "./dot.ts";
+import { readCopies, writeCopies } from "./duplicates.ts";
 import type { Stamp } from "./hlc.ts";
 import { readStamp, writeStamp } from "./hlc.ts";
 import { readPath, writePath } from "./path.ts";
@@ -17,7 +17,7 @@ import { closeRow, largeCells, putCell } from "./row.ts";
 // The format in which replicas store the row of a key. Actors and stamps stand in tables, in the order in which the cells first use them.
 // The cells are sorted by dot. So a row has exactly one encoding, and equal rows have equal bytes.
 const VERSION = 1;
-/** The version of rows that end with copies of values (copies.ts). Written from feature level 3 on. */
+/** The version of rows that end with copies of values (duplicates.ts). Written from feature level 3 on. */
 export const WITH_COPIES = 2;
 
 export function encodeRow(row: Row): Uint8Array {

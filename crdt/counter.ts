@@ -10,7 +10,7 @@ import type { Dot, DotKey } from "./dot.ts";
 /** The limit of one increment: its amount lies between -MAX_STEP and MAX_STEP. */
 export const MAX_STEP: bigint = 2n ** 63n;
 
-/** An increment. The fields after `by` are for counters with bounds (bounded.ts). */
+/** An increment. The fields after `by` are for counters with bounds (escrow-counter.ts). */
 export interface CountOp {
   readonly op: "increment";
   readonly by: bigint;

@@ -43,7 +43,7 @@ export function editsDocument({ adds }: Pick<Entry, "adds">): boolean {
 }
 
 /** Is everything here that this entry builds on? Libraries apply an edit only on top of its base, which is all that its entry removes. A
- *  `past` value of a counter must wait, too: it would show counts before their entries are here, and of a group only some (group.ts).
+ *  `past` value of a counter must wait, too: it would show counts before their entries are here, and of a group only some (atomic-group.ts).
  *  These counts are from runs of the writer's node. Any other dot that the entry removes may be one that a client named from another
  *  node. The writer had not seen it, so nobody waits for it. */
 export function hasBase(vector: VersionVector, entry: Entry): boolean {

@@ -2,17 +2,17 @@ import { assert, InputError } from "../src/core/kernel/assert.ts";
 import { Reader, Writer } from "../src/core/kernel/bytes.ts";
 import type { ActorId } from "../src/core/kernel/ids.ts";
 import { parseActorId } from "../src/core/kernel/ids.ts";
+import type { Group } from "./atomic-group.ts";
+import { readGroup, writeGroup } from "./atomic-group.ts";
 import type { Content, Sums } from "./content.ts";
 import { keptInRow, readContent, writeContent } from "./content.ts";
 import type { Dot } from "./dot.ts";
 import { readDots, writeDots } from "./dot.ts";
-import type { Group } from "./group.ts";
-import { readGroup, writeGroup } from "./group.ts";
+import { type Amounts, readAmounts, writeAmounts } from "./escrow-share.ts";
 import type { Stamp } from "./hlc.ts";
 import { readStamp, writeStamp } from "./hlc.ts";
 import { readPath, writePath } from "./path.ts";
 import type { Cell } from "./row.ts";
-import { type Amounts, readAmounts, writeAmounts } from "./share.ts";
 import { CLOSED } from "./version-vector.ts";
 
 // The log entry, which is the delta that replicas exchange, and its binary encoding.

@@ -3,10 +3,10 @@ import { compareText } from "../src/core/kernel/bytes.ts";
 import { copyMap } from "../src/core/kernel/copy-map.ts";
 import type { ActorId } from "../src/core/kernel/ids.ts";
 import { compareContent } from "./content.ts";
-import { joinCopies, settleCopies } from "./copies.ts";
 import { hasBase } from "./document.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { dotKey } from "./dot.ts";
+import { joinCopies, settleCopies } from "./duplicates.ts";
 import type { Entry } from "./entry.ts";
 import { addedCells, lastSeq } from "./entry.ts";
 import type { Cell, OpenRow, Row } from "./row.ts";
@@ -80,7 +80,7 @@ export function includes(vector: VersionVector, entry: Entry): boolean {
 // ---- entries
 
 /** Decides what to do with an entry that arrived. An "early" entry waits (`holdEarly`), and the missing ones before it are asked for.
- *  Entries of a group also wait for each other (arrival.ts). */
+ *  Entries of a group also wait for each other (causal-delivery.ts). */
 export function admitEntry(p: PartitionState, entry: Entry): "known" | "next" | "early" {
   if (includes(p.vector, entry)) return "known";
   return isNext(p, entry) ? "next" : "early";

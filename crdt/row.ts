@@ -1,10 +1,10 @@
 import { copyMap } from "../src/core/kernel/copy-map.ts";
 import type { Blocks, Look } from "./blocks.ts";
 import type { Content } from "./content.ts";
-import type { Copies } from "./copied.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { compareDots, dotKey } from "./dot.ts";
 import { DotMap } from "./dot-map.ts";
+import type { Copies } from "./duplicate-types.ts";
 import type { Stamp } from "./hlc.ts";
 
 // The state of one key. Its causal context is the partition's version vector, so a deleted key needs no tombstone.

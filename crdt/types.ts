@@ -1,9 +1,9 @@
 import { assertNever, InputError } from "../src/core/kernel/assert.ts";
-import { type BoundedOp, bounded } from "./bounded.ts";
-import { NoBounds } from "./bounds-refused.ts";
 import type { Plan, SlotView } from "./contract.ts";
 import { type CounterOp, counter } from "./counter.ts";
 import { document, type EditOp } from "./document.ts";
+import { type BoundedOp, bounded } from "./escrow-counter.ts";
+import { NoBounds } from "./escrow-errors.ts";
 import { type FlagOp, flag } from "./flag.ts";
 import { type AssignOp, register } from "./register.ts";
 import { type SetOp, set } from "./set.ts";

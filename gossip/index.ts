@@ -1,8 +1,6 @@
 // Everything that other code may use of the gossip machine alone: `starlingdb/gossip/machine`. drivers/pool.ts adds clock and
 // sockets to it.
 
-export { contactTag } from "./swim/contact.ts";
-export { estimatedRttMs } from "./swim/coordinate.ts";
 export { Swim } from "./swim/machine.ts";
 export { incarnationOfStart, PROFILES, type Profile, type ProfileName, profileProblems } from "./swim/profile.ts";
 export type {
@@ -16,6 +14,8 @@ export type {
   SwimEvent,
   SwimSelf,
 } from "./swim/protocol.ts";
+export { contactTag } from "./swim/regional-address.ts";
+export { estimatedRttMs } from "./swim/vivaldi.ts";
 export { canonicalHost, type Endpoint, ipToBytes, isLoopback, isWildcard } from "./wire/address.ts";
 export { Envelope, type EnvelopeOptions } from "./wire/envelope.ts";
 export { KEYS_MAX, Keyring } from "./wire/keyring.ts";

@@ -8,12 +8,12 @@ import { encodeCoordinate } from "../wire/serf.ts";
 import { decodeTags, encodeTags } from "../wire/tags.ts";
 import { Awareness } from "./awareness.ts";
 import { BroadcastQueue } from "./broadcasts.ts";
-import { contactOf, contactTag } from "./contact.ts";
-import { Vivaldi } from "./coordinate.ts";
 import { type MemberRecord, MemberTable } from "./member-table.ts";
 import { type Profile, retransmitLimit } from "./profile.ts";
 import type { Effect, MemberEvent, StreamId, SwimConfig, SwimCounts, SwimSelf, TimerToken } from "./protocol.ts";
+import { contactOf, contactTag } from "./regional-address.ts";
 import { DIGEST_TAG, DIGEST_WAY } from "./table-digest.ts";
+import { Vivaldi } from "./vivaldi.ts";
 
 // The shared state of the SWIM machine, apart from machine.ts so that its parts can import it without a cycle.
 

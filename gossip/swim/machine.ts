@@ -6,11 +6,11 @@ import type { Message } from "../wire/messages.ts";
 import type { StreamMessage } from "../wire/stream.ts";
 import { type Purpose, readsCrc, SwimContext } from "./context.ts";
 import { type MemberRecord, memberOf } from "./member-table.ts";
+import { MembershipUpdates } from "./membership-updates.ts";
 import { Prober } from "./prober.ts";
 import type { Effect, Member, StreamId, SwimConfig, SwimCounts, SwimEvent, SwimSelf } from "./protocol.ts";
-import { Rumours } from "./rumours.ts";
+import { PushPullSync } from "./push-pull.ts";
 import { SerfLayer } from "./serf.ts";
-import { Sync } from "./sync.ts";
 
 // The entry point of the SWIM membership protocol. It does no I/O, so a simulator can drive whole pools.
 
@@ -24,20 +24,20 @@ const LEAVE_INTENT_MS_MAX = 2000;
  *  go in and effects come out, and it is given time and random numbers. An old timer token causes no effects. */
 export class Swim {
   readonly #context: SwimContext;
-  readonly #rumours: Rumours;
+  readonly #rumours: MembershipUpdates;
   readonly #prober: Prober;
   readonly #serf: SerfLayer;
-  readonly #sync: Sync;
+  readonly #sync: PushPullSync;
   #started = false;
   #leaving: "no" | "intended" | "announced" | "done" = "no";
 
   /** Throws InputError if the metadata take more than 512 bytes. */
   constructor(config: SwimConfig, self: SwimSelf, rng: Rng) {
     this.#context = new SwimContext(config, self, rng);
-    this.#rumours = new Rumours(this.#context);
+    this.#rumours = new MembershipUpdates(this.#context);
     this.#prober = new Prober(this.#context, this.#rumours);
     this.#serf = new SerfLayer(this.#context, this.#rumours);
-    this.#sync = new Sync(this.#context, this.#rumours, this.#serf);
+    this.#sync = new PushPullSync(this.#context, this.#rumours, this.#serf);
   }
 
   /** Handles an event. Throws InputError for metadata that are too large; nothing has changed then.

@@ -4,8 +4,8 @@ import { type Rng, shuffle } from "../../src/core/kernel/rng.ts";
 import { type Endpoint, endpointKey, sameEndpoint } from "../wire/address.ts";
 import type { Coordinate } from "../wire/serf.ts";
 import { decodeTags } from "../wire/tags.ts";
-import { contactOf } from "./contact.ts";
 import type { Member, MemberState, TimerToken } from "./protocol.ts";
+import { contactOf } from "./regional-address.ts";
 import type { Suspicion } from "./suspicion.ts";
 
 // SWIM's membership list, with random selection and round-robin probing.

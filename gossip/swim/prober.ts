@@ -4,9 +4,9 @@ import type { Ack, IndirectPing, Message, Nack, Ping } from "../wire/messages.ts
 import { decodeCoordinate } from "../wire/serf.ts";
 import { answersOnTcp, readsCrc, type SwimContext, sendsNacks, verdictOn } from "./context.ts";
 import type { MemberRecord } from "./member-table.ts";
+import type { MembershipUpdates } from "./membership-updates.ts";
 import { probeTimeoutMs } from "./profile.ts";
 import type { StreamId } from "./protocol.ts";
-import type { Rumours } from "./rumours.ts";
 
 // Failure detection by direct and indirect probes, so that one bad path doesn't condemn a member.
 
@@ -58,11 +58,11 @@ interface Relay {
  *  over TCP. If there is still none at the end of the period, the member is suspected. */
 export class Prober {
   readonly #context: SwimContext;
-  readonly #rumours: Rumours;
+  readonly #rumours: MembershipUpdates;
   #probe: Probe | undefined;
   readonly #relays = new Map<number, Relay>();
 
-  constructor(context: SwimContext, rumours: Rumours) {
+  constructor(context: SwimContext, rumours: MembershipUpdates) {
     this.#context = context;
     this.#rumours = rumours;
   }

@@ -22,8 +22,8 @@ import {
 } from "../wire/serf.ts";
 import type { SwimContext } from "./context.ts";
 import type { MemberRecord } from "./member-table.ts";
+import type { MembershipUpdates } from "./membership-updates.ts";
 import type { KeyOperation } from "./protocol.ts";
-import type { Rumours } from "./rumours.ts";
 
 // Compatibility with Serf, so that its agents and our members can share a pool.
 
@@ -74,7 +74,7 @@ interface OpenKeyQuery {
  *  passed on, so that they also get through a pool with few agents. */
 export class SerfLayer {
   readonly #context: SwimContext;
-  readonly #rumours: Rumours;
+  readonly #rumours: MembershipUpdates;
   readonly #keyring: Keyring | undefined;
   readonly #clock = new LamportClock();
   readonly #eventClock = new LamportClock();
@@ -82,7 +82,7 @@ export class SerfLayer {
   readonly #seen = new Set<string>();
   readonly #open = new Map<number, OpenKeyQuery>();
 
-  constructor(context: SwimContext, rumours: Rumours) {
+  constructor(context: SwimContext, rumours: MembershipUpdates) {
     this.#context = context;
     this.#rumours = rumours;
     this.#keyring = context.config.keyring;

@@ -1,6 +1,6 @@
 import type { PlaneApi } from "../cluster/control-plane/api.ts";
 import type { Placement } from "../cluster/placement/placement.ts";
-import type { ReadRequest, ReplicaApi, Told } from "../replica/api.ts";
+import type { ReadRequest, ReceivedHealthReport, ReplicaApi } from "../replica/api.ts";
 import type { Documents } from "../replica/documents/documents.ts";
 import type { Hub } from "../replica/documents/hub.ts";
 import type { BucketKeys } from "../replica/encryption/bucket-keys.ts";
@@ -29,7 +29,7 @@ export interface DatabaseDeps {
   readonly streamRoom: StreamRoom;
   readonly others: {
     /** What each other node last said about itself. */
-    readonly told: ReadonlyMap<string, Told>;
+    readonly told: ReadonlyMap<string, ReceivedHealthReport>;
     /** Lets a node that is ready answer a read of the data without a home; null if no such node can be reached. */
     read(request: ReadRequest): Promise<{ readonly status: number; readonly body: Uint8Array | string | null } | null>;
   };

@@ -1,11 +1,11 @@
 import { InputError } from "../core/kernel/assert.ts";
 import { isWellFormed, utf8 } from "../core/kernel/bytes.ts";
 import { isMarkKey } from "../core/kernel/device-mark-keys.ts";
-import { remembering } from "../core/kernel/memoize-last.ts";
+import { memoizeLast } from "../core/kernel/memoize-last.ts";
 
 // The names that a client may give to buckets and keys, and the reasons that it may give for a write.
 
-const isBucket = remembering((name) => /^[a-z0-9._-]{1,64}$/.test(name));
+const isBucket = memoizeLast((name) => /^[a-z0-9._-]{1,64}$/.test(name));
 
 /** Throws `bad-bucket`, `reserved-bucket`. */
 export function checkBucket(bucket: string): string {

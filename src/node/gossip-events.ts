@@ -2,22 +2,22 @@ import type { GossipHost, MemberEvent } from "../../gossip/drivers/gossip-host.t
 import type { NodeId } from "../core/kernel/ids.ts";
 import { CHUNKS_TAG, type Chunks } from "../replica/chunks/chunks.ts";
 import type { Hearsay } from "../replica/peers/readiness.ts";
-import type { Conditions } from "../replica/status/health-reports.ts";
-import type { GossipMemory } from "./gossip-state.ts";
+import type { HealthReports } from "../replica/status/health-reports.ts";
+import type { GossipState } from "./gossip-state.ts";
 import type { Members } from "./member-meta.ts";
 
 // Dispatches gossip's membership events to the parts of a node, so that they don't depend on gossip.
 
 /** What a starting node hears about the others before it has caught up with them. */
-export function hearsayOf(gossip: GossipHost, conditions: Conditions): Hearsay {
+export function hearsayOf(gossip: GossipHost, healthReports: HealthReports): Hearsay {
   const isAlive = (node: string): boolean => gossip.member(node)?.state === "alive";
-  const isOtherReady = (): boolean => [...conditions.told].some(([node, { ready }]) => ready && isAlive(node));
-  return { isAlive, isOtherReady, isReady: (node) => conditions.isReady(node) };
+  const isOtherReady = (): boolean => [...healthReports.told].some(([node, { ready }]) => ready && isAlive(node));
+  return { isAlive, isOtherReady, isReady: (node) => healthReports.isReady(node) };
 }
 
 interface Hearers {
   readonly members: Members;
-  readonly memory: GossipMemory;
+  readonly memory: GossipState;
   /** The replicas, which dial a node as soon as they hear of it. */
   readonly diallers: readonly { seen(node: NodeId): void }[];
   readonly chunks: Pick<Chunks, "begin">;
@@ -26,7 +26,10 @@ interface Hearers {
 }
 
 /** Passes gossip's events to the parts of the node. */
-export function hear(event: MemberEvent, { members, memory, diallers, chunks, gossip, fail }: Hearers): void {
+export function dispatchGossipEvents(
+  event: MemberEvent,
+  { members, memory, diallers, chunks, gossip, fail }: Hearers,
+): void {
   members.onEvent(event);
   const isNews = event.kind === "member-up" || event.kind === "member-update";
   if (isNews && gossip()?.member(event.name)?.meta.has(CHUNKS_TAG)) chunks.begin();

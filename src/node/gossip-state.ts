@@ -17,29 +17,29 @@ const KEYS = "gossip.keys";
 
 /** What gossip must remember over a restart: the addresses of members, in case no seed answers, and keys that were changed since
  *  the configuration was written. */
-export class GossipMemory {
-  readonly #notebook: LocalState;
+export class GossipState {
+  readonly #localState: LocalState;
   readonly #env: Pick<Env, "timers" | "log">;
   readonly #configured: readonly Uint8Array[];
   #timer: Timer | null = null;
   #saved = "";
 
-  constructor(notebook: LocalState, env: Pick<Env, "timers" | "log">, gossip: Config["gossip"]) {
-    this.#notebook = notebook;
+  constructor(localState: LocalState, env: Pick<Env, "timers" | "log">, gossip: Config["gossip"]) {
+    this.#localState = localState;
     this.#env = env;
     this.#configured = gossip.keys;
   }
 
   /** `host:port` of members that were alive. */
   addresses(): string[] {
-    const text = this.#notebook.remembered.get(ADDRESSES) ?? "";
+    const text = this.#localState.remembered.get(ADDRESSES) ?? "";
     return text === "" ? [] : text.split(" ");
   }
 
   /** The configured keys, or the keys to which members have changed them since. If the configuration was edited, the new keys
    *  come first, and the remembered ones only decrypt. */
   keys(): readonly Uint8Array[] {
-    const text = this.#notebook.remembered.get(KEYS);
+    const text = this.#localState.remembered.get(KEYS);
     if (text === undefined || this.#configured.length === 0) return this.#configured;
     try {
       const [configured = [], held = []] = text.split("|").map((list) => list.split(" ").map(parseAesKey));
@@ -78,7 +78,7 @@ export class GossipMemory {
   }
 
   #remember(name: string, value: string): void {
-    this.#notebook.remember(name, value).then(
+    this.#localState.remember(name, value).then(
       (kept) => {
         if (!kept) this.#env.log.warn("gossip.not-remembered", { name, reason: "the disk is full" });
       },

@@ -4,7 +4,7 @@ import type { ControlPlane } from "../cluster/control-plane/control-plane.ts";
 import { differingVoters } from "../runtime/config/election.ts";
 import type { Config } from "../runtime/config/types.ts";
 import type { Env, Log, Timer } from "../runtime/env/env.ts";
-import type { SecurityKeeper } from "../security/pki/rotation.ts";
+import type { CredentialRotation } from "../security/pki/rotation.ts";
 import type { Closer } from "../storage/close-all.ts";
 
 // Publishes this node's control-plane state in gossip tags, and checks those of the other voters.
@@ -13,9 +13,9 @@ import type { Closer } from "../storage/close-all.ts";
 const TELL_AFTER_MS = 200;
 
 /** Keeps the tags about this node's part in the control plane up to date in gossip. Returns a function that ends this. */
-export function tellOf(
+export function publishTags(
   plane: ControlPlane,
-  keeper: SecurityKeeper | undefined,
+  rotation: CredentialRotation | undefined,
   env: Env,
   meta: ReadonlyMap<string, string>,
   gossip: GossipHost,
@@ -24,7 +24,7 @@ export function tellOf(
   let told = "";
   const tell = (): void => {
     timer = null;
-    const issues = keeper?.mayIssue ? "yes" : "";
+    const issues = rotation?.mayIssue ? "yes" : "";
     const tags = [...plane.tags(), ["issues", issues] as const].filter(([, value]) => value !== "");
     if (told === String(tags)) return;
     told = String(tags);
@@ -34,7 +34,7 @@ export function tellOf(
     timer ??= env.timers.after(TELL_AFTER_MS, tell);
   };
   const end = plane.onChange(later);
-  if (keeper) keeper.onLearnt = later;
+  if (rotation) rotation.onLearnt = later;
   later();
   return async () => {
     end();

@@ -1,7 +1,7 @@
 import type { GossipConfig, GossipHost, MemberEvent } from "../../gossip/drivers/gossip-host.ts";
 import { contactTag, estimatedRttMs } from "../../gossip/index.ts";
 import type { MemberChange, MemberEvents, MemberView, SeedSourceState } from "../api/http/deps.ts";
-import { type Neighbour, parseSeat, parseTag } from "../cluster/control-plane/gossip-tags.ts";
+import { type PeerTags, parseSuffrage, parseTag } from "../cluster/control-plane/gossip-tags.ts";
 import { InputError } from "../core/kernel/assert.ts";
 import { toHex, utf8 } from "../core/kernel/bytes.ts";
 import type { Sha256 } from "../core/kernel/hashing.ts";
@@ -54,7 +54,7 @@ export function peerAddressOf(gossip: GossipHost | null, node: NodeId): Address 
 
 /** What the other nodes of this cluster say about their part in the control plane. Serf agents and other members of the pool have
  *  no such part. */
-export function neighboursOf(gossip: GossipHost | null): Neighbour[] {
+export function neighboursOf(gossip: GossipHost | null): PeerTags[] {
   const cluster = gossip?.self.meta.get("cluster");
   const isOurs = ({ name, meta }: { readonly name: string; readonly meta: ReadonlyMap<string, string> }): boolean =>
     name !== gossip?.self.name && meta.get("cluster") === cluster && isPeer(name, meta);
@@ -68,7 +68,7 @@ export function neighboursOf(gossip: GossipHost | null): Neighbour[] {
     state: parseTag(meta.get("ctl")),
     leads: countIn(meta.get("lead")),
     expects: countIn(meta.get("boot")),
-    seat: parseSeat(meta.get("seat")),
+    suffrage: parseSuffrage(meta.get("seat")),
   }));
 }
 

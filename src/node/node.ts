@@ -12,23 +12,23 @@ import { ControlPlane } from "../cluster/control-plane/control-plane.ts";
 import { openPlacement, type Placement } from "../cluster/placement/placement.ts";
 import { EVERYWHERE } from "../cluster/placement/shard-map.ts";
 import { keysOf } from "../cluster/placement/shards/bucket-keys.ts";
-import { Portions } from "../cluster/placement/shards/memory-budget.ts";
+import { MemoryBudget } from "../cluster/placement/shards/memory-budget.ts";
 import { openEditing } from "../cluster/placement/shards/open-documents.ts";
 import type { RaftSettings } from "../cluster/raft-driver/settings.ts";
 import { Policies } from "../core/conflicts/policy.ts";
 import type { NodeId } from "../core/kernel/ids.ts";
 import type { Member } from "../core/metadata/schemas.ts";
-import type { QueryMachine } from "../db/sql/backend.ts";
+import type { QueryBackend } from "../db/sql/backend.ts";
 import { ClusterQueries } from "../db/sql/homes/cluster-queries.ts";
 import { Chunks } from "../replica/chunks/chunks.ts";
 import type { Engines } from "../replica/documents/engines.ts";
 import { BucketKeys } from "../replica/encryption/bucket-keys.ts";
 import { Replica } from "../replica/replica.ts";
-import { Settler } from "../replica/resolver/resolver.ts";
-import { LateRows } from "../replica/rows/delta-rows.ts";
-import { handOver } from "../replica/status/final-handoff.ts";
-import { Conditions } from "../replica/status/health-reports.ts";
-import { Forwarding } from "../replica/status/read-forwarding.ts";
+import { ConflictResolver } from "../replica/resolver/resolver.ts";
+import { DeltaRowStore } from "../replica/rows/delta-rows.ts";
+import { finalHandoff } from "../replica/status/final-handoff.ts";
+import { HealthReports } from "../replica/status/health-reports.ts";
+import { ReadForwarder } from "../replica/status/read-forwarding.ts";
 import { ReplicaSet } from "../replica/types/replica-set.ts";
 import type { ReplicaOptions, Tuning } from "../replica/wiring.ts";
 import { electionTimes } from "../runtime/config/election.ts";
@@ -43,13 +43,13 @@ import { AuditLog } from "../security/audit/log.ts";
 import { MemoryFiles } from "../security/audit/memory-files.ts";
 import { Issuers } from "../security/oidc/issuers.ts";
 import { hostsOf, type Keychain } from "../security/pki/keychain.ts";
-import { SecurityKeeper } from "../security/pki/rotation.ts";
+import { CredentialRotation } from "../security/pki/rotation.ts";
 import { type Closer, closeAll } from "../storage/close-all.ts";
-import { hear, hearsayOf } from "./gossip-events.ts";
-import { GossipMemory } from "./gossip-state.ts";
-import { tellOf, watchElectionTimes } from "./gossip-tags.ts";
+import { dispatchGossipEvents, hearsayOf } from "./gossip-events.ts";
+import { GossipState } from "./gossip-state.ts";
+import { publishTags, watchElectionTimes } from "./gossip-tags.ts";
 import { gossipConfig, Members, metaOf, neighboursOf, peerAddressOf, Regions } from "./member-meta.ts";
-import { type Asking, reloadOf } from "./reload.ts";
+import { type ReloadRequester, reloadOf } from "./reload.ts";
 
 // The composition root of a node, and the order of its startup and shutdown.
 
@@ -69,7 +69,7 @@ export interface RunningNode {
   /** Resolves with a reason when the node had to stop by itself (storage failed, or a state was impossible). */
   readonly failed: Promise<string>;
   /** Reads the settings again (src/node/reload.ts). */
-  readonly reload: (asking: Asking) => Reloaded;
+  readonly reload: (asking: ReloadRequester) => Reloaded;
   /** Leaves the pool, ends all connections, saves what the next start would have to compute, and releases the disk. */
   stop(): Promise<void>;
 }
@@ -86,7 +86,7 @@ export interface NodeExtras {
   /** Where the libraries of documents run; by default in the node's own thread. */
   readonly engines?: Engines;
   /** Stores tables and runs SQL over them. Without it there are no tables. */
-  readonly queries?: QueryMachine;
+  readonly queries?: QueryBackend;
   /** Files of the audit log. Without them the log is in memory. */
   readonly auditFiles?: LineFiles;
   /** Lets in who has the cluster's secret. */
@@ -101,7 +101,7 @@ export interface NodeExtras {
 /** The only place where all parts are connected: (configuration, world) → node. The simulator runs the same function. */
 export async function startNode(config: Config, outerEnv: Env, extras: NodeExtras = {}): Promise<RunningNode> {
   const owners = new ReplicaSet(config.node.id, config.cluster.owners);
-  const store = new LateRows(await outerEnv.disk.openStore(config.node.dataDir), owners);
+  const store = new DeltaRowStore(await outerEnv.disk.openStore(config.node.dataDir), owners);
   const regions = new Regions(config);
   const shaped = config.dev ? shapeEnv(outerEnv, config.node.region, (at) => regions.of(at)) : undefined;
   const env: Env = { ...outerEnv, network: shaped?.network ?? outerEnv.network };
@@ -113,18 +113,18 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
     let gossip: GossipHost | null = null;
     let reached: () => Member["addresses"] | null = () => null;
     const policies = new Policies(() => null);
-    const portions = new Portions(config);
+    const memoryBudget = new MemoryBudget(config);
     const reach = reachBy(() => gossip, shaped);
     const replica = await Replica.open({
-      ...{ config: portions.everywhere, owners, policies, env, ...reach, onFailure: fail },
+      ...{ config: memoryBudget.everywhere, owners, policies, env, ...reach, onFailure: fail },
       store: bucketKeys.over(store),
       ...(extras.tuning && { tuning: extras.tuning }),
     });
     closers.push(() => replica.stop());
-    const peer = await env.network.listen(config.peer.bind, (stream) => replica.door.accept(stream), "peers");
+    const peer = await env.network.listen(config.peer.bind, (stream) => replica.peerListener.accept(stream), "peers");
     closers.push(() => peer.close());
     const members = new Members(() => gossip, env, regions);
-    const onGone = (why: string): void => void handOver(env, replica, why).then(leave);
+    const onGone = (why: string): void => void finalHandoff(env, replica, why).then(leave);
     const askNode: Others["askNode"] = (...asked) => app.api.others.askNode(...asked);
     const chunks = new Chunks({ config, env, replica, askNode, blobs: env.disk.openBlobs(config.node.dataDir) });
     closers.push(async () => chunks.stop());
@@ -136,18 +136,18 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
     });
     startResolver(policies, plane, replica, env, closers);
     const below = { config, env, extras, replica, plane, bucketKeys, gossip: () => gossip };
-    const served: Served = openServed({ ...below, policies, portions, reach, store, fail }, closers);
+    const served: Served = openServed({ ...below, policies, memoryBudget, reach, store, fail }, closers);
     const { placement } = served;
     const audit = await openAudit({ config, env, extras }, closers);
-    const backups = openBackups({ ...below, config: portions.everywhere, store, placement, chunks }, closers);
+    const backups = openBackups({ ...below, config: memoryBudget.everywhere, store, placement, chunks }, closers);
     const reload = reloadOf({ config, reread: extras.reread, audit, log: env.log });
     const parts = { ...below, ...served, audit, backups, members, shaped, reload, chunks };
-    const keeper = keepSecurity(parts, onGone, closers);
-    const { app, conditions, gateways } = openApi({ ...parts, keeper }, closers);
+    const rotation = keepSecurity(parts, onGone, closers);
+    const { app, healthReports, gateways } = openApi({ ...parts, rotation }, closers);
     const client = await serveClients(config, env, app);
-    closers.push(listen(audit, { ...parts, conditions }), () => client.close());
+    closers.push(listen(audit, { ...parts, healthReports }), () => client.close());
     closers.push(await servePostgres(config.postgres, env, served.queries, app.api.access));
-    const memory = new GossipMemory(replica, env, config.gossip);
+    const memory = new GossipState(replica, env, config.gossip);
     closers.push(async () => memory.stop());
     const meta = metaOf(config, replica.actor(), { client, peer }, env.sha256).set("version", versionOf(extras));
     for (const tag of [...(await gateways.open(closers)), ...(await chunks.open())]) meta.set(...tag);
@@ -155,15 +155,16 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
       env,
       config: gossipConfig(config, memory),
       meta,
-      onEvent: (event) => hear(event, { ...parts, memory, diallers: [replica, placement.shards], fail }),
+      onEvent: (event) =>
+        dispatchGossipEvents(event, { ...parts, memory, diallers: [replica, placement.shards], fail }),
     });
     const started = gossip;
-    closers.push(() => started.close(), tellOf(plane, keeper, env, meta, started));
+    closers.push(() => started.close(), publishTags(plane, rotation, env, meta, started));
     closers.push(watchElectionTimes(config, { plane, members, gossip: started }, env.log));
-    replica.readiness.hearsay = hearsayOf(started, conditions);
+    replica.readiness.hearsay = hearsayOf(started, healthReports);
     replica.start();
-    conditions.start();
-    conditions.tellWhenReady();
+    healthReports.start();
+    healthReports.tellWhenReady();
     reached = () => ({ ...reachedAt(meta), gossip: formatAddress(started.local) });
     const addresses = { client: client.local, gossip: started.local, peer: peer.local };
     env.log.info("node.started", written(addresses));
@@ -204,13 +205,13 @@ async function openAudit(
 
 /** Opens what serves clients besides plain records: documents, the shards of homes, and tables. */
 function openServed(parts: ServedParts, closers: Closer[]): Served {
-  const { config, env, extras, policies, replica, plane, bucketKeys, reach, portions, gossip, fail } = parts;
+  const { config, env, extras, policies, replica, plane, bucketKeys, reach, memoryBudget, gossip, fail } = parts;
   const { engines, tuning } = extras;
   bucketKeys.serve(replica, keysOf(plane, EVERYWHERE.home, closers));
   closers.push(() => engines?.stop?.());
   const editing = openEditing({ config, env, replica, plane, engines }, closers);
   const isAlive = (node: NodeId): boolean => gossip()?.member(node)?.state === "alive";
-  const shared = { env, plane, policies, portions, engines, isAlive, ...reach, ...(tuning && { tuning }) };
+  const shared = { env, plane, policies, memoryBudget, engines, isAlive, ...reach, ...(tuning && { tuning }) };
   const placement = openPlacement(
     { ...shared, everywhere: replica, usage: () => parts.store.usage(), onFailure: fail },
     closers,
@@ -229,17 +230,17 @@ type Reach = Pick<ReplicaOptions, "gossipedAddress" | "gossipedLoss" | "attribut
 interface ServedParts
   extends Pick<HttpParts, "config" | "env" | "extras" | "replica" | "plane" | "bucketKeys" | "gossip"> {
   readonly policies: Policies;
-  readonly portions: Portions;
+  readonly memoryBudget: MemoryBudget;
   readonly reach: Reach;
-  readonly store: LateRows;
+  readonly store: DeltaRowStore;
   readonly fail: (reason: string) => void;
 }
 
 /** Connects the policies to the agreed state, and settles conflicts that they can decide. */
 function startResolver(policies: Policies, plane: ControlPlane, replica: Replica, env: Env, closers: Closer[]): void {
   policies.agreed = () => plane.state;
-  const settler = new Settler({ replica, policies, env });
-  closers.push(async () => settler.stop());
+  const resolver = new ConflictResolver({ replica, policies, env });
+  closers.push(async () => resolver.stop());
   closers.push(() => plane.stop());
 }
 
@@ -260,22 +261,22 @@ function reachedAt(meta: ReadonlyMap<string, string>): Pick<Member["addresses"],
 function openApi(
   parts: Omit<HttpParts, "others">,
   closers: Closer[],
-): { readonly app: App; readonly conditions: Conditions; readonly gateways: Gateways } {
+): { readonly app: App; readonly healthReports: HealthReports; readonly gateways: Gateways } {
   const { env, replica, chunks } = parts;
-  const conditions = new Conditions(env, replica, () => conditionOf(deps, app.load));
-  const forwarding = new Forwarding(
+  const healthReports = new HealthReports(env, replica, () => conditionOf(deps, app.load));
+  const forwarding = new ReadForwarder(
     replica,
     (request) => gateways.answer(request) ?? chunks.answer(request) ?? app.read(request),
   );
-  const { told, lastHour } = conditions;
+  const { told, lastHour } = healthReports;
   const others = { told, lastHour, ...forwarding.asOthers() };
   const issuers = new Issuers(parts.plane, env, replica);
   closers.push(async () => issuers.stop());
   const deps: HttpDeps = { ...depsOf({ ...parts, others }), issuers, services: (name) => gateways.services.list(name) };
   const app: App = makeApp(deps);
   const gateways: Gateways = new Gateways({ ...app.api, env }, chunks);
-  closers.push(async () => conditions.stop());
-  return { app, conditions, gateways };
+  closers.push(async () => healthReports.stop());
+  return { app, healthReports, gateways };
 }
 
 interface HttpParts extends Pick<HttpDeps, "documents" | "hub" | "queries" | "backups"> {
@@ -292,12 +293,12 @@ interface HttpParts extends Pick<HttpDeps, "documents" | "hub" | "queries" | "ba
   readonly bucketKeys: BucketKeys;
   readonly extras: NodeExtras;
   readonly shaped: ShapedNetwork | undefined;
-  readonly keeper: SecurityKeeper | undefined;
+  readonly rotation: CredentialRotation | undefined;
   readonly gossip: () => GossipHost | null;
 }
 
 /** What the HTTP API needs from the node's parts. */
-function depsOf({ members, extras, shaped, keeper, gossip, ...parts }: HttpParts): Omit<HttpDeps, "issuers"> {
+function depsOf({ members, extras, shaped, rotation, gossip, ...parts }: HttpParts): Omit<HttpDeps, "issuers"> {
   return {
     ...parts,
     members: () => members.views(),
@@ -307,7 +308,7 @@ function depsOf({ members, extras, shaped, keeper, gossip, ...parts }: HttpParts
     seedSources: () => members.seedSources(),
     events: members,
     version: versionOf(extras),
-    ...(keeper && { security: keeper }),
+    ...(rotation && { security: rotation }),
     ...(shaped && { network: shaped }),
     ...(extras.pages && { pages: extras.pages }),
     ...(extras.invitations && { invitations: extras.invitations }),
@@ -333,8 +334,8 @@ function openPlane(config: Config, env: Env, parts: PlaneParts): Promise<Control
     env,
     partitionBits: replica.layout.partitionBits,
     owners: replica.owners,
-    door: replica.door,
-    notebook: replica,
+    peerListener: replica.peerListener,
+    localState: replica,
     copy: replica,
     chunks: parts.chunks,
     addresses,
@@ -349,18 +350,18 @@ function openPlane(config: Config, env: Env, parts: PlaneParts): Promise<Control
 
 /** Undefined if certificates are made elsewhere. */
 function keepSecurity(
-  { config, env, replica, plane, extras, gossip }: Omit<HttpParts, "others" | "keeper">,
+  { config, env, replica, plane, extras, gossip }: Omit<HttpParts, "others" | "rotation">,
   onGone: PlaneParts["onGone"],
   closers: Closer[],
-): SecurityKeeper | undefined {
+): CredentialRotation | undefined {
   const { keychain } = extras;
   if (!keychain) return undefined;
   const { settings, client } = config;
   const lifeMs = settings["security.certificate_life"];
-  const { door } = replica;
-  const keeper = new SecurityKeeper({
+  const { peerListener } = replica;
+  const rotation = new CredentialRotation({
     env,
-    door,
+    peerListener,
     plane,
     keychain,
     lifeMs,
@@ -370,7 +371,7 @@ function keepSecurity(
     isLinked: (id) => replica.readiness.peers().some(({ node, isUp }) => node === id && isUp),
     gossipedAddress: (node) => peerAddressOf(gossip(), node as NodeId),
   });
-  keeper.start();
-  closers.push(async () => keeper.stop());
-  return keeper;
+  rotation.start();
+  closers.push(async () => rotation.stop());
+  return rotation;
 }

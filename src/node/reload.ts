@@ -7,7 +7,7 @@ import type { AuditLog } from "../security/audit/log.ts";
 // Hot reload of the configuration, without a restart.
 
 /** Who asked for a reload. */
-export interface Asking {
+export interface ReloadRequester {
   readonly by: string;
   readonly from?: string;
   readonly request?: string;
@@ -23,7 +23,7 @@ export interface ReloadParts {
 
 /** Returns the function that reads a node's settings again and takes over what can change while it runs. It throws InputError `bad-config`
  *  and changes nothing if a value is wrong. */
-export function reloadOf({ config, reread, audit, log }: ReloadParts): (asking: Asking) => Reloaded {
+export function reloadOf({ config, reread, audit, log }: ReloadParts): (asking: ReloadRequester) => Reloaded {
   return (asking) => {
     const reloaded = takeOver(config, reread?.() ?? config.settings);
     const said = { changed: reloaded.changed.map(lineOf), waiting: reloaded.waiting.map(lineOf) };

@@ -1,6 +1,6 @@
 import { makeWaitingRoom } from "../api/http/auth/not-ready.ts";
 import type { Wait } from "../cluster/bootstrap/wait.ts";
-import { Waits } from "../cluster/control-plane/wait-log.ts";
+import { WaitLog } from "../cluster/control-plane/wait-log.ts";
 import type { Config } from "../runtime/config/types.ts";
 import type { Env } from "../runtime/env/env.ts";
 
@@ -18,8 +18,8 @@ export interface WaitingOptions<T> {
 
 /** Waits until `look` finds what this node needs before it can start. Meanwhile it says so in the log and to clients that ask.
  *  Returns null if it was told to stop first. Rejects if its address can't be bound. */
-export async function waitForIt<T>({ config, env, wait, stopped }: WaitingOptions<T>): Promise<T | null> {
-  const waits = new Waits(env, "node.waiting", 0);
+export async function waitAtStartup<T>({ config, env, wait, stopped }: WaitingOptions<T>): Promise<T | null> {
+  const waits = new WaitLog(env, "node.waiting", 0);
   let isStopped = false;
   const stop = stopped.then(() => {
     isStopped = true;

@@ -1,9 +1,9 @@
 import type { Cell, Dot, Entry, Layout } from "../../crdt/index.ts";
 import type { ActorId, NodeId, Region } from "../core/kernel/ids.ts";
 import type { JournalRecord, KeyRange, OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../storage/store.ts";
-import type { Ends } from "./expiry/expired-keys.ts";
+import type { ExpiredKeys } from "./expiry/expired-keys.ts";
 import type { Durability } from "./peers/durability.ts";
-import type { ChangedKeys, Reached } from "./read/changed-keys.ts";
+import type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
 import type { DocumentStore } from "./read/documents.ts";
 import type { ReplicaEvent } from "./read/event-bus.ts";
 import type {
@@ -22,18 +22,18 @@ import type { Received } from "./write/jobs.ts";
 // The replica's interface to the layers above it, so that they depend on no part of its inside.
 
 export { StoreFailedError } from "../storage/store.ts";
-export type { Ends } from "./expiry/expired-keys.ts";
+export type { ExpiredKeys } from "./expiry/expired-keys.ts";
 export { levelOf as roomLevelOf } from "./limits/disk-space.ts";
-export type { ChangedKeys, Reached } from "./read/changed-keys.ts";
+export type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
 export type { ReplicaEvent } from "./read/event-bus.ts";
 export { dotsIn } from "./read/log-positions.ts";
-export type { Waiting } from "./types/backoff.ts";
+export type { BackoffState } from "./types/backoff.ts";
 export * from "./types/records.ts";
-export { EndedRuns, type RunsBefore } from "./types/retired-actors.ts";
+export { RetiredActors, type RunsBefore } from "./types/retired-actors.ts";
 export type * from "./types/status.ts";
 export type { GrayReason } from "./types/status.ts";
 export { type Loss, totalLoss } from "./types/status.ts";
-export { ignorePassing, isPassing } from "./types/transient-errors.ts";
+export { ignoreTransient, isTransient } from "./types/transient-errors.ts";
 export { Unavailable } from "./types/unavailable.ts";
 export { isMet, type Level, levelName, levelOf } from "./types/write-levels.ts";
 export type { ConflictChange } from "./write/conflict-tracker.ts";
@@ -55,7 +55,7 @@ export interface ReplicaApi {
   /** Says whether this node's copy may be read. It may not while this node lacks what others had when it started. For several records
    *  that belong `together`, it also may not while partitions are being copied from peers. */
   readonly readiness: { check(together?: boolean): Ready };
-  readonly ends: Pick<Ends, "nowMs" | "sureMs">;
+  readonly ends: Pick<ExpiredKeys, "nowMs" | "earliestNowMs">;
   /** The actor under which this node writes now. */
   actor(): ActorId;
 
@@ -101,7 +101,7 @@ export interface ReplicaApi {
   changes(
     wants: (key: RowKey) => boolean,
     seen: readonly PartitionSeen[] | null,
-    more?: Omit<Reached, "seen">,
+    more?: Omit<FeedPosition, "seen">,
     withMarks?: boolean,
   ): ChangedKeys;
 

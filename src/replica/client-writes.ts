@@ -3,9 +3,9 @@ import { present } from "../core/kernel/assert.ts";
 import type { ActorId } from "../core/kernel/ids.ts";
 import { RefusedItem, type WriteRequest, type WriteResult } from "./api.ts";
 import { mayNeedShares } from "./escrow/share-transfers.ts";
-import { type Lives, withEnd } from "./expiry/expiry-filter.ts";
+import { type ExpiryFilter, withEnd } from "./expiry/expiry-filter.ts";
 import { checkRequest } from "./limits/admission.ts";
-import type { ShownElsewhere } from "./read/forwarded-reads.ts";
+import type { ForwardedReads } from "./read/forwarded-reads.ts";
 import type { Parts, ReplicaOptions } from "./wiring.ts";
 import { isLacking, writeAgain } from "./write/causal-wait.ts";
 import type { Accepted } from "./write/jobs.ts";
@@ -18,12 +18,12 @@ type Options = Pick<ReplicaOptions, "owners" | "config">;
 export class ClientWrites {
   readonly #o: Options;
   readonly #parts: Parts;
-  readonly #shownElsewhere: ShownElsewhere;
+  readonly #forwardedReads: ForwardedReads;
 
-  constructor(options: Options, parts: Parts, shownElsewhere: ShownElsewhere) {
+  constructor(options: Options, parts: Parts, forwardedReads: ForwardedReads) {
     this.#o = options;
     this.#parts = parts;
-    this.#shownElsewhere = shownElsewhere;
+    this.#forwardedReads = forwardedReads;
   }
 
   #admit(request: WriteRequest): void {
@@ -35,23 +35,23 @@ export class ClientWrites {
   }
 
   async #write(requests: readonly WriteRequest[], isAtomic: boolean): Promise<(Accepted | Error)[]> {
-    const { sharing, waiting, pipeline, ofNode } = this.#parts;
+    const { escrow, waiting, pipeline, ofNode } = this.#parts;
     if (ofNode.clockCheck.isPending)
       await ofNode.clockCheck.admit(requests, this.#o.owners.ttls, (request) => pipeline.rows.read(request));
-    if (this.#shownElsewhere.hasAny()) await this.#shownElsewhere.arrived(requests);
-    const results = await sharing.write(requests, isAtomic);
+    if (this.#forwardedReads.hasAny()) await this.#forwardedReads.arrived(requests);
+    const results = await escrow.write(requests, isAtomic);
     if (!isLacking(results)) return results;
-    const write = (late: readonly WriteRequest[]): ReturnType<typeof sharing.write> => sharing.write(late, isAtomic);
+    const write = (late: readonly WriteRequest[]): ReturnType<typeof escrow.write> => escrow.write(late, isAtomic);
     return writeAgain(write, waiting, { requests, isAtomic, results });
   }
 
   async write(request: WriteRequest): Promise<WriteResult> {
     this.#admit(request);
-    const mayWait = this.#shownElsewhere.hasAny() || this.#parts.ofNode.clockCheck.isPending;
+    const mayWait = this.#forwardedReads.hasAny() || this.#parts.ofNode.clockCheck.isPending;
     const isPlain = !request.mark && !mayWait && !mayNeedShares(request);
     const [result] = await (isPlain ? this.#parts.pipeline.write([request]) : this.#write([request], false));
     if (result instanceof Error) throw result;
-    return resultOf(present(result, "one request has one result"), this.#parts.lives);
+    return resultOf(present(result, "one request has one result"), this.#parts.expiryFilter);
   }
 
   async writeAll(requests: readonly WriteRequest[], isAtomic: boolean): Promise<(WriteResult | Error)[]> {
@@ -71,19 +71,19 @@ export class ClientWrites {
     const results = (good.length > 0 ? await this.#write(good, isAtomic) : []).values();
     return requests.map((_, i) => {
       const result = refused.get(i) ?? present(results.next().value, "each accepted request has a result");
-      return result instanceof Error ? result : resultOf(result, this.#parts.lives);
+      return result instanceof Error ? result : resultOf(result, this.#parts.expiryFilter);
     });
   }
 }
 
 /** Turns an accepted write into the result that its caller gets. */
-function resultOf({ place, entry, row, digest, vector }: Accepted, lives: Lives): WriteResult {
+function resultOf({ place, entry, row, digest, vector }: Accepted, expiryFilter: ExpiryFilter): WriteResult {
   const repeated = entry && "mark" in entry ? entry : null;
   const written = entry && "adds" in entry ? entry : null;
   const dots: Dot[] = [];
   if (written) addDots(dots, written.actor, written.first, lastSeq(written));
   if (repeated) for (const { actor, first, last } of repeated.copies.toReversed()) addDots(dots, actor, first, last);
-  const shown = lives.show(row);
+  const shown = expiryFilter.show(row);
   const result = {
     row: shown.row,
     keyHash: place.keyHash,

@@ -1,7 +1,7 @@
 import type { Dot, Entry, Layout, VersionVector } from "../../crdt/index.ts";
 import { isMarkKey } from "../core/kernel/device-mark-keys.ts";
 import type { ActorId, NodeId, Region } from "../core/kernel/ids.ts";
-import type { PeerDoor } from "../runtime/transport/listener.ts";
+import type { PeerListener } from "../runtime/transport/listener.ts";
 import type { JournalRecord, KeyRange, OpeningCount, OpeningRange, RowKey, StoreState } from "../storage/store.ts";
 import type {
   Deletion,
@@ -17,23 +17,23 @@ import type {
   WriteResult,
 } from "./api.ts";
 import { ClientWrites } from "./client-writes.ts";
-import { Ends } from "./expiry/expired-keys.ts";
-import { EndingRuns } from "./gc/actor-retirement.ts";
+import { ExpiredKeys } from "./expiry/expired-keys.ts";
+import { ActorRetirement } from "./gc/actor-retirement.ts";
 import { BucketBytes } from "./gc/bucket-bytes.ts";
-import { Carrying } from "./migration/bucket-transfer.ts";
+import { BucketTransfer } from "./migration/bucket-transfer.ts";
 import type { Durability } from "./peers/durability.ts";
 import type { Peers } from "./peers/peers.ts";
 import { Readiness } from "./peers/readiness.ts";
 import { BucketCounts } from "./read/bucket-counts.ts";
 import { ChangedKeys } from "./read/changed-keys.ts";
 import { DocumentStore } from "./read/documents.ts";
-import { Telling } from "./read/event-bus.ts";
-import { ShownElsewhere } from "./read/forwarded-reads.ts";
+import { EventBus } from "./read/event-bus.ts";
+import { ForwardedReads } from "./read/forwarded-reads.ts";
 import { readWrites } from "./read/history.ts";
 import { seenAtDots } from "./read/log-positions.ts";
 import { Repairs } from "./repair/repair-run.ts";
 import type { Partition } from "./rows/partitions.ts";
-import { StoredData, type StoredOptions } from "./snapshot/raw-data.ts";
+import { RawData, type StoredOptions } from "./snapshot/raw-data.ts";
 import { sizesOf, statusOf } from "./status.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
 import type { OfNode, Parts, ReplicaOptions } from "./wiring.ts";
@@ -54,17 +54,17 @@ export class Replica implements ReplicaApi {
   /** What `remember` kept before this start. */
   readonly remembered: ReadonlyMap<string, string>;
   readonly documents: DocumentStore;
-  readonly carrying: Carrying;
+  readonly bucketTransfer: BucketTransfer;
   readonly bucketBytes: BucketBytes;
   readonly durability: Durability;
   readonly readiness: Readiness;
-  readonly ends: Ends;
-  readonly endingRuns: EndingRuns;
+  readonly ends: ExpiredKeys;
+  readonly actorRetirement: ActorRetirement;
   readonly #o: ReplicaOptions;
   readonly #partitions: readonly Partition[];
   readonly #parts: Parts;
-  readonly #telling: Telling;
-  readonly #shownElsewhere: ShownElsewhere;
+  readonly #eventBus: EventBus;
+  readonly #forwardedReads: ForwardedReads;
   readonly #writes: ClientWrites;
   readonly #buckets: BucketCounts;
   readonly #repairs: Repairs;
@@ -79,7 +79,7 @@ export class Replica implements ReplicaApi {
 
   private constructor(options: ReplicaOptions, partitions: readonly Partition[], saved: StoreState) {
     this.#o = options;
-    this.#telling = new Telling(options.config.node.id, () => this.#parts.lives, options.env.clock);
+    this.#eventBus = new EventBus(options.config.node.id, () => this.#parts.expiryFilter, options.env.clock);
     this.node = options.config.node.id;
     this.region = options.config.node.region;
     this.owners = options.owners;
@@ -92,37 +92,43 @@ export class Replica implements ReplicaApi {
       onBadRow: (partition, leaf) => this.#onBadRow(partition, leaf),
       onDamage: (partition, leaf, healed) => {
         this.#buckets.forget();
-        this.#telling.emit({ kind: "damage", partition, leaf, healed });
+        this.#eventBus.emit({ kind: "damage", partition, leaf, healed });
       },
       onLink: (peer, state, reason) => this.#onLink(peer, state, reason),
       startRepair: () => void this.repair(),
-      onHint: (hint) => this.#telling.emit({ kind: "hint", hint }),
-      onOver: (key, partition, row) => this.#telling.over(key, partition, row),
+      onHint: (hint) => this.#eventBus.emit({ kind: "hint", hint }),
+      onOver: (key, partition, row) => this.#eventBus.over(key, partition, row),
     });
     this.#parts = parts;
-    this.#shownElsewhere = new ShownElsewhere(parts.waiting, options.env.clock);
-    this.#writes = new ClientWrites(options, parts, this.#shownElsewhere);
+    this.#forwardedReads = new ForwardedReads(parts.waiting, options.env.clock);
+    this.#writes = new ClientWrites(options, parts, this.#forwardedReads);
     this.#buckets = new BucketCounts({ store: options.store, alone: (run) => parts.pipeline.alone(run) });
     this.bucketBytes = new BucketBytes({ ...options, rules: this.owners.rules });
     this.durability = parts.durability;
-    this.ends = new Ends(options.store, parts.lives, parts.sureMs);
+    this.ends = new ExpiredKeys(options.store, parts.expiryFilter, parts.earliestNowMs);
     const { endedRuns } = this.owners;
     endedRuns.vectors = () => partitions.map(({ state }) => state.vector);
     const others = (): Peers["outgoing"] => parts.peers.outgoing;
-    this.endingRuns = new EndingRuns({ node: this.node, partitions, endedRuns, pipeline: parts.pipeline, others });
+    this.actorRetirement = new ActorRetirement({
+      node: this.node,
+      partitions,
+      endedRuns,
+      pipeline: parts.pipeline,
+      others,
+    });
     this.readiness = new Readiness({
       env: options.env,
       peers: () => parts.peers.nearestFirst(),
       partitions,
       owners: this.owners,
-      notebook: this,
-      isPushedBy: (node) => parts.peers.door.isCalledBy(node, "delta"),
+      localState: this,
+      isPushedBy: (node) => parts.peers.peerListener.isCalledBy(node, "delta"),
       copiedAtMs: () => parts.catchUp.copiedAtMs,
     });
     connectReadiness(options, parts, this.readiness);
-    parts.peers.door.onCaller = ({ node, traffic }) => {
+    parts.peers.peerListener.onCaller = ({ node, traffic }) => {
       if (traffic !== "delta") return;
-      this.readiness.arrival.pushes(node);
+      this.readiness.newOwnerBarrier.pushes(node);
       // The caller may have refused this node's link a moment ago, because it had not opened the shard yet.
       if (options.shard) this.seen(node as NodeId);
     };
@@ -133,10 +139,10 @@ export class Replica implements ReplicaApi {
       pipeline: parts.pipeline,
       read: (key) => this.read(key),
       pause,
-      complete: (key, isWhole) => parts.reading.complete(key, isWhole),
+      complete: (key, isWhole) => parts.reader.complete(key, isWhole),
     });
-    this.carrying = new Carrying({ ...options, ...parts, partitions, documents: this.documents, pause });
-    const heal = parts.reading.heal.bind(parts.reading);
+    this.bucketTransfer = new BucketTransfer({ ...options, ...parts, partitions, documents: this.documents, pause });
+    const heal = parts.reader.heal.bind(parts.reader);
     this.#repairs = new Repairs(() => ({ ...options, ...parts, partitions, peers: others(), heal }));
     void options.store.failed.then((error) => parts.pipeline.fail(error));
   }
@@ -146,13 +152,13 @@ export class Replica implements ReplicaApi {
     this.readiness.start();
     this.#parts.peers.start();
     this.#parts.catchUp.start();
-    this.#parts.upkeep.start();
+    this.#parts.gc.start();
     this.#repairs.watchIndexes();
   }
 
   /** Serves the links that the peer port accepts. Other parts of the node may serve traffic of their own there. */
-  get door(): PeerDoor {
-    return this.#parts.peers.door;
+  get peerListener(): PeerListener {
+    return this.#parts.peers.peerListener;
   }
 
   /** What this node's shards share with this replica. */
@@ -168,7 +174,7 @@ export class Replica implements ReplicaApi {
   async stop(): Promise<void> {
     if (this.#stopped) return;
     this.#stopped = true;
-    this.#parts.upkeep.stop();
+    this.#parts.gc.stop();
     this.#parts.peers.stop();
     this.#parts.waiting.stop();
     this.durability.stop();
@@ -177,7 +183,7 @@ export class Replica implements ReplicaApi {
     await this.#parts.copies.stop();
     // The last job: whatever came after it would find the store closed.
     const last = async (): Promise<void> => {
-      await this.#parts.upkeep.save();
+      await this.#parts.gc.save();
       this.#parts.pipeline.refuse("this node is shutting down");
     };
     if (!this.#parts.pipeline.failed) await this.#parts.pipeline.alone(last);
@@ -212,19 +218,19 @@ export class Replica implements ReplicaApi {
   }
 
   /** The data as it lies on disk, for backups. */
-  stored(at: Pick<StoredOptions, "store" | "readable">): StoredData {
+  stored(at: Pick<StoredOptions, "store" | "readable">): RawData {
     const store = this.#parts.logRepair.waiting(at.store);
-    return new StoredData({ ...this.#parts, partitions: this.#partitions, layout: this.layout, ...at, store });
+    return new RawData({ ...this.#parts, partitions: this.#partitions, layout: this.layout, ...at, store });
   }
 
   // ---- reading
 
   read(key: RowKey): Promise<ReadResult> {
-    return this.#parts.reading.read(key);
+    return this.#parts.reader.read(key);
   }
 
   scan(range: KeyRange, withMarks?: boolean): ReturnType<ReplicaApi["scan"]> {
-    return this.#parts.reading.scan(range, withMarks);
+    return this.#parts.reader.scan(range, withMarks);
   }
 
   async buckets(withMarks = false): ReturnType<ReplicaApi["buckets"]> {
@@ -236,11 +242,11 @@ export class Replica implements ReplicaApi {
   }
 
   deletion(key: RowKey): Promise<Deletion | undefined> {
-    return this.#parts.reading.deletion(key);
+    return this.#parts.reader.deletion(key);
   }
 
   conflicts(range: OpeningRange): ReturnType<ReplicaApi["conflicts"]> {
-    return this.#parts.reading.conflicts(range);
+    return this.#parts.reader.conflicts(range);
   }
 
   async countConflicts(): Promise<number> {
@@ -253,7 +259,7 @@ export class Replica implements ReplicaApi {
   }
 
   findByHash(keyHash: Uint8Array): Promise<(RowKey & ReadResult) | undefined> {
-    return this.#parts.reading.findByHash(keyHash);
+    return this.#parts.reader.findByHash(keyHash);
   }
 
   journal(filter: { key?: RowKey; beforeSeq?: number; limit: number }): Promise<JournalRecord[]> {
@@ -270,7 +276,7 @@ export class Replica implements ReplicaApi {
   }
 
   noteShownElsewhere(key: RowKey, seen: PartitionSeen): void {
-    this.#shownElsewhere.note(key, seen);
+    this.#forwardedReads.note(key, seen);
   }
 
   notEverywhere(seen: readonly PartitionSeen[]): PartitionSeen[] {
@@ -323,7 +329,7 @@ export class Replica implements ReplicaApi {
 
   /** For a node that is leaving: true once others have its shares of counters with bounds, or if nobody takes them. */
   hasHandedOn(): boolean {
-    return this.#parts.sharing.handingOn.isDone();
+    return this.#parts.escrow.handoff.isDone();
   }
 
   /** Is everything that this node had at that mark on other nodes, too? */
@@ -345,7 +351,7 @@ export class Replica implements ReplicaApi {
   }
 
   acceptLoss(isDryRun: boolean): ReturnType<ReplicaApi["acceptLoss"]> {
-    return this.#parts.accepting.run(this.#parts.peers.outgoing, isDryRun);
+    return this.#parts.lossAcceptance.run(this.#parts.peers.outgoing, isDryRun);
   }
 
   /** Cuts entries that the log need not keep. This also runs by itself. */
@@ -358,7 +364,7 @@ export class Replica implements ReplicaApi {
   }
 
   subscribe(listener: (event: ReplicaEvent) => void, withMarks?: boolean): () => void {
-    return this.#telling.subscribe(listener, withMarks);
+    return this.#eventBus.subscribe(listener, withMarks);
   }
 
   #onCommit(published: Published): void {
@@ -367,28 +373,28 @@ export class Replica implements ReplicaApi {
     this.readiness.committed();
     this.#buckets.committed(published.rows);
     this.bucketBytes.committed(published);
-    this.#parts.sharing.committed(published);
-    this.#parts.upkeep.committed(published);
+    this.#parts.escrow.committed(published);
+    this.#parts.gc.committed(published);
     const { hidden, isListed } = this.owners;
-    this.#telling.committed(hidden ? { ...published, conflicts: published.conflicts.filter(isListed) } : published);
+    this.#eventBus.committed(hidden ? { ...published, conflicts: published.conflicts.filter(isListed) } : published);
   }
 
   #onFailure(reason: string): void {
     this.#o.env.log.error("replica.failed", { reason });
-    this.#telling.emit({ kind: "failed", reason });
+    this.#eventBus.emit({ kind: "failed", reason });
     this.#o.onFailure(reason);
   }
 
   /** Called while a batch reads rows: the leaf is marked before that batch goes on. */
   #onBadRow(partition: number, leaf: number): void {
     this.#parts.repair.quarantine(partition, leaf);
-    this.#o.env.timers.soon(() => void this.#parts.reading.heal(partition, [leaf]));
+    this.#o.env.timers.soon(() => void this.#parts.reader.heal(partition, [leaf]));
   }
 
   #onLink(peer: NodeId, state: PeerSync["link"], reason: string | undefined): void {
     if (state === "up") this.readiness.linked(peer);
     const link = { peer, state, ...(reason !== undefined && { reason }) };
     this.#o.env.log[state === "up" ? "info" : "warn"]("peer.link", link);
-    this.#telling.emit({ kind: "link", ...link });
+    this.#eventBus.emit({ kind: "link", ...link });
   }
 }

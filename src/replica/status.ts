@@ -1,18 +1,18 @@
 import { toHex } from "../core/kernel/bytes.ts";
 import type { NodeId } from "../core/kernel/ids.ts";
 import type { Store } from "../storage/store.ts";
-import type { Retention } from "./gc/log-retention.ts";
-import type { DiskRoom } from "./limits/disk-space.ts";
+import type { LogRetention } from "./gc/log-retention.ts";
+import type { DiskSpaceMonitor } from "./limits/disk-space.ts";
 import { lackedHere, lackedInAll, lackedThere } from "./peers/lag.ts";
 import { digestOfAll, type Peers } from "./peers/peers.ts";
 import type { Readiness } from "./peers/readiness.ts";
 import { isBeyondHealing, type Partition } from "./rows/partitions.ts";
 import type { CatchUp } from "./snapshot/catch-up.ts";
-import type { CopyServer } from "./snapshot/server.ts";
-import type { OutgoingPeer } from "./sync/outbound-peer.ts";
+import type { SnapshotServer } from "./snapshot/server.ts";
+import type { OutboundPeer } from "./sync/outbound-peer.ts";
 import type { PeerSync, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
 import type { Pipeline } from "./write/pipeline.ts";
-import type { Stamping } from "./write/timestamps.ts";
+import type { Timestamper } from "./write/timestamps.ts";
 
 // Builds a replica's status report from its parts, for the API and the metrics.
 
@@ -21,15 +21,15 @@ export interface StatusSources {
   readonly pipeline: Pipeline;
   readonly peers: Peers;
   readonly readiness: Readiness;
-  readonly room: DiskRoom;
-  readonly stamping: Stamping;
+  readonly room: DiskSpaceMonitor;
+  readonly timestamper: Timestamper;
   readonly catchUp: CatchUp;
-  readonly copies: CopyServer;
-  readonly retention: Retention;
+  readonly copies: SnapshotServer;
+  readonly retention: LogRetention;
 }
 
 /** Counts missing entries from the vectors that are known now: the counts of a sync round are as old as that round. */
-function viewOf(peer: OutgoingPeer, partitions: readonly Partition[], self: NodeId): PeerSync {
+function viewOf(peer: OutboundPeer, partitions: readonly Partition[], self: NodeId): PeerSync {
   return {
     ...peer.view(),
     lagEntries: lackedThere(peer.node, partitions, peer.isUp ? self : null),
@@ -44,7 +44,7 @@ export async function sizesOf(store: Pick<Store, "usage" | "logSize">): Promise<
 
 /** What a replica reports about itself. */
 export function statusOf(sources: StatusSources): ReplicaStatus {
-  const { pipeline, peers, readiness, room, stamping, catchUp } = sources;
+  const { pipeline, peers, readiness, room, timestamper, catchUp } = sources;
   room.refresh();
   const partitions = sources.partitions.map((p) => ({
     partition: p.id,
@@ -75,7 +75,7 @@ export function statusOf(sources: StatusSources): ReplicaStatus {
     earlyEntries: sources.partitions.reduce((sum, { state }) => sum + state.early.length, 0),
     disk: { level: room.level, freeBytes: room.freeBytes },
     journalBytes: sources.retention.journal.bytes,
-    clock: stamping.status(),
+    clock: timestamper.status(),
     copies: { served: sources.copies.served, refused: sources.copies.refused },
     ...(toCome && { catchUp: toCome }),
     ...(progress !== undefined && { progress }),

@@ -5,35 +5,35 @@ import type { Config } from "../runtime/config/types.ts";
 import type { Address, Env, Stream } from "../runtime/env/env.ts";
 import { HEARTBEAT_MS } from "../runtime/transport/link.ts";
 import type { RowKey, Store, StoreState } from "../storage/store.ts";
-import { Sharing } from "./escrow/share-transfers.ts";
+import { EscrowTransfers } from "./escrow/share-transfers.ts";
 import { ClockCheck, watchEnds } from "./expiry/clock-check.ts";
-import { Lives } from "./expiry/expiry-filter.ts";
-import { Sure } from "./expiry/expiry-horizon.ts";
-import { restoreOpenings } from "./gc/conflict-index-rebuild.ts";
-import { Sweeper } from "./gc/expiry-reaper.ts";
-import { Retention } from "./gc/log-retention.ts";
-import { Upkeep } from "./gc/scheduler.ts";
-import { DiskRoom } from "./limits/disk-space.ts";
+import { ExpiryFilter } from "./expiry/expiry-filter.ts";
+import { ExpiryHorizon } from "./expiry/expiry-horizon.ts";
+import { rebuildConflictIndex } from "./gc/conflict-index-rebuild.ts";
+import { ExpiryReaper } from "./gc/expiry-reaper.ts";
+import { LogRetention } from "./gc/log-retention.ts";
+import { GcScheduler } from "./gc/scheduler.ts";
+import { DiskSpaceMonitor } from "./limits/disk-space.ts";
 import { Durability } from "./peers/durability.ts";
 import { Peers, type PeersOptions } from "./peers/peers.ts";
 import type { Readiness } from "./peers/readiness.ts";
-import { Reading } from "./read/reader.ts";
-import { Accepting } from "./repair/accept-loss.ts";
-import { restoreSums } from "./repair/digest-recovery.ts";
+import { RowReader } from "./read/reader.ts";
+import { LossAcceptance } from "./repair/accept-loss.ts";
+import { recoverDigests } from "./repair/digest-recovery.ts";
 import { LogRepair, loadRepairing } from "./repair/log-repair.ts";
-import { Repair } from "./repair/merkle-repair.ts";
+import { MerkleRepair } from "./repair/merkle-repair.ts";
 import type { Partition } from "./rows/partitions.ts";
 import { CatchUp } from "./snapshot/catch-up.ts";
-import { CopyServer } from "./snapshot/server.ts";
-import { COPY_SIZES, type CopySizes } from "./sync/snapshot-sizes.ts";
-import { OtherRegions } from "./sync/wan-compression.ts";
+import { SnapshotServer } from "./snapshot/server.ts";
+import { SNAPSHOT_SIZES, type SnapshotSizes } from "./sync/snapshot-sizes.ts";
+import { WanCompression } from "./sync/wan-compression.ts";
 import type { PeerHint } from "./types/records.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
 import type { PeerSync } from "./types/status.ts";
-import { ignorePassing } from "./types/transient-errors.ts";
-import { Waiters, Waiting } from "./types/waiters.ts";
+import { ignoreTransient } from "./types/transient-errors.ts";
+import { VectorWaiters, Waiters } from "./types/waiters.ts";
 import { Pipeline, type Published } from "./write/pipeline.ts";
-import { Stamping } from "./write/timestamps.ts";
+import { Timestamper } from "./write/timestamps.ts";
 
 // The composition root of a replica: it loads the stored state, makes the parts and connects them.
 
@@ -64,9 +64,9 @@ export interface ReplicaOptions {
 
 /** What a node has once, for all its replicas. */
 export interface OfNode {
-  readonly stamping: Stamping;
+  readonly timestamper: Timestamper;
   readonly clockCheck: ClockCheck;
-  readonly otherRegions: OtherRegions;
+  readonly wanCompression: WanCompression;
   /** All nodes that own data. Their clocks confirm this node's clock, also for a shard with one holder. */
   readonly owners: Pick<ReplicaSet, "others">;
 }
@@ -78,7 +78,7 @@ export interface Tuning {
   /** Time between heartbeats on links to peers. A link breaks after five heartbeats of silence. */
   readonly heartbeatMs?: number;
   /** These sizes may differ between nodes. */
-  readonly copySizes?: CopySizes;
+  readonly copySizes?: SnapshotSizes;
 }
 
 /** What the parts of a replica report to it. */
@@ -96,36 +96,36 @@ export interface PartEvents {
 }
 
 export interface Parts {
-  readonly lives: Lives;
-  readonly sure: Sure;
+  readonly expiryFilter: ExpiryFilter;
+  readonly expiryHorizon: ExpiryHorizon;
   readonly pipeline: Pipeline;
-  readonly waiting: Waiting;
-  readonly repair: Repair;
+  readonly waiting: VectorWaiters;
+  readonly repair: MerkleRepair;
   readonly logRepair: LogRepair;
-  readonly accepting: Accepting;
+  readonly lossAcceptance: LossAcceptance;
   /** Its reads of the log wait for the repair of damage, so it is not for jobs that run alone. */
   readonly store: Store;
   readonly catchUp: CatchUp;
-  readonly copies: CopyServer;
-  readonly retention: Retention;
-  readonly room: DiskRoom;
-  readonly reading: Reading;
+  readonly copies: SnapshotServer;
+  readonly retention: LogRetention;
+  readonly room: DiskSpaceMonitor;
+  readonly reader: RowReader;
   readonly peers: Peers;
   readonly durability: Durability;
-  readonly sureMs: () => number;
-  readonly stamping: Stamping;
-  readonly sharing: Sharing;
-  readonly upkeep: Upkeep;
+  readonly earliestNowMs: () => number;
+  readonly timestamper: Timestamper;
+  readonly escrow: EscrowTransfers;
+  readonly gc: GcScheduler;
   readonly ofNode: OfNode;
 }
 
 function ofNodeIn({ shard, env, config, owners }: ReplicaOptions): OfNode {
   if (shard) return shard.ofNode;
-  const stamping = new Stamping(env, config.clock.maxDriftMs);
+  const timestamper = new Timestamper(env, config.clock.maxDriftMs);
   return {
-    stamping,
-    clockCheck: new ClockCheck({ env, owners, stamping }),
-    otherRegions: new OtherRegions(env, config),
+    timestamper,
+    clockCheck: new ClockCheck({ env, owners, timestamper }),
+    wanCompression: new WanCompression(env, config),
     owners,
   };
 }
@@ -133,21 +133,21 @@ function ofNodeIn({ shard, env, config, owners }: ReplicaOptions): OfNode {
 /** Connects the parts with the replica's readiness, which is made after them. */
 export function connectReadiness(
   { shard, store }: ReplicaOptions,
-  { ofNode, sure, lives, catchUp }: Parts,
+  { ofNode, expiryHorizon, expiryFilter, catchUp }: Parts,
   readiness: Readiness,
 ): void {
-  const mayHaveEnds = watchEnds(store, lives);
+  const mayHaveEnds = watchEnds(store, expiryFilter);
   readiness.isClockUnchecked = () => ofNode.clockCheck.isPending && (mayHaveEnds() || catchUp.copiedAtMs !== null);
-  sure.isAlive = (node) => readiness.hearsay.isAlive(node);
+  expiryHorizon.isAlive = (node) => readiness.hearsay.isAlive(node);
   if (!shard) ofNode.clockCheck.reachablePeers = () => readiness.reachablePeers();
 }
 
-type Served = "store" | "partitions" | "layout" | "otherRegions" | "pipeline" | "repair" | "catchUp" | "copies";
+type Served = "store" | "partitions" | "layout" | "wanCompression" | "pipeline" | "repair" | "catchUp" | "copies";
 
 function makePeers(
   options: ReplicaOptions,
   served: Pick<PeersOptions, Served>,
-  told: PartEvents & { readonly stamping: Stamping; readonly waiters: Waiters },
+  told: PartEvents & { readonly timestamper: Timestamper; readonly waiters: Waiters },
 ): Peers {
   const { config, owners, env } = options;
   return new Peers({
@@ -161,7 +161,7 @@ function makePeers(
     directLossOf: options.gossipedLoss,
     attribute: options.attribute,
     onLink: told.onLink,
-    onClock: (node, exchange) => told.stamping.heard(node, exchange),
+    onClock: (node, exchange) => told.timestamper.heard(node, exchange),
     startRepair: told.startRepair,
     onHint: told.onHint,
     onAcknowledged: (partition) => told.waiters.check(partition),
@@ -180,13 +180,13 @@ export function makeParts(
   const { limits, replication } = config;
   const [{ salt }, { maxDriftMs }] = [config.cluster, config.clock];
   const ofNode = ofNodeIn(options);
-  const { stamping, otherRegions } = ofNode;
-  const lives = new Lives(() => stamping.nowMs(), owners);
-  const context = { partitions, sha256: env.sha256, salt, layout, limits, maxDriftMs, owners, policies, lives };
-  const room = new DiskRoom(env, options.store);
+  const { timestamper, wanCompression } = ofNode;
+  const expiryFilter = new ExpiryFilter(() => timestamper.nowMs(), owners);
+  const context = { partitions, sha256: env.sha256, salt, layout, limits, maxDriftMs, owners, policies, expiryFilter };
+  const room = new DiskSpaceMonitor(env, options.store);
   const pipeline = new Pipeline({
     ...context,
-    nextStamp: (last) => stamping.next(last),
+    nextStamp: (last) => timestamper.next(last),
     room,
     tailBytes: options.shard ? SHARD_TAIL_BYTES : TAIL_BYTES,
     node: config.node.id,
@@ -198,7 +198,7 @@ export function makeParts(
     onFailure: events.onFailure,
     onDamage: events.onBadRow,
   });
-  const waiting = new Waiting(env, (partition) => pipeline.partition(partition).state.vector);
+  const waiting = new VectorWaiters(env, (partition) => pipeline.partition(partition).state.vector);
   const waiters = new Waiters(env);
   const logRepair = new LogRepair({ ...options, pipeline, partitions, scrub: (id) => repair.scrub(id) });
   const store = logRepair.waiting(options.store);
@@ -207,31 +207,23 @@ export function makeParts(
     env,
     store: logRepair.refusing(options.store),
     pipeline,
-    sizes: options.tuning?.copySizes ?? COPY_SIZES,
+    sizes: options.tuning?.copySizes ?? SNAPSHOT_SIZES,
     onDamage: events.onDamage,
     reached: async (partition: number, vector: VersionVector, timeoutMs: number) =>
       (await waiting.wait([{ partition, vector }], timeoutMs)).length === 0,
   };
-  const repair: Repair = new Repair(repairOptions);
-  const accepting = new Accepting(repairOptions, repair);
-  const copies = new CopyServer(repairOptions, repair);
+  const repair: MerkleRepair = new MerkleRepair(repairOptions);
+  const lossAcceptance = new LossAcceptance(repairOptions, repair);
+  const copies = new SnapshotServer(repairOptions, repair);
   const isNear = (node: NodeId): boolean => owners.regions.get(node) === config.node.region;
   const nearestFirst = () => [...peers.nearestFirst(), ...peers.formerHolders.sources];
   const catchUp = new CatchUp({ ...repairOptions, nearestFirst, isNear }, repair);
-  const retention = new Retention({ ...repairOptions, replication, owners, room }, repair);
-  const served = { store, partitions, layout, otherRegions, pipeline, repair, catchUp, copies };
-  const peers: Peers = makePeers(options, served, { ...events, stamping, waiters });
+  const retention = new LogRetention({ ...repairOptions, replication, owners, room }, repair);
+  const served = { store, partitions, layout, wanCompression, pipeline, repair, catchUp, copies };
+  const peers: Peers = makePeers(options, served, { ...events, timestamper, waiters });
   const durability = new Durability({ env, store, config, owners, partitions, peers, waiting, waiters });
-  const reading = new Reading({
-    ...context,
-    env,
-    store,
-    pipeline,
-    repair,
-    owners,
-    peers: () => peers.nearestFirst(),
-  });
-  const sharing = new Sharing({
+  const reader = new RowReader({ ...context, env, store, pipeline, repair, peers: () => peers.nearestFirst() });
+  const escrow = new EscrowTransfers({
     ...options,
     store,
     node: config.node.id,
@@ -239,19 +231,28 @@ export function makeParts(
     waiting,
     room,
     peers,
-    reading,
+    reader,
     saved,
   });
-  const clocks = { ...context, env, sureMs: () => stamping.sureMs(ofNode.owners.others.length === 0) };
-  const sure = new Sure({ ...clocks, replication });
-  const sweeper = new Sweeper({ ...context, env, store, pipeline, sure, clocks, onOver: events.onOver });
-  const upkeep = new Upkeep({ ...repairOptions, ...clocks, peers, reading, retention, replication, sweeper, room });
-  const times = { sure, sureMs: clocks.sureMs };
-  const seen = { sharing, reading, waiting, durability, lives, store, logRepair, accepting };
-  return { ...seen, ...times, upkeep, pipeline, room, repair, catchUp, copies, retention, peers, stamping, ofNode };
+  const clocks = { ...context, env, earliestNowMs: () => timestamper.earliestNowMs(ofNode.owners.others.length === 0) };
+  const expiryHorizon = new ExpiryHorizon({ ...clocks, replication });
+  const expiryReaper = new ExpiryReaper({ ...clocks, store, pipeline, expiryHorizon, clocks, onOver: events.onOver });
+  const gc = new GcScheduler({
+    ...repairOptions,
+    ...clocks,
+    peers,
+    reader,
+    retention,
+    replication,
+    expiryReaper,
+    room,
+  });
+  const times = { expiryHorizon, earliestNowMs: clocks.earliestNowMs };
+  const seen = { escrow, reader, waiting, durability, expiryFilter, store, logRepair, lossAcceptance };
+  return { ...seen, ...times, gc, pipeline, room, repair, catchUp, copies, retention, peers, timestamper, ofNode };
 }
 
-export interface Opened {
+export interface LoadedReplica {
   readonly saved: StoreState;
   readonly partitions: readonly Partition[];
   /** To be called once the replica's parts are made: it hands them the damage that was found. */
@@ -259,13 +260,13 @@ export interface Opened {
 }
 
 /** Reads what a replica needs in memory, and works out anew what its disk has lost of that. */
-export async function openStored(options: ReplicaOptions, layout: Layout): Promise<Opened> {
+export async function openStored(options: ReplicaOptions, layout: Layout): Promise<LoadedReplica> {
   const { saved, partitions, unchecked } = await loadRepairing(options, await options.store.load(), layout);
-  const unsaved = await restoreSums(options, layout, partitions, saved);
-  await restoreOpenings(options);
+  const unsaved = await recoverDigests(options, layout, partitions, saved);
+  await rebuildConflictIndex(options);
   const noteDamage = ({ pipeline, repair }: Parts): void => {
     for (const { partition, leaf, vector } of unsaved) pipeline.noteDamage(partition, leaf, vector);
-    for (const partition of unchecked) void repair.scrub(partition).catch(ignorePassing);
+    for (const partition of unchecked) void repair.scrub(partition).catch(ignoreTransient);
   };
   return { saved, partitions, noteDamage };
 }

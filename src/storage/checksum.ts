@@ -7,7 +7,7 @@ import { DamagedError } from "./store-errors.ts";
 
 // Each row of each table, and each Raft record, ends in a "sealed" column: 4 bytes of CRC-32 (little-endian), then the body. The CRC covers
 // the body and everything that stands beside it. So no change is overlooked, nor a body that stands in the wrong place.
-export const SEAL_BYTES = 4;
+export const CHECKSUM_BYTES = 4;
 
 const MAX_FIELDS = 16;
 
@@ -61,31 +61,31 @@ function inPieces(above: number, fields: readonly (number | string)[], parts: re
 }
 
 /** The sealed column of a row without a body: only its checksum. */
-export function sealWithoutBody(fields: readonly (number | string)[]): number {
+export function checksumWithoutBody(fields: readonly (number | string)[]): number {
   return checksum(fields, EMPTY_BYTES);
 }
 
 /** Returns the body of a sealed column, or null if its checksum does not hold. */
-export function unseal(
+export function verifiedBody(
   sealed: Uint8Array,
   fields: readonly (number | string)[],
   ...parts: Uint8Array[]
 ): Uint8Array | null {
-  if (sealed.length < SEAL_BYTES) return null;
+  if (sealed.length < CHECKSUM_BYTES) return null;
   // A plain view: Buffer's own `slice` would not copy as a Uint8Array's does.
-  const body = new Uint8Array(sealed.buffer, sealed.byteOffset + SEAL_BYTES, sealed.length - SEAL_BYTES);
-  const crc = new DataView(sealed.buffer, sealed.byteOffset, SEAL_BYTES).getUint32(0, true);
+  const body = new Uint8Array(sealed.buffer, sealed.byteOffset + CHECKSUM_BYTES, sealed.length - CHECKSUM_BYTES);
+  const crc = new DataView(sealed.buffer, sealed.byteOffset, CHECKSUM_BYTES).getUint32(0, true);
   return checksum(fields, ...parts, body) === crc ? body : null;
 }
 
-/** Does the same as `unseal` for data that a node can't do without, and throws DamagedError. `what` names the row in the error. */
-export function unsealOrThrow(
+/** Does the same as `verifiedBody` for data that a node can't do without, and throws DamagedError. `what` names the row in the error. */
+export function verifiedBodyOrThrow(
   what: string,
   sealed: Uint8Array,
   fields: readonly (number | string)[],
   ...parts: Uint8Array[]
 ): Uint8Array {
-  const body = unseal(sealed, fields, ...parts);
+  const body = verifiedBody(sealed, fields, ...parts);
   if (!body) throw new DamagedError(`${what} is damaged on disk: its checksum does not hold`);
   return body;
 }

@@ -1,7 +1,7 @@
 // An asynchronous mutex and a semaphore, both first in, first out, and cooperative yielding for long work.
 
 /** Runs jobs one after another in the order of the calls, whether or not an earlier one failed. */
-export class Turns {
+export class Mutex {
   #last: Promise<unknown> = Promise.resolve();
 
   run<T>(job: () => Promise<T>): Promise<T> {
@@ -20,7 +20,7 @@ export async function finishInTurns<T>(steps: Generator<void, T>, pause: () => P
 }
 
 /** Runs some jobs at the same time, and lets the others wait in the order of their coming. */
-export class Slots {
+export class Semaphore {
   readonly #waiting: (() => void)[] = [];
   #free: number;
 

@@ -12,7 +12,7 @@ import {
 } from "../core/raft/codec.ts";
 import type { HardState, Saved } from "../core/raft/core.ts";
 import type { Entry, Snapshot } from "../core/raft/log.ts";
-import { checksum, SEAL_BYTES, unseal } from "./checksum.ts";
+import { CHECKSUM_BYTES, checksum, verifiedBody } from "./checksum.ts";
 import type { RaftIdentity, RaftLoad, RaftSave } from "./raft-store.ts";
 
 // The records in which every store keeps a member's durable state: one state record, at most one snapshot, and one record for each entry.
@@ -43,14 +43,14 @@ export interface RaftRecords {
   readonly entries: readonly (readonly [index: number, sealed: Uint8Array])[];
 }
 
-function seal(name: string, place: number, body: Uint8Array): Uint8Array {
-  const sealed = new Uint8Array(SEAL_BYTES + body.length);
+function withChecksum(name: string, place: number, body: Uint8Array): Uint8Array {
+  const sealed = new Uint8Array(CHECKSUM_BYTES + body.length);
   new DataView(sealed.buffer).setUint32(0, checksum([name, place], body), true);
-  sealed.set(body, SEAL_BYTES);
+  sealed.set(body, CHECKSUM_BYTES);
   return sealed;
 }
 
-export function sealState({ identity, life, generation, hardState, givenUp, ...reach }: RaftState): Uint8Array {
+export function encodeStateRecord({ identity, life, generation, hardState, givenUp, ...reach }: RaftState): Uint8Array {
   const { cluster, node, instance } = identity;
   const writer = new Writer().u8(VERSION).text(cluster).text(node).text(instance).uint(life).uint(generation);
   writer.uint(hardState.term).uint(hardState.committed);
@@ -59,7 +59,7 @@ export function sealState({ identity, life, generation, hardState, givenUp, ...r
   writer.uint(reach.snapshotIndex).uint(reach.snapshotTerm).uint(reach.lastIndex).uint(reach.lastTerm);
   writeFlag(writer, givenUp !== null);
   if (givenUp !== null) writer.text(givenUp);
-  return seal("state", 0, writer.finish());
+  return withChecksum("state", 0, writer.finish());
 }
 
 function readState(reader: Reader): RaftState {
@@ -79,16 +79,16 @@ function readState(reader: Reader): RaftState {
   return { identity, life, generation, hardState, snapshotIndex, snapshotTerm, lastIndex, lastTerm, givenUp };
 }
 
-export function sealSnapshot(snapshot: Snapshot): Uint8Array {
+export function encodeSnapshotRecord(snapshot: Snapshot): Uint8Array {
   const writer = new Writer();
   writeSnapshot(writer, snapshot);
-  return seal("snapshot", 0, writer.finish());
+  return withChecksum("snapshot", 0, writer.finish());
 }
 
-export function sealEntry({ index, term, payload }: Entry): Uint8Array {
+export function encodeEntryRecord({ index, term, payload }: Entry): Uint8Array {
   const writer = new Writer().uint(term);
   writePayload(writer, payload);
-  return seal("entry", index, writer.finish());
+  return withChecksum("entry", index, writer.finish());
 }
 
 /** The first state of a new log. Throws InputError if the identity's instance is malformed.
@@ -153,16 +153,16 @@ export function readRecords(records: RaftRecords): { readonly load: RaftLoad; re
 
 function readWhole(records: RaftRecords): { readonly state: RaftState; readonly saved: Saved } {
   if (!records.state) throw damaged("its state record is missing");
-  const state = unsealed("state", 0, records.state, "the state record", readState);
+  const state = verified("state", 0, records.state, "the state record", readState);
   const { hardState, snapshotIndex, snapshotTerm, lastIndex, lastTerm } = state;
   if (state.givenUp !== null) throw damaged(`it was given up: ${state.givenUp}`);
-  const snapshot = records.snapshot && unsealed("snapshot", 0, records.snapshot, "the snapshot", readSnapshot);
+  const snapshot = records.snapshot && verified("snapshot", 0, records.snapshot, "the snapshot", readSnapshot);
   if ((snapshot?.index ?? 0) !== snapshotIndex || (snapshot?.term ?? 0) !== snapshotTerm)
     throw damaged(`its snapshot is not the one after entry ${snapshotIndex} that was saved`);
   const entries = records.entries.map(([index, sealed], i): Entry => {
     const wanted = snapshotIndex + 1 + i;
     if (index !== wanted) throw damaged(`entry ${wanted} of its log is missing`);
-    return unsealed("entry", index, sealed, `entry ${index} of its log`, (reader) => {
+    return verified("entry", index, sealed, `entry ${index} of its log`, (reader) => {
       const term = reader.uint();
       return { index, term, payload: readPayload(reader) };
     });
@@ -176,8 +176,8 @@ function readWhole(records: RaftRecords): { readonly state: RaftState; readonly 
   return { state, saved: { hardState, snapshot, entries } };
 }
 
-function unsealed<T>(name: string, place: number, sealed: Uint8Array, what: string, read: (reader: Reader) => T): T {
-  const body = unseal(sealed, [name, place]);
+function verified<T>(name: string, place: number, sealed: Uint8Array, what: string, read: (reader: Reader) => T): T {
+  const body = verifiedBody(sealed, [name, place]);
   if (!body) throw damaged(`the checksum of ${what} does not hold`);
   const reader = new Reader(body);
   const value = read(reader);

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { Feed } from "../../src/core/metadata/watch-feed.ts";
-import type { Condition, ReplicaApi } from "../../src/replica/api.ts";
+import { WatchFeed } from "../../src/core/metadata/watch-feed.ts";
+import type { HealthReport, ReplicaApi } from "../../src/replica/api.ts";
 import { listen } from "../../src/security/audit/cluster-events.ts";
 import { AuditLog } from "../../src/security/audit/log.ts";
 import { MemoryFiles } from "../../src/security/audit/memory-files.ts";
@@ -23,8 +23,8 @@ it("a write that settles a conflict by the way is noted once and then counted; o
   node.advance(ALONE_MS);
   const { env } = makeTestEnv();
   const log = new AuditLog(new MemoryFiles(), "eu", env);
-  const plane = { feed: new Feed(null), onChange: () => () => {} };
-  const end = listen(log, { plane, conditions: { onTold: () => {} }, replica: node.replica, env, extras: {} });
+  const plane = { feed: new WatchFeed(null), onChange: () => () => {} };
+  const end = listen(log, { plane, healthReports: { onTold: () => {} }, replica: node.replica, env, extras: {} });
   const ids: string[] = [];
   for (const key of ["one", "two", "three"]) {
     ids.push(await conflictAt(node, key));
@@ -47,13 +47,13 @@ it("a write that settles a conflict by the way is noted once and then counted; o
 class Listener {
   readonly env = makeTestEnv().env;
   readonly log: AuditLog;
-  readonly conditions = { onTold: (_node: string, _condition: Condition): void => {} };
+  readonly healthReports = { onTold: (_node: string, _condition: HealthReport): void => {} };
   readonly end: () => Promise<void>;
   tell: Parameters<ReplicaApi["subscribe"]>[0] = () => {};
   change: () => void = () => {};
   answer: (body: unknown, caller: { node: string }) => Promise<unknown> = async () => ({});
 
-  constructor(log: AuditLog, feed: Feed, other?: Listener) {
+  constructor(log: AuditLog, feed: WatchFeed, other?: Listener) {
     this.log = log;
     const peer = { node: "us", ask: async () => other?.answer({}, { node: "eu" }) };
     this.end = listen(log, {
@@ -64,14 +64,14 @@ class Listener {
           return () => {};
         },
       },
-      conditions: this.conditions,
+      healthReports: this.healthReports,
       replica: {
         node: "eu" as ReplicaApi["node"],
         subscribe: (call) => {
           this.tell = call;
           return () => {};
         },
-        door: {
+        peerListener: {
           answerTo: (_, answer) => {
             this.answer = answer;
           },
@@ -98,11 +98,11 @@ it("lines that were taken from the end while the node was off are missed at its 
   const { env } = makeTestEnv();
   const files = new MemoryFiles();
   const before = await AuditLog.open(files, "eu", env);
-  const us = new Listener(new AuditLog(new MemoryFiles(), "us", env), new Feed(null));
+  const us = new Listener(new AuditLog(new MemoryFiles(), "us", env), new WatchFeed(null));
   for (const what of ["export", "export", "deletion"]) {
     before.note({ what, by: "eve" });
     await before.settled();
-    us.conditions.onTold("eu", { ready: true, checks: [], disk: "ample", behindEntries: 0, audit: before.head });
+    us.healthReports.onTold("eu", { ready: true, checks: [], disk: "ample", behindEntries: 0, audit: before.head });
   }
   us.link("down"); // as the node goes, the other one writes down how long its log was
   expect(await us.said()).toMatchObject([{ what: "log.witnessed", heads: [{ node: "eu", line: 3 }] }]);
@@ -111,10 +111,10 @@ it("lines that were taken from the end while the node was off are missed at its 
   await files.write(name, text.indexOf("\n") + 1, new Uint8Array(0));
 
   const starts = async (): Promise<Listener> => {
-    const eu = new Listener(await AuditLog.open(files, "eu", env), new Feed(null), us);
+    const eu = new Listener(await AuditLog.open(files, "eu", env), new WatchFeed(null), us);
     for (let i = 0; i < 4; i++) eu.log.note({ what: "export", by: "ada" });
     await eu.log.settled();
-    us.conditions.onTold("eu", { ready: true, checks: [], disk: "ample", behindEntries: 0, audit: eu.log.head });
+    us.healthReports.onTold("eu", { ready: true, checks: [], disk: "ample", behindEntries: 0, audit: eu.log.head });
     eu.link("up");
     for (let turns = 0; turns < 1_000; turns++) await Promise.resolve(); // nothing here waits for a disk or a network
     return eu;
@@ -132,7 +132,7 @@ it("lines that were taken from the end while the node was off are missed at its 
 
 it("a destroyed key and a recovery have names of their own, with who did it", async () => {
   const cluster = new Cluster("eu", "us", "ap");
-  const feed = new Feed(cluster.state);
+  const feed = new WatchFeed(cluster.state);
   const { env } = makeTestEnv();
   const log = new AuditLog(new MemoryFiles(), "eu", env);
   log.version = feed.version;

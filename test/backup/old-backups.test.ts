@@ -6,7 +6,7 @@ import { afterAll, describe, expect, it } from "vitest";
 import { Archive } from "../../src/cluster/backup/archive/archive.ts";
 import { parseBackupKey } from "../../src/cluster/backup/archive/encryption.ts";
 import { verifyArchive } from "../../src/cluster/backup/archive/verify.ts";
-import { Restoring } from "../../src/cluster/backup/restore/restorer.ts";
+import { BackupRestorer } from "../../src/cluster/backup/restore/restorer.ts";
 import { startNode } from "../../src/node/node.ts";
 import type { Log } from "../../src/runtime/env/env.ts";
 import { realArchives } from "../../src/runtime/env/real/backup-targets/targets.ts";
@@ -34,7 +34,7 @@ describe.each([
   };
   const key = cluster === "sealed" ? parseBackupKey(readFileSync(join(FIXTURE, "backup.key"), "utf8")) : null;
   const archive = new Archive(env, realArchives.open(FIXTURE), cluster, key);
-  const restoring = new Restoring(env, startNode);
+  const restoring = new BackupRestorer(env, startNode);
 
   it("is whole, and makes the data that its cluster had", async () => {
     const verified = await verifyArchive(archive, (from, chain) =>

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { Pace } from "../../src/cluster/backup/create/throttle.ts";
+import { BackupThrottle } from "../../src/cluster/backup/create/throttle.ts";
 
 /** Rests after a number of reads of 256 KiB, in ms, while each turn of the event loop takes so long. */
 async function restsOf(reads: number, turnMs: number): Promise<number[]> {
@@ -16,7 +16,7 @@ async function restsOf(reads: number, turnMs: number): Promise<number[]> {
       return { cancel: () => {} };
     },
   };
-  const pace = new Pace({ clock: { wallMs: () => nowMs, monotonicMs: () => nowMs }, timers });
+  const pace = new BackupThrottle({ clock: { wallMs: () => nowMs, monotonicMs: () => nowMs }, timers });
   for (let i = 0; i < reads; i++) await pace.after(2 ** 18);
   return rests;
 }

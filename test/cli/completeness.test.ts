@@ -1,14 +1,27 @@
 import { describe, expect, test } from "vitest";
-import { Completeness, type Look } from "../../src/cli/cluster/readiness.ts";
+import { type ClusterObservation, ReadinessCheck } from "../../src/cli/cluster/readiness.ts";
 import type { NodeView } from "../../src/cli/framework/node-discovery.ts";
 
 const at = (second: number): string => new Date(1_700_000_000_000 + 1_000 * second).toISOString();
 
 function nodeView(id: string, more: Partial<NodeView> = {}): NodeView {
   return {
-    ...{ id, region: "eu", zone: null, state: "alive", owner: true, role: "voter", memberState: "active" },
+    id,
+    region: "eu",
+    zone: null,
+    state: "alive",
+    owner: true,
+    role: "voter",
+    memberState: "active",
     addresses: { client: null, gossip: null, peer: null },
-    ...{ incarnation: 1, actor: null, since: null, rttMs: 1, estimatedRttMs: 1, phi: 0, accusers: [], version: "1" },
+    incarnation: 1,
+    actor: null,
+    since: null,
+    rttMs: 1,
+    estimatedRttMs: 1,
+    phi: 0,
+    accusers: [],
+    version: "1",
     lag: { link: "up", to: 0, from: 0 },
     condition: { asOf: at(10), ready: true, disk: "ample", behindEntries: 0, checks: [] },
     afterDrain: null,
@@ -19,7 +32,7 @@ function nodeView(id: string, more: Partial<NodeView> = {}): NodeView {
 }
 
 const { lag: _lag, condition: _condition, ...self } = nodeView("eu", { self: true });
-const look = (us: Partial<NodeView>, since: string | undefined = at(9)): Look => ({
+const look = (us: Partial<NodeView>, since: string | undefined = at(9)): ClusterObservation => ({
   nodes: [self, nodeView("us", us)],
   linkedSince: new Map([["us", since]]),
 });
@@ -35,8 +48,8 @@ const condition = (more: Partial<NonNullable<NodeView["condition"]>>): NonNullab
 
 describe("a node that is waited for", () => {
   test("is complete when it is alive, linked, and nothing is to come or to go", () => {
-    expect(new Completeness("us").look(look({}), 0)).toBeNull();
-    expect(new Completeness("eu").look(look({}), 0)).toBeNull();
+    expect(new ReadinessCheck("us").look(look({}), 0)).toBeNull();
+    expect(new ReadinessCheck("eu").look(look({}), 0)).toBeNull();
   });
 
   test.each<[string, Partial<NodeView>, RegExp]>([
@@ -49,41 +62,41 @@ describe("a node that is waited for", () => {
     ["not ready", { condition: condition({ ready: false }) }, /not ready/],
     ["silent since its link came up", { condition: condition({ asOf: at(8) }) }, /not reported/],
   ])("isn't, while it is %s", (_, us, missing) => {
-    expect(new Completeness("us").look(look(us), 0)).toMatch(missing);
+    expect(new ReadinessCheck("us").look(look(us), 0)).toMatch(missing);
   });
 
   test("isn't, while nobody knows it, or while it reaches nobody", () => {
-    expect(new Completeness("ap").look(look({}), 0)).toMatch(/doesn't know it/);
-    expect(new Completeness("eu").look(look({ state: "dead" }), 0)).toMatch(/reaches no other/);
-    expect(new Completeness("eu").look(look({ lag: lag(0, 0, "down") }), 0)).toMatch(/no link to us/);
-    expect(new Completeness("eu").look(look({ lag: lag(3, 4) }), 0)).toMatch(/4 entries .* 3 to go/);
+    expect(new ReadinessCheck("ap").look(look({}), 0)).toMatch(/doesn't know it/);
+    expect(new ReadinessCheck("eu").look(look({ state: "dead" }), 0)).toMatch(/reaches no other/);
+    expect(new ReadinessCheck("eu").look(look({ lag: lag(0, 0, "down") }), 0)).toMatch(/no link to us/);
+    expect(new ReadinessCheck("eu").look(look({ lag: lag(3, 4) }), 0)).toMatch(/4 entries .* 3 to go/);
   });
 
   test("is complete while clients write, though some entries are always on their way; not if these are always the same", () => {
-    const busy = new Completeness("us");
+    const busy = new ReadinessCheck("us");
     for (let second = 0; second < 2; second++)
       expect(busy.look(look({ lag: lag(40 + second) }), 1_000 * second)).not.toBeNull();
     expect(busy.look(look({ lag: lag(44) }), 2_000)).toBeNull();
-    const stuck = new Completeness("us");
+    const stuck = new ReadinessCheck("us");
     for (let second = 0; second < 60; second++)
       expect(stuck.look(look({ lag: lag(40) }), 1_000 * second)).not.toBeNull();
-    const many = new Completeness("us");
+    const many = new ReadinessCheck("us");
     for (let second = 0; second < 60; second++)
       expect(many.look(look({ lag: lag(5_000 + second) }), 1_000 * second)).not.toBeNull();
   });
 
   test("is complete without a report, if its version never sends one", () => {
-    const silent = new Completeness("us");
+    const silent = new ReadinessCheck("us");
     for (let second = 0; second < 12; second++)
       expect(silent.look(look({ condition: null, lag: lag(second % 3) }), 1_000 * second)).toMatch(/not reported/);
     expect(silent.look(look({ condition: null }), 12_000)).toBeNull();
-    const behind = new Completeness("us");
+    const behind = new ReadinessCheck("us");
     for (let second = 0; second < 60; second++)
       expect(behind.look(look({ condition: null, lag: lag(9) }), 1_000 * second)).not.toBeNull();
   });
 
   test("is watched for longer if the asked node is of a version that doesn't say since when it is linked", () => {
-    const watched = new Completeness("us");
+    const watched = new ReadinessCheck("us");
     const old = { ...look({}), linkedSince: new Map() };
     expect(watched.look(old, 0)).toMatch(/watched/);
     expect(watched.look({ ...old, nodes: [self, nodeView("us", { state: "suspect" })] }, 5_000)).toMatch(/suspect/);

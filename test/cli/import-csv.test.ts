@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { TableOptions } from "../../src/cli/import/csv/options.ts";
 import { planOf } from "../../src/cli/import/csv/plan.ts";
 import { columnsNote, linesOf, notesOn } from "../../src/cli/import/csv/records.ts";
-import type { Ask } from "../../src/cli/output/prompt.ts";
+import type { Prompt } from "../../src/cli/output/prompt.ts";
 
 // A price list as spreadsheets, Windows and people save it: each file gives the same records, or a question.
 
@@ -26,7 +26,7 @@ function table(rows: readonly (readonly string[])[], delimiter = ","): string {
 
 const bytesOf = (text: string | Uint8Array): Uint8Array => (typeof text === "string" ? Buffer.from(text) : text);
 
-async function plan(text: string | Uint8Array, options: TableOptions = {}, ask: Ask | null = null) {
+async function plan(text: string | Uint8Array, options: TableOptions = {}, ask: Prompt | null = null) {
   // In pieces that end anywhere.
   const bytes = bytesOf(text);
   const open = async function* (): AsyncGenerator<Uint8Array> {
@@ -35,7 +35,7 @@ async function plan(text: string | Uint8Array, options: TableOptions = {}, ask: 
   return planOf(open, "prices.csv", { ...NAMED, ...options }, ask);
 }
 
-async function records(text: string | Uint8Array, options?: TableOptions, ask?: Ask): Promise<unknown[]> {
+async function records(text: string | Uint8Array, options?: TableOptions, ask?: Prompt): Promise<unknown[]> {
   const found: unknown[] = [];
   for await (const line of linesOf(await plan(text, options, ask))) found.push(JSON.parse(line.text));
   return found;
@@ -208,7 +208,7 @@ describe("what can be read in two ways", () => {
   test("somebody at a terminal is asked one after the other, until the answer is one", async () => {
     const asked: string[] = [];
     const answers = ["", "9", "2", "2", "1", "1"];
-    const ask: Ask = async (...lines) => {
+    const ask: Prompt = async (...lines) => {
       const question = lines.join("\n");
       asked.push(question);
       const answer = answers.shift();

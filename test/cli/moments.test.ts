@@ -1,11 +1,11 @@
 import { expect, test } from "vitest";
 import { momentMsOf, understood } from "../../src/cli/framework/time-options.ts";
 import { Output } from "../../src/cli/output/output.ts";
-import { type Precision, parseMomentMs, withPlusSign } from "../../src/core/kernel/parse-time.ts";
+import { type Precision, parseTimeMs, withPlusSign } from "../../src/core/kernel/parse-time.ts";
 import { parseExpiresMs } from "../../src/db/records/ttl.ts";
 
 const read = (text: string, least: Precision = "date"): string =>
-  new Date(parseMomentMs(text, least, "at")).toISOString();
+  new Date(parseTimeMs(text, least, "at")).toISOString();
 
 test.each([
   "2026-12-26T17:41:13Z",
@@ -37,7 +37,7 @@ test.each([
 test("each day of the calendar is midnight in UTC", () => {
   for (const year of ["0026", "1900", "1969", "2000", "2026", "2028", "2100"])
     for (let ms = Date.parse(year), day = 0; day < 366; day++, ms += 86_400_000)
-      expect(parseMomentMs(new Date(ms).toISOString().slice(0, 10), "date", "at")).toBe(ms);
+      expect(parseTimeMs(new Date(ms).toISOString().slice(0, 10), "date", "at")).toBe(ms);
 });
 
 test.each([

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { PROFILES } from "../../gossip/index.ts";
-import { GossipMemory } from "../../src/node/gossip-state.ts";
+import { GossipState } from "../../src/node/gossip-state.ts";
 import { CLEAR, keyOf } from "../gossip/envelopes.ts";
 import { makeTestEnv } from "../http/test-world.ts";
 
@@ -10,7 +10,7 @@ const bind = { host: "127.0.0.1", port: 1 };
 function memory(keys: readonly Uint8Array[], remembered = new Map<string, string>()) {
   const test = makeTestEnv();
   let saves = 0;
-  const notebook = {
+  const localState = {
     remembered,
     remember: async (name: string, value: string) => {
       saves += 1;
@@ -28,7 +28,7 @@ function memory(keys: readonly Uint8Array[], remembered = new Map<string, string
     keys,
   } as const;
   return {
-    memory: new GossipMemory(notebook, test.env, gossip),
+    memory: new GossipState(localState, test.env, gossip),
     remembered,
     advance: test.advance,
     saves: () => saves,

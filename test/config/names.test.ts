@@ -121,7 +121,13 @@ test("the manual has a row for each name, with what it is here", () => {
     return "as" in it ? `\`${call(String(it.as))}\`` : (it as { instead: string }).instead;
   };
   const tables: Readonly<Record<string, object | string>>[] = [
-    ...[VARIABLES, STRANGE_VARIABLES, KEYS, CALLS, BODIES, ARGUMENTS, METRICS],
+    VARIABLES,
+    STRANGE_VARIABLES,
+    KEYS,
+    CALLS,
+    BODIES,
+    ARGUMENTS,
+    METRICS,
     Object.fromEntries(Object.entries(COMMANDS).map(([name, own]) => [name, `\`starling ${own}\``])),
   ];
   const rows = tables.flatMap((table) =>

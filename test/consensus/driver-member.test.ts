@@ -238,7 +238,7 @@ describe("a member", () => {
         isUp: false,
         reason: expect.stringMatching(/salt differs/),
       });
-      expect(group.at("n1").door.refused).toBeGreaterThan(0);
+      expect(group.at("n1").peerListener.refused).toBeGreaterThan(0);
     });
   });
 

@@ -8,7 +8,7 @@ import type { Message } from "../../src/core/raft/messages.ts";
 import type { Hello } from "../../src/runtime/transport/frames.ts";
 import { makeHello } from "../../src/runtime/transport/handshake.ts";
 import { LinkError } from "../../src/runtime/transport/link.ts";
-import { PeerDoor } from "../../src/runtime/transport/listener.ts";
+import { PeerListener } from "../../src/runtime/transport/listener.ts";
 import { SimKernel, type SimNode } from "../sim/world.ts";
 import { SNAPSHOT } from "./messages.ts";
 
@@ -32,7 +32,7 @@ async function endOf(kernel: SimKernel, name: string, refuses = false, epoch = {
   const cluster = { id: "c", salt: utf8("a salt of sixteen bytes or more") };
   const layout = { partitionBits: 6, leafBits: 10 };
   const hello = makeHello({ cluster, node: { id: name, region: "eu" }, layout }, env.sha256);
-  const door = new PeerDoor({ env, mine: hello, heartbeatMs: 1_000, attribute: () => {} });
+  const peerListener = new PeerListener({ env, mine: hello, heartbeatMs: 1_000, attribute: () => {} });
   const received: { from: string; message: Message }[] = [];
   const broken: string[] = [];
   const ended: { to: string; arrived: boolean }[] = [];
@@ -40,7 +40,7 @@ async function endOf(kernel: SimKernel, name: string, refuses = false, epoch = {
     env,
     hello,
     heartbeatMs: 1_000,
-    door,
+    peerListener,
     addressOf: (peer) => (HOSTS[peer] === undefined ? null : { host: HOSTS[peer], port: 7003 }),
     receive: (from, bytes) => {
       if (refuses) throw new InputError("not-a-member", `${from} is no member of this group`);
@@ -62,7 +62,7 @@ async function endOf(kernel: SimKernel, name: string, refuses = false, epoch = {
       };
       opening({ ...handlers, onClose });
     };
-    door.accept(stream);
+    peerListener.accept(stream);
   });
   return { node, links, linked: () => open, received, ended, broken };
 }

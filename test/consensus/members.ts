@@ -7,7 +7,7 @@ import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
 import type { Message } from "../../src/core/raft/messages.ts";
 import type { Address, Env, Listener } from "../../src/runtime/env/env.ts";
 import { makeHello } from "../../src/runtime/transport/handshake.ts";
-import { PeerDoor } from "../../src/runtime/transport/listener.ts";
+import { PeerListener } from "../../src/runtime/transport/listener.ts";
 
 /** What a group agrees on in these tests: a list of words. Its answer to a word is its place. */
 export class Ledger implements StateMachine<number> {
@@ -61,7 +61,7 @@ export interface MemberOptions {
 export interface Member {
   readonly host: RaftHost<number>;
   readonly links: RaftLinks;
-  readonly door: PeerDoor;
+  readonly peerListener: PeerListener;
   readonly ledger: Ledger;
   readonly listener: Listener;
   readonly failures: string[];
@@ -73,14 +73,14 @@ export async function startMember(options: MemberOptions): Promise<Member> {
   const layout = { partitionBits: 6, leafBits: 10 };
   const cluster = { id: "c-1", salt: utf8(options.salt ?? "a salt of sixteen bytes or more") };
   const hello = makeHello({ cluster, node: { id: node, region: "eu" }, layout }, env.sha256);
-  const door = new PeerDoor({ env, mine: hello, heartbeatMs: 1_000, attribute: () => {} });
+  const peerListener = new PeerListener({ env, mine: hello, heartbeatMs: 1_000, attribute: () => {} });
   const ledger = new Ledger();
   const failures: string[] = [];
   const links: RaftLinks = new RaftLinks({
     env,
     hello,
     heartbeatMs: 1_000,
-    door,
+    peerListener,
     addressOf,
     receive: (from, message) => {
       if (!member) throw new InputError("starting", "this node is starting");
@@ -106,13 +106,13 @@ export async function startMember(options: MemberOptions): Promise<Member> {
     mayTakePart: options.mayTakePart ?? (() => true),
     onFailure: (reason) => failures.push(reason),
   });
-  const listener = await env.network.listen(bind, (stream) => door.accept(stream));
+  const listener = await env.network.listen(bind, (stream) => peerListener.accept(stream));
   const stop = async (): Promise<void> => {
     links.stop();
-    door.stop();
+    peerListener.stop();
     await listener.close();
     await host.stop();
   };
-  member = { host, links, door, ledger, listener, failures, stop };
+  member = { host, links, peerListener, ledger, listener, failures, stop };
   return member;
 }

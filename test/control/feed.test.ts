@@ -2,14 +2,14 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { replay } from "../../src/core/metadata/diff.ts";
 import { type Tree, viewOf } from "../../src/core/metadata/view.ts";
-import { FEED_CHANGES_MAX, FEED_EVENTS_MAX, Feed } from "../../src/core/metadata/watch-feed.ts";
+import { FEED_CHANGES_MAX, FEED_EVENTS_MAX, WatchFeed } from "../../src/core/metadata/watch-feed.ts";
 import { history, lived } from "./arbitraries.ts";
 import { Cluster, instanceOf, nodeNamed } from "./cluster.ts";
 
 /** A feed that hears of every change of a cluster. */
 class Watched {
   readonly cluster = new Cluster("eu", "us", "ap");
-  readonly feed = new Feed(this.cluster.state);
+  readonly feed = new WatchFeed(this.cluster.state);
 
   change(count = 1): this {
     for (let i = 0; i < count; i++) {
@@ -21,7 +21,7 @@ class Watched {
   }
 }
 
-const versions = (feed: Feed, since: number | null): number[] | "reset" => {
+const versions = (feed: WatchFeed, since: number | null): number[] | "reset" => {
   const answer = feed.since(since);
   return answer.kind === "reset" ? "reset" : answer.events.map(({ version }) => version);
 };
@@ -96,7 +96,7 @@ describe("the feed of versions", () => {
   it("holds fewer versions when they change much, and always the last", () => {
     const { cluster } = new Watched();
     for (let i = 0; i < 60; i++) cluster.join(nodeNamed(`m${i}`));
-    const feed = new Feed(cluster.state);
+    const feed = new WatchFeed(cluster.state);
     const voters = (i: number): string[] => (i % 2 === 0 ? ["n1", "n2", "n3"] : ["m1", "m2", "m3"]);
     const raise = (i: number): void => {
       const command = cluster.make("raise-incarnation", {
@@ -128,7 +128,7 @@ describe("the feed of versions", () => {
         const { moments } = lived(some);
         const changes = moments.filter(({ before, after }) => after !== before);
         // Three nodes that apply the same log, each at its own pace; the last one is brought up by snapshots now and then.
-        const nodes = [0, 1, 2].map(() => ({ feed: new Feed(null), at: 0 }));
+        const nodes = [0, 1, 2].map(() => ({ feed: new WatchFeed(null), at: 0 }));
         const step = (node: (typeof nodes)[number]): void => {
           const moment = changes[node.at];
           if (moment?.after) node.feed.push(moment.after, moment.command);
@@ -137,12 +137,12 @@ describe("the feed of versions", () => {
         // It gets a snapshot instead of the versions between.
         const skip = (node: (typeof nodes)[number]): void => {
           node.at = Math.min(node.at + 3, changes.length);
-          node.feed = new Feed(changes[node.at - 1]?.after ?? null);
+          node.feed = new WatchFeed(changes[node.at - 1]?.after ?? null);
         };
         let view: Tree = {};
         let version = 0;
         const order = changes.map(({ index }) => index);
-        const connect = (feed: Feed, heard: number): void => {
+        const connect = (feed: WatchFeed, heard: number): void => {
           const answer = feed.since(version);
           if (answer.kind === "reset") {
             expect(answer.version).toBeGreaterThanOrEqual(version);

@@ -8,9 +8,9 @@ import type { Command } from "../../src/core/metadata/commands.ts";
 import { replay } from "../../src/core/metadata/diff.ts";
 import { type ControlState, LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
-import { decodeTold, encodeTold } from "../../src/core/metadata/state-transfer.ts";
+import { decodeStateTransfer, encodeStateTransfer } from "../../src/core/metadata/state-transfer.ts";
 import { type Tree, viewOf } from "../../src/core/metadata/view.ts";
-import { Feed } from "../../src/core/metadata/watch-feed.ts";
+import { WatchFeed } from "../../src/core/metadata/watch-feed.ts";
 import { history, lived, type Moment } from "./arbitraries.ts";
 import { Cluster, FOUNDING, foundersOf, instanceOf, nodeNamed, sha256 } from "./cluster.ts";
 
@@ -30,7 +30,7 @@ function machineAfter(changes: number): { machine: ControlMachine; cluster: Clus
 
 /** A state as it is told by who doesn't know what led to it. */
 function alone(state: ControlState | null): Uint8Array {
-  return encodeTold(encodeState(present(state, "it was founded")), []);
+  return encodeStateTransfer(encodeState(present(state, "it was founded")), []);
 }
 
 /** A level that only a later version knows. */
@@ -94,8 +94,12 @@ describe("the control machine", () => {
   it("keeps what it has when a snapshot or a peer's state is none", () => {
     const { machine } = machineAfter(1);
     const { state } = machine;
-    expect(() => machine.restore(encodeTold(utf8("{}"), []))).toThrow(expect.objectContaining({ slug: "bad-state" }));
-    expect(() => machine.adopt(encodeTold(utf8("{}"), []))).toThrow(expect.objectContaining({ slug: "bad-state" }));
+    expect(() => machine.restore(encodeStateTransfer(utf8("{}"), []))).toThrow(
+      expect.objectContaining({ slug: "bad-state" }),
+    );
+    expect(() => machine.adopt(encodeStateTransfer(utf8("{}"), []))).toThrow(
+      expect.objectContaining({ slug: "bad-state" }),
+    );
     expect(() => machine.adopt(utf8("{}"))).toThrow(expect.objectContaining({ slug: "bad-encoding" }));
     expect(machine.state).toBe(state);
   });
@@ -270,7 +274,7 @@ describe("what a control machine shows", () => {
           controls.push(apply(controls.at(-1) ?? UNFOUNDED, index, command).control);
         const states = new Set(controls.map(({ state }) => state).filter((state) => state !== null));
         const hashes = new Map([...states].map((state) => [state, hashOf(state, sha256)]));
-        const all = new Feed(null);
+        const all = new WatchFeed(null);
         for (const { before, after, command } of moments) if (after && after !== before) all.push(after, command);
         const machine = new ControlMachine(sha256);
         const watcher = new Watcher();
@@ -284,9 +288,9 @@ describe("what a control machine shows", () => {
           else if (what === "adopt" && state) expect(machine.adopt(alone(state))).toBe(isNewer);
           else if (what === "hear" && state) {
             const past = all.after(machine.state?.version ?? 0).filter(({ version }) => version <= state.version);
-            expect(machine.adopt(encodeTold(encodeState(state), past))).toBe(isNewer);
+            expect(machine.adopt(encodeStateTransfer(encodeState(state), past))).toBe(isNewer);
           } else if (what === "restore") {
-            machine.restore(encodeTold(encodeControl(controls[other] as Control), []));
+            machine.restore(encodeStateTransfer(encodeControl(controls[other] as Control), []));
             at = other;
           } else if (what === "apply" && at < moments.length) {
             const { index, command, result } = moments[at] as Moment;
@@ -302,7 +306,7 @@ describe("what a control machine shows", () => {
           if (machine.appliedState !== machine.state) told.behind += 1;
         }
         watcher.look(machine);
-        expect(decodeTold(machine.snapshot()).state).toEqual(encodeControl(controls[at] as Control));
+        expect(decodeStateTransfer(machine.snapshot()).state).toEqual(encodeControl(controls[at] as Control));
         told.events += watcher.told.events;
         told.resets += watcher.told.resets;
       }),

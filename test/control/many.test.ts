@@ -2,9 +2,9 @@ import { expect, it, vi } from "vitest";
 import { present } from "../../src/core/kernel/assert.ts";
 import { decodeState, encodeState, STATE_BYTES_MAX } from "../../src/core/metadata/codec.ts";
 import { MANY_BYTES_MAX, MANY_LEVEL, MANY_MAX, MAX } from "../../src/core/metadata/schemas.ts";
-import { decodeTold, encodeTold } from "../../src/core/metadata/state-transfer.ts";
+import { decodeStateTransfer, encodeStateTransfer } from "../../src/core/metadata/state-transfer.ts";
 import { jsonBytesOf, withRow } from "../../src/core/metadata/table-sizes.ts";
-import { Feed } from "../../src/core/metadata/watch-feed.ts";
+import { WatchFeed } from "../../src/core/metadata/watch-feed.ts";
 import { Cluster, hashOfText, START_MS } from "./cluster.ts";
 
 const token = { hash: hashOfText("secret"), label: "", roles: ["reader"], expiresAtMs: START_MS + 1e9 };
@@ -47,7 +47,7 @@ it("long labels leave room for fewer of them, so that a state always fits", () =
 
 it("one more token costs no encoding of the others, and its table is measured as a whole one would be", () => {
   const cluster = withTokens(1_000, MANY_LEVEL, "€").ok("api-token-create", { ...token, token: "first" });
-  const feed = new Feed(cluster.state);
+  const feed = new WatchFeed(cluster.state);
   encodeState(cluster.state);
   const stringify = vi.spyOn(JSON, "stringify");
   const command = cluster.make("api-token-create", { ...token, token: "second" });
@@ -69,7 +69,7 @@ it("one more token costs no encoding of the others, and its table is measured as
 
 it("a start goes back through the last versions without the rows that they left alone", () => {
   const cluster = withTokens(1_000, MANY_LEVEL, "");
-  const feed = new Feed(cluster.state);
+  const feed = new WatchFeed(cluster.state);
   const commands = [
     ...["first", "second", "third"].map((one) => () => cluster.make("api-token-create", { ...token, token: one })),
     ...["first", "t7abc"].map((one) => () => cluster.make("api-token-revoke", { token: one })),
@@ -79,9 +79,9 @@ it("a start goes back through the last versions without the rows that they left 
     cluster.apply(command);
     return feed.push(cluster.state, command);
   });
-  const { past } = decodeTold(encodeTold(encodeState(cluster.state), events));
+  const { past } = decodeStateTransfer(encodeStateTransfer(encodeState(cluster.state), events));
   const keys = vi.spyOn(Object, "keys");
-  const started = new Feed(null).continued(cluster.state, past);
+  const started = new WatchFeed(null).continued(cluster.state, past);
   const most = Math.max(...keys.mock.results.map(({ value }) => value.length));
   keys.mockRestore();
   expect(started.after(feed.floor)).toEqual(events);

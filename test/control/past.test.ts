@@ -3,7 +3,7 @@ import { present } from "../../src/core/kernel/assert.ts";
 import { utf8, Writer } from "../../src/core/kernel/bytes.ts";
 import { encodeCommand, encodeState } from "../../src/core/metadata/codec.ts";
 import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
-import { decodeTold, encodeTold, PAST_BYTES_MAX } from "../../src/core/metadata/state-transfer.ts";
+import { decodeStateTransfer, encodeStateTransfer, PAST_BYTES_MAX } from "../../src/core/metadata/state-transfer.ts";
 import { FEED_EVENTS_MAX, type VersionEvent } from "../../src/core/metadata/watch-feed.ts";
 import { Cluster, FOUNDING, foundersOf, instanceOf, nodeNamed, sha256 } from "./cluster.ts";
 
@@ -44,7 +44,7 @@ class Seated {
 
   /** Its state, with what is made of the versions that led to it. */
   lie(seen: number, about: (events: readonly VersionEvent[]) => readonly VersionEvent[]): Uint8Array {
-    return encodeTold(encodeState(this.cluster.state), about(this.machine.feed.after(seen)));
+    return encodeStateTransfer(encodeState(this.cluster.state), about(this.machine.feed.after(seen)));
   }
 }
 
@@ -84,7 +84,7 @@ describe("a state that is told with what led to it", () => {
 
   it("says only what is new to who asks; all that is known where that one has seen too little", () => {
     const seated = new Seated(FEED_EVENTS_MAX + 20);
-    const told = (seen: number): number[] => decodeTold(seated.tell(seen)).past.map(({ version }) => version);
+    const told = (seen: number): number[] => decodeStateTransfer(seated.tell(seen)).past.map(({ version }) => version);
     const { version } = seated.cluster.state;
     expect([told(version), told(version - 2), told(version + 5)]).toEqual([[], [version, version - 1], []]);
     expect([told(3).length, told(0).length]).toEqual([FEED_EVENTS_MAX, FEED_EVENTS_MAX]);
@@ -115,7 +115,7 @@ describe("a state that is told with what led to it", () => {
       events.map((event) => ({ ...event, changes: [{ path: ["placement", "minOwners"], before: long }] }));
     const bytes = seated.lie(0, large);
     expect(bytes.length).toBeLessThanOrEqual(PAST_BYTES_MAX + encodeState(seated.cluster.state).length + 8);
-    const { past } = decodeTold(bytes);
+    const { past } = decodeStateTransfer(bytes);
     expect(past.length).toBeGreaterThan(100);
     expect(past.length).toBeLessThan(120);
     expect(past[0]?.version).toBe(seated.cluster.state.version);
@@ -184,7 +184,7 @@ describe("watchers are told the whole, and the state is taken, where the version
 
   it("can't be read", () => {
     const state = encodeState(seated.cluster.state);
-    const [last] = decodeTold(seated.tell(2)).past;
+    const [last] = decodeStateTransfer(seated.tell(2)).past;
     const deep = `${"[".repeat(100_000)}${"]".repeat(100_000)}`;
     const value = JSON.stringify({ ...last, undo: [{ path: ["a"], after: 0 }] });
     for (const text of [

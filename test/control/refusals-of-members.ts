@@ -270,7 +270,11 @@ export const ofLife: readonly Case[] = [
   }),
   refused("bad-level", "the level would not rise", /never goes back/, three, "finalize", { featureLevel: 1 }),
   refused("unknown-node", "it says of a stranger that its runs are over", /n9/, three, "end-runs", {
-    ...{ node: "n9", beforeMs: 1, sum: "0".repeat(16), entries: 1, isAnew: false },
+    node: "n9",
+    beforeMs: 1,
+    sum: "0".repeat(16),
+    entries: 1,
+    isAnew: false,
   }),
   refused("bad-incarnation", "the incarnation would not rise", /higher/, three, "raise-incarnation", {
     ...raised,

@@ -41,7 +41,8 @@ function recordingLog(): Log {
     (event: string, fields: Record<string, unknown> = {}): void =>
       void lines.push({ level, event, fields });
   const log: Log = {
-    ...{ info: line("info"), warn: line("warn") },
+    info: line("info"),
+    warn: line("warn"),
     error: line("error"),
     debug: line("debug"),
     child: () => log,

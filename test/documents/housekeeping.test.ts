@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import * as Y from "yjs";
-import { Housekeeping } from "../../src/replica/documents/compaction.ts";
+import { DocumentCompaction } from "../../src/replica/documents/compaction.ts";
 import { Documents } from "../../src/replica/documents/documents.ts";
 import { engineOf } from "../../src/replica/documents/engines.ts";
 // Loaded before virtual time begins: nodes load it when they first need it.
@@ -26,7 +26,7 @@ describe("parts of documents", () => {
         doc.getText("t").insert(0, "a");
         await cluster.kernel.sleep(5);
       }
-      const house = new Housekeeping({
+      const house = new DocumentCompaction({
         ...node.env,
         replica,
         replication: { historyMs: DAY_MS },
@@ -46,10 +46,17 @@ describe("parts of documents", () => {
     const cluster = new ReplicaCluster(7, ["eu", "us", "ap"]);
     await cluster.kernel.run(async () => {
       await cluster.startAll();
-      const at = (name: string, historyMs: number): Housekeeping => {
+      const at = (name: string, historyMs: number): DocumentCompaction => {
         const { node, replica } = cluster.members.get(name) as NonNullable<ReturnType<typeof cluster.members.get>>;
         const { clock, timers, log } = node.env;
-        return new Housekeeping({ replica, clock, timers, log, replication: { historyMs }, engines: { engineOf } });
+        return new DocumentCompaction({
+          replica,
+          clock,
+          timers,
+          log,
+          replication: { historyMs },
+          engines: { engineOf },
+        });
       };
       const { node, replica } = cluster.members.get("eu") as NonNullable<ReturnType<typeof cluster.members.get>>;
       const limits = { documentBytes: 8 * MIB, openDocuments: 9 };

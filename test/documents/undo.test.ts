@@ -6,7 +6,7 @@ import * as Y from "yjs";
 import "../../src/replica/documents/automerge.ts";
 import "../../src/replica/documents/yjs.ts";
 import { type App, makeApp } from "../../src/api/http/app.ts";
-import { Housekeeping } from "../../src/replica/documents/compaction.ts";
+import { DocumentCompaction } from "../../src/replica/documents/compaction.ts";
 import { Documents } from "../../src/replica/documents/documents.ts";
 import { engineOf } from "../../src/replica/documents/engines.ts";
 import { Hub } from "../../src/replica/documents/hub.ts";
@@ -136,7 +136,7 @@ test.each([
       const { node, replica } = cluster.members.get("us") as Member;
       const { documents } = nodes.get("us") as { documents: Documents };
       const { env } = node;
-      await new Housekeeping({ ...env, replica, replication: { historyMs: 0 }, engines: { engineOf } }).fold(KEY);
+      await new DocumentCompaction({ ...env, replica, replication: { historyMs: 0 }, engines: { engineOf } }).fold(KEY);
       const { deps } = makeNode();
       const config = { ...deps.config, replication: { ...deps.config.replication, historyMs: 0 } };
       const app = makeApp({ ...deps, replica, documents, env, config });

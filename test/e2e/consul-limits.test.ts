@@ -48,8 +48,10 @@ async function measuredNode() {
   const meter = IS_AT_LIMITS ? `--import ${join(dirname(MAIN), "../test/e2e/turn-meter.child.js")}` : "";
   const start = (): Promise<unknown> =>
     cluster.start("n", {
-      ...{ STARLING_CONSUL_BIND: `127.0.0.1:${port}`, STARLING_DNS_BIND: `127.0.0.1:${dnsPort}` },
-      ...{ NODE_OPTIONS: `--max-old-space-size=512 ${meter}`, TURNS_FILE: turns },
+      STARLING_CONSUL_BIND: `127.0.0.1:${port}`,
+      STARLING_DNS_BIND: `127.0.0.1:${dnsPort}`,
+      NODE_OPTIONS: `--max-old-space-size=512 ${meter}`,
+      TURNS_FILE: turns,
     });
   await start();
   await cluster.founded();
@@ -135,7 +137,9 @@ function largest(n: number, round: number): object {
   const filled = (text: string, length: number): string => `Ж${text}-`.padEnd(length, "X");
   const list = <T>(length: number, make: (i: number) => T): T[] => Array.from({ length }, (_, i) => make(i));
   return {
-    ...{ Name: "web", ID: `web-${n}`, Port: n },
+    Name: "web",
+    ID: `web-${n}`,
+    Port: n,
     Tags: [`own${n}`, ...list(127, (i) => filled(`${round}-${n}-${i}`, 128))],
     Meta: Object.fromEntries(list(64, (i) => [filled(`${n}-${i}`, 128), filled(`${round}-${n}-${i}`, 512)])),
     Checks: list(8, (i) => ({ TTL: "1h", Status: "passing", Notes: filled(`${n}-${i}`, 512) })),

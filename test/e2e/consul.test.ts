@@ -132,11 +132,9 @@ describe.skipIf(lacking)("services (skipped without dig and haproxy)", () => {
     // With an hour between polls, only a watch can bring a change in time.
     for (const [i, way] of [["refreshinterval=1s"], ["watch=true", "refreshinterval=1h"]].entries()) {
       const flags = [
-        ...[
-          "global.checknewversion=false",
-          "global.sendanonymoususage=false",
-          "providers.providersthrottleduration=100ms",
-        ],
+        "global.checknewversion=false",
+        "global.sendanonymoususage=false",
+        "providers.providersthrottleduration=100ms",
         `entrypoints.web.address=127.0.0.1:${fronts[i]}`,
         ...[`endpoint.address=127.0.0.1:${portsOf("eu1").consul}`, ...way].map(
           (flag) => `providers.consulcatalog.${flag}`,

@@ -34,7 +34,11 @@ test("`debug bundle` writes one file about each node, in which none of its secre
   const security = join(eu.dataDir, "security");
   const files = readdirSync(security).filter((name) => !/authority\.crt$/.test(name));
   const secrets = [
-    ...[key, consul, own.salt, joinToken.split(".")[1] ?? "", apiToken.split(".")[1] ?? ""],
+    key,
+    consul,
+    own.salt,
+    joinToken.split(".")[1] ?? "",
+    apiToken.split(".")[1] ?? "",
     ...wordsIn(readFileSync(join(eu.dataDir, "admin-token"), "utf8").split(".")[1] ?? ""),
     ...files.flatMap((name) => wordsIn(readFileSync(join(security, name), "utf8"))),
   ];

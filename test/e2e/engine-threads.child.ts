@@ -1,6 +1,6 @@
 import * as A from "@automerge/automerge";
 import type { EngineName } from "../../src/replica/documents/engine.ts";
-import { EngineThreads } from "../../src/replica/documents/threads/thread-pool.ts";
+import { EngineThreadPool } from "../../src/replica/documents/threads/thread-pool.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 
 // A process with documents in threads, one of which gets an edit that takes too long. Prints what came of each step.
@@ -8,7 +8,7 @@ import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 const nothing = (): void => {};
 const log = { info: nothing, debug: nothing, error: nothing, warn: nothing, child: () => log };
 const limits = { callMs: 60_000, callBytes: 2 ** 32 };
-const threads = new EngineThreads({ ...makeRealEnv({ log }), log }, limits);
+const threads = new EngineThreadPool({ ...makeRealEnv({ log }), log }, limits);
 const small = A.getLastLocalChange(A.from({ text: "small" })) as Uint8Array;
 const large = A.getLastLocalChange(A.from({ text: "a".repeat(60_000) })) as Uint8Array;
 

@@ -26,7 +26,10 @@ const ARCHIVE = "s3://birds/e2e";
 const S3rver = createRequire(import.meta.url)("s3rver");
 const s3Folder = mkdtempSync(join(tmpdir(), "starling-s3-"));
 const s3 = new S3rver({
-  ...{ directory: s3Folder, port: 0, address: "127.0.0.1", silent: true },
+  directory: s3Folder,
+  port: 0,
+  address: "127.0.0.1",
+  silent: true,
   configureBuckets: [{ name: "birds" }],
 });
 

@@ -28,8 +28,13 @@ const urlOf = (node: string): string => `http://127.0.0.1:${ports[NODES.indexOf(
 /** What it printed, also if it failed. It gets no environment but its keys. */
 function tofu(folder: string, ...args: string[]): Promise<string> {
   const env = {
-    ...{ PATH: process.env.PATH, HOME: cluster.dir, AWS_ACCESS_KEY_ID: "any", AWS_SECRET_ACCESS_KEY: "any" },
-    ...{ AWS_EC2_METADATA_DISABLED: "true", CHECKPOINT_DISABLE: "1", TF_INPUT: "0" },
+    PATH: process.env.PATH,
+    HOME: cluster.dir,
+    AWS_ACCESS_KEY_ID: "any",
+    AWS_SECRET_ACCESS_KEY: "any",
+    AWS_EC2_METADATA_DISABLED: "true",
+    CHECKPOINT_DISABLE: "1",
+    TF_INPUT: "0",
   };
   const options = { env, cwd: join(cluster.dir, `stack-${folder}`), timeout: SLOW.timeout };
   return new Promise((resolve) => {

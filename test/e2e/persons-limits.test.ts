@@ -33,8 +33,10 @@ beforeAll(async () => {
     .map((name) => `--import ${new URL(`../../dist/test/e2e/${name}.child.js`, import.meta.url)}`)
     .join(" ");
   const node = await cluster.start("n", {
-    ...{ STARLING_SECURITY_CLIENTS: "tokens", STARLING_LIMITS_CONNECTIONS: "11000" },
-    ...{ NODE_OPTIONS: `--max-old-space-size=512 ${loaded}`, TURNS_FILE: turns },
+    STARLING_SECURITY_CLIENTS: "tokens",
+    STARLING_LIMITS_CONNECTIONS: "11000",
+    NODE_OPTIONS: `--max-old-space-size=512 ${loaded}`,
+    TURNS_FILE: turns,
   });
   url = node.url;
   await until("the node is ready", async () => (await fetch(`${url}/health/ready`)).ok, PATIENT.timeout);

@@ -40,10 +40,20 @@ async function run(
   cwd = home,
 ): Promise<string> {
   const env = {
-    ...{ PATH: "/usr/bin:/bin", HOME: home, LANG: "C.UTF-8", RESTIC_PASSWORD: "test", ENDPOINT: url },
-    ...{ AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_DEFAULT_REGION: "us-east-1" },
-    ...{ AWS_EC2_METADATA_DISABLED: "true", RCLONE_S3_PROVIDER: "Other", RCLONE_S3_ENDPOINT: url },
-    ...{ RCLONE_S3_ACCESS_KEY_ID: id, RCLONE_S3_SECRET_ACCESS_KEY: secret, RCLONE_S3_UPLOAD_CUTOFF: "5M" },
+    PATH: "/usr/bin:/bin",
+    HOME: home,
+    LANG: "C.UTF-8",
+    RESTIC_PASSWORD: "test",
+    ENDPOINT: url,
+    AWS_ACCESS_KEY_ID: id,
+    AWS_SECRET_ACCESS_KEY: secret,
+    AWS_DEFAULT_REGION: "us-east-1",
+    AWS_EC2_METADATA_DISABLED: "true",
+    RCLONE_S3_PROVIDER: "Other",
+    RCLONE_S3_ENDPOINT: url,
+    RCLONE_S3_ACCESS_KEY_ID: id,
+    RCLONE_S3_SECRET_ACCESS_KEY: secret,
+    RCLONE_S3_UPLOAD_CUTOFF: "5M",
   };
   return (await promisify(execFile)(program, args, { env, cwd, timeout: 120_000 })).stdout;
 }

@@ -9,7 +9,7 @@ import type { Saved } from "../../src/core/raft/core.ts";
 import { ReplicaSet } from "../../src/replica/types/replica-set.ts";
 import type { Hello } from "../../src/runtime/transport/frames.ts";
 import { makeHello } from "../../src/runtime/transport/handshake.ts";
-import { PeerDoor } from "../../src/runtime/transport/listener.ts";
+import { PeerListener } from "../../src/runtime/transport/listener.ts";
 import { MemoryRaftStore } from "../../src/storage/memory/raft-store.ts";
 import { testConfig } from "../http/harness.ts";
 import { HostileEnv } from "./hostile-world.ts";
@@ -37,7 +37,7 @@ export function helloOf(node: string, env: HostileEnv["env"], more: Partial<Hell
 export class HostilePlane {
   readonly kind: SeatKind;
   readonly hostile: HostileEnv;
-  readonly door: PeerDoor;
+  readonly peerListener: PeerListener;
   plane!: ControlPlane;
   /** Why it would have stopped the process. */
   failure: string | null = null;
@@ -56,7 +56,7 @@ export class HostilePlane {
     this.hostile = hostile;
     const { env } = hostile;
     const mine = helloOf(SELF, env);
-    this.door = new PeerDoor({ env, mine, heartbeatMs: 1_000, attribute: () => {} });
+    this.peerListener = new PeerListener({ env, mine, heartbeatMs: 1_000, attribute: () => {} });
   }
 
   async #open(): Promise<void> {
@@ -68,14 +68,14 @@ export class HostilePlane {
       env,
       partitionBits: 6,
       owners: new ReplicaSet(parseNodeId(SELF), owners),
-      door: this.door,
-      notebook: { remembered: new Map(), remember: () => Promise.resolve(true) },
+      peerListener: this.peerListener,
+      localState: { remembered: new Map(), remember: () => Promise.resolve(true) },
       copy: {
         isCaughtUp: () => true,
         written: () => [],
         isHandedOver: () => false,
         hasHandedOn: () => true,
-        endingRuns: { own: async () => null, former: () => null },
+        actorRetirement: { own: async () => null, former: () => null },
       },
       addresses: () => null,
       gossipedAddress: () => null,

@@ -12,9 +12,9 @@ import {
 } from "../../src/core/metadata/codec.ts";
 import { diff, replay } from "../../src/core/metadata/diff.ts";
 import type { ControlState } from "../../src/core/metadata/state.ts";
-import { decodeTold, encodeTold } from "../../src/core/metadata/state-transfer.ts";
+import { decodeStateTransfer, encodeStateTransfer } from "../../src/core/metadata/state-transfer.ts";
 import { viewOf } from "../../src/core/metadata/view.ts";
-import { Feed } from "../../src/core/metadata/watch-feed.ts";
+import { WatchFeed } from "../../src/core/metadata/watch-feed.ts";
 import { history, lived } from "../control/arbitraries.ts";
 import { pick } from "./mutate.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
@@ -71,12 +71,15 @@ class Hearing {
     const [most = []] = lives()
       .map(changesIn)
       .sort((a, b) => b.length - a.length);
-    const feed = new Feed(null);
+    const feed = new WatchFeed(null);
     const half = Math.floor(most.length / 2);
     this.#before = present(most[half]?.after, "it was founded");
     this.#told = most.map(({ after, command }, i) => {
       feed.push(present(after, "it was founded"), command);
-      return encodeTold(encodeState(present(after, "it was founded")), feed.after(i > half ? this.#before.version : 0));
+      return encodeStateTransfer(
+        encodeState(present(after, "it was founded")),
+        feed.after(i > half ? this.#before.version : 0),
+      );
     });
   }
 
@@ -86,7 +89,7 @@ class Hearing {
 
   /** One of the versions says something else. */
   structured(rng: Rng): Uint8Array {
-    const { state, past } = decodeTold(pick(rng, this.#told));
+    const { state, past } = decodeStateTransfer(pick(rng, this.#told));
     const writer = new Writer().bytes(state);
     const other = rng.below(past.length);
     for (const [i, one] of past.entries())
@@ -96,11 +99,11 @@ class Hearing {
 
   /** Watchers who had seen the half are told the whole, or led to the state. */
   take(input: Uint8Array): boolean {
-    const told = unlessRefused(() => decodeTold(input));
+    const told = unlessRefused(() => decodeStateTransfer(input));
     const state = told && unlessRefused(() => decodeState(told.state));
     if (!told || !state) return false;
     let [version, view] = [this.#before.version, viewOf(this.#before)];
-    const news = new Feed(this.#before).continued(state, told.past).since(version);
+    const news = new WatchFeed(this.#before).continued(state, told.past).since(version);
     if (news.kind === "reset" || state.version <= version) return false;
     for (const event of news.events) {
       claim(event.previous === version, "leaves out a version");

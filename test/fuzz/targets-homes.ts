@@ -1,11 +1,11 @@
-import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
 import { commandOf } from "../../src/cluster/control-plane/make-command.ts";
 import { allShards, holdersOf, shardNumbered, shardOfKey } from "../../src/cluster/placement/shard-map.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { apply, type Control } from "../../src/core/metadata/apply.ts";
 import { decodeCommand, decodeState, encodeCommand, encodeState } from "../../src/core/metadata/codec.ts";
-import { withSoundHomes } from "../../src/core/metadata/home-validation.ts";
+import { validateHomes } from "../../src/core/metadata/home-validation.ts";
 import { type HomeSettings, nodesOf } from "../../src/core/metadata/homes.ts";
 import type { ControlState } from "../../src/core/metadata/state.ts";
 import { viewOf } from "../../src/core/metadata/view.ts";
@@ -17,13 +17,19 @@ import { canonical } from "./targets-crdt.ts";
 // Commands about homes, and states that have homes.
 
 const SETTINGS: HomeSettings = {
-  ...{ buckets: ["eu-", "b"], regions: [{ region: "eu", copies: 2 }] },
-  ...{ shards: 2, outside: "send-on", together: "/" },
+  buckets: ["eu-", "b"],
+  regions: [{ region: "eu", copies: 2 }],
+  shards: 2,
+  outside: "send-on",
+  together: "/",
 };
 const EVERY: HomeSettings = { ...SETTINGS, buckets: ["all"], regions: [{ region: "us", copies: "all" }], shards: 1 };
 const steps = (...steps: unknown[]): object => ({ kind: "change-holders", steps });
 const report = (member: string, opened: number[], done: unknown[]): object => ({
-  ...{ kind: "holder-report", member, opened, done },
+  kind: "holder-report",
+  member,
+  opened,
+  done,
 });
 
 /** The life of two homes, by the version that the state has before each command. */
@@ -65,7 +71,7 @@ function lived(): readonly Moment[] {
   moments = LIFE.map((fields) => {
     const [before, { version }] = [cluster.control, cluster.state];
     const wish = { ...fields(version), by: "ada", reason: null, ifVersion: null };
-    const command = commandOf(wish as Wish, version, env);
+    const command = commandOf(wish as CommandRequest, version, env);
     const result = cluster.apply(command);
     if (!result.ok) throw new Error(result.message);
     return { before, command: encodeCommand(command), after: cluster.state };
@@ -101,7 +107,7 @@ function applied(command: ReturnType<typeof decodeCommand>): void {
   }
 }
 
-const adoptable = (bytes: Uint8Array): ControlState => withSoundHomes(decodeState(bytes));
+const adoptable = (bytes: Uint8Array): ControlState => validateHomes(decodeState(bytes));
 const commands = (): Uint8Array[] => lived().map(({ command }) => command);
 const states = (): Uint8Array[] => lived().map(({ after }) => encodeState(after));
 

@@ -1,4 +1,4 @@
-import type { Question } from "../../src/cluster/bootstrap/messages.ts";
+import type { BootstrapRequest } from "../../src/cluster/bootstrap/messages.ts";
 import { SharedSecret } from "../../src/cluster/bootstrap/shared-secret.ts";
 import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
 import { makeAead } from "../../src/runtime/env/real/aead.ts";
@@ -11,7 +11,7 @@ const secret = new SharedSecret("a secret of thirty-two characters", {
   sha256,
   aead: makeAead(() => new Uint8Array(12)),
 });
-const QUESTIONS: readonly Question[] = [
+const QUESTIONS: readonly BootstrapRequest[] = [
   { node: "eu-1", nonce: "0".repeat(32), atMs: 1_700_000_000_000, wants: "news" },
   { node: "a", nonce: "0123456789abcdef".repeat(2), atMs: 0, wants: "token" },
 ];

@@ -24,7 +24,7 @@ const REFUTE_EVERY = 16;
 /** 1 probe, periodic timers, retries; a claim, a relay and two suspicions' worth of timers are counted beside. */
 const OTHER_TIMERS = 24;
 /** Superseded timers stay with the driver until they fire: per member as many as a suspicion can be shortened within the
- *  longest (rumours.ts). */
+ *  longest (membership-updates.ts). */
 const SUSPICION_TIMERS = 24;
 
 interface Sender {
@@ -95,8 +95,14 @@ const TRICKS: readonly (readonly Message[])[] = [
     ...Array.from({ length: 40 }, (_, seq): Message => ({ type: "ping", seq, node: "me", ...SOURCE })),
   ],
   Array.from({ length: 60 }, (_, seq) => ({
-    ...{ type: "indirect-ping", seq, node: "m2", target: at(2), nack: true },
-    ...{ sourceAddr: "", sourcePort: 0, sourceNode: "" },
+    type: "indirect-ping",
+    seq,
+    node: "m2",
+    target: at(2),
+    nack: true,
+    sourceAddr: "",
+    sourcePort: 0,
+    sourceNode: "",
   })),
   NAMES.map((node, n) => ({
     ...alive(node, n, 20, tags({ actor: actor(node, 1500) })),

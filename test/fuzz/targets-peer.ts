@@ -44,7 +44,10 @@ const INSIDE: readonly Kind[] = [
   {
     schema: bodies.conditionBody,
     body: {
-      ...{ ready: true, checks: [{ name: "disk", detail: "" }], disk: "full", behindEntries: null },
+      ready: true,
+      checks: [{ name: "disk", detail: "" }],
+      disk: "full",
+      behindEntries: null,
       load: { requestsPerSecond: 9, writesPerSecond: 1.5, answeredMs: null, conflicts: 0, diskFreeBytes: 2 ** 40 },
     },
   },

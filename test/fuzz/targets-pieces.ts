@@ -1,14 +1,14 @@
 import { createHash } from "node:crypto";
 import { MAX_DEPTH, type Row, writeDots } from "../../crdt/index.ts";
 import { linesOf } from "../../src/api/http/request/lines.ts";
-import type { HttpRequest } from "../../src/api/listener/request.ts";
 import { targetOf } from "../../src/api/http/request/target.ts";
+import type { HttpRequest } from "../../src/api/listener/request.ts";
 import { LWW, Policies } from "../../src/core/conflicts/policy.ts";
 import { InputError } from "../../src/core/kernel/assert.ts";
 import { concatBytes, isWellFormed, toBase64Url, utf8, Writer } from "../../src/core/kernel/bytes.ts";
 import { Mac } from "../../src/core/kernel/mac.ts";
 import type { Rng } from "../../src/core/kernel/rng.ts";
-import { SavedText } from "../../src/core/kernel/text-encoding.ts";
+import { TextTranscoder } from "../../src/core/kernel/text-encoding.ts";
 import { Tokens } from "../../src/db/consistency/tokens.ts";
 import { checkKey } from "../../src/db/keys.ts";
 import { mergePatchOps } from "../../src/db/records/merge-patch.ts";
@@ -142,7 +142,7 @@ const MAX_LINE = 40;
 
 /** The lines as one reads them with all bytes at hand, a letter for each byte. Undefined for what is no text. */
 function plainLines(input: Uint8Array): (string | null)[] | undefined {
-  const saved = new SavedText();
+  const saved = new TextTranscoder();
   const text = unlessRefused(() => concatBytes([saved.take(input), saved.end()]));
   return (
     text &&

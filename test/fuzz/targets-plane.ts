@@ -139,7 +139,7 @@ class Hostility {
     if (input.kind === "time") await hostile.pass(100 + (input.said.length % 64) * 100);
     const [before, dials] = [seat.picture, hostile.dials];
     const stream = new HostileStream();
-    seat.door.accept(stream);
+    seat.peerListener.accept(stream);
     if (input.caller !== "no hello") stream.send(encodeFrame(FRAME.hello, helloFrom(input, seat)));
     for (const frame of framesOf(input)) stream.send(frame);
     await hostile.settle();

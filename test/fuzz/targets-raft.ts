@@ -2,8 +2,14 @@ import { checkForwarded } from "../../src/cluster/raft-driver/proposals.ts";
 import { decodeMessage, encodeMessage } from "../../src/cluster/raft-driver/wire.ts";
 import { equalBytes } from "../../src/core/kernel/bytes.ts";
 import { NOTHING_SAVED } from "../../src/core/raft/core.ts";
-import { checksum, SEAL_BYTES } from "../../src/storage/checksum.ts";
-import { firstState, readRecords, sealEntry, sealSnapshot, sealState } from "../../src/storage/raft-records.ts";
+import { CHECKSUM_BYTES, checksum } from "../../src/storage/checksum.ts";
+import {
+  encodeEntryRecord,
+  encodeSnapshotRecord,
+  encodeStateRecord,
+  firstState,
+  readRecords,
+} from "../../src/storage/raft-records.ts";
 import { entriesFrom, MESSAGES, SNAPSHOT } from "../consensus/messages.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
 
@@ -11,7 +17,7 @@ const PROPOSAL_BYTES_MAX = 64;
 
 /** What a record says, behind a byte that says which record it is. */
 function recordOf(kind: number, sealed: Uint8Array): Uint8Array {
-  return Uint8Array.of(kind, ...sealed.subarray(SEAL_BYTES));
+  return Uint8Array.of(kind, ...sealed.subarray(CHECKSUM_BYTES));
 }
 
 const STATE = {
@@ -24,11 +30,11 @@ const STATE = {
 };
 const [ENTRY = { index: 301, term: 7, payload: { kind: "nothing" } as const }] = entriesFrom(301, 7);
 const SOUND = {
-  state: sealState(STATE),
-  snapshot: sealSnapshot(SNAPSHOT),
-  entries: [[301, sealEntry(ENTRY)]],
+  state: encodeStateRecord(STATE),
+  snapshot: encodeSnapshotRecord(SNAPSHOT),
+  entries: [[301, encodeEntryRecord(ENTRY)]],
 } as const;
-const GIVEN_UP = sealState({ ...STATE, givenUp: "an older copy" });
+const GIVEN_UP = encodeStateRecord({ ...STATE, givenUp: "an older copy" });
 const NAMES = [
   ["state", 0],
   ["snapshot", 0],
@@ -39,9 +45,9 @@ const NAMES = [
 function parseRecord(input: Uint8Array): boolean {
   const kind = (input[0] ?? 0) % 3;
   const body = input.subarray(1);
-  const sealed = new Uint8Array(SEAL_BYTES + body.length);
+  const sealed = new Uint8Array(CHECKSUM_BYTES + body.length);
   new DataView(sealed.buffer).setUint32(0, checksum(NAMES[kind] ?? [], body), true);
-  sealed.set(body, SEAL_BYTES);
+  sealed.set(body, CHECKSUM_BYTES);
   const records =
     kind === 0
       ? { ...SOUND, state: sealed }

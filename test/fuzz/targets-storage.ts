@@ -2,8 +2,8 @@ import { addDigest, decodeEntry, encodeEntry, lastSeq } from "../../crdt/index.t
 import { InternalError } from "../../src/core/kernel/assert.ts";
 import { concatBytes, equalBytes, utf8 } from "../../src/core/kernel/bytes.ts";
 import type { ActorId } from "../../src/core/kernel/ids.ts";
-import { PartitionSums } from "../../src/replica/rows/merkle-digests.ts";
-import { checksum, SEAL_BYTES, unseal } from "../../src/storage/checksum.ts";
+import { MerkleDigests } from "../../src/replica/rows/merkle-digests.ts";
+import { CHECKSUM_BYTES, checksum, verifiedBody } from "../../src/storage/checksum.ts";
 import { decodeRecords, encodeRecords } from "../../src/storage/sqlite/log-codec.ts";
 import { decodeRow, rowFields } from "../../src/storage/sqlite/row-codec.ts";
 import type { LogRecord } from "../../src/storage/store.ts";
@@ -24,7 +24,7 @@ function column(parts: readonly (Uint8Array | number)[]): Uint8Array {
 }
 
 function sealBytes(crc: number): Uint8Array {
-  const seal = Buffer.alloc(SEAL_BYTES);
+  const seal = Buffer.alloc(CHECKSUM_BYTES);
   seal.writeUInt32LE(crc);
   return seal;
 }
@@ -33,7 +33,7 @@ function parseRow(input: Uint8Array): boolean {
   const { body } = decodeRow({ ...ROW, key: KEY, sealed: Buffer.from(input) });
   if (body === null) return false;
   claim(equalBytes(sealRow(body), input), "does not have the seal that its body gets");
-  const moved = unseal(Buffer.from(input), rowFields({ ...ROW, slot: 8 }), KEY);
+  const moved = verifiedBody(Buffer.from(input), rowFields({ ...ROW, slot: 8 }), KEY);
   claim(moved === null, "is as good at another slot");
   return true;
 }
@@ -83,15 +83,15 @@ function parseLog(input: Uint8Array): boolean {
 const LEAVES = 16;
 
 function sums(records: number): Uint8Array {
-  const made = new PartitionSums(LEAVES);
+  const made = new MerkleDigests(LEAVES);
   for (let i = 0; i < records; i++) made.add(i % LEAVES, new Uint8Array(16).fill(i + 1), new Uint8Array(16).fill(i), 1);
   return made.encode();
 }
 
 function parseSums(input: Uint8Array): boolean {
-  let found: PartitionSums | undefined;
+  let found: MerkleDigests | undefined;
   try {
-    found = unlessRefused(() => PartitionSums.decode(input, LEAVES));
+    found = unlessRefused(() => MerkleDigests.decode(input, LEAVES));
   } catch (error) {
     // Behind a checksum that holds another layout is our own fault: the node stops (I13).
     if (error instanceof InternalError) return false;

@@ -20,15 +20,24 @@ export const STEPS: readonly Step[] = [
   [
     REGISTER,
     {
-      ...{ Name: "web", ID: "web-1", Address: "10.9.0.1", Port: 80, Tags: ["blue", "v1"], Meta: { v: "1" } },
-      ...{ Weights: { Passing: 5, Warning: 2 }, EnableTagOverride: true },
+      Name: "web",
+      ID: "web-1",
+      Address: "10.9.0.1",
+      Port: 80,
+      Tags: ["blue", "v1"],
+      Meta: { v: "1" },
+      Weights: { Passing: 5, Warning: 2 },
+      EnableTagOverride: true,
       Check: { TTL: "1h", Status: "passing", Notes: "a note" },
     },
   ],
   [
     REGISTER,
     {
-      ...{ Name: "web", ID: "web-2", Address: "fd00::2", Port: 81 },
+      Name: "web",
+      ID: "web-2",
+      Address: "fd00::2",
+      Port: 81,
       TaggedAddresses: { wan: { Address: "192.0.2.1", Port: 443 } },
       Checks: [
         { TTL: "1h", Name: "first" },

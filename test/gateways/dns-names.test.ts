@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import type { Listed } from "../../src/api/consul/catalog.ts";
 import { fitsDns, replyTo, type Zone } from "../../src/api/consul/dns-names.ts";
-import { CODE, encodeReply, type Question, TYPE } from "../../src/api/consul/dns-wire.ts";
+import { CODE, type DnsQuestion, encodeReply, TYPE } from "../../src/api/consul/dns-wire.ts";
 import { registrationOf } from "../../src/api/consul/registration.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 
@@ -38,7 +38,7 @@ it.each([
   ["_tcp", []],
   ["org.acme.till", null],
 ])("%s.service.consul finds the instances %j", async (name, ports) => {
-  const question = { labels: `${name}.service.consul`.split("."), type: TYPE.srv } as unknown as Question;
+  const question = { labels: `${name}.service.consul`.split("."), type: TYPE.srv } as unknown as DnsQuestion;
   const reply = await replyTo(question, ZONE);
   if (ports === null) expect(reply.code).toBe(CODE.noSuchName);
   else expect([reply.code, [...(reply.answers ?? [])]]).toMatchObject([CODE.ok, ports.map((port) => ({ port }))]);

@@ -3,8 +3,8 @@ import { armoring, packetBytesOf, unarmoring, withArmor } from "../../src/api/hk
 import { CERTIFICATES_MAX, certificatesIn, fieldIn, PACKETS_MAX } from "../../src/api/hkp/bodies.ts";
 import { readKey } from "../../src/api/hkp/keys.ts";
 import { matches, searchOf } from "../../src/api/hkp/search.ts";
-import { atOnce, Pace, type Steps, TURN_BYTES } from "../../src/api/hkp/throttle.ts";
-import { Vetting } from "../../src/api/hkp/validation.ts";
+import { atOnce, type Steps, Throttle, TURN_BYTES } from "../../src/api/hkp/throttle.ts";
+import { Validation } from "../../src/api/hkp/validation.ts";
 import { cryptography } from "../sim/cryptography.ts";
 import { field, Owner, packet } from "./owner.ts";
 import { vetted } from "./vetted.ts";
@@ -14,9 +14,9 @@ const ANN = ann.certificate(ann.name("Ann"));
 const BEGIN = "-----BEGIN PGP PUBLIC KEY BLOCK-----\n";
 const times = (count: number, bytes: string | Buffer): Buffer => Buffer.alloc(count * bytes.length, bytes);
 
-async function turnsOf(work: (pace: Pace) => Promise<unknown>): Promise<number> {
+async function turnsOf(work: (pace: Throttle) => Promise<unknown>): Promise<number> {
   const nextTurn = vi.fn(async () => {});
-  await work(new Pace(nextTurn));
+  await work(new Throttle(nextTurn));
   return nextTurn.mock.calls.length;
 }
 
@@ -54,8 +54,8 @@ describe("work is spread over turns", () => {
 
   it("for a few signatures that are full of fields", async () => {
     const full = packet(2, bob.sign(0x10, ann.overName("Ann"), { open: [Buffer.alloc(60_000)] }));
-    const vet = (pace: Pace): Promise<void> =>
-      new Vetting({ cryptography, pace }, readKey(cryptography, ann.body), new Map()).take(
+    const vet = (pace: Throttle): Promise<void> =>
+      new Validation({ cryptography, pace }, readKey(cryptography, ann.body), new Map()).take(
         Buffer.concat([ANN, times(10, full)]),
       );
     expect(await turnsOf(vet)).toBeGreaterThanOrEqual(9);
@@ -63,7 +63,7 @@ describe("work is spread over turns", () => {
 
   it("for many requests, of which one goes on in each turn", async () => {
     const asked: (() => void)[] = [];
-    const pace = new Pace(() => new Promise((resolve) => asked.push(resolve)));
+    const pace = new Throttle(() => new Promise((resolve) => asked.push(resolve)));
     const all = Promise.all([1, 2, 3].map(() => pace.spend(TURN_BYTES)));
     for (let turn = 0; turn < 3; turn++) {
       await vi.waitFor(() => expect(asked).toHaveLength(1), { interval: 1, timeout: 10_000 });
@@ -108,8 +108,8 @@ it("a signature of another key is hashed once for all approvals", async () => {
   );
   const stored = await vetted(ann.certificate(...approvals));
   const hasher = vi.fn(cryptography.hasher);
-  const parts = { cryptography: { ...cryptography, hasher }, pace: new Pace(async () => {}) };
+  const parts = { cryptography: { ...cryptography, hasher }, pace: new Throttle(async () => {}) };
   const flood = times(50, packet(2, bob.sign(0x10, ann.overName("Ann"))));
-  await new Vetting(parts, readKey(cryptography, ann.body), stored).take(Buffer.concat([ANN, flood]));
+  await new Validation(parts, readKey(cryptography, ann.body), stored).take(Buffer.concat([ANN, flood]));
   expect(hasher.mock.calls.length).toBeLessThan(200);
 });

@@ -1,11 +1,11 @@
 import { expect, it, vi } from "vitest";
-import { Watches } from "../../src/api/consul/blocking-queries.ts";
+import { BlockingQueries } from "../../src/api/consul/blocking-queries.ts";
 import { Catalog, judged, type Listed, withTags } from "../../src/api/consul/catalog.ts";
-import { Directory } from "../../src/api/consul/catalog-sync.ts";
+import { CatalogSync } from "../../src/api/consul/catalog-sync.ts";
 import type { Instance } from "../../src/api/consul/instance.ts";
 import { LISTS } from "../../src/api/consul/lists.ts";
-import { Answers, arrayOf, SLICE_CHARS } from "../../src/api/consul/response-cache.ts";
-import { SharedRuns } from "../../src/api/consul/single-flight.ts";
+import { arrayOf, ResponseCache, SLICE_CHARS } from "../../src/api/consul/response-cache.ts";
+import { SingleFlight } from "../../src/api/consul/single-flight.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { fromUtf8 } from "../../src/core/kernel/bytes.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
@@ -34,7 +34,7 @@ async function inTurns<T>(work: Promise<T>): Promise<T> {
 }
 
 it("one change wakes its watchers over many turns", async () => {
-  const watches = new Watches(env, 7);
+  const watches = new BlockingQueries(env, 7);
   let woken = 0;
   const all = Array.from({ length: 1_000 }, () =>
     watches.wait("a", watches.indexOf("a"), 1, undefined).then(() => woken++),
@@ -46,7 +46,7 @@ it("one change wakes its watchers over many turns", async () => {
 });
 
 it("a list is encoded once for all its readers, and only as far as they have read", async () => {
-  const answers = new Answers(env);
+  const answers = new ResponseCache(env);
   const items = Array.from({ length: 1_000 }, (_, n) => `${n}`.padEnd(1_000, "ü"));
   const listed: Listed[] = [];
   let encoded = 0;
@@ -63,15 +63,26 @@ it("a list is encoded once for all its readers, and only as far as they have rea
 });
 
 const instanceOf = (name: string, id: string, tags: string[]): Instance => ({
-  ...{ layout: 1, name, id, tags, node: "n", nodeAddress: "", datacenter: "eu", address: "", port: 0 },
-  ...{ meta: {}, weight: 1, registeredMs: 0, checks: [] },
+  layout: 1,
+  name,
+  id,
+  tags,
+  node: "n",
+  nodeAddress: "",
+  datacenter: "eu",
+  address: "",
+  port: 0,
+  meta: {},
+  weight: 1,
+  registeredMs: 0,
+  checks: [],
 });
 const listedOf = (instances: readonly Instance[]): Listed[] =>
   instances.map((instance) => ({ instance, standing: "up" }));
 
 /** The slices of the answer to `/v1/catalog/services`, for each of two readers. */
 async function slicesOfTags(instances: readonly Instance[]): Promise<string[][]> {
-  const [answers, listed] = [new Answers(env), listedOf(instances)];
+  const [answers, listed] = [new ResponseCache(env), listedOf(instances)];
   const list = () => present(LISTS.get("catalog/services"), "it is offered").make({ all: judged(listed) } as never);
   const read = async (): Promise<string[]> => {
     const { body } = await answers.to("tags", { index: 1, listed, silenceMs: null }, list);
@@ -109,7 +120,7 @@ it("a question for a tag doesn't change the case of the other tags", () => {
 });
 
 it("instances for a starting node are encoded over several turns, and only while a link could carry them", async () => {
-  const directory = new Directory({ env, replica: {}, config: { settings: {} } } as never, {} as never);
+  const directory = new CatalogSync({ env, replica: {}, config: { settings: {} } } as never, {} as never);
   const large = instanceOf("web", "1", ["x".repeat(2 ** 19)]);
   const textOf = (count: number): Promise<string | null> => {
     const listed = listedOf(Array.from({ length: count }, () => large));
@@ -121,7 +132,7 @@ it("instances for a starting node are encoded over several turns, and only while
 });
 
 it("callers share a run, but none that began before their call", async () => {
-  const runs = new SharedRuns<number>();
+  const runs = new SingleFlight<number>();
   let count = 0;
   const call = (): Promise<number> => runs.run("a", async () => ++count);
   expect([...(await Promise.all([call(), call(), call()])), await call()]).toEqual([1, 2, 2, 3]);

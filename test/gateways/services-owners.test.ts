@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from "vitest";
-import { Orders } from "../../src/api/consul/agent-routing.ts";
+import { AgentRouter } from "../../src/api/consul/agent-routing.ts";
 import { CODE, encodeName } from "../../src/api/consul/dns-wire.ts";
 import { textAnswer } from "../../src/api/listener/gateway-port.ts";
 import { present } from "../../src/core/kernel/assert.ts";
@@ -31,8 +31,11 @@ it("an order doesn't reach the instance of another host that has the same id", (
       await c.converged();
       expect(await order(c, "eu3", "service/deregister/web-80")).toBe(409);
       const orders = [
-        ...["service/deregister/web-80", "service/deregister/web-80", "check/pass/service:api"],
-        ...["service/deregister/db-5432", "service/maintenance/db-5432?enable=true"],
+        "service/deregister/web-80",
+        "service/deregister/web-80",
+        "check/pass/service:api",
+        "service/deregister/db-5432",
+        "service/maintenance/db-5432?enable=true",
       ];
       const statuses: number[] = [];
       for (const path of orders) statuses.push(await order(c, "eu1", path));
@@ -45,7 +48,7 @@ it("an order doesn't reach the instance of another host that has the same id", (
       ]);
       // An owner of an earlier version knows no maintenance, and gives this answer.
       const earlier = vi
-        .spyOn(Orders.prototype, "take")
+        .spyOn(AgentRouter.prototype, "take")
         .mockResolvedValue(textAnswer(404, "Unknown service ID undefined"));
       onTestFinished(() => earlier.mockRestore());
       expect(await ask(c, "eu3", "PUT /v1/agent/service/maintenance/web-80?enable=true")).toMatchObject({

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { OWNED_MAX } from "../../src/api/consul/agent.ts";
-import { WATCHES_MAX, Watches } from "../../src/api/consul/blocking-queries.ts";
+import { BlockingQueries, WATCHES_MAX } from "../../src/api/consul/blocking-queries.ts";
 import { services } from "../../src/api/http/services/schemas.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { bearer, type SimCluster } from "../sim/cluster.ts";
@@ -243,7 +243,10 @@ describe("a watch", () => {
 
   it(`is refused beyond ${WATCHES_MAX}, and one whose client left makes room`, async () => {
     const timers = { after: () => ({ cancel() {} }), soon: (call: () => void) => void Promise.resolve().then(call) };
-    const watches = new Watches({ clock: { wallMs: () => 0, monotonicMs: () => 0 }, timers, rng: seededRng(1) }, 7);
+    const watches = new BlockingQueries(
+      { clock: { wallMs: () => 0, monotonicMs: () => 0 }, timers, rng: seededRng(1) },
+      7,
+    );
     const [index, left] = [watches.indexOf("a"), new AbortController()];
     const open = Array.from({ length: WATCHES_MAX }, (_, n) =>
       watches.wait("a", index, 1, n === 0 ? left.signal : undefined),

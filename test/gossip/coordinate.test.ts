@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { estimatedRttMs, Vivaldi } from "../../gossip/swim/coordinate.ts";
 import { Pool } from "../../gossip/swim/pool.test-kit.ts";
+import { estimatedRttMs, Vivaldi } from "../../gossip/swim/vivaldi.ts";
 import { type Coordinate, decodeCoordinate, encodeCoordinate } from "../../gossip/wire/serf.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { OneMember } from "./one-member.ts";

@@ -48,7 +48,11 @@ describe("gossip host: options", () => {
       const b = await startGossip({
         env: withNetwork(env, { connect }),
         config: {
-          ...{ name: "b", bind, label: "s", profile: PROFILES.lan, seeds: [] },
+          name: "b",
+          bind,
+          label: "s",
+          profile: PROFILES.lan,
+          seeds: [],
           ...CLEAR,
           lookups: LOOKUPS,
           remembered,

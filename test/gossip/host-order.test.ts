@@ -71,8 +71,13 @@ describe("after a stall (item 16)", () => {
       const host = await startGossip({
         env: { ...env, timers, log },
         config: {
-          ...{ name: "a", bind: { host: at, port: PORT }, label: "shop", profile: PROFILES.lan, seeds },
-          ...{ ...CLEAR, lookups: LOOKUPS },
+          name: "a",
+          bind: { host: at, port: PORT },
+          label: "shop",
+          profile: PROFILES.lan,
+          seeds,
+          ...CLEAR,
+          lookups: LOOKUPS,
         },
         meta: new Map(),
         onEvent: () => undefined,
@@ -165,8 +170,13 @@ it(
     const a = await startGossip({
       env: slow,
       config: {
-        ...{ name: "a", bind: { host, port: PORT }, label: "shop", profile: PROFILES.lan },
-        ...{ ...CLEAR, lookups: LOOKUPS, seeds: [`${silent.host}:${PORT}`] },
+        name: "a",
+        bind: { host, port: PORT },
+        label: "shop",
+        profile: PROFILES.lan,
+        ...CLEAR,
+        lookups: LOOKUPS,
+        seeds: [`${silent.host}:${PORT}`],
       },
       meta: new Map(),
       onEvent: () => undefined,

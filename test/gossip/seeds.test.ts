@@ -232,7 +232,9 @@ describe("item 18: finding each other again", () => {
       me.step({ kind: "stream-reply", id, remote: at(n), message });
     };
     const table = (name: string): StreamMessage => ({
-      ...{ type: "push-pull", join: true, userState: NO_BYTES },
+      type: "push-pull",
+      join: true,
+      userState: NO_BYTES,
       nodes: [row(name, 2, 5, "alive")],
     });
     reply(2, table("m2"));

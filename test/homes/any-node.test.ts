@@ -80,10 +80,17 @@ async function batches({ ask, bucket }: Stage): Promise<void> {
   const keys = numbered(12);
   const mixed = [
     ...keys.map((key) => count(key)),
-    ...[count("k0001", "9007199254740993"), item("put", "k0002", { value: 1 }), item("get", "k0001")],
-    ...[item("put", "v", { value: { a: [1e20, null] }, ttl: "1h" }), item("get", "v"), item("get", "absent")],
-    ...[item("delete", "k0003"), item("put", "", { value: 1 }), { action: "get", bucket: "No Name", key: "k" }],
-    ...[item("put", "v", { value: 2, ifNoneMatch: "*" }), item("put", "w", { value: 2, context: "99~nonsense" })],
+    count("k0001", "9007199254740993"),
+    item("put", "k0002", { value: 1 }),
+    item("get", "k0001"),
+    item("put", "v", { value: { a: [1e20, null] }, ttl: "1h" }),
+    item("get", "v"),
+    item("get", "absent"),
+    item("delete", "k0003"),
+    item("put", "", { value: 1 }),
+    { action: "get", bucket: "No Name", key: "k" },
+    item("put", "v", { value: 2, ifNoneMatch: "*" }),
+    item("put", "w", { value: 2, context: "99~nonsense" }),
   ];
   await ask("POST /v1/batch", { items: mixed });
   const named = { "idempotency-key": `once ${bucket}` };
@@ -111,25 +118,22 @@ async function importsAndExports({ ask, bucket }: Stage): Promise<void> {
   const line = (key: string, more: object): object => ({ bucket, key, ...more });
   const file = linesOf(
     ...[...ODD_KEYS, ...numbered(700)].map((key) => line(key, { value: { key } })),
-    ...[
-      "",
-      "not JSON",
-      "17",
-      { key: "k" },
-      line("", { value: 1 }),
-      line("\ud800", { value: 1 }),
-      line("x", { size: 1 }),
-    ],
+    "",
+    "not JSON",
+    "17",
+    { key: "k" },
+    line("", { value: 1 }),
+    line("\ud800", { value: 1 }),
+    line("x", { size: 1 }),
     line("counter", { type: "counter", value: "9007199254740993" }),
     line("seats", { type: "counter", value: 5, min: 0 }),
     line("map", { type: "map", value: { a: 1, tags: { type: "set", value: ["x"] } } }),
     line("two", { value: 1, siblings: [{ value: 2 }] }),
-    ...[line("none", { type: "set", value: [] }), line("over", { value: 1, expires: "2001-01-01T00:00:00Z" })],
-    ...[
-      line("later", { value: 1, ttl: "1h" }),
-      line("k0001", { value: "again" }),
-      line("k0002", { type: "flag", value: true }),
-    ],
+    line("none", { type: "set", value: [] }),
+    line("over", { value: 1, expires: "2001-01-01T00:00:00Z" }),
+    line("later", { value: 1, ttl: "1h" }),
+    line("k0001", { value: "again" }),
+    line("k0002", { type: "flag", value: true }),
     `{"bucket":"${bucket}","key":"lossy","value":123456789012345678901}`,
   );
   await ask("POST /v1/import?firstLine=1000", file);

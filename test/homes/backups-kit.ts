@@ -1,8 +1,8 @@
 import type { Archive } from "../../src/cluster/backup/archive/archive.ts";
-import { allOf } from "../../src/cluster/backup/archive/merged-targets.ts";
+import { mergeTargets } from "../../src/cluster/backup/archive/merged-targets.ts";
 import { makeData } from "../../src/cluster/backup/restore/data.ts";
 import type { Plan } from "../../src/cluster/backup/restore/plan.ts";
-import { configFor, Restoring } from "../../src/cluster/backup/restore/restorer.ts";
+import { BackupRestorer, configFor } from "../../src/cluster/backup/restore/restorer.ts";
 import { allShards, type Shard } from "../../src/cluster/placement/shard-map.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { startNode } from "../../src/node/node.ts";
@@ -50,7 +50,7 @@ export function placesOf(c: SimCluster, ...regions: string[]): Map<string, Targe
 }
 
 export function archiveIn(c: SimCluster, ...regions: string[]): Archive {
-  return archiveOf(c).in(allOf([...placesOf(c, ...regions).values()]));
+  return archiveOf(c).in(mergeTargets([...placesOf(c, ...regions).values()]));
 }
 
 export async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
@@ -78,14 +78,14 @@ export async function backUpNow(c: SimCluster, node: string): Promise<RunView> {
 /** A machine outside the cluster, on which somebody restores. */
 export class Restorer {
   readonly env: Env;
-  readonly restoring: Restoring;
+  readonly restoring: BackupRestorer;
   readonly #cluster: SimCluster;
   #folders = 0;
 
   constructor(c: SimCluster, more: Partial<Env> = {}, name = "restorer") {
     this.env = { ...c.kernel.makeEnv({ name, region: "eu" }).env, ...more };
     this.#cluster = c;
-    this.restoring = new Restoring(this.env, startNode);
+    this.restoring = new BackupRestorer(this.env, startNode);
   }
 
   /** By the clocks of the nodes. */

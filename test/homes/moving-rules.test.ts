@@ -171,9 +171,9 @@ it("refuses writes and reports of an earlier attempt", () =>
     const { attempt, phaseSince } = earlier;
     await plane.propose({ ...report, attempt, phaseSince, step: "take" }, 20_000);
     expect(plane.preview({ ...report, attempt, phaseSince, step: "close" })).toMatchObject({ ok: false });
-    const { records } = await c.replica("eu1").carrying.source.page("b", null);
+    const { records } = await c.replica("eu1").bucketTransfer.source.page("b", null);
     const { replica } = present(runningAt(c, "eu1").placement.shards.all[0], "it holds all shards");
-    await expect(replica.carrying.copy("b", records, attempt, new Set())).rejects.toThrow("the move has gone on");
+    await expect(replica.bucketTransfer.copy("b", records, attempt, new Set())).rejects.toThrow("the move has gone on");
   }));
 
 it("a member that has closed the bucket finds it closed after a crash", () =>

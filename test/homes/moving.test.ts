@@ -153,7 +153,7 @@ it("hides the unfinished copy, copies nothing while paused, and removes the copy
     await c.kernel.sleep(4_000);
     await put(c, "eu1", "late", 1);
     const copied = async (): Promise<number> =>
-      (await Promise.all(shards.map(({ replica }) => replica.carrying.source.page("b", null)))).flatMap(
+      (await Promise.all(shards.map(({ replica }) => replica.bucketTransfer.source.page("b", null)))).flatMap(
         ({ records }) => records,
       ).length;
     await c.kernel.sleep(5_000);
@@ -218,7 +218,7 @@ it("carries only the new edits of a document that people go on editing", () =>
     c.crash("us1");
     await beginMove(c, "eu1", "eu");
     await c.kernel.sleep(8_000);
-    const reads = ["eu1", "eu2"].map((node) => vi.spyOn(c.replica(node).carrying.source, "read"));
+    const reads = ["eu1", "eu2"].map((node) => vi.spyOn(c.replica(node).bucketTransfer.source, "read"));
     for (const text of "bcd") {
       await edit(c, "eu1", doc, text);
       await c.kernel.sleep(3_000);

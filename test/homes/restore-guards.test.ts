@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { CliError, EXIT } from "../../src/cli/framework/exit.ts";
-import { coverMoment, type Freshening } from "../../src/cli/restore/fresh-backup.ts";
+import { coverMoment, type FreshBackupOptions } from "../../src/cli/restore/fresh-backup.ts";
 import { verifyArchive } from "../../src/cluster/backup/archive/verify.ts";
 import { configFor } from "../../src/cluster/backup/restore/restorer.ts";
 import { present } from "../../src/core/kernel/assert.ts";
@@ -14,7 +14,7 @@ const SELDOM = { everyMs: 3_600_000 };
 
 /** Does what `restore --bucket b` does at a node, with the archive of one region. */
 function covering(c: SimCluster, restorer: Restorer, node: string, region: string) {
-  return (atMs: number, more: Partial<Freshening> = {}): Promise<string | null> =>
+  return (atMs: number, more: Partial<FreshBackupOptions> = {}): Promise<string | null> =>
     coverMoment({
       atMs,
       shortfalls: () => restorer.restoring.shortfalls(archiveIn(c, region), atMs, "b"),

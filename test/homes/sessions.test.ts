@@ -36,7 +36,7 @@ describe("a session that wanders over 64 shards", () => {
     withHome(1, { shards: SHARDS }, async (c) => {
       const keys = [...new Map(numbered(600).map((key) => [shardOf(c, key).number, key])).values()];
       expect(keys.length).toBe(SHARDS);
-      const asked = vi.spyOn(runningAt(c, OUTSIDE).placement.sending, "ask");
+      const asked = vi.spyOn(runningAt(c, OUTSIDE).placement.shardRpc, "ask");
       const questions = (): number => asked.mock.calls.filter(([, { kind }]) => kind === "settled").length;
 
       const session = new Session(c);

@@ -10,16 +10,16 @@ import { shardOf, withHome } from "./streams-kit.ts";
 
 it("the readers of one node follow at most 8,000 shards, and a holder serves at most 4,000 readers of a shard", () =>
   withHome(1, { shards: 16, regions: { eu: 1 } }, async (c) => {
-    const { sending } = runningAt(c, "us1").placement;
+    const { shardRpc } = runningAt(c, "us1").placement;
     const head = { scope: { bucket: "b", prefix: "" }, isLines: true, start: "snapshot", pieceBytes: 0 };
-    const open = () => sending.ask(shardOf(c, "k"), { kind: "changes", head, mayRepeat: true });
+    const open = () => shardRpc.ask(shardOf(c, "k"), { kind: "changes", head, mayRepeat: true });
     const [first] = await Promise.all(Array.from({ length: 4_000 }, open));
     await expect(open()).rejects.toThrow("no holder");
     if (first?.here === null) first.channel.close("the reader has left");
     await open();
 
     const refusal = c.kernel.sleep(5_000).then(() => Promise.reject(new Unavailable("no-holder", "nobody answers")));
-    const asked = vi.spyOn(sending, "ask").mockReturnValue(refusal);
+    const asked = vi.spyOn(shardRpc, "ask").mockReturnValue(refusal);
     const follow = () => c.request("us1", { method: "GET", path: "/v1/changes?bucket=b" });
     const waiting = Array.from({ length: 500 }, follow);
     await c.until(() => asked.mock.calls.length === 8_000, 5_000, "all readers are admitted");
@@ -32,7 +32,7 @@ it("the readers of one node follow at most 8,000 shards, and a holder serves at 
 it("a node carries at most 8,000 lanes of editors to other nodes", async () => {
   const nothing = (): void => {};
   const ask = async () => ({ here: null, node: "eu1", channel: new Channel(nothing, nothing, false) });
-  const lanes = new ShardLanes({ everywhere: {}, placement: { sending: { ask } } } as unknown as Router);
+  const lanes = new ShardLanes({ everywhere: {}, placement: { shardRpc: { ask } } } as unknown as Router);
   const open = () =>
     lanes.open(
       shardAt({ home: "eu", first: 1 }, 0),

@@ -1,7 +1,7 @@
 import { InputError, present } from "../../src/core/kernel/assert.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { homeOf } from "../../src/core/metadata/homes.ts";
-import type { Ask, Engine } from "../../src/db/sql/backend.ts";
+import type { Engine, EngineQuery } from "../../src/db/sql/backend.ts";
 import { keepersOf } from "../../src/db/sql/homes/table-owners.ts";
 import { differences, type NamedRow, nameRows } from "../../src/db/sql/result-diff.ts";
 import { covers } from "../../src/security/auth/covered-keys.ts";
@@ -22,7 +22,7 @@ const COLUMNS = [
 
 /** Knows one thing of SQL: tables follow FROM and JOIN. The result has the rows of all of them. */
 function engineOver(files: SimTables, runs: Kit["runs"]): Engine {
-  const rowsOf = ({ sql, tables }: Ask) =>
+  const rowsOf = ({ sql, tables }: EngineQuery) =>
     [...sql.matchAll(/(?:FROM|JOIN) (\w+)/g)].flatMap(([, name]) => {
       const table = tables.find((one) => one.table === name);
       if (!table) throw new InputError("bad-sql", `no such table: ${name}`);

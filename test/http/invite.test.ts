@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import type { ClusterSecurity } from "../../src/api/http/deps.ts";
 import { Invitations } from "../../src/cluster/bootstrap/invitations.ts";
-import type { Answer, Question } from "../../src/cluster/bootstrap/messages.ts";
+import type { BootstrapRequest, BootstrapResponse } from "../../src/cluster/bootstrap/messages.ts";
 import { SharedSecret } from "../../src/cluster/bootstrap/shared-secret.ts";
 import { toHex } from "../../src/core/kernel/bytes.ts";
 import { makeAead } from "../../src/runtime/env/real/aead.ts";
@@ -35,7 +35,12 @@ function member(): Node {
   return node;
 }
 
-async function ask(node: Node, who: string, wants: Question["wants"], text = SECRET): Promise<Answer | number | null> {
+async function ask(
+  node: Node,
+  who: string,
+  wants: BootstrapRequest["wants"],
+  text = SECRET,
+): Promise<BootstrapResponse | number | null> {
   const question = { node: who, nonce: toHex(env.secretBytes(16)), atMs: node.nowMs, wants };
   const secret = new SharedSecret(text, crypto);
   const headers = { "content-type": "application/json" };

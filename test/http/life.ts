@@ -1,5 +1,5 @@
 import { expect } from "vitest";
-import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
 import { type Json, makeNode, type Node, slugOf } from "./harness.ts";
 
 // What tests of a cluster's life have in common.
@@ -18,7 +18,7 @@ export async function tokenOf(node: Node, more: Json = {}): Promise<string> {
 
 /** As somebody with access to the log would. */
 export async function agreed(node: Node, wish: Json): Promise<void> {
-  const result = await node.plane.propose({ by: "test", reason: null, ifVersion: null, ...wish } as Wish);
+  const result = await node.plane.propose({ by: "test", reason: null, ifVersion: null, ...wish } as CommandRequest);
   expect(result).toMatchObject({ ok: true });
 }
 

@@ -1,4 +1,9 @@
-import { OutcomeUnknown, type PlaneApi, RaftRefusal, type Wish } from "../../src/cluster/control-plane/api.ts";
+import {
+  type CommandRequest,
+  OutcomeUnknown,
+  type PlaneApi,
+  RaftRefusal,
+} from "../../src/cluster/control-plane/api.ts";
 import { foundingOf } from "../../src/cluster/control-plane/init-cluster.ts";
 import { commandOf } from "../../src/cluster/control-plane/make-command.ts";
 import { NO_FIGURES, type RaftStatus } from "../../src/cluster/raft-driver/status.ts";
@@ -116,7 +121,7 @@ export class MemoryPlane implements PlaneApi {
     return () => this.listeners.delete(listener);
   }
 
-  async propose(wish: Wish): Promise<Result> {
+  async propose(wish: CommandRequest): Promise<Result> {
     const command = commandOf(wish, this.state?.version ?? 0, this.#env);
     this.#mustLead();
     if (this.mode === "unknown") throw new OutcomeUnknown("handed on, and nobody answered");
@@ -126,7 +131,7 @@ export class MemoryPlane implements PlaneApi {
     return result;
   }
 
-  preview(wish: Wish): Result {
+  preview(wish: CommandRequest): Result {
     return this.machine.preview(commandOf(wish, this.state?.version ?? 0, this.#env));
   }
 

@@ -41,10 +41,10 @@ import { checkGrowth, checkRequest, checkRowSize } from "../../src/replica/limit
 import { Durability } from "../../src/replica/peers/durability.ts";
 import { ChangedKeys } from "../../src/replica/read/changed-keys.ts";
 import { ReplicaSet } from "../../src/replica/types/replica-set.ts";
-import { Waiters, Waiting } from "../../src/replica/types/waiters.ts";
-import { ConflictBook } from "../../src/replica/write/conflict-tracker.ts";
+import { VectorWaiters, Waiters } from "../../src/replica/types/waiters.ts";
+import { ConflictTracker } from "../../src/replica/write/conflict-tracker.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
-import { MemoryOpenings } from "../../src/storage/memory/conflict-index.ts";
+import { MemoryConflictIndex } from "../../src/storage/memory/conflict-index.ts";
 import type {
   JournalRecord,
   KeyRange,
@@ -80,7 +80,7 @@ export class MemoryReplica implements ReplicaApi {
   readonly documents = new MemoryDocuments((key) => this.read(key));
   readonly #deletions = new Map<string, Deletion>();
   readonly #journal: JournalRecord[] = [];
-  readonly #openings = new MemoryOpenings([]);
+  readonly #openings = new MemoryConflictIndex([]);
   readonly #listeners = new Set<(event: ReplicaEvent) => void>();
   readonly #actor: ReturnType<typeof makeActorId>;
   #repair: RepairProgress | null = null;
@@ -102,7 +102,7 @@ export class MemoryReplica implements ReplicaApi {
   attempts = 0;
   /** Requests inside `waitFor`. */
   waiting = 0;
-  readonly #waiting: Waiting;
+  readonly #waiting: VectorWaiters;
 
   constructor(config: Config, test: TestEnv) {
     this.node = config.node.id;
@@ -111,20 +111,20 @@ export class MemoryReplica implements ReplicaApi {
     this.#config = config;
     this.#test = test;
     this.#actor = makeActorId(this.node, test.nowMs, test.env.rng.u32());
-    this.#waiting = new Waiting(test.env, (partition) => this.#partition(partition).vector);
+    this.#waiting = new VectorWaiters(test.env, (partition) => this.#partition(partition).vector);
     this.durability = new Durability({
       env: test.env,
       store: { readLogOf: async () => [] },
       config,
       owners: this.owners,
       partitions: this.#partitions.map((state) => ({ state, acks: new Map() })),
-      peers: { outgoing: [], acknowledge: () => {}, isLevelled: true },
+      peers: { outgoing: [], acknowledge: () => {}, isCaughtUp: true },
       waiting: this.#waiting,
       waiters: new Waiters(test.env),
     });
   }
 
-  readonly ends = { nowMs: () => this.#test.nowMs, sureMs: () => this.#test.nowMs };
+  readonly ends = { nowMs: () => this.#test.nowMs, earliestNowMs: () => this.#test.nowMs };
 
   readonly readiness = {
     check: () => ({
@@ -234,7 +234,7 @@ export class MemoryReplica implements ReplicaApi {
       this.#deletions.set(name, { author, node, atMs: hlc.ms, entry, ...(reason !== undefined && { reason }) });
     }
     const { env, nowMs } = this.#test;
-    const book = new ConflictBook(env.sha256, (node) => this.owners.regions.get(node), nowMs);
+    const book = new ConflictTracker(env.sha256, (node) => this.owners.regions.get(node), nowMs);
     book.note({ id: name, place: stored, row: before }, row, entry);
     const { journal, openings } = book.commit(() => this.#journal.length + 1);
     this.#journal.unshift(...journal);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { type Metric, textOf } from "../../src/api/metrics/metric.ts";
 import { METRICS } from "../../src/api/metrics/metrics.ts";
-import { RequestFigures } from "../../src/api/metrics/request-stats.ts";
+import { RequestStats } from "../../src/api/metrics/request-stats.ts";
 import { exchange, makeNode } from "./harness.ts";
 
 /** Metrics of released versions, without `starling_`. Those that only rise have two names. */
@@ -127,10 +127,10 @@ describe("metrics", () => {
   });
 
   test("times are cumulative counts below each bound", () => {
-    const figures = new RequestFigures();
+    const figures = new RequestStats();
     for (const seconds of [0.0005, 0.0006, 0.004, 9]) figures.note("/r", "GET", 200, seconds);
     figures.note("/r", "GET", 404, 0.2);
-    const metrics: Readonly<Record<string, Metric<RequestFigures>>> = {
+    const metrics: Readonly<Record<string, Metric<RequestStats>>> = {
       seconds: { type: "histogram", help: "", read: (requests) => requests.times() },
       count: { type: "counter", help: "", read: (requests) => requests.counts() },
     };

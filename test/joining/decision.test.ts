@@ -1,19 +1,22 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Decision, decide, type Situation } from "../../src/cluster/bootstrap/decision.ts";
-import type { Answer } from "../../src/cluster/bootstrap/messages.ts";
+import type { BootstrapResponse } from "../../src/cluster/bootstrap/messages.ts";
 
 const EXPECTED = ["a", "b", "c"];
 const BIRDS = { id: "1", name: "birds" };
 
-const none = (node: string, more: Partial<Extract<Answer, { state: "none" }>> = {}): Answer => ({
+const none = (node: string, more: Partial<Extract<BootstrapResponse, { state: "none" }>> = {}): BootstrapResponse => ({
   node,
   state: "none",
   expects: EXPECTED,
   before: null,
   ...more,
 });
-const member = (node: string, more: Partial<Extract<Answer, { state: "member" }>> = {}): Answer => ({
+const member = (
+  node: string,
+  more: Partial<Extract<BootstrapResponse, { state: "member" }>> = {},
+): BootstrapResponse => ({
   node,
   state: "member",
   cluster: BIRDS,
@@ -23,11 +26,17 @@ const member = (node: string, more: Partial<Extract<Answer, { state: "member" }>
 });
 
 /** What `self` does after these answers; those who are left out say nothing. */
-function doneBy(self: string, answers: readonly Answer[], more: Partial<Situation> = {}): Decision {
+function doneBy(self: string, answers: readonly BootstrapResponse[], more: Partial<Situation> = {}): Decision {
   const others = (more.expected ?? EXPECTED).filter((name) => name !== self);
   const told = new Map(others.map((name) => [name, answers.find(({ node }) => node === name) ?? null]));
   return decide({
-    ...{ self, cluster: null, expected: EXPECTED, answers: told, before: null, isAnew: false, objection: null },
+    self,
+    cluster: null,
+    expected: EXPECTED,
+    answers: told,
+    before: null,
+    isAnew: false,
+    objection: null,
     ...more,
   });
 }
@@ -49,7 +58,7 @@ describe("a node without a cluster", () => {
   });
 
   it("takes its own place again once all say that it was silent for long enough", () => {
-    const known = (node: string, waitMs: number): Answer => member(node, { isKnown: true, waitMs });
+    const known = (node: string, waitMs: number): BootstrapResponse => member(node, { isKnown: true, waitMs });
     expect(whyOf(doneBy("a", [known("b", 0), known("c", 12_400)]))).toMatch(/takes its place again after 13 s/);
     expect(doneBy("a", [known("b", 0), known("c", 0)])).toEqual({ kind: "replace", through: "b" });
   });
@@ -106,16 +115,21 @@ describe("whatever the others say", () => {
   const cluster = fc.constantFrom(BIRDS, { id: "2", name: "bees" });
   const node = fc.constantFrom("a", "b", "c", "d");
   const expects = fc.constantFrom(EXPECTED, EXPECTED, EXPECTED, ["b", "a", "c"], []);
-  const answer: fc.Arbitrary<Answer> = fc.oneof(
+  const answer: fc.Arbitrary<BootstrapResponse> = fc.oneof(
     {
       arbitrary: fc.record({
-        ...{ node, state: fc.constant("none" as const), expects },
+        node,
+        state: fc.constant("none" as const),
+        expects,
         before: fc.constantFrom(null, null, null, "birds"),
       }),
       weight: 6,
     },
     fc.record({
-      ...{ node, state: fc.constant("member" as const), cluster, isKnown: fc.boolean() },
+      node,
+      state: fc.constant("member" as const),
+      cluster,
+      isKnown: fc.boolean(),
       waitMs: fc.constantFrom(0, 1_000),
     }),
     fc.record({ node, state: fc.constant("unable" as const), why: fc.constant("why") }),
@@ -133,7 +147,7 @@ describe("whatever the others say", () => {
     })
     .map(({ told, ...rest }) => {
       const others = EXPECTED.filter((name) => name !== rest.self);
-      const said = others.map((name, i): [string, Answer | null] => {
+      const said = others.map((name, i): [string, BootstrapResponse | null] => {
         const one = told[i];
         return [name, one ? { ...one.answer, ...(one.isRight && { node: name }) } : null];
       });

@@ -1,13 +1,13 @@
 import { describe, expect, it } from "vitest";
 import { Invitations } from "../../src/cluster/bootstrap/invitations.ts";
-import type { Answer, Question } from "../../src/cluster/bootstrap/messages.ts";
+import type { BootstrapRequest, BootstrapResponse } from "../../src/cluster/bootstrap/messages.ts";
 import { SharedSecret } from "../../src/cluster/bootstrap/shared-secret.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { makeAead } from "../../src/runtime/env/real/aead.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
 
 const SECRET = "0123456789abcdef0123456789abcdef";
-const NONE: Answer = { node: "b", state: "none", expects: ["a", "b"], before: null };
+const NONE: BootstrapResponse = { node: "b", state: "none", expects: ["a", "b"], before: null };
 let nonces = 0;
 const crypto = { sha256, aead: makeAead(() => new Uint8Array(12).fill(++nonces)) };
 
@@ -21,12 +21,16 @@ class Door {
   );
   #asked = 0;
 
-  question(more: Partial<Question> = {}): Question {
+  question(more: Partial<BootstrapRequest> = {}): BootstrapRequest {
     this.#asked += 1;
     return { node: "a", nonce: this.#asked.toString(16).padStart(32, "0"), atMs: this.nowMs, wants: "news", ...more };
   }
 
-  async ask(question: Question, text = SECRET, told: Answer = NONE): Promise<Answer | null> {
+  async ask(
+    question: BootstrapRequest,
+    text = SECRET,
+    told: BootstrapResponse = NONE,
+  ): Promise<BootstrapResponse | null> {
     const asking = new SharedSecret(text, crypto);
     const sealed = await this.invitations.answer(asking.sign(question), "b", () => told);
     return sealed && asking.open(question, sealed);
@@ -79,8 +83,8 @@ describe("questions of nodes that look for a cluster", () => {
 
   it("let in sixteen nodes a minute; a changed secret counts at once", async () => {
     const door = new Door();
-    const token: Answer = { node: "b", state: "token", token: "id.secret" };
-    const enter = (): Promise<Answer | null> => door.ask(door.question({ wants: "token" }), SECRET, token);
+    const token: BootstrapResponse = { node: "b", state: "token", token: "id.secret" };
+    const enter = (): Promise<BootstrapResponse | null> => door.ask(door.question({ wants: "token" }), SECRET, token);
     for (let i = 0; i < 16; i++) expect(await enter()).toEqual(token);
     expect(await enter()).toMatchObject({ state: "unable" });
     door.nowMs += 61_000;

@@ -1,15 +1,21 @@
 import { randomBytes } from "node:crypto";
 import { expect, it } from "vitest";
-import { Search, type Ways } from "../../src/cluster/bootstrap/discovery.ts";
-import type { Answer } from "../../src/cluster/bootstrap/messages.ts";
+import { type BootstrapActions, ClusterDiscovery } from "../../src/cluster/bootstrap/discovery.ts";
+import type { BootstrapResponse } from "../../src/cluster/bootstrap/messages.ts";
 import { SharedSecret } from "../../src/cluster/bootstrap/shared-secret.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { makeAead } from "../../src/runtime/env/real/aead.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
 
 const SECRET = "0123456789abcdef".repeat(4);
-const NONE: Answer = { node: "b", state: "none", expects: ["a", "b"], before: null };
-const MEMBER: Answer = { node: "b", state: "member", cluster: { id: "1", name: "birds" }, isKnown: false, waitMs: 0 };
+const NONE: BootstrapResponse = { node: "b", state: "none", expects: ["a", "b"], before: null };
+const MEMBER: BootstrapResponse = {
+  node: "b",
+  state: "member",
+  cluster: { id: "1", name: "birds" },
+  isKnown: false,
+  waitMs: 0,
+};
 /** The seconds of the attempts within five minutes. */
 const SPARING = [0, 2, 6, 14, 30, 62, 122, 182, 242];
 
@@ -19,23 +25,28 @@ class Scene {
   news = NONE;
   /** The seconds in which b made tokens. */
   readonly tokens: number[] = [];
-  readonly search: Search;
+  readonly search: ClusterDiscovery;
 
-  constructor(ways: Partial<Ways>) {
+  constructor(ways: Partial<BootstrapActions>) {
     const none = (): void => {};
     const log = { debug: none, info: none, warn: none, error: none, child: () => log };
     const nowMs = (): number => 1_000 * this.second;
     const clock = { wallMs: nowMs, monotonicMs: nowMs };
     const env = { clock, log, sha256, aead: makeAead(() => randomBytes(12)), secretBytes: randomBytes };
     const secret = new SharedSecret(SECRET, env);
-    const ask: Ways["ask"] = async (_, bytes) => {
+    const ask: BootstrapActions["ask"] = async (_, bytes) => {
       const question = present(secret.read(bytes), "both have the secret");
       if (question.wants === "news") return secret.seal(question, this.news);
       this.tokens.push(this.second);
       return secret.seal(question, { node: "b", state: "token", token: "t" });
     };
-    this.search = new Search({
-      ...{ self: "a", cluster: null, before: null, isAnew: false, env, secret: () => SECRET },
+    this.search = new ClusterDiscovery({
+      self: "a",
+      cluster: null,
+      before: null,
+      isAnew: false,
+      env,
+      secret: () => SECRET,
       expected: ["a", "b"].map((name) => ({ name, address: { host: name, port: 1 } })),
       ways: { ask, join: async () => {}, found: async () => {}, lookBack: async () => null, ...ways },
     });

@@ -143,7 +143,7 @@ const ofBytes: readonly Mutant[] = [
     "false)) return;",
   ]),
   machine("control-tells-a-jump-as-a-step", by("machine", /given up itself/), [
-    "if (isPast) this.#feed = new Feed(state);",
+    "if (isPast) this.#feed = new WatchFeed(state);",
     "if (isPast) this.#feed = this.#behind;",
   ]),
   machine("control-forgets-how-it-came-to-what-it-kept", by("machine", /got to what it shows/), [
@@ -183,11 +183,11 @@ const ofWatchers: readonly Mutant[] = [
   ]),
   machine("control-forgets-what-led-to-what-it-heard", BY_PAST, [
     "this.#feed = this.#feed.continued(theirs, told.past);",
-    "this.#feed = new Feed(theirs);",
+    "this.#feed = new WatchFeed(theirs);",
   ]),
   machine("control-forgets-what-led-to-a-snapshot", BY_PAST, [
     "this.#feed = this.#feed.continued(state, told.past);",
-    "this.#feed = new Feed(state);",
+    "this.#feed = new WatchFeed(state);",
   ]),
   feed("control-feed-drops-what-it-had", BY_PAST, [
     "...(goesOn ? this.#events : [])",

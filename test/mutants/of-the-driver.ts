@@ -58,7 +58,7 @@ export const ofTheDriver: readonly Mutant[] = [
     "data.length > 1e9 ? data.length : null",
   ]),
   loop("driver-writes-each-alone", BY_GROUP, [
-    "    await new Promise<void>((resolve) => world.timers.soon(resolve));\n",
+    "    await new Promise<void>((resolve) => env.timers.soon(resolve));\n",
     "    void env;\n",
   ]),
   coalesce("driver-joins-over-a-gap", BY_JOINS, ["after.prevIndex !== last.index || ", ""]),
@@ -117,8 +117,8 @@ export const ofTheDriver: readonly Mutant[] = [
   wire("driver-terms-go-back", BY_WIRE, ["if (term < before || term > head.term", "if (term > head.term"]),
   records("driver-log-may-end-early", BY_STORE, ["if (reaches !== lastIndex)", "if (reaches > lastIndex)"]),
   records("driver-checksum-without-place", BY_STORE, [
-    "  const body = unseal(sealed, [name, place]);",
-    "  const body = unseal(sealed, [name, place]) ?? sealed.subarray(SEAL_BYTES);",
+    "  const body = verifiedBody(sealed, [name, place]);",
+    "  const body = verifiedBody(sealed, [name, place]) ?? sealed.subarray(CHECKSUM_BYTES);",
   ]),
   records("driver-compact-forgets-commit", BY_STORE, [
     "const committed = Math.max(state.hardState.committed, index);",
@@ -216,6 +216,6 @@ export const ofTheDriver: readonly Mutant[] = [
   ]),
   save("driver-half-a-save", BY_STORE, [
     "  await connection.run(\n",
-    '  await connection.run("INSERT OR REPLACE INTO state VALUES (0, ?1)", sealState(state));\n  await connection.run(\n',
+    '  await connection.run("INSERT OR REPLACE INTO state VALUES (0, ?1)", encodeStateRecord(state));\n  await connection.run(\n',
   ]),
 ];

@@ -5,12 +5,12 @@ import type { Mutant, Patch } from "./mutant.ts";
 
 const TESTS = "test/gossip/";
 const machine = trapsIn("gossip/swim/machine.ts");
-const rumours = trapsIn("gossip/swim/rumours.ts");
+const rumours = trapsIn("gossip/swim/membership-updates.ts");
 const context = trapsIn("gossip/swim/context.ts");
 const prober = trapsIn("gossip/swim/prober.ts");
-const claims = trapsIn("gossip/swim/claims.ts");
+const claims = trapsIn("gossip/swim/name-conflicts.ts");
 const table = trapsIn("gossip/swim/member-table.ts");
-const sync = trapsIn("gossip/swim/sync.ts");
+const sync = trapsIn("gossip/swim/push-pull.ts");
 const suspicion = trapsIn("gossip/swim/suspicion.ts");
 const awareness = trapsIn("gossip/swim/awareness.ts");
 const broadcasts = trapsIn("gossip/swim/broadcasts.ts");

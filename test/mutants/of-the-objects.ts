@@ -9,16 +9,16 @@ const [chunks, shelf] = [inFile("src/replica/chunks/chunks.ts"), inFile("src/rep
 /** A deletion spreads to all nodes, as it would if chunks were records. */
 const SPREADS: Patch[] = [
   [
-    "shelf.onDamage = ",
+    "chunkStore.onDamage = ",
     `const remove = parts.blobs.remove;
     Object.assign(this, { remove });
     parts.blobs.remove = (name) => {
       const tell = (node: (typeof neighbours.live)[number]): void =>
-        void neighbours.ask(node, \`remove/\${name}\`).then((done) => done ?? world.timers.after(200, () => tell(node)));
+        void neighbours.ask(node, \`remove/\${name}\`).then((done) => done ?? env.timers.after(200, () => tell(node)));
       for (const { id } of replica.owners.others) tell(id);
       return remove(name);
     };
-    shelf.onDamage = `,
+    chunkStore.onDamage = `,
   ],
   [
     'else if (verb === "get")',

@@ -84,21 +84,21 @@ export const ofThePlane: readonly Mutant[] = [
     "if (!state())",
   ]),
   answers("plane-answers-without-a-seat", by("hostile", /never reaches who is aside/), [
-    "if (!hasSeat()) throw",
-    'if (!hasSeat() && caller === "") throw',
+    "if (!isRaftMember())\n      throw",
+    'if (!isRaftMember() && caller === "") throw',
   ]),
   outside("plane-stops-at-a-later-version's-answer", by("seat", /this version can't read/), [
     "return decodeOutcome(answer);\n  } catch (error) {\n    if (!(error instanceof InputError)) throw error;",
     "return decodeOutcome(answer);\n  } catch (error) {\n    if (error instanceof InputError) throw error;",
   ]),
   outside("plane-proposes-before-it-knows-who-answers", by("cut", /reaches nobody/), [
-    "if (this.#o.seat() !== null) await this.read(timeoutMs);",
+    "if (this.#o.raftStatus() !== null) await this.read(timeoutMs);",
     "",
   ]),
   outside("plane-asks-the-same-one-for-good", by("outside", /all others in turn/), ["this.#turns.failed(node);", ""]),
   outside("plane-shows-who-shall-vote-as-voters", by("founding", /where its vote counts/), [
-    "lesser(role, told.get(id) ?? role) === seat",
-    "role === seat",
+    "lesser(role, told.get(id) ?? role) === suffrage",
+    "role === suffrage",
   ]),
   forming("plane-ready-before-the-group", by("founding", /any one of them may die/), [
     "return { ready: isLate, warning",

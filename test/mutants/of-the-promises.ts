@@ -5,7 +5,7 @@ import { inFile, type Mutant, type SimFinder } from "./mutant.ts";
 /** Seeds as they are drawn; this one found it before. */
 const drawn = (seed: number): SimFinder => ({ sim: "drawn", seeds: [seed] });
 
-const copies = inFile("crdt/copies.ts");
+const copies = inFile("crdt/duplicates.ts");
 const sure = inFile("src/replica/expiry/expiry-horizon.ts");
 const keeper = inFile("src/db/sql/materializer.ts");
 const changedKeys = inFile("src/replica/read/changed-keys.ts");
@@ -100,8 +100,8 @@ const ofReaders: readonly Mutant[] = [
   inFile("src/replica/peers/durability.ts")(
     "promise-quorum-counts-emptied-disks",
     drawn(136),
-    ["if (isLevelled) return vectors;", "if (isLevelled || vectors) return vectors;"],
-    ["...(peers.isLevelled ? [this.#self] : []),", "this.#self,"],
+    ["if (isCaughtUp) return vectors;", "if (isCaughtUp || vectors) return vectors;"],
+    ["...(peers.isCaughtUp ? [this.#self] : []),", "this.#self,"],
   ),
 ];
 
@@ -117,7 +117,7 @@ const outside: readonly Mutant[] = [
     { tests: "test/http/destroyed.test.ts", named: /whose key was destroyed/ },
     ["local.replica.owners.mustServe(write.bucket);", "local.replica.owners.mustServe();"],
   ),
-  inFile("crdt/copied-shares.ts")(
+  inFile("crdt/duplicate-shares.ts")(
     "promise-kept-hold-is-given-back",
     { tests: "test/sim/scenarios/holds.test.ts", named: /the other side gave it back/ },
     ["addedBy(b) < addedBy(a) ? b : a", "a"],

@@ -43,7 +43,7 @@ const shippedByOthers: readonly Mutant[] = [
     "raft-leads-without-quorum",
     BY_STORIES,
     ["if (!this.#hasQuorum()) {", "if (!this.#hasQuorum() && term0()) {"],
-    ["export class Leading {", "const term0 = (): boolean => false;\nexport class Leading {"],
+    ["export class Leader {", "const term0 = (): boolean => false;\nexport class Leader {"],
   ),
   {
     name: "raft-group-at-append",

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { Archive } from "../../src/cluster/backup/archive/archive.ts";
 import { removeOld } from "../../src/cluster/backup/archive/retention.ts";
 import { verifyArchive } from "../../src/cluster/backup/archive/verify.ts";
-import type { Ask } from "../../src/cluster/backup/restore/objects.ts";
+import type { SendRequest } from "../../src/cluster/backup/restore/objects.ts";
 import { configFor } from "../../src/cluster/backup/restore/restorer.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { toBase64, toHex } from "../../src/core/kernel/bytes.ts";
@@ -27,7 +27,7 @@ function scene(c: SimCluster) {
   const archives = memoryArchives(c.kernel.places, () => 0);
   const archive = new Archive({ ...restorer.env, archives }, archives.open("/b"), c.config("eu").cluster.id, KEY);
   const files = present(c.kernel.places.get("/b"), "it is open");
-  const ask: Ask = async (method, path, body) => {
+  const ask: SendRequest = async (method, path, body) => {
     const sent = body && { body: body.slice(), headers: { "content-type": "application/octet-stream" } };
     const response = await c.request("us", { method, path, ...sent });
     return new Response(await response.text());

@@ -33,7 +33,7 @@ it("a request for a key parses and fetches only the versions that are new", () =
     const [first] = await putVersions(at, 50, content("a"));
     await at.ask("GET /box/k");
     await c.kernel.sleep(1_000);
-    const looks = vi.spyOn(at.chunks.supply, "keep");
+    const looks = vi.spyOn(at.chunks.fetcher, "keep");
     const parsed = await manifestsParsedBy(async () => {
       await at.ask("PUT /box/k", content("b"));
       expect([await at.tries("GET /box/k"), await at.tries(`HEAD /box/k?versionId=${first}`)]).toEqual(["200", "200"]);

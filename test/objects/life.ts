@@ -1,6 +1,6 @@
 import { assert } from "../../src/core/kernel/assert.ts";
 import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
-import { ignorePassing } from "../../src/replica/api.ts";
+import { ignoreTransient } from "../../src/replica/api.ts";
 import { BlobImage } from "../../src/storage/blobs/memory.ts";
 import { type Reply, withPorts } from "../gateways/ports.ts";
 import type { SimCluster } from "../sim/cluster.ts";
@@ -72,7 +72,7 @@ class Life {
     else if (kind === "copy")
       this.#send(key, null, at.ask(`PUT ${path}`, "", { "x-amz-copy-source": `${BUCKET}/${pick(KEYS, rng)}` }));
     else if (kind === "sweep")
-      for (const name of c.names) void c.member(name).running?.chunks.sweep().catch(ignorePassing);
+      for (const name of c.names) void c.member(name).running?.chunks.sweep().catch(ignoreTransient);
     else if (kind === "cut") c.cutRegion(c.config(at.node).node.region);
     else if (kind === "heal") c.heal();
     else if (kind === "full" && node) node.disk.blobs.isFull = !node.disk.blobs.isFull;

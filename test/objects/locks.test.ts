@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Claims } from "../../src/api/s3/records/claims.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
-import { Forwarding } from "../../src/replica/status/read-forwarding.ts";
+import { ReadForwarder } from "../../src/replica/status/read-forwarding.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { sendJson } from "../sim/homes.ts";
 import { pick } from "../sim/workload.ts";
@@ -106,14 +106,14 @@ it("a bucket that is over its quota takes a delete on a condition", () =>
   }));
 
 it("a node carries out the order that a node of an earlier version sends to a key's home", () => {
-  const links = vi.spyOn(Forwarding.prototype, "asOthers");
+  const links = vi.spyOn(ReadForwarder.prototype, "asOthers");
   onTestFinished(() => links.mockRestore());
   return withBox(7, async ([eu]) => {
     const order = async (id: string): Promise<number> => {
       const put = { id, etag: md5(""), body: { size: 0 }, headers: {} };
       const sent = { order: { bucket: "box", key: "k", put, conditions: { ifNoneMatch: "*" } }, author: "ann", id };
       const asked = { target: `/$gateway/s3/${JSON.stringify(sent)}`, headers: {} };
-      return (await (links.mock.contexts[0] as Forwarding).askNode("us", asked)).status;
+      return (await (links.mock.contexts[0] as ReadForwarder).askNode("us", asked)).status;
     };
     expect([await order("a"), await order("b"), await eu.tries("GET /box/k")]).toEqual([200, 412, "200"]);
   });

@@ -341,11 +341,11 @@ it("the list of a body with many chunks is a chunk itself, and sweeps keep all t
   withBox(
     14,
     async ([eu, us], c) => {
-      const { shelf, bodies } = eu.chunks;
+      const { chunkStore, bodies } = eu.chunks;
       const parts = Array.from({ length: 500 }, (_, i) => Buffer.from(`part ${i}`));
-      const pieces = parts.map((bytes) => ({ name: shelf.nameOf(bytes), size: bytes.length }));
-      await shelf.pinning(async (pins) => {
-        await Promise.all(parts.map((bytes) => shelf.put(pins, shelf.nameOf(bytes), bytes)));
+      const pieces = parts.map((bytes) => ({ name: chunkStore.nameOf(bytes), size: bytes.length }));
+      await chunkStore.pinning(async (pins) => {
+        await Promise.all(parts.map((bytes) => chunkStore.put(pins, chunkStore.nameOf(bytes), bytes)));
         const body = await bodies.of(pins, pieces, undefined);
         const manifest = JSON.stringify({ layout: 1, id: "a", atMs: 0, order: 0, etag: "a", headers: {}, body });
         const headers = { "content-type": "application/vnd.starling.manifest" };

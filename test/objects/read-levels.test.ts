@@ -12,8 +12,16 @@ it("each read of a bucket at r=quorum is refused at a node that is cut off, and 
     c.cutRegion("eu");
     expect(await us.tries("PUT /box/k", "new")).toBe("200");
     const reads = [
-      ...["/box/k", "/box/other", "/box/k?attributes", "/box/k?tagging", `/box/k?uploadId=${upload}`],
-      ...["/box", "/box?list-type=2", "/box?versions", "/box?uploads", "/box?versioning"],
+      "/box/k",
+      "/box/other",
+      "/box/k?attributes",
+      "/box/k?tagging",
+      `/box/k?uploadId=${upload}`,
+      "/box",
+      "/box?list-type=2",
+      "/box?versions",
+      "/box?uploads",
+      "/box?versioning",
     ].map((path) => eu.tries(`GET ${path}`));
     reads.push(eu.tries("PUT /free/copy", "", { "x-amz-copy-source": "box/k" }), eu.tries("DELETE /box"));
     expect(await Promise.all(reads)).toEqual(reads.map(() => "503 SlowDown"));

@@ -76,10 +76,10 @@ it("while a list of chunks is lost on all nodes, health names the object, until 
     const check = async (node: string, name: string): Promise<Json> =>
       ((await c.getJson(node, "/cluster/status")) as Json).checks.find((one: Json) => one.name === name);
     const path = "/v1/kv/box/films/long.mkv?w=all";
-    const { shelf, bodies } = eu.chunks;
-    const list = await shelf.pinning(async (pins) => {
-      const piece = { name: shelf.nameOf(BYTES), size: BYTES.length };
-      await shelf.put(pins, piece.name, BYTES);
+    const { chunkStore, bodies } = eu.chunks;
+    const list = await chunkStore.pinning(async (pins) => {
+      const piece = { name: chunkStore.nameOf(BYTES), size: BYTES.length };
+      await chunkStore.put(pins, piece.name, BYTES);
       const body = await bodies.of(pins, Array(456).fill(piece), undefined);
       const headers = { "content-type": MANIFEST_TYPE };
       await c.request("eu", { method: "PUT", path, headers, body: JSON.stringify({ body }) });

@@ -1,14 +1,14 @@
 import { expect, test } from "vitest";
-import { LoadWatch } from "../../src/api/metrics/load-sampler.ts";
-import { RequestFigures } from "../../src/api/metrics/request-stats.ts";
+import { LoadSampler } from "../../src/api/metrics/load-sampler.ts";
+import { RequestStats } from "../../src/api/metrics/request-stats.ts";
 
 test("a node's load is that of the last seconds, whoever asks how often", async () => {
   let nowMs = 0;
-  const requests = new RequestFigures();
+  const requests = new RequestStats();
   const counts = [{ bucket: "b", regions: ["eu"], open: 4, oldestMs: 0 }];
   const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs };
-  const watch = new LoadWatch(requests, { conflictCounts: async () => counts }, clock);
-  const at = (ms: number, writes: number): ReturnType<LoadWatch["now"]> => {
+  const watch = new LoadSampler(requests, { conflictCounts: async () => counts }, clock);
+  const at = (ms: number, writes: number): ReturnType<LoadSampler["now"]> => {
     nowMs = ms;
     return watch.now({ writes, disk: { level: "ample", freeBytes: 9 } });
   };

@@ -1,5 +1,5 @@
 import { expect } from "vitest";
-import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
 import type { ControlPlane } from "../../src/cluster/control-plane/control-plane.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { SimCluster, type SimClusterOptions } from "../sim/cluster.ts";
@@ -13,7 +13,7 @@ export const POLICY = {
   by: "tester",
   reason: "to see them",
   ifVersion: null,
-} as const satisfies Wish;
+} as const satisfies CommandRequest;
 
 export function planeOf(cluster: SimCluster, name: string): ControlPlane {
   return present(cluster.member(name).running, `${name} runs`).plane;
@@ -63,7 +63,12 @@ export async function alike(cluster: SimCluster, withinMs = 20_000): Promise<voi
   });
 }
 
-export async function agreed(cluster: SimCluster, name: string, wish: Wish, timeoutMs = 20_000): Promise<void> {
+export async function agreed(
+  cluster: SimCluster,
+  name: string,
+  wish: CommandRequest,
+  timeoutMs = 20_000,
+): Promise<void> {
   expect(await planeOf(cluster, name).propose(wish, timeoutMs)).toMatchObject({ ok: true });
 }
 

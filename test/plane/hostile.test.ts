@@ -19,7 +19,7 @@ async function say(
   { node = "b", ...more }: Partial<Hello> = {},
 ): Promise<{ readonly answers: unknown[]; readonly isClosed: boolean }> {
   const stream = new HostileStream();
-  seat.door.accept(stream);
+  seat.peerListener.accept(stream);
   stream.send(encodeFrame(FRAME.hello, helloOf(node, seat.hostile.env, more)));
   stream.send(frame);
   await seat.hostile.settle();

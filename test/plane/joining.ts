@@ -1,4 +1,4 @@
-import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
 import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
 import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import type { SimCluster } from "../sim/cluster.ts";
@@ -9,7 +9,7 @@ const TOKEN = "joiners.secret";
 const DAY_MS = 24 * 3_600_000;
 const BY = { by: "tester", reason: null, ifVersion: null } as const;
 
-export function tokenWish(cluster: SimCluster, uses: number, wallMs: number): Wish {
+export function tokenWish(cluster: SimCluster, uses: number, wallMs: number): CommandRequest {
   const hash = toHex(cluster.sha256(utf8(TOKEN)));
   return { kind: "token-create", token: "joiners", hash, uses, region: null, expiresAtMs: wallMs + DAY_MS, ...BY };
 }
@@ -17,7 +17,7 @@ export function tokenWish(cluster: SimCluster, uses: number, wallMs: number): Wi
 export function joinWish(
   cluster: SimCluster,
   { name, region, replace }: { readonly name: string; readonly region: string; readonly replace: string | null },
-): Wish {
+): CommandRequest {
   return {
     kind: "join",
     cluster: "test",

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { present } from "../../src/core/kernel/assert.ts";
 import { decodeControl, encodeControl } from "../../src/core/metadata/codec.ts";
 import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
-import { decodeTold, encodeTold } from "../../src/core/metadata/state-transfer.ts";
+import { decodeStateTransfer, encodeStateTransfer } from "../../src/core/metadata/state-transfer.ts";
 import { MemoryRaftStore, type RaftImage } from "../../src/storage/memory/raft-store.ts";
 import { inCluster, planeOf, voters } from "./clusters.ts";
 
@@ -13,9 +13,9 @@ async function ofLaterLevel(image: RaftImage): Promise<RaftImage> {
   if (load.kind !== "whole") throw new Error(`the log is ${load.kind}`);
   const { identity, saved } = load;
   const snapshot = present(saved.snapshot, "one was taken");
-  const { state, recent } = decodeControl(decodeTold(snapshot.data).state);
+  const { state, recent } = decodeControl(decodeStateTransfer(snapshot.data).state);
   const later = { ...present(state, "it was founded"), featureLevel: LEVEL_KNOWN + 1 };
-  const data = encodeTold(encodeControl({ state: later, recent }), []);
+  const data = encodeStateTransfer(encodeControl({ state: later, recent }), []);
   await store.replace(identity, { ...saved, snapshot: { ...snapshot, data } });
   return store.image;
 }

@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
-import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
 import { agreed, elected, inCluster, POLICY, planeOf, planes, voters } from "./clusters.ts";
 
 // Who goes is needed in the Raft group until that has let go of it: of two voters, one can't decide that alone.
 
 const BY = { by: "tester", reason: null, ifVersion: null } as const;
 const FOUR = ["eu", "us", "ap", "sa"].map((name) => ({ name, region: name }));
-const autopilot = (on: boolean): Wish => ({
+const autopilot = (on: boolean): CommandRequest => ({
   kind: "set-autopilot",
   settings: { on, deadAfterMs: 120_000, stabiliseMs: 60_000, votersMax: 3 },
   ...BY,

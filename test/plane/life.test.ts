@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
 import { parseNodeId } from "../../src/core/kernel/ids.ts";
@@ -75,7 +75,7 @@ async function makeToken(cluster: SimCluster, uses: number): Promise<void> {
 }
 
 async function join(cluster: SimCluster, name: string, replace: string | null = null): Promise<void> {
-  const wish: Wish = {
+  const wish: CommandRequest = {
     kind: "join",
     cluster: "test",
     token: "joiners",

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
 import { recover } from "../../src/cluster/control-plane/quorum-recovery.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
@@ -17,7 +17,7 @@ function votesAlone(config: Config, name: string): Config {
   return { ...config, cluster: { ...config.cluster, owners, start: { kind: name === "eu" ? "owners" : "joined" } } };
 }
 
-const policyOf = (bucket: string): Wish => ({ ...POLICY, bucket });
+const policyOf = (bucket: string): CommandRequest => ({ ...POLICY, bucket });
 
 async function withOlderCopy(cluster: SimCluster): Promise<void> {
   cluster.start("eu");

@@ -1,17 +1,17 @@
 import { expect, it } from "vitest";
-import type { Neighbour } from "../../src/cluster/control-plane/gossip-tags.ts";
-import { Outside } from "../../src/cluster/control-plane/rpc-client.ts";
+import type { PeerTags } from "../../src/cluster/control-plane/gossip-tags.ts";
+import { ControlRpcClient } from "../../src/cluster/control-plane/rpc-client.ts";
 import { InputError } from "../../src/core/kernel/assert.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
 import { LinkError } from "../../src/runtime/transport/link.ts";
 
-function neighbour(id: string, leads: number | null = null): Neighbour {
+function neighbour(id: string, leads: number | null = null): PeerTags {
   const state = { incarnation: 1, version: 9, hash: "00000000" };
-  return { id, region: id, zone: "", isAlive: true, sinceMs: 0, state, leads, expects: null, seat: null };
+  return { id, region: id, zone: "", isAlive: true, sinceMs: 0, state, leads, expects: null, suffrage: null };
 }
 
 /** Asks for the state each second, for so long. Returns whom it asked, and what it said in the log and when. */
-async function pulled(forMs: number, neighbours: readonly Neighbour[], adopt: (from: string) => void) {
+async function pulled(forMs: number, neighbours: readonly PeerTags[], adopt: (from: string) => void) {
   let nowMs = 0;
   const asked: string[] = [];
   const said: [number, unknown][] = [];
@@ -19,7 +19,7 @@ async function pulled(forMs: number, neighbours: readonly Neighbour[], adopt: (f
     clock: { monotonicMs: () => nowMs },
     log: { warn: (event: string, { detail }: { detail: string }) => said.push([nowMs, `${event} ${detail}`]) },
   } as unknown as Env;
-  const outside = new Outside({
+  const outside = new ControlRpcClient({
     self: "us",
     env,
     neighbours: () => neighbours,
@@ -30,7 +30,7 @@ async function pulled(forMs: number, neighbours: readonly Neighbour[], adopt: (f
       asked.push(node);
       return new Uint8Array(0);
     },
-    seat: () => null,
+    raftStatus: () => null,
   });
   for (; nowMs <= forMs; nowMs += 1_000) await outside.pull();
   return { asked, said };

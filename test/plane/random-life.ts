@@ -1,4 +1,4 @@
-import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
 import type { ControlPlane } from "../../src/cluster/control-plane/control-plane.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { parseNodeId } from "../../src/core/kernel/ids.ts";
@@ -253,7 +253,7 @@ export class RandomLife {
     const members = this.#members();
     const [name, asked] = [this.#pick(members), this.#pick(this.#running())];
     if (members.length < 4 || name === null || asked === null) return;
-    const wish: Wish = { kind: "drain", member: name, by: "tester", reason: null, ifVersion: null };
+    const wish: CommandRequest = { kind: "drain", member: name, by: "tester", reason: null, ifVersion: null };
     const result = await planeOf(this.cluster, asked)
       .propose(wish, 10_000)
       .catch(() => null);

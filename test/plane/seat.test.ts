@@ -1,15 +1,15 @@
 import { describe, expect, it } from "vitest";
-import type { Neighbour } from "../../src/cluster/control-plane/gossip-tags.ts";
+import type { PeerTags } from "../../src/cluster/control-plane/gossip-tags.ts";
 import { foundingOf, foundingPlan } from "../../src/cluster/control-plane/init-cluster.ts";
-import { Seat } from "../../src/cluster/control-plane/raft-membership.ts";
-import { Outside } from "../../src/cluster/control-plane/rpc-client.ts";
-import { Keeper } from "../../src/cluster/control-plane/state-cache.ts";
+import { RaftMembership } from "../../src/cluster/control-plane/raft-membership.ts";
+import { ControlRpcClient } from "../../src/cluster/control-plane/rpc-client.ts";
+import { StateCache } from "../../src/cluster/control-plane/state-cache.ts";
 import { NO_FIGURES } from "../../src/cluster/raft-driver/status.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { encodeState } from "../../src/core/metadata/codec.ts";
 import type { ControlState } from "../../src/core/metadata/state.ts";
 import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
-import { encodeTold } from "../../src/core/metadata/state-transfer.ts";
+import { encodeStateTransfer } from "../../src/core/metadata/state-transfer.ts";
 import { MemoryRaftStore } from "../../src/storage/memory/raft-store.ts";
 import { HostileEnv } from "../fuzz/hostile-world.ts";
 import { testConfig } from "../http/harness.ts";
@@ -28,7 +28,7 @@ function stateOf(hostile: HostileEnv, ids: readonly string[] = ["eu-1"]): Contro
   return machine.state as ControlState;
 }
 
-function neighbour(id: string, more: Partial<Neighbour> = {}): Neighbour {
+function neighbour(id: string, more: Partial<PeerTags> = {}): PeerTags {
   return {
     id,
     region: "eu",
@@ -38,13 +38,13 @@ function neighbour(id: string, more: Partial<Neighbour> = {}): Neighbour {
     state: null,
     leads: null,
     expects: 2,
-    seat: null,
+    suffrage: null,
     ...more,
   };
 }
 
 interface Stage {
-  readonly seat: Seat;
+  readonly seat: RaftMembership;
   readonly hostile: HostileEnv;
   readonly founded: string[];
   readonly renewed: string[];
@@ -68,7 +68,7 @@ function stage(): Stage {
     state: null,
     instance: null,
     isKept: true,
-    seat: new Seat({
+    seat: new RaftMembership({
       host: () => ({
         status: () =>
           ({ state: one.instance === null ? "empty" : "aside", instance: one.instance, figures: NO_FIGURES }) as never,
@@ -190,9 +190,9 @@ describe("a log takes part", () => {
 });
 
 describe("what another node answers", () => {
-  const outside = (answer: Uint8Array): Outside => {
+  const outside = (answer: Uint8Array): ControlRpcClient => {
     const hostile = new HostileEnv(new MemoryRaftStore());
-    return new Outside({
+    return new ControlRpcClient({
       self: "eu-1",
       env: hostile.env,
       neighbours: () => [neighbour("us-1", { state: { incarnation: 1, version: 1, hash: "00000000" } })],
@@ -200,7 +200,7 @@ describe("what another node answers", () => {
       tag: () => null,
       adopt: (bytes) => void new ControlMachine(hostile.env.sha256).adopt(bytes),
       ask: async () => answer,
-      seat: () => null,
+      raftStatus: () => null,
     });
   };
 
@@ -218,11 +218,11 @@ describe("what another node answers", () => {
 describe("the state that is kept", () => {
   it("is shown again after a start, and what can't be read is as if nothing were there", () => {
     const hostile = new HostileEnv(new MemoryRaftStore());
-    const bytes = encodeTold(encodeState(stateOf(hostile)), []);
+    const bytes = encodeStateTransfer(encodeState(stateOf(hostile)), []);
     const kept = (value: string): (Uint8Array | null)[] => {
       const found: Uint8Array[] = [];
-      const notebook = { remembered: new Map([["control.state", value]]), remember: async () => true };
-      new Keeper(notebook, hostile.env).restore((restored) => {
+      const localState = { remembered: new Map([["control.state", value]]), remember: async () => true };
+      new StateCache(localState, hostile.env).restore((restored) => {
         new ControlMachine(hostile.env.sha256).adopt(restored);
         found.push(restored);
       });

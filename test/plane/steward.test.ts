@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import type { Wish } from "../../src/cluster/control-plane/api.ts";
-import { Steward } from "../../src/cluster/control-plane/autopilot-runner.ts";
+import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
+import { AutopilotRunner } from "../../src/cluster/control-plane/autopilot-runner.ts";
 import { foundingOf } from "../../src/cluster/control-plane/init-cluster.ts";
 import { commandOf } from "../../src/cluster/control-plane/make-command.ts";
 import { NO_FIGURES, type RaftStatus } from "../../src/cluster/raft-driver/status.ts";
@@ -25,7 +25,7 @@ it("names and zones at their longest make no reason that a command can't have: t
   const cluster = { id: "c-1", name: "test", salt: new Uint8Array(16) };
   const founding = { instance: "0".repeat(32), partitionBits: 6, atMs: 0 };
   machine.restore(foundingOf({ cluster, self: A }, founders, founding, env.sha256));
-  const agree = (wish: Wish): void => {
+  const agree = (wish: CommandRequest): void => {
     const version = present(machine.state, "it was founded").version;
     const bytes = encodeCommand(commandOf({ ...wish, by: "test" }, version, env));
     expect(machine.apply({ index: version + 1, bytes })).toMatchObject({ ok: true });
@@ -41,7 +41,7 @@ it("names and zones at their longest make no reason that a command can't have: t
   agree({ kind: "promote", member: learner, to: "voter", instead: D, ...BY });
   agree({ kind: "promote", member: D, to: "learner", instead: null, ...BY });
 
-  const wishes: Wish[] = [];
+  const wishes: CommandRequest[] = [];
   const status: RaftStatus = {
     state: "running",
     reason: null,
@@ -64,7 +64,7 @@ it("names and zones at their longest make no reason that a command can't have: t
     })),
     figures: { ...NO_FIGURES, messagesReceived: 0, messagesRefused: 0 },
   };
-  const steward = new Steward(env, {
+  const steward = new AutopilotRunner(env, {
     status: () => status,
     state: () => machine.state,
     hearsay: () => () => ({ isAlive: true, sinceMs: 0 }),

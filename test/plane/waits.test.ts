@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { Waits } from "../../src/cluster/control-plane/wait-log.ts";
+import { WaitLog } from "../../src/cluster/control-plane/wait-log.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
 
 it("says what lasts, what is new, and again after a minute; not what is over soon", () => {
@@ -9,7 +9,7 @@ it("says what lasts, what is new, and again after a minute; not what is over soo
     clock: { monotonicMs: () => nowMs },
     log: { warn: (_event: string, { detail }: { detail: string }) => said.push([nowMs, detail]) },
   } as unknown as Pick<Env, "clock" | "log">;
-  const waits = new Waits(env, "node.waiting");
+  const waits = new WaitLog(env, "node.waiting");
   const until = (endMs: number, why: string | null): void => {
     for (; nowMs < endMs; nowMs += 1_000) waits.say(why);
   };

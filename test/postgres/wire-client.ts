@@ -1,5 +1,5 @@
 import { serialize } from "pg-protocol";
-import { Messages } from "../../src/api/postgres/frontend-messages.ts";
+import { FrontendMessageReader } from "../../src/api/postgres/frontend-messages.ts";
 import { Session } from "../../src/api/postgres/session.ts";
 import type { QueriesApi } from "../../src/db/sql/api.ts";
 
@@ -16,7 +16,7 @@ export interface Cell {
 /** A client that shows values as bytes. node-postgres reads those in binary format as UTF-8, which changes them. */
 export class WireClient {
   readonly #session: Session;
-  readonly #messages = new Messages();
+  readonly #messages = new FrontendMessageReader();
 
   private constructor(queries: QueriesApi) {
     this.#messages.hasBegun = true;

@@ -1,4 +1,4 @@
-// Laws of what was written together (crdt/arrival.ts): it shows together, or not yet.
+// Laws of what was written together (crdt/causal-delivery.ts): it shows together, or not yet.
 
 import fc from "fast-check";
 import type { Law } from "../../crdt/contract.test-kit.ts";

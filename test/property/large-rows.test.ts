@@ -1,6 +1,5 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { changesBetween, withChanges } from "../../crdt/changes.ts";
 import { rowBytesMax } from "../../crdt/codec.ts";
 import { DotMap } from "../../crdt/dot-map.ts";
 import type { BackOp, Cell, DotKey, Op, Row, SlotOp } from "../../crdt/index.ts";
@@ -20,8 +19,9 @@ import {
   rowDigest,
   VersionVector,
 } from "../../crdt/index.ts";
+import { changesBetween, withChanges } from "../../crdt/row-delta.ts";
 import { conflictsOf } from "../../src/core/conflicts/conflict.ts";
-import { staysCalm } from "../../src/core/conflicts/conflict-free-cache.ts";
+import { staysConflictFree } from "../../src/core/conflicts/conflict-free-cache.ts";
 import { project, typeShown } from "../../src/core/conflicts/projection.ts";
 import { InputError } from "../../src/core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
@@ -200,7 +200,7 @@ const laws = [
       before,
       adds.map((one) => ({ isNew: true, one })),
     );
-    const said = staysCalm(before, after, adds);
+    const said = staysConflictFree(before, after, adds);
     if (said) same(conflictsOf(plain(after)).length, 0, "conflicts");
     same(conflictsOf(after).length, conflictsOf(plain(after)).length, "remembered");
   }),

@@ -1,4 +1,4 @@
-// Laws of requests that several nodes took (crdt/copies.ts).
+// Laws of requests that several nodes took (crdt/duplicates.ts).
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

@@ -1,4 +1,4 @@
-// Laws of counters with bounds whose requests several nodes took (crdt/copied-shares.ts).
+// Laws of counters with bounds whose requests several nodes took (crdt/duplicate-shares.ts).
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

@@ -3,8 +3,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { Notes } from "../../src/db/sql/backend.ts";
-import { nextTold, sendTold, type Told } from "../../src/db/sql/homes/feed-messages.ts";
-import { DOUBTED_SIZE_MAX, Progress } from "../../src/db/sql/homes/progress.ts";
+import { type FeedMessage, nextFeedMessage, sendFeedMessage } from "../../src/db/sql/homes/feed-messages.ts";
+import { DOUBTED_SIZE_MAX, FeedProgress } from "../../src/db/sql/homes/progress.ts";
 import { SharedFile } from "../../src/db/sql/homes/shared-file.ts";
 import { keepersOf } from "../../src/db/sql/homes/table-owners.ts";
 import { SqliteTables } from "../../src/db/sql/sqlite/table-files.ts";
@@ -16,7 +16,10 @@ describe("the keepers of a home", () => {
   /** A name says region and age; `eu3b` is in zone b. */
   const keepers = (names: string, holders: string, draining = ""): string => {
     const members = names.split(" ").map((id) => ({
-      ...{ id, region: id.slice(0, 2), zone: id.slice(3), joinedAtMs: Number(id[2]) },
+      id,
+      region: id.slice(0, 2),
+      zone: id.slice(3),
+      joinedAtMs: Number(id[2]),
       state: id === draining ? ("draining" as const) : ("active" as const),
     }));
     const regions = ["eu", "us"].map((region) => ({ region, copies: 1 }));
@@ -50,7 +53,7 @@ describe("the progress of a shard", () => {
         if (text === null) notes.delete(name);
         else notes.set(name, text);
     };
-    return { progress: new Progress(1, notes), keep, reopened: () => new Progress(1, notes).resume() };
+    return { progress: new FeedProgress(1, notes), keep, reopened: () => new FeedProgress(1, notes).resume() };
   }
 
   it("goes on from the mark before the newest, with the keys that were written since", () => {
@@ -75,7 +78,7 @@ describe("the progress of a shard", () => {
   });
 
   it("refuses a mark that can't be read", () => {
-    expect(() => new Progress(1, new Map([["shard 1", "[1"]]))).toThrow("can't be read");
+    expect(() => new FeedProgress(1, new Map([["shard 1", "[1"]]))).toThrow("can't be read");
   });
 });
 
@@ -93,8 +96,8 @@ it("a large change travels in parts and arrives as one, with all kinds of values
   const holder = new Channel(toKeeper, () => {}, true);
   const values = ["x".repeat(10_000), 2n ** 62n, Number.POSITIVE_INFINITY, 1.5, null];
   const rows = Array.from({ length: 200 }, (_, i) => ({ key: `k${i}`, values, conflict: false, expiresMs: null }));
-  const told: Told = { kind: "rows", rows, gone: ["gone"] };
-  const [heard] = await Promise.all([nextTold(keeper), sendTold(holder, told)]);
+  const told: FeedMessage = { kind: "rows", rows, gone: ["gone"] };
+  const [heard] = await Promise.all([nextFeedMessage(keeper), sendFeedMessage(holder, told)]);
   expect([heard, notes > 4]).toEqual([told, true]);
 });
 

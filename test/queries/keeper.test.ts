@@ -2,8 +2,8 @@ import { expect, it } from "vitest";
 import { Policies } from "../../src/core/conflicts/policy.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import type { AgreedTable } from "../../src/core/metadata/tables.ts";
-import { Keeper } from "../../src/db/sql/materializer.ts";
-import type { TableKeeper } from "../../src/db/sql/table-state.ts";
+import { Materializer } from "../../src/db/sql/materializer.ts";
+import type { TableMaterializer } from "../../src/db/sql/table-state.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import { type Member, put, ReplicaCluster } from "../replication/cluster.ts";
 import { SimTables } from "../sim/tables.ts";
@@ -17,8 +17,8 @@ const TABLE: AgreedTable = {
 /** A replica's table, with files that never fail. */
 function keep(
   { replica, node }: Member,
-  onChange: (keeper: TableKeeper, rows: ReadonlyMap<string, string>) => void = () => {},
-): { readonly keeper: Keeper; readonly files: SimTables } {
+  onChange: (keeper: TableMaterializer, rows: ReadonlyMap<string, string>) => void = () => {},
+): { readonly keeper: Materializer; readonly files: SimTables } {
   const files = new SimTables(seededRng(1), async (range) => {
     const image = node.disk.snapshot("/data");
     return image ? openMemoryStore({ image }).scanKeys(range) : [];
@@ -27,8 +27,8 @@ function keep(
   const policies = new Policies(() => null);
   const rows = (): ReadonlyMap<string, string> =>
     new Map(files.rowsOf(TABLE).map(({ key, values }) => [key, String(values[0])]));
-  const changed = (one: TableKeeper): void => onChange(one, rows());
-  const keeper = new Keeper({ replica, policies, env: node.env, files, onChange: changed }, TABLE);
+  const changed = (one: TableMaterializer): void => onChange(one, rows());
+  const keeper = new Materializer({ replica, policies, env: node.env, files, onChange: changed }, TABLE);
   replica.subscribe((event) => event.kind === "committed" && keeper.note(event.key));
   return { keeper, files };
 }

@@ -57,10 +57,10 @@ describe("accepting a loss", () => {
       const loss = { lost: [keyOf("k1")], fromPeers: [], unnamed: 1, problems: [] };
       expect(await eu.acceptLoss(true)).toMatchObject(loss);
       await expect(eu.read(keyOf("k1"))).rejects.toThrow("damaged");
-      await expect(eu.carrying.source.page("test", null)).rejects.toThrow("damaged");
+      await expect(eu.bucketTransfer.source.page("test", null)).rejects.toThrow("damaged");
       expect(await eu.acceptLoss(false)).toMatchObject(loss);
       expect(isStuck(cluster, "eu")).toBe(false);
-      await eu.carrying.source.page("test", null);
+      await eu.bucketTransfer.source.page("test", null);
       expect(await eu.acceptLoss(false)).toMatchObject({ leaves: 0, lost: [] });
       await restartWith(cluster, "eu", (image) => image, "crash");
       expect(await repaired(cluster, cluster.at("eu"))).toMatchObject({ state: "done", damagedLeaves: 0 });
@@ -124,7 +124,7 @@ describe("a move", () => {
     await run(cluster, async () => {
       await fill(cluster);
       const check = vi.spyOn(present(cluster.members.get("eu"), "it runs").store.checks, "indexes");
-      const { source } = cluster.at("eu").carrying;
+      const { source } = cluster.at("eu").bucketTransfer;
       await source.page("test", (await source.page("test", null)).next);
       expect(check).toHaveBeenCalledOnce();
     });

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseNodeId } from "../../src/core/kernel/ids.ts";
 import type { ClockReading } from "../../src/replica/write/clock-skew.ts";
-import { ClockWatch, isOff, isSound, sampleOf } from "../../src/replica/write/clock-skew.ts";
+import { ClockSkewEstimator, isOff, isSound, sampleOf } from "../../src/replica/write/clock-skew.ts";
 import type { Instant } from "../../src/runtime/transport/link.ts";
 
 const [B, C, D] = ["b", "c", "d"].map(parseNodeId) as [NodeName, NodeName, NodeName];
@@ -14,14 +14,14 @@ const DRIFT = 500;
 const at = (ms: number, aheadMs = 0): Instant => ({ monotonicMs: ms, wallMs: 1e12 + ms + aheadMs });
 
 /** A watch with one sample a peer, taken at 0: offset and round trip. */
-function watchOf(...samples: readonly [NodeName, number, number][]): ClockWatch {
-  const watch = new ClockWatch();
+function watchOf(...samples: readonly [NodeName, number, number][]): ClockSkewEstimator {
+  const watch = new ClockSkewEstimator();
   for (const [peer, offsetMs, rttMs] of samples) watch.note({ peer, offsetMs, rttMs, at: at(0) });
   return watch;
 }
 
-const off = (watch: ClockWatch, now = at(0)): boolean => isOff(watch.read(now), DRIFT);
-const sound = (watch: ClockWatch, now = at(0)): boolean => isSound(watch.read(now), DRIFT);
+const off = (watch: ClockSkewEstimator, now = at(0)): boolean => isOff(watch.read(now), DRIFT);
+const sound = (watch: ClockSkewEstimator, now = at(0)): boolean => isSound(watch.read(now), DRIFT);
 const widthOf = ({ bounds }: ClockReading): number => (bounds ? bounds.highMs - bounds.lowMs : Number.NaN);
 
 describe("a node's clock beside its peers'", () => {
@@ -140,7 +140,7 @@ describe("whatever the links' delays, the clocks' drift and what happens to our 
         fc.array(exchange),
         jump,
         (own, peers, exchanges, jumped) => {
-          const watch = new ClockWatch();
+          const watch = new ClockSkewEstimator();
           const known = new Map<NodeName, Truth>();
           let trueMs = 0;
           let setMs = 0;

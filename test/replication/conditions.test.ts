@@ -1,12 +1,12 @@
 import { expect, it } from "vitest";
 import type { Replica } from "../../src/replica/replica.ts";
-import { Conditions, FRESH_PEERS_MAX } from "../../src/replica/status/health-reports.ts";
-import type { Condition } from "../../src/replica/types/status.ts";
+import { FRESH_PEERS_MAX, HealthReports } from "../../src/replica/status/health-reports.ts";
+import type { HealthReport } from "../../src/replica/types/status.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
 import { makeTestEnv } from "../http/test-world.ts";
 
 const HEARTBEAT_MS = 1_000;
-const WELL: Condition = { ready: true, checks: [], disk: "ample", behindEntries: 0 };
+const WELL: HealthReport = { ready: true, checks: [], disk: "ample", behindEntries: 0 };
 
 /** A node that counts the reports which it makes. */
 function nodeWith(peers: number) {
@@ -16,12 +16,12 @@ function nodeWith(peers: number) {
     node.ask = () => answer(WELL, { node: "other" });
   };
   const replica = {
-    door: { heartbeatMs: HEARTBEAT_MS, answerTo },
+    peerListener: { heartbeatMs: HEARTBEAT_MS, answerTo },
     owners: { others: Array(peers) },
     readiness: { check: () => ({ ready: node.isReady }) },
     subscribe: () => {},
   };
-  new Conditions(env as Env, replica as unknown as Replica, () => {
+  new HealthReports(env as Env, replica as unknown as Replica, () => {
     node.made += 1;
     return { ...WELL, ready: node.isReady };
   });

@@ -4,7 +4,7 @@ import { present } from "../../src/core/kernel/assert.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import type { WriteRequest } from "../../src/replica/api.ts";
 import type { Replica } from "../../src/replica/replica.ts";
-import { CopyReader } from "../../src/replica/sync/snapshot-reader.ts";
+import { SnapshotReader } from "../../src/replica/sync/snapshot-reader.ts";
 import type { Link } from "../../src/runtime/transport/link.ts";
 import { damageRow } from "../../src/storage/memory/store.ts";
 import { configOf, MIB, put, ReplicaCluster, write } from "./cluster.ts";
@@ -174,7 +174,7 @@ it("a copy that can't be read is closed: the peer serves only so many at a time"
     return answers.get(op);
   };
   const options = { env: { clock: { wallMs: () => 0, monotonicMs: () => 0 } }, sizes: { answerBytes: 1_000 } };
-  const copy = await CopyReader.open({ request } as unknown as Link, options, { partition: 0 });
+  const copy = await SnapshotReader.open({ request } as unknown as Link, options, { partition: 0 });
   await expect(copy.all()).rejects.toThrow("cut short");
   expect(asked).toEqual(["copy-open", "copy-read", "copy-close"]);
 });

@@ -4,7 +4,7 @@ import { encodeRow } from "../../crdt/index.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
-import type { Repair } from "../../src/replica/repair/merkle-repair.ts";
+import type { MerkleRepair } from "../../src/replica/repair/merkle-repair.ts";
 import type { BulkSource } from "../../src/replica/sync/host.ts";
 import type { Pipeline } from "../../src/replica/write/pipeline.ts";
 import type { Link } from "../../src/runtime/transport/link.ts";
@@ -41,7 +41,7 @@ async function peerAt(seq: number): Promise<BulkSource> {
   return { node: parseNodeId("us"), bulk: async () => link };
 }
 
-async function imageAfter(work: (pipeline: Pipeline, repair: Repair) => Promise<void>, from?: StoreImage) {
+async function imageAfter(work: (pipeline: Pipeline, repair: MerkleRepair) => Promise<void>, from?: StoreImage) {
   const images: StoreImage[] = [];
   await withPipeline(async (pipeline, _, { repair, image }) => {
     await work(pipeline, repair);
@@ -64,7 +64,7 @@ async function damagedOnce(): Promise<StoreImage> {
 async function healBy(
   peer: BulkSource,
   pipeline: Pipeline,
-  repair: Repair,
+  repair: MerkleRepair,
 ): Promise<{ healed: number; values: string[] }> {
   const { partition, leaf } = pipeline.place(KEY);
   const healed = await repair.compareLeaves(peer, partition, [leaf]);
@@ -72,7 +72,7 @@ async function healBy(
   return { healed, values: row ? [...valuesOf(row).registers].sort() : [] };
 }
 
-async function expectHealing(pipeline: Pipeline, repair: Repair): Promise<void> {
+async function expectHealing(pipeline: Pipeline, repair: MerkleRepair): Promise<void> {
   expect(await healBy(lagging, pipeline, repair)).toMatchObject({ healed: 0 });
   expect(await healBy(level, pipeline, repair)).toEqual({ healed: 1, values: ["value 1", "value 2"] });
   const { partition } = pipeline.place(KEY);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { Op } from "../../crdt/index.ts";
 import type { WriteRequest } from "../../src/replica/api.ts";
-import { DiskRoom, levelOf, logRoomOf } from "../../src/replica/limits/disk-space.ts";
+import { DiskSpaceMonitor, levelOf, logRoomOf } from "../../src/replica/limits/disk-space.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
 import type { Store } from "../../src/storage/store.ts";
 import { makeTestEnv } from "../http/test-world.ts";
@@ -20,7 +20,7 @@ const DELETE = write({ path: [], removeAll: true });
 
 interface Scene {
   readonly test: ReturnType<typeof makeTestEnv>;
-  readonly room: DiskRoom;
+  readonly room: DiskSpaceMonitor;
   free: number;
   asked: number;
   /** A second passes, and the file system answers. */
@@ -37,7 +37,7 @@ function makeScene(): Scene {
   } as unknown as Store;
   const scene: Scene = {
     test,
-    room: new DiskRoom(test.env as Env, store),
+    room: new DiskSpaceMonitor(test.env as Env, store),
     free: 5 * GIB,
     asked: 0,
     async second() {
@@ -54,7 +54,12 @@ describe("room on the disk", () => {
     expect([150, 149, 80, 79, 30, 29].map(small)).toEqual(["ample", "low", "low", "scarce", "scarce", "full"]);
     const large = (freeBytes: number): string => levelOf({ freeBytes, totalBytes: 1_000 * GIB });
     expect([1, 0.99, 0.5, 0.49, 0.125, 0.12].map((gib) => large(gib * GIB))).toEqual([
-      ...["ample", "low", "low", "scarce", "scarce", "full"],
+      "ample",
+      "low",
+      "low",
+      "scarce",
+      "scarce",
+      "full",
     ]);
     expect(levelOf({ freeBytes: Number.POSITIVE_INFINITY, totalBytes: Number.POSITIVE_INFINITY })).toBe("ample");
   });

@@ -1,32 +1,37 @@
 import { describe, expect, it } from "vitest";
 import { encodeFrame, FRAME } from "../../src/runtime/transport/frames.ts";
-import { PeerDoor } from "../../src/runtime/transport/listener.ts";
+import { PeerListener } from "../../src/runtime/transport/listener.ts";
 import { SimKernel } from "../sim/world.ts";
 import { Caller, HELLO } from "./caller.ts";
 
-async function atTheDoor(run: (come: () => Caller, door: PeerDoor) => Promise<void>): Promise<void> {
+async function atTheDoor(run: (come: () => Caller, peerListener: PeerListener) => Promise<void>): Promise<void> {
   const kernel = new SimKernel({ seed: 1 });
   await kernel.run(async () => {
     const { env } = kernel.makeEnv({ name: "eu", region: "eu", host: "10.1.0.1" });
-    const door = new PeerDoor({ env, mine: { ...HELLO, node: "eu" }, heartbeatMs: 1_000, attribute: () => {} });
-    door.serve(["delta"], { vectors: () => [], answer: () => Promise.resolve(null) });
+    const peerListener = new PeerListener({
+      env,
+      mine: { ...HELLO, node: "eu" },
+      heartbeatMs: 1_000,
+      attribute: () => {},
+    });
+    peerListener.serve(["delta"], { vectors: () => [], answer: () => Promise.resolve(null) });
     await run(() => {
       const caller = new Caller();
-      door.accept(caller);
+      peerListener.accept(caller);
       return caller;
-    }, door);
-    door.stop();
+    }, peerListener);
+    peerListener.stop();
   });
 }
 
 describe("the peer port, once a caller has been taken", () => {
   it("ends its link when it is a former member, and says so; others' stay", () =>
-    atTheDoor(async (come, door) => {
+    atTheDoor(async (come, peerListener) => {
       const [known, former] = [come(), come()];
       known.sends(encodeFrame(FRAME.hello, HELLO));
       former.sends(encodeFrame(FRAME.hello, { ...HELLO, node: "ap" }));
-      door.judge = ({ node }) => (node === "ap" ? "ap is no member any more" : null);
-      door.review();
+      peerListener.judge = ({ node }) => (node === "ap" ? "ap is no member any more" : null);
+      peerListener.review();
       expect([known.isClosed, former.isClosed]).toEqual([false, true]);
       expect(former.heard.at(-1)).toMatchObject({ body: { reason: "ap is no member any more" } });
     }));

@@ -2,8 +2,8 @@ import { describe, expect, it } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
 import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
 import { Tokens } from "../../src/db/consistency/tokens.ts";
-import { sumOfRuns } from "../../src/replica/types/actor-digest.ts";
-import { type AgreedRuns, EndedRuns } from "../../src/replica/types/retired-actors.ts";
+import { actorDigestOf } from "../../src/replica/types/actor-digest.ts";
+import { type AgreedRuns, RetiredActors } from "../../src/replica/types/retired-actors.ts";
 import { makeTestEnv } from "../http/test-world.ts";
 
 const { sha256 } = makeTestEnv().env;
@@ -12,7 +12,7 @@ const run = (node: string, startMs: number): ActorId => makeActorId(parseNodeId(
 /** A node with two partitions, in which `eu` was started at 10, 20, … and `us` once, at 15. */
 class Node {
   readonly vectors = [new VersionVector(), new VersionVector()];
-  readonly endedRuns = new EndedRuns();
+  readonly endedRuns = new RetiredActors();
   readonly tokens = new Tokens({ sha256, salt: new Uint8Array(16), clusterId: "c", endedRuns: this.endedRuns });
 
   constructor(runs: number) {
@@ -38,7 +38,7 @@ class Node {
   }
 
   ended(beforeMs: number, edition = 5): AgreedRuns {
-    return { node: "eu", beforeMs, edition, ...sumOfRuns(this.vectors, "eu", beforeMs) };
+    return { node: "eu", beforeMs, edition, ...actorDigestOf(this.vectors, "eu", beforeMs) };
   }
 }
 

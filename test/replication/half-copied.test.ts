@@ -4,7 +4,7 @@ import { present } from "../../src/core/kernel/assert.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
 import { LAYOUT } from "../../src/replica/replica.ts";
-import { Adopting } from "../../src/replica/snapshot/install.ts";
+import { SnapshotInstaller } from "../../src/replica/snapshot/install.ts";
 import { withPipeline } from "./with-pipeline.ts";
 
 it("half of an atomic batch that waits shows as soon as a copy of another partition brings the other half", async () => {
@@ -35,9 +35,9 @@ it("half of an atomic batch that waits shows as soon as a copy of another partit
       present(pipeline.partition(id), "it is one"),
     );
     const options = { pipeline, store, env, partitions, layout: LAYOUT } as unknown as ConstructorParameters<
-      typeof Adopting
+      typeof SnapshotInstaller
     >[0];
-    await new Adopting(options, repair).resume(copied);
+    await new SnapshotInstaller(options, repair).resume(copied);
     expect(seen()).toBe(1);
     expect(failures).toEqual([]);
   });

@@ -37,7 +37,11 @@ it("a record that siblings made large is replaced by no more than a frame takes"
   const stamp = { hlc: { ms: 1, counter: 0 }, author: "a", suspect: false };
   const actor = makeActorId(parseNodeId("us"), 1, 1);
   const entry = (n: number): Entry => ({
-    ...{ actor, first: n + 1, ...KEY, removes: [], stamp },
+    actor,
+    first: n + 1,
+    ...KEY,
+    removes: [],
+    stamp,
     adds: [{ path: [`${n}`], content }],
   });
   const replace = (count: number): Op[] => [

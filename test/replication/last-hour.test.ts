@@ -1,19 +1,19 @@
 import { describe, expect, test } from "vitest";
-import { LastHour } from "../../src/replica/status/load-history.ts";
+import { LoadHistory } from "../../src/replica/status/load-history.ts";
 
 describe("the last hour", () => {
   const start = { wallMs: 1_700_000_000_000, monotonicMs: 60_000 };
-  const make = (): { readonly hour: LastHour; readonly pass: (ms: number) => void } => {
+  const make = (): { readonly hour: LoadHistory; readonly pass: (ms: number) => void } => {
     let passedMs = 0;
     const clock = { wallMs: () => start.wallMs + passedMs, monotonicMs: () => start.monotonicMs + passedMs };
     return {
-      hour: new LastHour(clock),
+      hour: new LoadHistory(clock),
       pass: (ms) => {
         passedMs += ms;
       },
     };
   };
-  const load = (writesPerSecond: number | null, diskFreeBytes = 100): Parameters<LastHour["note"]>[1] => ({
+  const load = (writesPerSecond: number | null, diskFreeBytes = 100): Parameters<LoadHistory["note"]>[1] => ({
     load: { requestsPerSecond: null, writesPerSecond, answeredMs: null, conflicts: 0, diskFreeBytes },
     behindEntries: null,
   });

@@ -6,7 +6,7 @@ import { decodeRow, dotKey, encodeElement, encodeRow, openRow } from "../../crdt
 import { present } from "../../src/core/kernel/assert.ts";
 import { toHex } from "../../src/core/kernel/bytes.ts";
 import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
-import { LateRows } from "../../src/replica/rows/delta-rows.ts";
+import { DeltaRowStore } from "../../src/replica/rows/delta-rows.ts";
 import { LargeRow } from "../../src/replica/rows/large-row.ts";
 import type { MemoryStore } from "../../src/storage/memory/store.ts";
 import { damageLog, damageRow, damageSums, openMemoryStore, type StoreImage } from "../../src/storage/memory/store.ts";
@@ -50,7 +50,7 @@ describeStore("late rows over memory", {
     const inner = openMemoryStore(image ? { image } : {});
     open.set(dir, inner);
     images.delete(dir);
-    return new LateRows(inner, LEVEL);
+    return new DeltaRowStore(inner, LEVEL);
   },
   damageRow: (dir, bucket, key, how) => damage(dir, (image) => damageRow(image, bucket, key, how)),
   damageLog: (dir, pos) => damage(dir, (image) => damageLog(image, pos)),
@@ -85,7 +85,7 @@ describe("rows that are late", () => {
   class Subject {
     readonly #owners = { featureLevel: 3 };
     #inner = openMemoryStore();
-    #store = new LateRows(this.#inner, this.#owners);
+    #store = new DeltaRowStore(this.#inner, this.#owners);
     readonly #rows = new Map<string, Row>();
     readonly #inConflict = new Set<string>();
 
@@ -110,7 +110,7 @@ describe("rows that are late", () => {
 
     async #restart(): Promise<void> {
       this.#inner = openMemoryStore({ image: this.#inner.image() });
-      this.#store = new LateRows(this.#inner, this.#owners);
+      this.#store = new DeltaRowStore(this.#inner, this.#owners);
       await this.#store.load();
       // After a start, rows are read from the store.
       for (const [key, row] of this.#rows)
@@ -167,7 +167,7 @@ describe("rows that are late", () => {
 
   it("show a commit as a whole, also to those who read meanwhile", async () => {
     const inner = openMemoryStore({ beforeDurable: async () => void (await pause()) });
-    const store = new LateRows(inner, LEVEL);
+    const store = new DeltaRowStore(inner, LEVEL);
     const [large, small] = [rowOf("b", "large", null), rowOf("b", "small", null)];
     let row = rowOfSeqs(seqsTo(200));
     await store.commit(
@@ -200,14 +200,14 @@ describe("rows that are late", () => {
   it("of which one part is damaged are damaged, until they are written anew", async () => {
     for (const bucket of ["b", "$changes"]) {
       const first = openMemoryStore();
-      const store = new LateRows(first, LEVEL);
+      const store = new DeltaRowStore(first, LEVEL);
       const place = rowOf("b", "k", null);
       const [row, next] = [rowOfSeqs(seqsTo(50)), changed(rowOfSeqs(seqsTo(50)), [60], [])];
       await store.commit(commitOf({ rows: [{ ...place, body: encodeRow(row) }] }));
       await store.commit(commitOf({ rows: [new LargeRow(place, row, changed(row, [60], []))] }));
       const late = [...first.image().rows.values()].find((one) => one.bucket === bucket);
       const inner = openMemoryStore({ image: damageRow(first.image(), bucket, late?.key ?? "", "flip") });
-      const after = new LateRows(inner, LEVEL);
+      const after = new DeltaRowStore(inner, LEVEL);
       await after.load();
       await after.commit(commitOf({ sums: [{ partition: 0, pos: 0, body: new Uint8Array(1) }] }));
       expect(await after.readRows([place])).toEqual([place]);
@@ -230,14 +230,15 @@ describe("rows that are late", () => {
     const changes = { bucket: "$changes", key: "b/2/k1/", slot: 1, conflict: false, ...flipped };
     await first.commit(commitOf({ rows: [hit, other, changes].map((one) => ({ ...one, body: encodeRow(row) })) }));
     const inner = openMemoryStore({ image: damageRow(first.image(), changes.bucket, changes.key, "flip") });
-    const store = new LateRows(inner, LEVEL);
+    const store = new DeltaRowStore(inner, LEVEL);
     await store.load();
-    const bodies = async (of: Pick<LateRows, "readRows">) => (await of.readRows([hit, other])).map((one) => one?.body);
+    const bodies = async (of: Pick<DeltaRowStore, "readRows">) =>
+      (await of.readRows([hit, other])).map((one) => one?.body);
     expect(await bodies(store)).toEqual([null, encodeRow(row)]);
 
     await store.commit(commitOf({ rows: [new LargeRow(other, row, next)] }));
     await store.commit(commitOf({ rows: [{ ...hit, body: encodeRow(next) }] }));
-    const restarted = new LateRows(openMemoryStore({ image: inner.image() }), LEVEL);
+    const restarted = new DeltaRowStore(openMemoryStore({ image: inner.image() }), LEVEL);
     await restarted.load();
     expect(await bodies(restarted)).toEqual([encodeRow(next), encodeRow(next)]);
     expect([...inner.image().rows.values()].filter(({ isSound }) => !isSound)).toEqual([]);
@@ -249,7 +250,7 @@ describe("rows that are late", () => {
     const row: Row = { cells: new DotMap(cells, 8), stubs: new Map() };
     const [body, next] = [encodeRow(row), changed(row, [2_000], [])];
     const inner = openMemoryStore();
-    const store = new LateRows(inner, LEVEL);
+    const store = new DeltaRowStore(inner, LEVEL);
     for (const n of seqsTo(20)) {
       const place = rowOf("b", `k${n}`, null);
       await store.commit(commitOf({ rows: [{ ...place, body }] }));

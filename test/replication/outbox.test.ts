@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
 import { parseNodeId } from "../../src/core/kernel/ids.ts";
 import { LogTail } from "../../src/replica/rows/log-tail.ts";
-import { Outbox } from "../../src/replica/sync/delta-push.ts";
+import { DeltaPush } from "../../src/replica/sync/delta-push.ts";
 import type { PeerHost } from "../../src/replica/sync/host.ts";
 import type { Link } from "../../src/runtime/transport/link.ts";
 import { recordOf } from "../../src/storage/store-subject.test-kit.ts";
@@ -19,10 +19,10 @@ async function framesOf(
   const frames: { atMs: number; records: number }[] = [];
   await kernel.run(async () => {
     const beganMs = kernel.nowMs;
-    const otherRegions = { concerns: () => false };
-    const host = { env, tail, node: "eu", partitions: [], isOwn: () => true, acknowledge: () => {}, otherRegions };
+    const wanCompression = { concerns: () => false };
+    const host = { env, tail, node: "eu", partitions: [], isOwn: () => true, acknowledge: () => {}, wanCompression };
     const peer = { node: parseNodeId("us"), region: "eu", features: [] };
-    const outbox = new Outbox(host as unknown as PeerHost, peer);
+    const outbox = new DeltaPush(host as unknown as PeerHost, peer);
     const request = async (_: string, { entries }: { entries: readonly Uint8Array[] }): Promise<unknown> => {
       frames.push({ atMs: kernel.nowMs - beganMs, records: entries.length });
       return { gaps: [] };

@@ -3,7 +3,7 @@ import type { Entry } from "../../crdt/index.ts";
 import { encodeRow } from "../../crdt/index.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
-import { CommittedRows } from "../../src/replica/write/row-cache.ts";
+import { CommittedRowCache } from "../../src/replica/write/row-cache.ts";
 import type { RowRead, Store } from "../../src/storage/store.ts";
 import { valuesOf } from "./cluster.ts";
 import { withPipeline } from "./with-pipeline.ts";
@@ -44,7 +44,7 @@ describe("committed rows", () => {
         }),
     } as unknown as Store;
     await withPipeline(async (pipeline) => {
-      const rows = new CommittedRows(store, { cacheBytes: 2 ** 20 }, (key) => pipeline.place(key));
+      const rows = new CommittedRowCache(store, { cacheBytes: 2 ** 20 }, (key) => pipeline.place(key));
       const key = { bucket: "b", key: "k" };
       const place = pipeline.place(key);
       const cell = {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
-import { Pulse } from "../../src/replica/sync/phi-accrual.ts";
+import { PhiAccrual } from "../../src/replica/sync/phi-accrual.ts";
 
 const EVERY_MS = 1000;
 
 /** After `beats` heartbeats with answers after `rttMs`. Returns when the last one came, too. */
-function beating(beats: number, rttMs = 2): { pulse: Pulse; lastMs: number } {
-  const pulse = new Pulse(EVERY_MS);
+function beating(beats: number, rttMs = 2): { pulse: PhiAccrual; lastMs: number } {
+  const pulse = new PhiAccrual(EVERY_MS);
   let nowMs = 0;
   pulse.opened(nowMs);
   for (let i = 0; i < beats; i++) {
@@ -17,8 +17,8 @@ function beating(beats: number, rttMs = 2): { pulse: Pulse; lastMs: number } {
 
 describe("phi accrual", () => {
   it("knows nothing before the first heartbeat", () => {
-    expect(new Pulse(EVERY_MS).phi(5000)).toBeNull();
-    expect(new Pulse(EVERY_MS).grayReasons(5000, null)).toEqual([]);
+    expect(new PhiAccrual(EVERY_MS).phi(5000)).toBeNull();
+    expect(new PhiAccrual(EVERY_MS).grayReasons(5000, null)).toEqual([]);
   });
 
   it("grows with silence: small within the usual pause, past 8 after two and a half, and finite for ever", () => {
@@ -32,7 +32,7 @@ describe("phi accrual", () => {
   });
 
   it("waits longer for one whose heartbeats always varied", () => {
-    const pulse = new Pulse(EVERY_MS);
+    const pulse = new PhiAccrual(EVERY_MS);
     let nowMs = 0;
     pulse.opened(nowMs);
     for (let i = 0; i < 60; i++) {
@@ -85,7 +85,7 @@ describe("phi accrual", () => {
 describe("a gray peer", () => {
   it("answers several times later than it used to, for most of its last answers", () => {
     const { pulse, lastMs } = beating(30, 10);
-    const young = new Pulse(EVERY_MS);
+    const young = new PhiAccrual(EVERY_MS);
     for (const [i, rttMs] of [60, 2, 1].entries()) young.heard(i, rttMs);
     expect(young.isSlow).toBe(false);
     for (const [i, rttMs] of [200, 10, 200, 10].entries()) pulse.heard(lastMs + i, rttMs);

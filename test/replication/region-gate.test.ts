@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { RegionGate, type Urgency } from "../../src/replica/sync/wan-throttle.ts";
+import { type Urgency, WanThrottle } from "../../src/replica/sync/wan-throttle.ts";
 import { SimKernel } from "../sim/world.ts";
 
 /** Lets messages through a gate; in which order they left, and after how many seconds. */
@@ -12,7 +12,7 @@ async function passed(
   const left: [string, number][] = [];
   await kernel.run(async () => {
     const beganMs = kernel.nowMs;
-    const gate = new RegionGate(env, limit);
+    const gate = new WanThrottle(env, limit);
     const all = messages.map(async ({ name, bytes, urgency, atS = 0 }) => {
       if (atS > 0) await kernel.sleep(1_000 * atS);
       await gate.pass(bytes, urgency);

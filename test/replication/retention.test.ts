@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { type Dot, emptyPartition, encodeEntry, HLC_ZERO, VersionVector } from "../../crdt/index.ts";
 import { nodeOfActor } from "../../src/core/kernel/ids.ts";
-import { Retention, type RetentionOptions } from "../../src/replica/gc/log-retention.ts";
+import { LogRetention, type LogRetentionOptions } from "../../src/replica/gc/log-retention.ts";
 import type { Partition } from "../../src/replica/rows/partitions.ts";
 import { ReplicaSet } from "../../src/replica/types/replica-set.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
@@ -13,7 +13,7 @@ import { withPipeline } from "./with-pipeline.ts";
 /** Retention over a store in memory, for a node that has no peers. */
 function makeNode(
   partitionCount: number,
-  bounds: Omit<RetentionOptions["replication"], "journalMaxBytes"> & Partial<RetentionOptions["replication"]>,
+  bounds: Omit<LogRetentionOptions["replication"], "journalMaxBytes"> & Partial<LogRetentionOptions["replication"]>,
 ) {
   const store = openMemoryStore();
   const partitions = Array.from({ length: partitionCount }, (_, id) => {
@@ -45,9 +45,9 @@ function makeNode(
       return [];
     },
   };
-  const retention = new Retention(
-    options as unknown as RetentionOptions,
-    repair as unknown as ConstructorParameters<typeof Retention>[1],
+  const retention = new LogRetention(
+    options as unknown as LogRetentionOptions,
+    repair as unknown as ConstructorParameters<typeof LogRetention>[1],
   );
   return { store, partitions, clock, checks, repair, retention, logged, room };
 }

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { Policies } from "../../src/core/conflicts/policy.ts";
-import { Settler } from "../../src/replica/resolver/resolver.ts";
+import { ConflictResolver } from "../../src/replica/resolver/resolver.ts";
 import { put, ReplicaCluster, valuesOf } from "./cluster.ts";
 
 // What several owners do together stands in test/sim/scenarios/settling.test.ts.
@@ -20,7 +20,7 @@ it("a policy settles a long list of conflicts that were there before, and new on
 
     const policy = { bucket: "test", version: 1, policy: { show: "max" as const, settle: true } };
     const agreed = { policies: new Map([["test", policy]]), members: new Map(), removed: { ids: new Map() } };
-    const settler = new Settler({ replica, policies: new Policies(() => agreed), env: node.env });
+    const settler = new ConflictResolver({ replica, policies: new Policies(() => agreed), env: node.env });
     await cluster.kernel.sleep(1_500);
     expect(await replica.countConflicts()).toBeLessThan(OPEN);
     await conflicts(["new"]);

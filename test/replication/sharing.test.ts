@@ -166,7 +166,8 @@ describe("a counter that nodes share", () => {
         await shop.kernel.sleep(5_000);
         await shop.converged();
         expect(project((await shop.at("ap").read({ bucket: "test", key: "tickets" })).row)).toMatchObject({
-          ...{ value: 90n, bounds: { min: 10n, max: 110n } },
+          value: 90n,
+          bounds: { min: 10n, max: 110n },
         });
         for (const name of ["us", "ap", "eu"]) await shop.sellOut(name);
         await shop.converged();

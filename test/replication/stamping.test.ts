@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { compareHlc, HLC_ZERO, type Hlc } from "../../crdt/index.ts";
 import { parseNodeId } from "../../src/core/kernel/ids.ts";
-import { Stamping } from "../../src/replica/write/timestamps.ts";
+import { Timestamper } from "../../src/replica/write/timestamps.ts";
 import type { Log } from "../../src/runtime/env/env.ts";
 
 const PEERS = ["b", "c"].map(parseNodeId);
@@ -11,7 +11,7 @@ const HOUR = 3_600_000;
 /** A node that stamps, two peers whose clocks are right, and time that passes when told. */
 class Scene {
   readonly lines: string[] = [];
-  readonly stamping: Stamping;
+  readonly stamping: Timestamper;
   #monotonicMs = 0;
   aheadMs = 0;
   last: Hlc = HLC_ZERO;
@@ -22,7 +22,7 @@ class Scene {
     };
     const log: Log = { info: note, warn: note, error: note, debug: note, child: () => log };
     const clock = { wallMs: () => NOON + this.#monotonicMs + this.aheadMs, monotonicMs: () => this.#monotonicMs };
-    this.stamping = new Stamping({ clock, log }, 500);
+    this.stamping = new Timestamper({ clock, log }, 500);
   }
 
   get trueMs(): number {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { NO_DIGEST } from "../../crdt/index.ts";
-import { littleEndian, PartitionSums } from "../../src/replica/rows/merkle-digests.ts";
+import { littleEndian, MerkleDigests } from "../../src/replica/rows/merkle-digests.ts";
 
 describe("a partition's sums", () => {
   it("are saved lane by lane in little-endian order, whatever the machine's", () => {
@@ -15,12 +15,12 @@ describe("a partition's sums", () => {
   });
 
   it("come back from their saved form", () => {
-    const sums = new PartitionSums(4);
+    const sums = new MerkleDigests(4);
     const digest = Uint8Array.from({ length: 16 }, (_, i) => 200 + i);
     sums.add(1, digest, digest, 1);
     sums.add(1, digest, NO_DIGEST, -1);
     sums.add(3, digest, digest, 1);
-    const back = PartitionSums.decode(sums.encode(), 4);
+    const back = MerkleDigests.decode(sums.encode(), 4);
     for (let leaf = 0; leaf < 4; leaf++) {
       expect(back.digestOf(leaf)).toEqual(sums.digestOf(leaf));
       expect(back.inventoryOf(leaf)).toEqual(sums.inventoryOf(leaf));

@@ -1,9 +1,9 @@
 import { Policies } from "../../src/core/conflicts/policy.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import type { Peers } from "../../src/replica/peers/peers.ts";
-import type { Repair } from "../../src/replica/repair/merkle-repair.ts";
+import type { MerkleRepair } from "../../src/replica/repair/merkle-repair.ts";
 import { LAYOUT } from "../../src/replica/replica.ts";
-import { LateRows } from "../../src/replica/rows/delta-rows.ts";
+import { DeltaRowStore } from "../../src/replica/rows/delta-rows.ts";
 import { loadPartitions } from "../../src/replica/rows/partitions.ts";
 import type { CatchUp } from "../../src/replica/snapshot/catch-up.ts";
 import { ReplicaSet } from "../../src/replica/types/replica-set.ts";
@@ -17,7 +17,7 @@ import { SimKernel } from "../sim/world.ts";
 import { configOf } from "./cluster.ts";
 
 interface Around {
-  readonly repair: Repair;
+  readonly repair: MerkleRepair;
   readonly catchUp: CatchUp;
   readonly peers: Peers;
   readonly store: Store;
@@ -39,7 +39,7 @@ export async function withPipeline(
     if (image) disk.restore("/data", image);
     const config = configOf("eu", new Map([["eu", "10.1.0.1"]]));
     const owners = new ReplicaSet(config.node.id, config.cluster.owners);
-    const store = new LateRows(await env.disk.openStore("/data"), owners);
+    const store = new DeltaRowStore(await env.disk.openStore("/data"), owners);
     const saved = await store.load();
     const partitions = await loadPartitions(store, saved, LAYOUT);
     const failures: string[] = [];

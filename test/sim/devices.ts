@@ -100,12 +100,10 @@ class Person {
     this.#rng = asker.rng.fork();
     this.#all = all;
     this.#phone = new Phone({
-      ...{
-        cluster: asker.cluster,
-        bucket: PROMISED,
-        nodes: shuffle([...asker.nodes], this.#rng),
-        rng: this.#rng.fork(),
-      },
+      cluster: asker.cluster,
+      bucket: PROMISED,
+      nodes: shuffle([...asker.nodes], this.#rng),
+      rng: this.#rng.fork(),
       onBatch: (body, answer) => {
         this.isLate ||= `${body}${answer}`.includes('"late":true') || this.#isAhead(JSON.parse(body).seen);
       },

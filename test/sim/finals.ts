@@ -74,7 +74,13 @@ export class Finals {
     }
     const { digest, records, earlyEntries, queuedWrites } = sync;
     return {
-      ...{ name, stored, digest, records, earlyEntries, queuedWrites, explained },
+      name,
+      stored,
+      digest,
+      records,
+      earlyEntries,
+      queuedWrites,
+      explained,
       conflicts: new Map(conflicts.filter(isHere).map(({ id, ...key }) => [keyId(key), id])),
       listed: new Map(
         items.map(({ key, value, conflict }) => [

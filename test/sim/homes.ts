@@ -1,4 +1,4 @@
-import { OutcomeUnknown, type Wish } from "../../src/cluster/control-plane/api.ts";
+import { type CommandRequest, OutcomeUnknown } from "../../src/cluster/control-plane/api.ts";
 import { allShards, holdersOf, type Shard } from "../../src/cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../src/cluster/placement/shards/held-shard.ts";
 import { InputError, present } from "../../src/core/kernel/assert.ts";
@@ -83,7 +83,12 @@ export async function setHomeUnchecked(c: SimCluster, region: string, prefix: st
 }
 
 /** The wish may be refused, or agreed long after its time. */
-export async function proposeAt(cluster: SimCluster, name: string, wish: Wish, withinMs: number): Promise<void> {
+export async function proposeAt(
+  cluster: SimCluster,
+  name: string,
+  wish: CommandRequest,
+  withinMs: number,
+): Promise<void> {
   const proposed = cluster.member(name).running?.plane.propose(wish, withinMs);
   const ended = proposed?.catch((error: unknown) => {
     if (!(error instanceof InputError || error instanceof OutcomeUnknown)) throw error;

@@ -59,9 +59,9 @@ export async function storedIn(c: SimCluster, bucket = "b"): Promise<string[]> {
   for (const name of c.names) {
     const { running } = c.member(name);
     if (!running) continue;
-    if (await running.replica.carrying.source.has(bucket)) found.add(`${name}:everywhere`);
+    if (await running.replica.bucketTransfer.source.has(bucket)) found.add(`${name}:everywhere`);
     for (const { shard, replica } of running.placement.shards.all)
-      if (await replica.carrying.source.has(bucket)) found.add(`${name}:${shard.home}`);
+      if (await replica.bucketTransfer.source.has(bucket)) found.add(`${name}:${shard.home}`);
   }
   return [...found].sort();
 }

@@ -1,4 +1,4 @@
-import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import type { Move, Phase } from "../../src/core/metadata/moves.ts";
 import type { SimCluster } from "./cluster.ts";
@@ -82,7 +82,7 @@ export class Operator {
     return this.#propose({ kind: "change-move", bucket: BUCKET, step, ...SAID });
   }
 
-  #propose(wish: Wish): Promise<void> {
+  #propose(wish: CommandRequest): Promise<void> {
     return proposeAt(this.#cluster, pick(this.#cluster.names, this.#rng), wish, AGREE_MS);
   }
 

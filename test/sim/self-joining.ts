@@ -1,9 +1,9 @@
-import { Search, type Ways } from "../../src/cluster/bootstrap/discovery.ts";
+import { type BootstrapActions, ClusterDiscovery } from "../../src/cluster/bootstrap/discovery.ts";
 import { Invitations } from "../../src/cluster/bootstrap/invitations.ts";
 import type { Wait } from "../../src/cluster/bootstrap/wait.ts";
 import { fromHex } from "../../src/core/kernel/bytes.ts";
 import { parseRegion } from "../../src/core/kernel/ids.ts";
-import { waitForIt } from "../../src/node/startup-wait.ts";
+import { waitAtStartup } from "../../src/node/startup-wait.ts";
 import type { OwnCluster } from "../../src/runtime/config/config.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
 import { SimCluster } from "./cluster.ts";
@@ -56,7 +56,7 @@ export class SelfJoining {
     const node = this.cluster.kernel.makeEnv({ ...member.spec, host: member.host });
     member.node = node;
     member.running = null;
-    const found = waitForIt({
+    const found = waitAtStartup({
       config: this.cluster.config(name),
       env: node.env,
       wait: this.#search(name, node),
@@ -87,8 +87,14 @@ export class SelfJoining {
       name: one,
       address: { host: this.cluster.member(one).host, port: CLIENT_PORT },
     }));
-    const search = new Search({
-      ...{ self: name, cluster: null, before: null, isAnew: false, env, secret, expected },
+    const search = new ClusterDiscovery({
+      self: name,
+      cluster: null,
+      before: null,
+      isAnew: false,
+      env,
+      secret,
+      expected,
       ways: this.#waysOf(name, node),
     });
     return {
@@ -101,7 +107,7 @@ export class SelfJoining {
     };
   }
 
-  #waysOf(name: string, node: SimNode): Ways {
+  #waysOf(name: string, node: SimNode): BootstrapActions {
     const { kernel } = this.cluster;
     const { region } = this.cluster.member(name).spec;
     const headers = { "content-type": "application/json" };

@@ -3,11 +3,11 @@ import type { AgreedTable } from "../../src/core/metadata/tables.ts";
 import {
   type Copied,
   type KeptTable,
-  type Mark,
   type Notes,
   TableDamaged,
   type TableFile,
   type TableFiles,
+  type Watermark,
 } from "../../src/db/sql/backend.ts";
 import { storedRow, type TableRow } from "../../src/db/sql/rows.ts";
 import type { KeyRange, RowRead } from "../../src/storage/store.ts";
@@ -15,7 +15,7 @@ import type { KeyRange, RowRead } from "../../src/storage/store.ts";
 interface Kept {
   readonly rows: Map<string, TableRow>;
   readonly notes: Map<string, string>;
-  mark: Mark | null;
+  mark: Watermark | null;
   /** It has the records as they were at one moment: since the mark that followed on looking through them. */
   isWhole: boolean;
   /** Of who has it open: a process that ended writes no more. */
@@ -93,7 +93,7 @@ interface Machine {
 }
 
 class SimTable implements TableFile {
-  readonly mark: Mark | null;
+  readonly mark: Watermark | null;
   readonly notes: ReadonlyMap<string, string>;
   readonly #kept: Kept;
   readonly #machine: Machine;
@@ -133,7 +133,7 @@ class SimTable implements TableFile {
     });
   }
 
-  async write(rows: readonly TableRow[], gone: readonly string[], mark: Mark | null): Promise<void> {
+  async write(rows: readonly TableRow[], gone: readonly string[], mark: Watermark | null): Promise<void> {
     this.#change((kept) => {
       for (const row of rows) kept.rows.set(row.key, row);
       for (const key of gone) kept.rows.delete(key);

@@ -92,7 +92,10 @@ class Twins {
     this.#policy = POLICIES[seed % POLICIES.length] as PolicyName;
     this.#settles = this.#policy !== "siblings" && this.#rng.below(3) === 0;
     this.#phone = new Phone({
-      ...{ cluster: c, bucket: "device", nodes: [ADA, BOB], rng: this.#rng.fork() },
+      cluster: c,
+      bucket: "device",
+      nodes: [ADA, BOB],
+      rng: this.#rng.fork(),
       ...(event === "claims" && { person: "ada", token: () => this.#token() }),
       request: async (node, request, options) => {
         if (node !== this.#reachable) throw new TypeError("no route");

@@ -2,7 +2,7 @@ import { brotliCompressSync, brotliDecompressSync } from "node:zlib";
 import { assert } from "../../src/core/kernel/assert.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
-import type { Address, Env, Log, Packing } from "../../src/runtime/env/env.ts";
+import type { Address, Compression, Env, Log } from "../../src/runtime/env/env.ts";
 import { makeAead } from "../../src/runtime/env/real/aead.ts";
 import { PACKING_OPTIONS, packing as realPacking } from "../../src/runtime/env/real/compression.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
@@ -19,7 +19,7 @@ import { type Decision, PHASE_TIMERS } from "./scheduler.ts";
 import { hashText, NOBODY, type TraceEvent } from "./trace.ts";
 
 /** As the real one, but in no thread: nothing may depend on how long that takes. */
-const packing: Packing = {
+const packing: Compression = {
   gzip: realPacking.gzip,
   pack: async (bytes) => new Uint8Array(brotliCompressSync(bytes, PACKING_OPTIONS)),
   unpack: async (bytes, maxOutputLength) => new Uint8Array(brotliDecompressSync(bytes, { maxOutputLength })),

@@ -189,7 +189,8 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   pg: {
     why: "The real client reads tables",
     where: [
-      ...["test/e2e/homes-tables.test.ts", "test/e2e/persons.test.ts"],
+      "test/e2e/homes-tables.test.ts",
+      "test/e2e/persons.test.ts",
       "test/postgres",
       "test/e2e/secure-callers.test.ts",
       "test/e2e/postgres-clients.test.ts",

@@ -180,7 +180,7 @@ test("a trial of many cases takes several turns", async () => {
   );
   const one = { claims: { a: groupsOf(100), b: groupsOf(100) }, verb: "read", record: "shop/g0/g1/g0/x" };
   const tried = await shop.admin("POST", "/v1/roles/new/try", { grants, cases: Array(20).fill(one) });
-  expect(soon).toHaveBeenCalledTimes(4);
+  expect(soon).toHaveBeenCalledTimes(5);
   expect(tried.cases[19].rights[0].why).toContain("make 10000 combinations, and only the first 100");
 });
 

@@ -1,5 +1,5 @@
 import { TRIAL_AUDIENCE, TrialIssuer } from "../../src/cli/demo/trial-issuer.ts";
-import type { Wish } from "../../src/cluster/control-plane/api.ts";
+import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
 import type { Grant } from "../../src/security/auth/principal.ts";
 import type { Node } from "../http/harness.ts";
 import type { SimKernel } from "../sim/world.ts";
@@ -27,7 +27,7 @@ export async function withPersons(node: Node, grants: readonly Grant[] = CUSTOME
   node.web.set(HOST, (path) => issuer.answer("GET", path));
   const said = { by: "test", reason: null, ifVersion: null };
   const trust = { ...trustIn(issuer, "customer"), skewMs: 60_000 };
-  const wishes: Wish[] = [
+  const wishes: CommandRequest[] = [
     { kind: "set-role", role: "customer", grants: [...grants], ...said },
     { kind: "set-issuer", issuer: "shop", trust, ...said },
   ];

@@ -41,12 +41,10 @@ const PROVIDERS: Readonly<Record<string, Provider>> = {
   },
   auth0: {
     claims: {
-      ...{
-        iss: "https://TENANT.auth0.com/",
-        sub: "auth0|65a1",
-        azp: "CLIENT_ID",
-        "https://example.com/teams": ["red"],
-      },
+      iss: "https://TENANT.auth0.com/",
+      sub: "auth0|65a1",
+      azp: "CLIENT_ID",
+      "https://example.com/teams": ["red"],
       aud: ["API_IDENTIFIER", "https://TENANT.auth0.com/userinfo"],
     },
     ofOthers: { aud: ["other", "https://TENANT.auth0.com/userinfo"] },

@@ -6,17 +6,17 @@ import { problemOf } from "../../db/problems.ts";
 import type { Writer } from "../../db/records/rows.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { Principal } from "../../security/auth/principal.ts";
-import { textAnswer } from "../listener/gateway-port.ts";
 import type { Elsewhere } from "../gateway/rpc.ts";
+import { textAnswer } from "../listener/gateway-port.ts";
 import type { HttpRequest } from "../listener/request.ts";
 import type { Agent } from "./agent.ts";
-import type { Directory } from "./catalog-sync.ts";
+import type { CatalogSync } from "./catalog-sync.ts";
 import { addressOf, type Instance } from "./instance.ts";
 import type { Result } from "./probes.ts";
 import { notOffered } from "./registration.ts";
 
 /** What a client tells the owner of an instance. It travels as JSON from any other node. */
-export type Order =
+export type AgentCommand =
   | { readonly deregister: string }
   | { readonly check: string; readonly result: Result }
   /** Without a reason, the maintenance ends. */
@@ -25,7 +25,7 @@ export type Order =
 /** Earlier versions take an order of maintenance for a deregistration without an id. */
 const OF_EARLIER_VERSION = "Unknown service ID undefined";
 
-const idIn = (order: Order): string =>
+const idIn = (order: AgentCommand): string =>
   "check" in order ? order.check : "maintain" in order ? order.maintain : order.deregister;
 
 /** The machine of a client. Loopback stands for this node's own one. */
@@ -39,13 +39,13 @@ function isOfHost(instance: Instance, host: string): boolean {
 }
 
 /** Brings orders to the owners of instances, so that a client may talk to any node of its region. */
-export class Orders {
+export class AgentRouter {
   readonly #agent: Agent;
-  readonly #directory: Directory;
+  readonly #directory: CatalogSync;
   readonly #elsewhere: Elsewhere;
   readonly #region: string;
 
-  constructor(agent: Agent, directory: Directory, elsewhere: Elsewhere, region: string) {
+  constructor(agent: Agent, directory: CatalogSync, elsewhere: Elsewhere, region: string) {
     this.#agent = agent;
     this.#directory = directory;
     this.#elsewhere = elsewhere;
@@ -53,7 +53,7 @@ export class Orders {
   }
 
   /** If the owner can't be reached, this node takes its place. Throws InputError. */
-  async give(writer: HttpRequest, order: Order): Promise<void> {
+  async give(writer: HttpRequest, order: AgentCommand): Promise<void> {
     await this.#agent.ready();
     if (!this.#candidatesFor(order).some(({ node }) => node === this.#agent.node)) await this.#directory.levelled();
     const host = hostOf(writer, this.#agent);
@@ -76,7 +76,10 @@ export class Orders {
   }
 
   /** Takes an order that another node has passed on. It goes no further. */
-  async take(order: Order, { author = "", request = "" }: Readonly<Record<string, string>>): Promise<BufferedResponse> {
+  async take(
+    order: AgentCommand,
+    { author = "", request = "" }: Readonly<Record<string, string>>,
+  ): Promise<BufferedResponse> {
     try {
       await this.#agent.ready();
       const instance = this.#meantBy(order, null);
@@ -89,13 +92,13 @@ export class Orders {
     }
   }
 
-  #carryOut(writer: Writer, instance: Instance, order: Order): Promise<void> {
+  #carryOut(writer: Writer, instance: Instance, order: AgentCommand): Promise<void> {
     if ("check" in order) return this.#agent.beat(writer, instance, order.check, order.result);
     if ("maintain" in order) return this.#agent.maintain(writer, instance, order.reason);
     return this.#agent.remove(writer, instance, "deregistered");
   }
 
-  #candidatesFor(order: Order): Instance[] {
+  #candidatesFor(order: AgentCommand): Instance[] {
     const { catalog } = this.#directory;
     const all = "check" in order ? catalog.withCheck(order.check) : catalog.withId(idIn(order));
     return all.filter((one) => one.datacenter === this.#region && !catalog.isReplaced(one));
@@ -103,7 +106,7 @@ export class Orders {
 
   /** As with Consul, several nodes may each have an instance with the same id. This node's own one comes first.
    *  @param host null if another node has passed the order on: it meant this node's instance, and no other one with its id */
-  #meantBy(order: Order, host: string | null): Instance {
+  #meantBy(order: AgentCommand, host: string | null): Instance {
     const all = this.#candidatesFor(order);
     const own = all.find(({ node }) => node === this.#agent.node);
     if (own) return own;

@@ -4,9 +4,9 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { clientAddressOf } from "../../db/addresses.ts";
 import { type Change, REMOVE_ALL, type Writer } from "../../db/records/rows.ts";
-import { Slots, Turns } from "../../storage/mutex.ts";
+import { Mutex, Semaphore } from "../../storage/mutex.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
-import type { Directory } from "./catalog-sync.ts";
+import type { CatalogSync } from "./catalog-sync.ts";
 import {
   addressOf,
   BUCKET,
@@ -62,9 +62,9 @@ const isSameCheck = (a: Check, b: Check): boolean => a.id === b.id && a.kind ===
 /** Writes the instances that this node owns. Changes of one id take turns, so that no result of a check undoes a deregistration. */
 export class Agent {
   readonly #parts: GatewayParts;
-  readonly #directory: Directory;
-  readonly #turns = new Map<string, { readonly turns: Turns; users: number }>();
-  readonly #commits = new Slots(COMMITS_MAX);
+  readonly #directory: CatalogSync;
+  readonly #turns = new Map<string, { readonly turns: Mutex; users: number }>();
+  readonly #commits = new Semaphore(COMMITS_MAX);
   /** By the instance's id, then the check's. */
   readonly #pulses = new Map<string, Map<string, Pulse>>();
   /** The ids of new instances that are being written. */
@@ -72,7 +72,7 @@ export class Agent {
   /** The identities of other hosts' instances that had the same id as one that was removed here. */
   readonly #namesakes = new LruMap<string, true>(NAMESAKES_MAX);
 
-  constructor(parts: GatewayParts, directory: Directory) {
+  constructor(parts: GatewayParts, directory: CatalogSync) {
     this.#parts = parts;
     this.#directory = directory;
   }
@@ -93,7 +93,7 @@ export class Agent {
   }
 
   async #inTurn<T>(id: string, work: () => Promise<T>): Promise<T> {
-    const line = this.#turns.get(id) ?? { turns: new Turns(), users: 0 };
+    const line = this.#turns.get(id) ?? { turns: new Mutex(), users: 0 };
     this.#turns.set(id, line);
     line.users += 1;
     try {

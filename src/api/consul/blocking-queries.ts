@@ -12,7 +12,7 @@ const TAGS = 4_096;
 
 /** Gives each subject an index that grows when it changes, and lets clients wait for that. An index of another node means nothing here,
  *  so its client is answered at once, and misses no change when it changes nodes. */
-export class Watches {
+export class BlockingQueries {
   readonly #env: Pick<Env, "clock" | "timers" | "rng">;
   readonly #indexes = new LruMap<string, number>(SUBJECTS_MAX);
   readonly #waiting = new Map<string, Set<() => void>>();

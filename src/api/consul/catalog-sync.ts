@@ -6,11 +6,11 @@ import { Pace } from "../../runtime/env/pace.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import type { Elsewhere } from "../gateway/rpc.ts";
 import { ANSWER_BYTES_MAX } from "../gateway/rpc.ts";
-import { Watches } from "./blocking-queries.ts";
+import { BlockingQueries } from "./blocking-queries.ts";
 import { Catalog, type Listed } from "./catalog.ts";
 import { BUCKET, instanceIn, isSameInstance, sharingWith } from "./instance.ts";
-import { Roster } from "./node-list.ts";
-import { SharedRuns } from "./single-flight.ts";
+import { NodeList } from "./node-list.ts";
+import { SingleFlight } from "./single-flight.ts";
 
 const LOOK_EVERY_MS = 250;
 /** How many instances the lists have together that are kept for the next client. */
@@ -36,16 +36,16 @@ export interface Found {
 const textOf = ({ datacenter, name }: Subject): string => `${datacenter ?? ""}/${name?.toLowerCase() ?? ""}`;
 
 /** Keeps this node's catalog up to date with the records and with the nodes that it can reach. It begins at its first use. */
-export class Directory {
+export class CatalogSync {
   readonly catalog = new Catalog();
-  readonly roster: Roster;
+  readonly roster: NodeList;
   readonly #parts: GatewayParts;
   readonly #elsewhere: Elsewhere;
   readonly #pace: Pace;
   readonly #lists = new LruMap<string, readonly Listed[]>(KEPT_MAX);
-  readonly #levelling = new SharedRuns<void>();
-  readonly #asking = new SharedRuns<Found | null>();
-  #watches: Watches | undefined;
+  readonly #levelling = new SingleFlight<void>();
+  readonly #asking = new SingleFlight<Found | null>();
+  #watches: BlockingQueries | undefined;
   #loading: Promise<void> | undefined;
   #timer: Timer | undefined;
   #unfollow: (() => void) | undefined;
@@ -54,12 +54,12 @@ export class Directory {
   constructor(parts: GatewayParts, elsewhere: Elsewhere) {
     this.#parts = parts;
     this.#elsewhere = elsewhere;
-    this.roster = new Roster(parts, elsewhere);
+    this.roster = new NodeList(parts, elsewhere);
     this.#pace = new Pace(parts.env);
   }
 
-  get #indexes(): Watches {
-    this.#watches ??= new Watches(this.#parts.env, this.#parts.env.rng.u32());
+  get #indexes(): BlockingQueries {
+    this.#watches ??= new BlockingQueries(this.#parts.env, this.#parts.env.rng.u32());
     return this.#watches;
   }
 

@@ -1,6 +1,6 @@
 import { compareText } from "../../core/kernel/bytes.ts";
 import { type Instance, identityOf, keyOf, statusOf } from "./instance.ts";
-import type { Standing } from "./node-liveness.ts";
+import type { Liveness } from "./node-liveness.ts";
 
 /** All instances of the cluster in memory, so that finding one reads no disk. */
 export class Catalog {
@@ -106,7 +106,7 @@ class Index {
 
 export interface Listed {
   readonly instance: Instance;
-  readonly standing: Standing;
+  readonly standing: Liveness;
 }
 
 export interface Judged {

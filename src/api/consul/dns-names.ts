@@ -2,7 +2,7 @@ import { ipToBytes } from "../../../gossip/index.ts";
 import { fromHex, toHex } from "../../core/kernel/bytes.ts";
 import type { Rng } from "../../core/kernel/rng.ts";
 import { judged, type Listed, withTags } from "./catalog.ts";
-import { type Answer, CODE, encodeName, type Question, type Reply, TYPE } from "./dns-wire.ts";
+import { CODE, type DnsAnswer, type DnsQuestion, encodeName, type Reply, TYPE } from "./dns-wire.ts";
 import { addressOf, type Instance, statusOf } from "./instance.ts";
 
 // The names under `consul.`, and their answers.
@@ -25,9 +25,9 @@ const KINDS: readonly string[] = ["service", "node", "addr"];
 const LOOKUPS_MAX = 16;
 
 const NO_SUCH_NAME: Reply = { code: CODE.noSuchName, zone: ZONE };
-const replyWith = (answers: Iterable<Answer>): Reply => ({ code: CODE.ok, answers, zone: ZONE });
+const replyWith = (answers: Iterable<DnsAnswer>): Reply => ({ code: CODE.ok, answers, zone: ZONE });
 
-export async function replyTo({ labels, type }: Question, zone: Zone): Promise<Reply> {
+export async function replyTo({ labels, type }: DnsQuestion, zone: Zone): Promise<Reply> {
   if (labels.at(-1) !== DOMAIN) return { code: CODE.refused };
   const below = labels.slice(0, -1);
   if (below.length === 0) return replyWith(type === TYPE.soa ? [{ zone: ZONE }] : []);
@@ -119,7 +119,7 @@ async function ofService(labels: readonly string[], type: number, datacenter: st
 }
 
 /** Shuffles as far as the caller reads (Fisher and Yates). */
-function* inRandomOrder<T>(all: readonly T[], answersOf: (one: T) => Answer[], rng: Rng): Generator<Answer> {
+function* inRandomOrder<T>(all: readonly T[], answersOf: (one: T) => DnsAnswer[], rng: Rng): Generator<DnsAnswer> {
   const moved = new Map<number, T>();
   const at = (place: number): T => moved.get(place) ?? (all[place] as T);
   for (let left = all.length; left > 0; left--) {
@@ -129,13 +129,13 @@ function* inRandomOrder<T>(all: readonly T[], answersOf: (one: T) => Answer[], r
   }
 }
 
-function addressesFor(type: number, ips: readonly Uint8Array[]): Answer[] {
+function addressesFor(type: number, ips: readonly Uint8Array[]): DnsAnswer[] {
   return ips
     .filter(({ length }) => type === TYPE.any || type === (length === 4 ? TYPE.a : TYPE.aaaa))
     .map((ip) => ({ ip }));
 }
 
-function serviceAnswerOf(instance: Instance): Answer[] {
+function serviceAnswerOf(instance: Instance): DnsAnswer[] {
   const ip = ipToBytes(addressOf(instance)) ?? undefined;
   const target = encodeName(ip ? `${toHex(ip)}.addr.${instance.datacenter}.${DOMAIN}` : addressOf(instance));
   const weight = statusOf(instance) === "warning" ? (instance.warningWeight ?? 1) : instance.weight;

@@ -1,5 +1,5 @@
 import { InputError } from "../../core/kernel/assert.ts";
-import { bigEndian, Cursor } from "../../core/kernel/binary-cursor.ts";
+import { BinaryCursor, bigEndian } from "../../core/kernel/binary-cursor.ts";
 import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
 
 // Messages of DNS (RFC 1035, 2782, 6891).
@@ -18,7 +18,7 @@ export const STREAM_BYTES_MAX = 65_535;
 const POINTER_MAX = 0x3fff;
 const FLAG = { answer: 0x8000, authoritative: 0x0400, cut: 0x0200, recursion: 0x0100, opcode: 0x7800 } as const;
 
-export interface Question {
+export interface DnsQuestion {
   readonly id: number;
   readonly flags: number;
   /** In lower case. */
@@ -33,13 +33,13 @@ export interface Question {
 }
 
 /** Null for a message that must get no answer: answering an answer could make two servers talk for ever. */
-export function readQuestion(message: Uint8Array): Question | null {
+export function readQuestion(message: Uint8Array): DnsQuestion | null {
   if (message.length < HEAD_BYTES) return null;
-  const cursor = new Cursor(message, "a question");
+  const cursor = new BinaryCursor(message, "a question");
   const [id, flags, questions] = [cursor.uint(2), cursor.uint(2), cursor.uint(2)];
   const [others, additional] = [cursor.uint(4), cursor.uint(2)];
   if (flags & FLAG.answer) return null;
-  const faulty = (fault: number): Question => ({
+  const faulty = (fault: number): DnsQuestion => ({
     id,
     flags,
     labels: [],
@@ -70,7 +70,7 @@ export function readQuestion(message: Uint8Array): Question | null {
   }
 }
 
-function labelsAt(cursor: Cursor): string[] {
+function labelsAt(cursor: BinaryCursor): string[] {
   const labels: string[] = [];
   for (let length = cursor.uint(1); length > 0; length = cursor.uint(1)) {
     if (length > LABEL_BYTES_MAX || cursor.at + length >= HEAD_BYTES + NAME_BYTES_MAX)
@@ -92,7 +92,7 @@ export function encodeName(name: string): Uint8Array | null {
   return fits ? bytes : null;
 }
 
-export type Answer =
+export type DnsAnswer =
   | { readonly ip: Uint8Array }
   /** `ip` is the address of the target, if it is known here. */
   | { readonly target: Uint8Array; readonly port: number; readonly weight: number; readonly ip: Uint8Array | undefined }
@@ -101,7 +101,7 @@ export type Answer =
 export interface Reply {
   readonly code: number;
   /** They are made one by one, and only as many as fit. */
-  readonly answers?: Iterable<Answer>;
+  readonly answers?: Iterable<DnsAnswer>;
   /** The zone's name, for a reply without answers. */
   readonly zone?: Uint8Array;
 }
@@ -119,12 +119,12 @@ const addressRecord = (name: Uint8Array, ip: Uint8Array): Uint8Array =>
 const zoneRecord = (zone: Uint8Array): Uint8Array =>
   record(zone, TYPE.soa, zone, zone, ...[1, 3_600, 600, 86_400, 0].map((number) => bigEndian(number, 4)));
 
-export function datagramBytesOf({ datagramBytes }: Question): number {
+export function datagramBytesOf({ datagramBytes }: DnsQuestion): number {
   return Math.min(DATAGRAM_BYTES_MAX, Math.max(PLAIN_BYTES, datagramBytes ?? 0));
 }
 
 /** Writes as many answers as fit. A datagram that lacks some says so, and its client asks again over TCP. */
-export function encodeReply(question: Question, { code, answers = [], zone }: Reply, bytesMax: number): Uint8Array {
+export function encodeReply(question: DnsQuestion, { code, answers = [], zone }: Reply, bytesMax: number): Uint8Array {
   const size = concatBytes([Uint8Array.of(0), bigEndian(TYPE.opt, 2), bigEndian(4_096, 2), new Uint8Array(6)]);
   const additional = question.datagramBytes === null ? [] : [size];
   const written: Uint8Array[] = [];
@@ -161,7 +161,7 @@ export function encodeReply(question: Question, { code, answers = [], zone }: Re
   return concatBytes([...head, question.bytes, ...written, ...authority, ...additional]);
 }
 
-function recordOf(answer: Answer): Uint8Array {
+function recordOf(answer: DnsAnswer): Uint8Array {
   if ("zone" in answer) return zoneRecord(answer.zone);
   if (!("target" in answer)) return addressRecord(pointerTo(HEAD_BYTES), answer.ip);
   return record(

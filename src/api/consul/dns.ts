@@ -1,19 +1,19 @@
-import { bigEndian, Cursor } from "../../core/kernel/binary-cursor.ts";
+import { BinaryCursor, bigEndian } from "../../core/kernel/binary-cursor.ts";
 import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
 import { clientAddressOf } from "../../db/addresses.ts";
-import { isPassing } from "../../db/records/rows.ts";
+import { isTransient } from "../../db/records/rows.ts";
 import { isIn } from "../../runtime/config/networks.ts";
 import { type Address, type DatagramSocket, formatAddress, type Stream } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
-import type { Directory } from "./catalog-sync.ts";
+import type { CatalogSync } from "./catalog-sync.ts";
 import { replyTo, type Zone } from "./dns-names.ts";
 import {
   CODE,
+  type DnsQuestion,
   datagramBytesOf,
   encodeReply,
-  type Question,
   type Reply,
   readQuestion,
   STREAM_BYTES_MAX,
@@ -34,7 +34,7 @@ export class Dns {
   readonly #encoding: Pace;
   #underWay = 0;
 
-  constructor(parts: GatewayParts, directory: Directory) {
+  constructor(parts: GatewayParts, directory: CatalogSync) {
     const { env, replica } = parts;
     const { owners, region } = replica;
     this.#parts = parts;
@@ -73,7 +73,7 @@ export class Dns {
     return isIn(this.#parts.config.settings["dns.networks"], host);
   }
 
-  async #answer(message: Uint8Array, bytesMaxOf: (question: Question) => number): Promise<Uint8Array | null> {
+  async #answer(message: Uint8Array, bytesMaxOf: (question: DnsQuestion) => number): Promise<Uint8Array | null> {
     const question = readQuestion(message.slice());
     if (!question) return null;
     const encode = (reply: Reply): Uint8Array => encodeReply(question, reply, bytesMaxOf(question));
@@ -85,7 +85,7 @@ export class Dns {
       const reply = await replyTo(question, this.#zone);
       return await this.#encoding.run(() => encode(reply));
     } catch (error) {
-      if (!isPassing(error)) throw error;
+      if (!isTransient(error)) throw error;
       return encode({ code: CODE.failed });
     } finally {
       this.#underWay -= 1;
@@ -122,5 +122,5 @@ export class Dns {
 
 /** Over TCP, each message comes after its length. */
 function endOfFirst(bytes: Uint8Array): number {
-  return bytes.length < 2 ? Number.POSITIVE_INFINITY : 2 + new Cursor(bytes, "a length").uint(2);
+  return bytes.length < 2 ? Number.POSITIVE_INFINITY : 2 + new BinaryCursor(bytes, "a length").uint(2);
 }

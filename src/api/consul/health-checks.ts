@@ -2,7 +2,7 @@ import type { Timer } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 import { type GatewayParts, inBackground } from "../gateway/gateway.ts";
 import type { Agent, Pulse } from "./agent.ts";
-import type { Directory } from "./catalog-sync.ts";
+import type { CatalogSync } from "./catalog-sync.ts";
 import { CheckQueue, type Job } from "./check-queue.ts";
 import { type Check, type Instance, isMaintenance, removeAfterMsOf } from "./instance.ts";
 import type { Probes, Result } from "./probes.ts";
@@ -25,9 +25,9 @@ const EXPIRED: Result = { status: "critical", output: "TTL expired" };
 const NOT_RUN: Result = { status: "warning", output: "this check is overdue: its node is busy with other checks" };
 
 /** Runs the checks of the instances that this node owns, and removes instances that are over. */
-export class Checker {
+export class HealthChecks {
   readonly #parts: GatewayParts;
-  readonly #directory: Directory;
+  readonly #directory: CatalogSync;
   readonly #agent: Agent;
   readonly #probes: Probes;
   readonly #queue: CheckQueue;
@@ -38,7 +38,7 @@ export class Checker {
   #tidyAtMs = Number.NEGATIVE_INFINITY;
   #loggedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: GatewayParts, directory: Directory, agent: Agent, probes: Probes) {
+  constructor(parts: GatewayParts, directory: CatalogSync, agent: Agent, probes: Probes) {
     this.#parts = parts;
     this.#directory = directory;
     this.#agent = agent;

@@ -6,13 +6,13 @@ import { check } from "../../db/values/validate.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
-import { type Protocol, textAnswer } from "../listener/gateway-port.ts";
 import { readBody } from "../listener/body.ts";
+import { type Protocol, textAnswer } from "../listener/gateway-port.ts";
 import { type HttpRequest, percentDecode } from "../listener/request.ts";
 import type { Agent } from "./agent.ts";
-import { hostOf, type Order, type Orders } from "./agent-routing.ts";
+import { type AgentCommand, type AgentRouter, hostOf } from "./agent-routing.ts";
 import { WATCHES_MAX } from "./blocking-queries.ts";
-import type { Directory } from "./catalog-sync.ts";
+import type { CatalogSync } from "./catalog-sync.ts";
 import { fitsDns } from "./dns-names.ts";
 import { BUCKET, STATUSES, type Status } from "./instance.ts";
 import { PROBES_RIGHT, type Probes } from "./probes.ts";
@@ -33,22 +33,22 @@ const BEATS: ReadonlyMap<string, Status> = new Map([
 ]);
 const updateSchema = z.object({ status: z.enum(STATUSES), output: z.string().nullish() });
 
-export interface ConsulParts extends GatewayParts {
-  readonly directory: Directory;
+export interface ConsulHttpApiParts extends GatewayParts {
+  readonly directory: CatalogSync;
   readonly agent: Agent;
-  readonly orders: Orders;
+  readonly orders: AgentRouter;
   readonly probes: Probes;
 }
 
 /** Consul's HTTP API, as far as it is about services (docs/protocols/services.md). */
-export class Consul implements Protocol {
+export class ConsulHttpApi implements Protocol {
   readonly name = "consul";
   readonly limits: NonNullable<Protocol["limits"]>;
-  readonly #parts: ConsulParts;
+  readonly #parts: ConsulHttpApiParts;
   readonly #reads: ConsulReads;
   readonly #writing: Pace;
 
-  constructor(parts: ConsulParts) {
+  constructor(parts: ConsulHttpApiParts) {
     this.#parts = parts;
     this.#reads = new ConsulReads(parts, parts.directory);
     this.#writing = new Pace(parts.env);
@@ -130,8 +130,13 @@ function flagIn(query: URLSearchParams, name: string): boolean | null {
   return !/^[0f]/i.test(value);
 }
 
-async function orderOf(call: HttpRequest, query: URLSearchParams, route: string, name: string): Promise<Order | null> {
-  const beat = (status: Status, output: string): Order => ({
+async function orderOf(
+  call: HttpRequest,
+  query: URLSearchParams,
+  route: string,
+  name: string,
+): Promise<AgentCommand | null> {
+  const beat = (status: Status, output: string): AgentCommand => ({
     check: name,
     result: { status, output: output.slice(0, OUTPUT_CHARS_MAX) },
   });

@@ -92,8 +92,17 @@ export function removeAfterMsOf({ removeAfterMs }: Check): number {
 /** Maintenance is a check that is always critical, as with Consul. Earlier versions take it for a TTL that has ended. */
 export function maintenanceOf({ id }: Instance, notes: string): Check {
   return {
-    ...{ id: MAINTENANCE + id, name: "Service Maintenance Mode", notes, kind: "ttl", status: "critical" },
-    ...{ target: "", permit: "", everyMs: 1, timeoutMs: 1, removeAfterMs: null, output: "" },
+    id: MAINTENANCE + id,
+    name: "Service Maintenance Mode",
+    notes,
+    kind: "ttl",
+    status: "critical",
+    target: "",
+    permit: "",
+    everyMs: 1,
+    timeoutMs: 1,
+    removeAfterMs: null,
+    output: "",
   };
 }
 

@@ -2,27 +2,27 @@ import { compareText } from "../../core/kernel/bytes.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
 import type { Judged } from "./catalog.ts";
 import { type Check, type Instance, statusOf } from "./instance.ts";
-import type { NodeFacts, Roster } from "./node-list.ts";
+import type { NodeFacts, NodeList } from "./node-list.ts";
 import { arrayOf, type Listing, objectOf, wholeOf } from "./response-cache.ts";
 import { catalogView, checkView, healthView, nodeCheckView, nodeView, ownServiceView, serviceView } from "./views.ts";
 
 // The lists of Consul's API that clients can watch.
 
 /** A request for a list, with the instances that it is about. */
-export interface Asked {
+export interface ListRequest {
   /** What the path ends with: a service, a node or a state. */
   readonly name: string;
   readonly datacenter: string;
   readonly wantsPassing: boolean;
   readonly all: readonly Judged[];
   readonly index: number;
-  readonly roster: Pick<Roster, "of" | "inRegion">;
+  readonly roster: Pick<NodeList, "of" | "inRegion">;
 }
 
 export interface List {
   /** `service`: the instances of the service that the path names. `agent`: those of this node. */
   readonly of: "service" | "datacenter" | "agent";
-  make(asked: Asked): Listing;
+  make(asked: ListRequest): Listing;
 }
 
 const isPassing = ({ instance, isOwnerUp }: Judged): boolean => isOwnerUp && statusOf(instance) === "passing";
@@ -30,12 +30,12 @@ const instancesIn = (all: readonly Judged[]): Instance[] => all.map(({ instance 
 const checksIn = (all: readonly Judged[]): (readonly [Instance, Check])[] =>
   all.flatMap(({ instance }) => instance.checks.map((check) => [instance, check] as const));
 
-function healthOfService({ all, wantsPassing, roster }: Asked): Listing {
+function healthOfService({ all, wantsPassing, roster }: ListRequest): Listing {
   return arrayOf(wantsPassing ? all.filter(isPassing) : all, (one) => healthView(one, roster.of(one.instance.node)));
 }
 
 /** The nodes of the datacenter, and the owners of its instances. */
-function nodesOf({ all, datacenter, roster }: Asked): NodeFacts[] {
+function nodesOf({ all, datacenter, roster }: ListRequest): NodeFacts[] {
   const nodes = new Set([
     ...roster.inRegion(datacenter).map(({ node }) => node),
     ...all.map((one) => one.instance.node),
@@ -44,7 +44,7 @@ function nodesOf({ all, datacenter, roster }: Asked): NodeFacts[] {
 }
 
 /** The checks of nodes and of instances that have a state, or all for `any`. */
-function checksInState(asked: Asked, state: string, nodes = nodesOf(asked)): Listing {
+function checksInState(asked: ListRequest, state: string, nodes = nodesOf(asked)): Listing {
   const serving = new Set(asked.all.flatMap(({ instance, isOwnerUp }) => (isOwnerUp ? [instance.node] : [])));
   const isUp = ({ node, standing }: NodeFacts): boolean => standing === "up" || standing === "cut" || serving.has(node);
   const isAsked = (status: string): boolean => state === "any" || state === status;
@@ -57,11 +57,11 @@ function checksInState(asked: Asked, state: string, nodes = nodesOf(asked)): Lis
   return arrayOf([...ofNodes, ...ofInstances], (one) => (Array.isArray(one) ? checkView(one[0], one[1]) : one));
 }
 
-const ownedBy = ({ all, name }: Asked): Judged[] => all.filter(({ instance }) => instance.node === name);
-const namedNode = (asked: Asked): NodeFacts[] => nodesOf(asked).filter(({ node }) => node === asked.name);
+const ownedBy = ({ all, name }: ListRequest): Judged[] => all.filter(({ instance }) => instance.node === name);
+const namedNode = (asked: ListRequest): NodeFacts[] => nodesOf(asked).filter(({ node }) => node === asked.name);
 
 /** A node with its services; null for an unknown one. */
-function nodeWith(asked: Asked, servicesOf: (owned: readonly Instance[]) => Listing): Listing {
+function nodeWith(asked: ListRequest, servicesOf: (owned: readonly Instance[]) => Listing): Listing {
   const [[facts], owned] = [namedNode(asked), instancesIn(ownedBy(asked))];
   if (!facts) return wholeOf(null);
   const node = nodeView(facts, owned[0] ?? { nodeAddress: facts.address, datacenter: asked.datacenter });
@@ -74,7 +74,7 @@ function nodeWith(asked: Asked, servicesOf: (owned: readonly Instance[]) => List
 }
 
 /** Its items are the instances, because the tags of one service can be too many for a turn of the event loop. */
-function tagsByService({ all }: Asked): Listing {
+function tagsByService({ all }: ListRequest): Listing {
   const instances = [...groupBy(instancesIn(all), ({ name }) => name).values()].flat();
   /** By place: the tags that no earlier instance of the service has, and whether any tag comes before them. */
   const added: { readonly tags: readonly string[]; readonly follows: boolean }[] = [];
@@ -93,7 +93,7 @@ function tagsByService({ all }: Asked): Listing {
   return { open: "{", close: "}", length: instances.length, textAt, readCharsAt };
 }
 
-function members({ datacenter, roster }: Asked): Listing {
+function members({ datacenter, roster }: ListRequest): Listing {
   const nodes = roster.inRegion(datacenter).sort((a, b) => compareText(a.node, b.node));
   return arrayOf(nodes, (one) => nodeView(one, { nodeAddress: one.address, datacenter }));
 }

@@ -2,7 +2,7 @@ import { fromUtf8, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { splitHostPort } from "../../core/kernel/host-port.ts";
 import { type GatewayParts, inBackground } from "../gateway/gateway.ts";
 import type { Elsewhere } from "../gateway/rpc.ts";
-import { type Standing, Standings } from "./node-liveness.ts";
+import { type Liveness, NodeLiveness } from "./node-liveness.ts";
 
 /** Asks a node whether it runs checks. Earlier versions take it for an order about an id that no instance has, and refuse it. */
 export const RUNS_CHECKS = 'checks/{"deregister":""}';
@@ -17,7 +17,7 @@ export interface NodeFacts {
   readonly region: string | null;
   /** Empty if gossip hasn't told it. */
   readonly address: string;
-  readonly standing: Standing;
+  readonly standing: Liveness;
   /** True if the cluster has agreed that the node is no member any more. */
   readonly isRemoved: boolean;
   /** Since when (monotonic) the node is neither a member nor alive, like the nodes of a cluster whose backup was restored here. */
@@ -30,10 +30,10 @@ export interface NodeFacts {
 const COMPARED = ["region", "address", "standing", "isRemoved", "strangerSinceMs", "joinedMs"] as const;
 
 /** The facts about nodes that answers show. They change only in `look`, so that no answer changes without its index. */
-export class Roster {
+export class NodeList {
   readonly #parts: GatewayParts;
   readonly #elsewhere: Elsewhere;
-  readonly #standings: Standings;
+  readonly #standings: NodeLiveness;
   readonly #facts = new Map<string, NodeFacts>();
   /** Nodes that have said that their port for Consul is off. Nobody runs the checks of their instances. */
   readonly #withoutChecks = new Set<string>();
@@ -44,7 +44,7 @@ export class Roster {
   constructor(parts: GatewayParts, elsewhere: Elsewhere) {
     this.#parts = parts;
     this.#elsewhere = elsewhere;
-    this.#standings = new Standings(parts.replica.region);
+    this.#standings = new NodeLiveness(parts.replica.region);
   }
 
   get runsChecks(): boolean {
@@ -120,7 +120,7 @@ export class Roster {
     };
   }
 
-  #standingOf(node: string): Standing | undefined {
+  #standingOf(node: string): Liveness | undefined {
     if (node === this.#parts.replica.node) return this.runsChecks ? "up" : "down";
     return this.#withoutChecks.has(node) ? "down" : this.#standings.of(node);
   }

@@ -2,7 +2,7 @@
 
 /** `up`: reachable. `down`: unreachable, while others that would be cut off with it can be reached. `doubtful`: unreachable in this node's
  *  region, but perhaps this node is the one that is cut off. `cut`: its whole region is unreachable, so its last word stands. */
-export type Standing = "up" | "down" | "doubtful" | "cut";
+export type Liveness = "up" | "down" | "doubtful" | "cut";
 
 export interface Sighting {
   readonly node: string;
@@ -19,11 +19,11 @@ const SETTLING_MS = 15_000;
 interface Known extends Sighting {
   /** Since when `isReached` has its value. */
   readonly sinceMs: number;
-  standing: Standing;
+  standing: Liveness;
 }
 
 /** Tells a dead node from a cut, by what this node sees of all others. */
-export class Standings {
+export class NodeLiveness {
   readonly #region: string;
   #known = new Map<string, Known>();
 
@@ -32,7 +32,7 @@ export class Standings {
   }
 
   /** Undefined for this node itself, and for nodes that own no data. */
-  of(node: string): Standing | undefined {
+  of(node: string): Liveness | undefined {
     return this.#known.get(node)?.standing;
   }
 
@@ -57,7 +57,7 @@ export class Standings {
     return [...nodes].filter((node) => before.get(node)?.standing !== this.of(node));
   }
 
-  #judge(lost: Known, all: readonly Known[]): Standing {
+  #judge(lost: Known, all: readonly Known[]): Liveness {
     const witnesses = all.filter(({ isReached, heardMs, sinceMs }) => {
       if (!isReached || heardMs === null || heardMs <= lost.sinceMs) return false;
       return sinceMs < lost.sinceMs || heardMs - sinceMs >= SETTLING_MS;

@@ -82,12 +82,13 @@ export class Probes {
     });
     for (let [url, redirects] = [new URL(target), 0]; redirects <= REDIRECTS_MAX; redirects++) {
       const { status, location } = await network.httpGet({
-        ...{
-          secure: url.protocol === "https:",
-          server: { host: ip, port: portOf(url) },
-          path: url.pathname + url.search,
-        },
-        ...{ headers: { host: url.host, "user-agent": "Consul Health Check" }, bodyBytesMax: null, method, signal },
+        secure: url.protocol === "https:",
+        server: { host: ip, port: portOf(url) },
+        path: url.pathname + url.search,
+        headers: { host: url.host, "user-agent": "Consul Health Check" },
+        bodyBytesMax: null,
+        method,
+        signal,
         // In whole seconds, so that the output of a check that times out stays the same.
         timeoutMs: Math.min(check.timeoutMs, 1_000 * Math.max(1, Math.ceil((untilMs - clock.monotonicMs()) / 1_000))),
       });

@@ -7,10 +7,10 @@ import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import type { HttpRequest } from "../listener/request.ts";
 import { type Judged, judged, withTags } from "./catalog.ts";
-import type { Directory, Subject } from "./catalog-sync.ts";
+import type { CatalogSync, Subject } from "./catalog-sync.ts";
 import { LISTS, type List } from "./lists.ts";
 import { notOffered } from "./registration.ts";
-import { Answers, headersOf } from "./response-cache.ts";
+import { headersOf, ResponseCache } from "./response-cache.ts";
 import { ownServiceView } from "./views.ts";
 
 const WAIT_MS = 300_000;
@@ -31,13 +31,13 @@ const jsonAnswer = (value: unknown): BufferedResponse => ({
 /** Answers the GET requests of Consul's clients. */
 export class ConsulReads {
   readonly #parts: GatewayParts;
-  readonly #directory: Directory;
-  readonly #answers: Answers;
+  readonly #directory: CatalogSync;
+  readonly #answers: ResponseCache;
 
-  constructor(parts: GatewayParts, directory: Directory) {
+  constructor(parts: GatewayParts, directory: CatalogSync) {
     this.#parts = parts;
     this.#directory = directory;
-    this.#answers = new Answers(parts.env);
+    this.#answers = new ResponseCache(parts.env);
   }
 
   /** Null if there is no such call.
@@ -124,8 +124,12 @@ export class ConsulReads {
       return { Name: id, Addr, Port, Tags, Status: MEMBER_STATUS[state] };
     });
     const Config = {
-      ...{ Datacenter: region, NodeName: node, NodeID: roster.of(node).uuid },
-      ...{ Revision: "", Server: true, Version: version },
+      Datacenter: region,
+      NodeName: node,
+      NodeID: roster.of(node).uuid,
+      Revision: "",
+      Server: true,
+      Version: version,
     };
     const Stats = { build: { version } };
     const answers: Readonly<Record<string, unknown>> = {

@@ -32,23 +32,29 @@ const TAGS_MAX = { count: 128, chars: 16_384 } as const;
 
 /** Ignoring these would make a check pass that should fail, or send traffic past a proxy. */
 const NOT_OFFERED = new Set([
-  ...[
-    "kind",
-    "proxy",
-    "connect",
-    "script",
-    "args",
-    "scriptargs",
-    "dockercontainerid",
-    "grpc",
-    "h2ping",
-    "udp",
-    "osservice",
-    "socketpath",
-    "ports",
-  ],
-  ...["aliasservice", "aliasnode", "header", "body", "tlsskipverify", "tlsservername", "tcpusetls"],
-  ...["successbeforepassing", "failuresbeforewarning", "failuresbeforecritical"],
+  "kind",
+  "proxy",
+  "connect",
+  "script",
+  "args",
+  "scriptargs",
+  "dockercontainerid",
+  "grpc",
+  "h2ping",
+  "udp",
+  "osservice",
+  "socketpath",
+  "ports",
+  "aliasservice",
+  "aliasnode",
+  "header",
+  "body",
+  "tlsskipverify",
+  "tlsservername",
+  "tcpusetls",
+  "successbeforepassing",
+  "failuresbeforewarning",
+  "failuresbeforecritical",
 ]);
 
 /** Fields of Consul that change nothing here. Its clients also send a check's `ID` and `ServiceID`, which it doesn't use. */
@@ -158,8 +164,17 @@ export function registrationOf(json: unknown): Registration {
     throw new InputError("bad-service", `a service has at most ${CHECKS_MAX} checks, each with an id of its own`);
   if (checks.some(isMaintenance)) throw new InputError("bad-service", "this CheckID is kept for maintenance");
   return {
-    ...{ name, id, address, port, tags, meta, checks, weight: weights?.passing ?? 1, warningWeight: weights?.warning },
-    ...{ taggedAddresses: body.taggedaddresses, tagOverride: body.enabletagoverride },
+    name,
+    id,
+    address,
+    port,
+    tags,
+    meta,
+    checks,
+    weight: weights?.passing ?? 1,
+    warningWeight: weights?.warning,
+    taggedAddresses: body.taggedaddresses,
+    tagOverride: body.enabletagoverride,
   };
 }
 
@@ -179,9 +194,17 @@ function checkOf(asked: z.output<typeof checkSchema>, service: string, usualId: 
   if (timeoutMs > TIMEOUT_MS_MAX) throw new InputError("bad-service", "a Timeout is 24h at most");
   const removeAfter = asked.deregistercriticalserviceafter;
   return {
-    ...{ id, name, notes, status, everyMs, output: "", permit: "", target: http ?? tcp ?? "" },
+    id,
+    name,
+    notes,
+    status,
+    everyMs,
+    output: "",
+    permit: "",
+    target: http ?? tcp ?? "",
     kind: http !== undefined ? "http" : tcp !== undefined ? "tcp" : "ttl",
-    ...{ method: asked.method === "HEAD" ? "HEAD" : undefined, disableRedirects: asked.disableredirects },
+    method: asked.method === "HEAD" ? "HEAD" : undefined,
+    disableRedirects: asked.disableredirects,
     timeoutMs,
     removeAfterMs: msOf(removeAfter ?? 0) || null,
   };

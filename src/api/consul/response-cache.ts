@@ -68,7 +68,7 @@ interface Slice {
 
 /** Makes an answer once for all clients that ask the same, and sends it in slices that they share. So no turn of the event loop encodes a
  *  whole list, and a client that doesn't read holds one slice. */
-export class Answers {
+export class ResponseCache {
   /** A listing is kept while both its question and its list are. So the instances of an outdated list don't stay in memory. */
   readonly #listings = new WeakMap<Found["listed"], WeakMap<object, Shared>>();
   readonly #questions = new LruMap<string, object>(ITEMS_MAX);

@@ -1,14 +1,14 @@
 import type { Closer } from "../../storage/close-all.ts";
 import { type Gateway, type GatewayParts, inBackground } from "../gateway/gateway.ts";
-import { openPort, textAnswer } from "../listener/gateway-port.ts";
 import { type Answerer, Elsewhere } from "../gateway/rpc.ts";
+import { openPort, textAnswer } from "../listener/gateway-port.ts";
 import { Agent } from "./agent.ts";
-import { type Order, Orders } from "./agent-routing.ts";
+import { type AgentCommand, AgentRouter } from "./agent-routing.ts";
 import { judged } from "./catalog.ts";
-import { Directory, type Subject } from "./catalog-sync.ts";
+import { CatalogSync, type Subject } from "./catalog-sync.ts";
 import { Dns } from "./dns.ts";
-import { Checker } from "./health-checks.ts";
-import { Consul } from "./http-api.ts";
+import { HealthChecks } from "./health-checks.ts";
+import { ConsulHttpApi } from "./http-api.ts";
 import { addressOf, type Check, isMaintenance, statusOf } from "./instance.ts";
 import { RUNS_CHECKS } from "./node-list.ts";
 import { Probes } from "./probes.ts";
@@ -38,14 +38,14 @@ function outputOf(check: Check): string {
 export class Services implements Gateway {
   readonly #parts: GatewayParts;
   readonly #elsewhere: Elsewhere;
-  readonly #directory: Directory;
+  readonly #directory: CatalogSync;
   /** Absent while this node takes no registrations. */
-  #orders: Orders | undefined;
+  #orders: AgentRouter | undefined;
 
   constructor(parts: GatewayParts) {
     this.#parts = parts;
     this.#elsewhere = new Elsewhere(parts, "services");
-    this.#directory = new Directory(parts, this.#elsewhere);
+    this.#directory = new CatalogSync(parts, this.#elsewhere);
   }
 
   async open(closers: Closer[]): Promise<Record<string, string>> {
@@ -56,9 +56,9 @@ export class Services implements Gateway {
     if (dns) await new Dns(parts, directory).open(dns, closers);
     if (consul) {
       const [agent, probes] = [new Agent(parts, directory), new Probes(parts)];
-      const orders = new Orders(agent, directory, this.#elsewhere, replica.region);
-      const port = await openPort(parts, consul, new Consul({ ...parts, directory, agent, orders, probes }));
-      const checker = new Checker(parts, directory, agent, probes);
+      const orders = new AgentRouter(agent, directory, this.#elsewhere, replica.region);
+      const port = await openPort(parts, consul, new ConsulHttpApi({ ...parts, directory, agent, orders, probes }));
+      const checker = new HealthChecks(parts, directory, agent, probes);
       checker.start();
       this.#orders = orders;
       closers.push(() => {
@@ -80,7 +80,7 @@ export class Services implements Gateway {
       const text = await this.#directory.textForOthers(asked as Subject);
       return text === null ? null : textAnswer(200, text);
     }
-    return (await this.#orders?.take(asked as Order, headers)) ?? textAnswer(503, "this node runs no checks");
+    return (await this.#orders?.take(asked as AgentCommand, headers)) ?? textAnswer(503, "this node runs no checks");
   };
 
   /** The instances of all datacenters, for operators. */
@@ -90,7 +90,13 @@ export class Services implements Gateway {
     return judged(listed).map(({ instance, isOwnerUp }) => {
       const { name: service, id, datacenter, node, port, tags } = instance;
       return {
-        ...{ service, id, datacenter, node, address: addressOf(instance), port, tags },
+        service,
+        id,
+        datacenter,
+        node,
+        address: addressOf(instance),
+        port,
+        tags,
         status: isOwnerUp ? statusOf(instance) : "critical",
         nodeIs: standings.get(instance) ?? "up",
         checks: instance.checks.map((one) => ({

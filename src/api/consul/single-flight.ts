@@ -4,7 +4,7 @@ interface Line<T> {
 }
 
 /** Lets callers with the same question share the work. Each gets the result of a run that began after its call, so no result is too old. */
-export class SharedRuns<T> {
+export class SingleFlight<T> {
   readonly #lines = new Map<string, Line<T>>();
 
   run(question: string, work: () => Promise<T>): Promise<T> {

@@ -26,7 +26,10 @@ function taggedByFamily<T>(address: string, value: T): Record<string, T> {
 
 export function nodeView({ node, uuid, joinedMs, changedMs }: NodeFacts, { nodeAddress, datacenter }: Site): Json {
   return {
-    ...{ ID: uuid, Node: node, Address: nodeAddress, Datacenter: datacenter },
+    ID: uuid,
+    Node: node,
+    Address: nodeAddress,
+    Datacenter: datacenter,
     TaggedAddresses: { lan: nodeAddress, wan: nodeAddress, ...taggedByFamily(nodeAddress, nodeAddress) },
     Meta: {},
     ...indexes(joinedMs, changedMs),
@@ -42,7 +45,12 @@ export function ownServiceView(instance: Instance): Json {
     ...Object.fromEntries(own.map(([tag, one]) => [tag, { Address: one.address, Port: one.port }])),
   };
   return {
-    ...{ ID: id, Service: name, Tags: tags, Meta: meta, Address: address, Port: port },
+    ID: id,
+    Service: name,
+    Tags: tags,
+    Meta: meta,
+    Address: address,
+    Port: port,
     ...(Object.keys(tagged).length > 0 && { TaggedAddresses: tagged }),
     Weights: { Passing: weight, Warning: warningWeight },
     EnableTagOverride: tagOverride,
@@ -61,18 +69,34 @@ export function checkView(instance: Instance, check: Check): Json {
   const { id, name, status, notes, output, kind, changedMs = 0 } = check;
   const { registeredMs, createdMs = registeredMs } = instance;
   return {
-    ...{ Node: instance.node, CheckID: id, Name: name, Status: status, Notes: notes, Output: output },
-    ...{ ServiceID: instance.id, ServiceName: instance.name, ServiceTags: instance.tags },
-    ...{ Type: isMaintenance(check) ? "maintenance" : kind, Definition: {} },
+    Node: instance.node,
+    CheckID: id,
+    Name: name,
+    Status: status,
+    Notes: notes,
+    Output: output,
+    ServiceID: instance.id,
+    ServiceName: instance.name,
+    ServiceTags: instance.tags,
+    Type: isMaintenance(check) ? "maintenance" : kind,
+    Definition: {},
     ...indexes(createdMs, Math.max(registeredMs, changedMs)),
   };
 }
 
 export function nodeCheckView({ node, joinedMs, changedMs }: NodeFacts, isUp: boolean): Json {
   return {
-    ...{ Node: node, CheckID: "serfHealth", Name: "Serf Health Status", Status: isUp ? "passing" : "critical" },
-    ...{ Notes: "", Output: isUp ? "Agent alive and reachable" : "Agent not live or unreachable" },
-    ...{ ServiceID: "", ServiceName: "", ServiceTags: [], Type: "", Definition: {} },
+    Node: node,
+    CheckID: "serfHealth",
+    Name: "Serf Health Status",
+    Status: isUp ? "passing" : "critical",
+    Notes: "",
+    Output: isUp ? "Agent alive and reachable" : "Agent not live or unreachable",
+    ServiceID: "",
+    ServiceName: "",
+    ServiceTags: [],
+    Type: "",
+    Definition: {},
     ...indexes(joinedMs, changedMs),
   };
 }

@@ -1,6 +1,6 @@
 import { Decoder, Encoder } from "cbor-x";
 import { z } from "zod";
-import { STOP_EARLY } from "../../core/kernel/abort-early.ts";
+import { ABORT_EARLY } from "../../core/kernel/abort-early.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import type { ShardSockets } from "../../db/documents/client-lanes.ts";
 import type { Caller, Hub, Relay, Room, Viewer } from "../../db/documents/documents.ts";
@@ -296,7 +296,7 @@ function decode(received: Uint8Array): unknown {
 }
 
 function parse<T>(schema: z.ZodType<T>, body: unknown): T {
-  const result = schema.safeParse(body, STOP_EARLY);
+  const result = schema.safeParse(body, ABORT_EARLY);
   if (result.success) return result.data;
   throw new InputError("bad-message", "this is no message of automerge-repo's protocol");
 }

@@ -1,7 +1,7 @@
 import { createDecoder, readVarUint, readVarUint8Array } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeVarUint, writeVarUint8Array } from "lib0/encoding";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { Caller, Hub, Room, Seat, Viewer } from "../../db/documents/documents.ts";
+import type { Caller, Hub, HubSession, Room, Viewer } from "../../db/documents/documents.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Begun } from "./queue.ts";
 import { lacksBase } from "./refusals.ts";
@@ -25,7 +25,7 @@ export interface VisitHandlers {
 /** One client that has one document open. */
 export class Visit implements Viewer {
   readonly #room: Room;
-  readonly #seat: Seat;
+  readonly #seat: HubSession;
   readonly #caller: Caller;
   readonly #handlers: VisitHandlers;
   readonly #leave: () => void;

@@ -1,9 +1,9 @@
 import type { Database } from "../../db/database.ts";
 import type { DatabaseDeps } from "../../db/deps.ts";
-import { isPassing } from "../../db/records/rows.ts";
+import { isTransient } from "../../db/records/rows.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import type { Closer } from "../../storage/close-all.ts";
 import type { Access } from "../../security/auth/access.ts";
+import type { Closer } from "../../storage/close-all.ts";
 import type { Credentials } from "../listener/credentials.ts";
 import type { PortParts } from "../listener/gateway-port.ts";
 import type { Answerer, Peers } from "./rpc.ts";
@@ -41,7 +41,7 @@ export interface Gateway {
 /** Runs work that no client waits for, and that is done again later if it fails now. */
 export function inBackground({ log }: Pick<Env, "log">, event: string, work: Promise<unknown>): void {
   void work.catch((error: unknown) => {
-    if (!isPassing(error)) throw error;
+    if (!isTransient(error)) throw error;
     log.warn(event, { reason: error.message });
   });
 }

@@ -1,5 +1,5 @@
 import { rfc3339 } from "../../db/values/rfc3339.ts";
-import type { Condition, Load, ReplicaStatus } from "../../replica/api.ts";
+import type { HealthReport, Load, ReplicaStatus } from "../../replica/api.ts";
 import type { Owner } from "../../replica/types/replica-set.ts";
 import { differingVoters } from "../../runtime/config/election.ts";
 import type { Principal } from "../../security/auth/principal.ts";
@@ -68,7 +68,7 @@ export async function checksOf(api: HttpDeps, status: ReplicaStatus, reader?: Pr
 }
 
 /** The condition that this node reports to the others. */
-export function conditionOf(api: HttpDeps, loadOf: (status: ReplicaStatus) => Load): Condition {
+export function conditionOf(api: HttpDeps, loadOf: (status: ReplicaStatus) => Load): HealthReport {
   const status = api.replica.status();
   const checks = Object.entries(CHECKS).flatMap(([name, check]) => {
     const finding = check.isOwn ? check.look(api, status, () => false) : null;

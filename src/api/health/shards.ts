@@ -1,5 +1,5 @@
 import { type Advice, adviceFor } from "../../cluster/placement/balancer/capacity-advice.ts";
-import { allStandings, type ReportOf, type Standing } from "../../cluster/placement/load/shard-health.ts";
+import { allShardHealth, type ReportOf, type ShardHealth } from "../../cluster/placement/load/shard-health.ts";
 import type { View } from "../../db/values/json.ts";
 import type { HttpDeps } from "../http/deps.ts";
 import type { HomeFigures } from "../metrics/sources.ts";
@@ -21,16 +21,16 @@ export function replicasOf({ replica, placement }: Pick<HttpDeps, "replica" | "p
   return [replica, ...served.map((held) => held.replica)];
 }
 
-export function standingsAt(deps: Deps): Standing[] {
+export function standingsAt(deps: Deps): ShardHealth[] {
   const { state } = deps.plane;
-  return state ? allStandings(state, reportsAt(deps)) : [];
+  return state ? allShardHealth(state, reportsAt(deps)) : [];
 }
 
 /** What the homes need from an operator soon.
  *  @param only one home; by default all */
 export function adviceAt(deps: Deps, only?: string): readonly string[] {
   const isMeant = ({ home }: { home: string }): boolean => only === undefined || home === only;
-  const isShort = ({ shard, ready, wanted }: Standing): boolean => isMeant(shard) && ready.length < wanted;
+  const isShort = ({ shard, ready, wanted }: ShardHealth): boolean => isMeant(shard) && ready.length < wanted;
   const paused = isRebalancingPaused(deps) && standingsAt(deps).some(isShort) ? [REBALANCING_PAUSED] : [];
   const needed = neededAt(deps).filter(isMeant);
   return [...paused, ...needed.map(({ message }) => message)];
@@ -47,7 +47,11 @@ export function homeFigures(deps: Deps): HomeFigures | undefined {
   const { shards } = placement;
   const { changing = 0, shortOfCopies = 0 } = shardsSummary(deps) ?? {};
   return {
-    ...{ changing, shortOfCopies, writes: shards.writes, held: shards.all.length, notReady: shards.notReady().length },
+    changing,
+    shortOfCopies,
+    writes: shards.writes,
+    held: shards.all.length,
+    notReady: shards.notReady().length,
     replicas: shards.all.map(({ replica }) => replica),
     needingNodes: new Set(neededAt(deps).map(({ home }) => home)).size,
   };
@@ -59,7 +63,7 @@ type Summary = Record<"homes" | "shards" | "records" | "changing" | "shortOfCopi
 export function shardsSummary(deps: Deps): Summary | undefined {
   const all = standingsAt(deps);
   if (all.length === 0) return undefined;
-  const counted = (isSo: (one: Standing) => boolean): number => all.filter(isSo).length;
+  const counted = (isSo: (one: ShardHealth) => boolean): number => all.filter(isSo).length;
   return {
     homes: deps.plane.state?.homes.size ?? 0,
     shards: all.length,
@@ -71,7 +75,7 @@ export function shardsSummary(deps: Deps): Summary | undefined {
 }
 
 /** The holders' reports are some seconds old, but this node knows its own digest. */
-function isSameNow({ placement }: Deps, { shard, holders, isSame }: Standing): boolean {
+function isSameNow({ placement }: Deps, { shard, holders, isSame }: ShardHealth): boolean {
   const held = placement?.shards.find(shard.number);
   if (isSame !== true || !held?.isServing) return isSame === true;
   const told = placement?.reports.of(holders.holds[0] ?? "")?.shards.get(shard.number);
@@ -110,7 +114,7 @@ export function shardsFinding({ placement, plane }: Deps): Finding | null {
 export function homesFinding(deps: Deps): Finding | null {
   const all = standingsAt(deps);
   if (all.length === 0) return null;
-  const names = (isSo: (one: Standing) => boolean): string[] => all.filter(isSo).map(({ shard }) => shard.name);
+  const names = (isSo: (one: ShardHealth) => boolean): string[] => all.filter(isSo).map(({ shard }) => shard.name);
   const none = names(({ ready }) => ready.length === 0);
   const short = names(({ ready, wanted }) => ready.length > 0 && ready.length < wanted);
   const wrong = [

@@ -1,6 +1,6 @@
 import { bigEndian } from "../../core/kernel/binary-cursor.ts";
 import { fromBase64, toBase64 } from "../../core/kernel/bytes.ts";
-import { SavedText } from "../../core/kernel/text-encoding.ts";
+import { TextTranscoder } from "../../core/kernel/text-encoding.ts";
 import { malformed } from "./packets.ts";
 import { atOnce, type Steps, slicesOf, TURN_BYTES } from "./throttle.ts";
 
@@ -20,7 +20,7 @@ export function* unarmoring(file: Uint8Array): Steps<Uint8Array> {
   const [first = 0, second = 0] = file;
   const hasMark = (first === 0xef && second === 0xbb) || first + second === 0xff + 0xfe;
   if (first >= 0x80 && !hasMark) return file;
-  const [saved, decoder, blocks] = [new SavedText(), new TextDecoder(), new Blocks(file.length)];
+  const [saved, decoder, blocks] = [new TextTranscoder(), new TextDecoder(), new Blocks(file.length)];
   let rest = "";
   for (const slice of slicesOf(file)) {
     yield slice.length;

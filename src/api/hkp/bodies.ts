@@ -4,7 +4,7 @@ import { arrived, type BodyLimit, checkEncoding, mediaType, readBody } from "../
 import type { HttpRequest } from "../listener/request.ts";
 import { secretSent, unarmoring } from "./armor.ts";
 import { malformed, packetsOf, TAG } from "./packets.ts";
-import { type Pace, type Steps, TURN_BYTES } from "./throttle.ts";
+import { type Steps, type Throttle, TURN_BYTES } from "./throttle.ts";
 
 // Reads the bodies of requests. Nothing here keeps an object for each line, field or packet, because a body may have millions.
 
@@ -19,7 +19,7 @@ export async function packetBytesIn(
   call: HttpRequest,
   field: string,
   limit: BodyLimit,
-  pace: Pace,
+  pace: Throttle,
 ): Promise<Uint8Array> {
   const body = await bodyOf(call, limit, pace);
   // curl calls every body a form.
@@ -32,7 +32,7 @@ export async function packetBytesIn(
 const COPY_SHARE = 1 / 16;
 
 /** Like `readBody`, which would copy the whole body in the turn in which it ends. */
-async function bodyOf(call: HttpRequest, limit: BodyLimit, pace: Pace): Promise<Uint8Array> {
+async function bodyOf(call: HttpRequest, limit: BodyLimit, pace: Throttle): Promise<Uint8Array> {
   const length = Number(call.headers.get("content-length") ?? limit.bytes);
   const stream = !call.body && length > TURN_BYTES && length <= limit.bytes && call.source?.body;
   if (!stream) return readBody(call, limit);

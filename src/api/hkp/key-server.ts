@@ -7,10 +7,10 @@ import type { Cryptography } from "../../runtime/env/cryptography.ts";
 import type { BufferedResponse, Timer } from "../../runtime/env/env.ts";
 import { ANONYMOUS, Principal } from "../../security/auth/principal.ts";
 import type { Closer } from "../../storage/close-all.ts";
-import { Turns } from "../../storage/mutex.ts";
+import { Mutex } from "../../storage/mutex.ts";
 import { type Gateway, type GatewayParts, inBackground } from "../gateway/gateway.ts";
-import { openPort, textAnswer } from "../listener/gateway-port.ts";
 import { type Answerer, Elsewhere } from "../gateway/rpc.ts";
+import { openPort, textAnswer } from "../listener/gateway-port.ts";
 import { type HttpRequest, parseQuery } from "../listener/request.ts";
 import { noteAct } from "../listener/responses.ts";
 import { packetBytesIn, SIGNATURE } from "./bodies.ts";
@@ -19,7 +19,7 @@ import { BUCKET } from "./layout.ts";
 import { type Lookup, Lookups, lookupOf } from "./lookups.ts";
 import { malformed, packetsOf, TAG } from "./packets.ts";
 import { searchOf } from "./search.ts";
-import { Pace } from "./throttle.ts";
+import { Throttle } from "./throttle.ts";
 import { Uploads } from "./uploads.ts";
 import { unlessMalformed } from "./validation.ts";
 
@@ -33,7 +33,7 @@ export const SWEEP_EVERY_MS = 600_000;
 /** An OpenPGP key server, for gpg and other clients of HKP (docs/protocols/key-server.md). */
 export class KeyServer implements Gateway {
   readonly #parts: GatewayParts;
-  readonly #pace: Pace;
+  readonly #pace: Throttle;
   readonly #keyring: Keyring;
   readonly #lookups: Lookups;
   readonly #uploads: Uploads;
@@ -45,12 +45,12 @@ export class KeyServer implements Gateway {
     const { db, env } = parts;
     this.#parts = parts;
     // One signature at a time: the store needs the other threads.
-    const turns = new Turns();
+    const turns = new Mutex();
     const cryptography: Cryptography = {
       ...env.cryptography,
       verify: (signed) => turns.run(() => env.cryptography.verify(signed)),
     };
-    this.#pace = new Pace(() => new Promise((resolve) => env.timers.soon(resolve)));
+    this.#pace = new Throttle(() => new Promise((resolve) => env.timers.soon(resolve)));
     this.#keyring = new Keyring(db.routedRows, { cryptography, pace: this.#pace });
     this.#lookups = new Lookups(env, this.#keyring, this.#pace);
     this.#uploads = new Uploads(parts, this.#keyring, this.#pace);

@@ -11,7 +11,7 @@ import { encodePacket, malformed, type Packet, packetsOf, TAG } from "./packets.
 import { addressIn, matches, nameIn, type Search, TERMS_MAX, termOf, termsOf } from "./search.ts";
 import { REVOCATIONS, readSignature, TYPE } from "./signatures.ts";
 import { TURN_BYTES } from "./throttle.ts";
-import { fits, isSignedBy, tooLarge, Vetting, type VettingParts } from "./validation.ts";
+import { fits, isSignedBy, tooLarge, Validation, type ValidationParts } from "./validation.ts";
 
 /** A search reads so many certificates, and returns so many. */
 const CANDIDATES_MAX = 1_000;
@@ -31,9 +31,9 @@ export interface Added {
 /** The certificates of the cluster, in ordinary records. */
 export class Keyring {
   readonly #records: RoutedRows;
-  readonly #parts: VettingParts;
+  readonly #parts: ValidationParts;
 
-  constructor(records: RoutedRows, parts: VettingParts) {
+  constructor(records: RoutedRows, parts: ValidationParts) {
     this.#records = records;
     this.#parts = parts;
   }
@@ -111,7 +111,7 @@ export class Keyring {
       throw new ProblemError("forgotten", `${fingerprint} was forgotten here, and is not taken again`, { status: 410 });
     const row = await this.#rowOf(fingerprint);
     const stored = await this.#certificateIn(row);
-    const vetting = new Vetting(this.#parts, key, stored);
+    const vetting = new Validation(this.#parts, key, stored);
     await vetting.take(primary === first ? sent : concatBytes([encodePacket(primary), sent]));
     const { whole, added, leftOut } = vetting;
     if (whole.size === 0) throw malformed(`${fingerprint} has no signature of its own key that this server can verify`);

@@ -1,4 +1,4 @@
-import { bigEndian, Cursor } from "../../core/kernel/binary-cursor.ts";
+import { BinaryCursor, bigEndian } from "../../core/kernel/binary-cursor.ts";
 import { concatBytes, fromHex, toHex } from "../../core/kernel/bytes.ts";
 import { type Cryptography, hashOf } from "../../runtime/env/cryptography.ts";
 import { bitsOf, malformed, numberAt } from "./packets.ts";
@@ -32,7 +32,7 @@ const EXPONENT_BITS_MAX = 64;
 
 /** Throws InputError. */
 export function readKey(hashing: Hashing, body: Uint8Array): PublicKey {
-  const cursor = new Cursor(body, "a key");
+  const cursor = new BinaryCursor(body, "a key");
   const version = cursor.uint(1);
   if (version !== 4 && version !== 6) throw malformed(`keys of version ${version} are not taken, only of 4 and 6`);
   const [madeSeconds, algorithm] = [cursor.uint(4), cursor.uint(1)];
@@ -57,7 +57,7 @@ const OID = {
 };
 const LEGACY_ED25519 = "2b06010401da470f01";
 
-function signingKeyAt(cursor: Cursor, algorithm: number): SigningKey | null {
+function signingKeyAt(cursor: BinaryCursor, algorithm: number): SigningKey | null {
   if (algorithm === 1 || algorithm === 3) {
     const [n, e] = [numberAt(cursor), numberAt(cursor)];
     if (bitsOf(n) > NUMBER_BITS_MAX || bitsOf(e) > EXPONENT_BITS_MAX) return null;

@@ -2,7 +2,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
-import { Slots } from "../../storage/mutex.ts";
+import { Semaphore } from "../../storage/mutex.ts";
 import { PLAIN_HEADERS, textAnswer } from "../listener/gateway-port.ts";
 import { type HttpRequest, parseQuery, percentDecode } from "../listener/request.ts";
 import { armoring } from "./armor.ts";
@@ -10,7 +10,7 @@ import { encodeCertificate, PRIMARY } from "./certificate.ts";
 import type { Keyring, ShownNames } from "./keyring.ts";
 import { listingOf } from "./listing.ts";
 import { identityOf, type Search, searchOf } from "./search.ts";
-import type { Pace } from "./throttle.ts";
+import type { Throttle } from "./throttle.ts";
 
 /** A request for certificates. It travels as JSON to a node that is ready. */
 export interface Lookup {
@@ -50,10 +50,10 @@ const LOOKUPS_MAX = 8;
 export class Lookups {
   readonly #env: Pick<Env, "cryptography" | "clock">;
   readonly #keyring: Keyring;
-  readonly #pace: Pace;
-  readonly #slots = new Slots(LOOKUPS_MAX);
+  readonly #pace: Throttle;
+  readonly #slots = new Semaphore(LOOKUPS_MAX);
 
-  constructor(env: Pick<Env, "cryptography" | "clock">, keyring: Keyring, pace: Pace) {
+  constructor(env: Pick<Env, "cryptography" | "clock">, keyring: Keyring, pace: Throttle) {
     this.#env = env;
     this.#keyring = keyring;
     this.#pace = pace;

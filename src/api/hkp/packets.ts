@@ -1,5 +1,5 @@
 import { InputError } from "../../core/kernel/assert.ts";
-import { bigEndian, Cursor } from "../../core/kernel/binary-cursor.ts";
+import { BinaryCursor, bigEndian } from "../../core/kernel/binary-cursor.ts";
 import { concatBytes } from "../../core/kernel/bytes.ts";
 
 // The framing of OpenPGP (RFC 9580, section 4).
@@ -17,7 +17,7 @@ export function malformed(why: string): InputError {
 
 /** Throws InputError when it comes to bytes that are no packet. */
 export function* packetsOf(bytes: Uint8Array): Generator<Packet> {
-  for (const cursor = new Cursor(bytes, "an OpenPGP packet"); cursor.left > 0; ) {
+  for (const cursor = new BinaryCursor(bytes, "an OpenPGP packet"); cursor.left > 0; ) {
     const head = cursor.uint(1);
     if ((head & 0x80) === 0) throw malformed(`there is no OpenPGP packet at byte ${cursor.at - 1}`);
     const isLegacy = (head & 0x40) === 0;
@@ -28,13 +28,13 @@ export function* packetsOf(bytes: Uint8Array): Generator<Packet> {
 
 const OPEN_LENGTH = "a packet doesn't say its length: this is a message, and no certificate";
 
-function legacyLength(cursor: Cursor, kind: number): number {
+function legacyLength(cursor: BinaryCursor, kind: number): number {
   if (kind === 3) throw malformed(OPEN_LENGTH);
   return cursor.uint(2 ** kind);
 }
 
 /** @param partialFrom first bytes from this one on mean a partial length, which subpackets don't have */
-export function lengthAt(cursor: Cursor, partialFrom = 255): number {
+export function lengthAt(cursor: BinaryCursor, partialFrom = 255): number {
   const first = cursor.uint(1);
   if (first < 192) return first;
   if (first === 255) return cursor.uint(4);
@@ -55,7 +55,7 @@ export function encodePacket({ tag, body }: Packet): Uint8Array {
 }
 
 /** Reads an integer of many bytes, and leaves out zeros at its beginning. */
-export function numberAt(cursor: Cursor): Uint8Array {
+export function numberAt(cursor: BinaryCursor): Uint8Array {
   const bytes = cursor.take(Math.ceil(cursor.uint(2) / 8));
   const first = bytes.findIndex((byte) => byte !== 0);
   return bytes.subarray(first < 0 ? bytes.length : first);

@@ -1,5 +1,5 @@
 import { InputError } from "../../core/kernel/assert.ts";
-import { bigEndian, Cursor } from "../../core/kernel/binary-cursor.ts";
+import { BinaryCursor, bigEndian } from "../../core/kernel/binary-cursor.ts";
 import { concatBytes, EMPTY_BYTES, equalBytes, fromHex, toHex } from "../../core/kernel/bytes.ts";
 import { type HashName, hashOf, type SignedData } from "../../runtime/env/cryptography.ts";
 import { derIntegers, type Hashing, keyIdOf, type PublicKey, type SigningKey } from "./keys.ts";
@@ -59,7 +59,7 @@ export interface Signature {
 
 /** Throws InputError. */
 export function readSignature(body: Uint8Array): Signature {
-  const cursor = new Cursor(body, "a signature");
+  const cursor = new BinaryCursor(body, "a signature");
   const version = cursor.uint(1);
   if (version !== 4 && version !== 6) throw malformed(`a signature has version ${version}`);
   const [type, algorithm, hash] = [cursor.uint(1), cursor.uint(1), HASHES[cursor.uint(1)] ?? null];
@@ -70,7 +70,7 @@ export function readSignature(body: Uint8Array): Signature {
   const salt = version === 6 ? cursor.take(cursor.uint(1)) : EMPTY_BYTES;
   const seconds = (field: number): number => {
     const bytes = hashed.get(field);
-    return bytes ? new Cursor(bytes, "a time").uint(4) : 0;
+    return bytes ? new BinaryCursor(bytes, "a time").uint(4) : 0;
   };
   return {
     version,
@@ -97,7 +97,7 @@ const KNOWN_FIELDS: ReadonlySet<number> = new Set(Object.values(FIELD));
 /** An area may have a field in each byte, so only the last one of each known type is built. */
 function fieldsOf(area: Uint8Array): ReadonlyMap<number, Uint8Array> {
   const places = new Map<number, readonly [start: number, end: number]>();
-  for (const cursor = new Cursor(area, "a field of a signature"); cursor.left > 0; ) {
+  for (const cursor = new BinaryCursor(area, "a field of a signature"); cursor.left > 0; ) {
     const length = lengthAt(cursor);
     if (length > cursor.left) throw new InputError("cut-off", "a field of a signature is cut off");
     const type = (area[cursor.at] ?? 0) & 0x7f;
@@ -143,7 +143,7 @@ export function hashForApproval(hashing: Hashing, signature: Signature, hash: Ha
 }
 
 function numbersOf({ values }: Signature, kind: SigningKey["kind"]): Uint8Array[] {
-  const cursor = new Cursor(values, "a signature");
+  const cursor = new BinaryCursor(values, "a signature");
   return kind === "rsa" ? [numberAt(cursor)] : [numberAt(cursor), numberAt(cursor)];
 }
 

@@ -1,4 +1,4 @@
-import { Turns } from "../../storage/mutex.ts";
+import { Mutex } from "../../storage/mutex.ts";
 
 /** Long work. Before each step it yields the number of bytes that the step reads. */
 export type Steps<T> = Generator<number, T>;
@@ -9,10 +9,10 @@ export const TURN_BYTES: number = 64 * 2 ** 10;
 const STEP_BYTES = 256;
 
 /** Spreads the work of all requests over turns of the event loop, so that the node's other work goes on. */
-export class Pace {
+export class Throttle {
   readonly #nextTurn: () => Promise<void>;
   /** Each turn wakes one of the requests that wait. */
-  readonly #waiting = new Turns();
+  readonly #waiting = new Mutex();
   #spentBytes = 0;
 
   constructor(nextTurn: () => Promise<void>) {

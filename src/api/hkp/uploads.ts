@@ -9,7 +9,7 @@ import { textAnswer } from "../listener/gateway-port.ts";
 import type { HttpRequest } from "../listener/request.ts";
 import { certificatesIn, packetBytesIn, UPLOAD } from "./bodies.ts";
 import type { Keyring } from "./keyring.ts";
-import type { Pace } from "./throttle.ts";
+import type { Throttle } from "./throttle.ts";
 
 /** Each upload holds its body in memory. */
 export const UNDER_WAY_MAX = 16;
@@ -31,11 +31,11 @@ export interface Report {
 export class Uploads {
   readonly #parts: GatewayParts;
   readonly #keyring: Keyring;
-  readonly #pace: Pace;
+  readonly #pace: Throttle;
   readonly #counts = new LruMap<string, { count: number; readonly untilMs: number }>(ADDRESSES_MAX);
   #underWay = 0;
 
-  constructor(parts: GatewayParts, keyring: Keyring, pace: Pace) {
+  constructor(parts: GatewayParts, keyring: Keyring, pace: Throttle) {
     this.#parts = parts;
     this.#keyring = keyring;
     this.#pace = pace;

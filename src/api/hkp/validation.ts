@@ -24,7 +24,7 @@ import {
   type Signature,
   TYPE,
 } from "./signatures.ts";
-import type { Pace } from "./throttle.ts";
+import type { Throttle } from "./throttle.ts";
 
 // A certificate takes only what its own key has signed or approved. So nobody else can make it larger.
 
@@ -41,9 +41,9 @@ const TYPES_UNDER: Readonly<Record<number, readonly number[]>> = {
   [TAG.subkey]: [TYPE.binding, TYPE.subkeyRevocation],
 };
 
-export interface VettingParts {
+export interface ValidationParts {
   readonly cryptography: Cryptography;
-  readonly pace: Pace;
+  readonly pace: Throttle;
 }
 
 /** Larger packets are left out. */
@@ -71,18 +71,18 @@ interface Under {
 }
 
 /** Finds what one certificate of an upload adds to the stored one. */
-export class Vetting {
+export class Validation {
   readonly added: Certificate = new Map();
   /** How many packets were left out, by the reason. */
   readonly leftOut = new Map<string, number>();
-  readonly #parts: VettingParts;
+  readonly #parts: ValidationParts;
   readonly #key: PublicKey;
   /** The stored certificate with all that was added so far. */
   readonly whole: Certificate;
   #checks = 0;
   #addedBytes = 0;
 
-  constructor(parts: VettingParts, key: PublicKey, stored: Certificate) {
+  constructor(parts: ValidationParts, key: PublicKey, stored: Certificate) {
     this.#parts = parts;
     this.#key = key;
     this.whole = union(stored);

@@ -1,11 +1,11 @@
-import type { Backups } from "../../cluster/backup/create/scheduler.ts";
+import type { BackupScheduler } from "../../cluster/backup/create/scheduler.ts";
 import type { Invitations } from "../../cluster/bootstrap/invitations.ts";
 import type { PlaneApi } from "../../cluster/control-plane/api.ts";
 import type { Placement } from "../../cluster/placement/placement.ts";
 import type { NodeId, Region } from "../../core/kernel/ids.ts";
 import type { Security } from "../../core/metadata/schemas.ts";
 import type { QueriesApi } from "../../db/sql/api.ts";
-import type { HourView, ReadRequest, ReplicaApi, Told } from "../../replica/api.ts";
+import type { LoadHistoryView, ReadRequest, ReceivedHealthReport, ReplicaApi } from "../../replica/api.ts";
 import type { Chunks } from "../../replica/chunks/chunks.ts";
 import type { Documents } from "../../replica/documents/documents.ts";
 import type { Hub } from "../../replica/documents/hub.ts";
@@ -52,13 +52,13 @@ export interface HttpDeps {
   /** Checks the JWTs of persons. */
   readonly issuers: Pick<Issuers, "verify" | "keys" | "checks">;
   /** The files of objects. Absent in an API over one replica alone. */
-  readonly chunks?: Pick<Chunks, "figures" | "begin" | "returning">;
+  readonly chunks?: Pick<Chunks, "figures" | "begin" | "restore">;
   readonly bucketKeys: Pick<BucketKeys, "wrap" | "mustOpen" | "states" | "openEntry">;
   readonly audit: AuditLog;
   /** Reads this node's settings again, and takes over what can change while it runs. Throws InputError `bad-config`. */
   readonly reload: (asking: { readonly by: string; readonly from: string; readonly request: string }) => Reloaded;
   /** Absent if this node makes no backups. */
-  readonly backups?: Pick<Backups, "view" | "begin"> | null;
+  readonly backups?: Pick<BackupScheduler, "view" | "begin"> | null;
   /** The members that gossip knows, this node included. This is hearsay (I11): for display only. */
   members(): readonly MemberView[];
   /** The round trip between two members, estimated from their network coordinates. */
@@ -111,9 +111,9 @@ export interface ClusterSecurity {
 /** The other nodes that hold the data, if they can be reached. */
 export interface Others {
   /** What each node last said about itself. */
-  readonly told: ReadonlyMap<string, Told>;
+  readonly told: ReadonlyMap<string, ReceivedHealthReport>;
   /** This node's load is included. */
-  readonly lastHour: { view(): HourView };
+  readonly lastHour: { view(): LoadHistoryView };
   /** Lets a node that is ready answer a read; null if no such node can be reached. */
   read(request: ReadRequest): Promise<BufferedResponse | null>;
   /** Asks one node about itself. Rejects with an Error that says why it doesn't answer. */

@@ -10,14 +10,14 @@ import {
   type HttpLimits,
   type Listener,
 } from "../../runtime/env/env.ts";
+import type { RequestStats } from "../metrics/request-stats.ts";
 import { Origins } from "./cors.ts";
 import { makeGuard } from "./host-guard.ts";
+import { clientLimits } from "./limits.ts";
 import { wayOf } from "./proxies.ts";
 import { cutTarget, type HttpRequest, openCall } from "./request.ts";
-import { clientLimits } from "./limits.ts";
 import type { Responder } from "./responses.ts";
 import { problemAnswer, toResponse } from "./responses.ts";
-import type { RequestFigures } from "../metrics/request-stats.ts";
 
 /** A protocol of another system that runs over HTTP. */
 export interface Protocol {
@@ -36,7 +36,7 @@ export interface Protocol {
 export interface PortParts extends Responder {
   readonly config: Config;
   readonly env: Env;
-  readonly requests: RequestFigures;
+  readonly requests: RequestStats;
 }
 
 /** Opens a gateway's port, with the TLS, the guard against foreign web pages, the figures and the audit log of the client port. */

@@ -1,7 +1,7 @@
 import { quantileOf, SECONDS } from "../../core/kernel/histogram.ts";
 import type { Load, ReplicaApi, ReplicaStatus } from "../../replica/api.ts";
 import type { Clock } from "../../runtime/env/env.ts";
-import type { RequestFigures } from "./request-stats.ts";
+import type { RequestStats } from "./request-stats.ts";
 
 /** Shorter: the figures jump; longer: short trouble doesn't show. */
 const WINDOW_MS = 5_000;
@@ -23,8 +23,8 @@ interface Mark {
 }
 
 /** Turns what was counted since the start into figures of the last few seconds. It does so when somebody asks, and otherwise costs nothing. */
-export class LoadWatch {
-  readonly #requests: RequestFigures;
+export class LoadSampler {
+  readonly #requests: RequestStats;
   readonly #replica: Pick<ReplicaApi, "conflictCounts">;
   readonly #clock: Clock;
   readonly #shards: ShardCounts | undefined;
@@ -33,12 +33,7 @@ export class LoadWatch {
   #conflicts: number | null = null;
   #countedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(
-    requests: RequestFigures,
-    replica: Pick<ReplicaApi, "conflictCounts">,
-    clock: Clock,
-    shards?: ShardCounts,
-  ) {
+  constructor(requests: RequestStats, replica: Pick<ReplicaApi, "conflictCounts">, clock: Clock, shards?: ShardCounts) {
     this.#shards = shards;
     this.#requests = requests;
     this.#replica = replica;

@@ -8,9 +8,9 @@ import { HEALTH_METRICS } from "./health-metrics.ts";
 import { CONTENT_TYPE, textOf, withSeconds } from "./metric.ts";
 import { NODE_METRICS } from "./node-metrics.ts";
 import { PROCESS_METRICS } from "./process-metrics.ts";
-import type { RequestFigures } from "./request-stats.ts";
+import type { RequestStats } from "./request-stats.ts";
 import { SHARD_METRICS } from "./shard-metrics.ts";
-import type { BackupFigures, CheckFigures, HomeFigures, Metrics, Seen } from "./sources.ts";
+import type { BackupFigures, CheckFigures, HomeFigures, Metrics, Scrape } from "./sources.ts";
 import { USER_METRICS } from "./user-metrics.ts";
 import { vectorSizesOf } from "./vector-sizes.ts";
 
@@ -32,23 +32,23 @@ export interface MetricSources {
   gossipFigures(): GossipFigures | null;
   readonly plane: Pick<PlaneApi, "status" | "state">;
   readonly backups?: { view(): BackupFigures } | null;
-  readonly chunks?: { figures(): Seen["chunks"] };
+  readonly chunks?: { figures(): Scrape["chunks"] };
   readonly version: string;
-  readonly issuers?: Seen["issuers"];
-  readonly invitations?: Seen["invitations"];
+  readonly issuers?: Scrape["issuers"];
+  readonly invitations?: Scrape["invitations"];
   readonly env: Pick<Env, "certificates" | "clock" | "process" | "spans">;
 }
 
 /** Answers `GET /metrics`. Nothing runs in the background: figures are read when somebody asks. */
 export async function scrape(
   { replica, plane, env, version, ...sources }: MetricSources,
-  requests: RequestFigures,
+  requests: RequestStats,
   homes: HomeFigures | undefined,
   checks: readonly CheckFigures[],
 ): Promise<{ readonly contentType: string; readonly text: string }> {
   const [data, process] = await Promise.all([dataOf(replica, homes), env.process?.()]);
   const backups = sources.backups?.view();
-  const seen: Seen = {
+  const seen: Scrape = {
     node: replica.node,
     region: replica.region,
     version,
@@ -72,7 +72,7 @@ export async function scrape(
   return { contentType: CONTENT_TYPE, text: textOf(METRICS, seen) };
 }
 
-type Data = Pick<Seen, "status" | "sizes" | "vectors" | "conflicts">;
+type Data = Pick<Scrape, "status" | "sizes" | "vectors" | "conflicts">;
 
 /** The figures of all replicas of this node together. */
 async function dataOf(replica: MetricSources["replica"], homes: HomeFigures | undefined): Promise<Data> {

@@ -1,6 +1,6 @@
 import type { GrayReason, PeerSync } from "../../replica/api.ts";
 import type { Value } from "./metric.ts";
-import { counter, gauge, histogram, type Metrics, oldCounter, type Read, type Seen } from "./sources.ts";
+import { counter, gauge, histogram, type Metrics, oldCounter, type Read, type Scrape } from "./sources.ts";
 
 /** Peers are nodes of the configuration, so there are as many samples as there are other owners. */
 const byPeer =
@@ -9,7 +9,7 @@ const byPeer =
     status.peers.map((peer) => ({ labels: { peer: peer.node }, value: read(peer) }));
 
 /** Clocks may go back. */
-const age = ({ nowMs }: Seen, sinceMs: number | null): number | null =>
+const age = ({ nowMs }: Scrape, sinceMs: number | null): number | null =>
   sinceMs === null ? null : Math.max(0, nowMs - sinceMs) / 1_000;
 
 const GRAY_REASONS: readonly GrayReason[] = ["silent", "slow", "lossy"];

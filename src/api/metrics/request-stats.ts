@@ -13,7 +13,7 @@ const METHODS = new Set(["GET", "HEAD", "PUT", "POST", "PATCH", "DELETE", "OPTIO
 
 /** Counts and times of answered requests. They are plain numbers until somebody asks, because a library's counters took a seventh of the
  *  time of a read. */
-export class RequestFigures {
+export class RequestStats {
   readonly #routes = new Map<string, Map<string, Series>>();
   readonly #notMet = new Map<
     string,

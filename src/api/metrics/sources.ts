@@ -3,7 +3,7 @@ import type { PlaneApi, RaftStatus } from "../../cluster/control-plane/api.ts";
 import type { ReplicaApi, ReplicaSizes, ReplicaStatus } from "../../replica/api.ts";
 import type { Env, ProcessFigures } from "../../runtime/env/env.ts";
 import type { Metric, Sample, Value } from "./metric.ts";
-import type { RequestFigures } from "./request-stats.ts";
+import type { RequestStats } from "./request-stats.ts";
 import type { VectorSizes } from "./vector-sizes.ts";
 
 /** What a node knows of the cluster's backups. */
@@ -45,7 +45,7 @@ export interface CheckFigures {
 }
 
 /** What one scrape has found out. */
-export interface Seen {
+export interface Scrape {
   readonly node: string;
   readonly region: string;
   readonly version: string;
@@ -69,7 +69,7 @@ export interface Seen {
   readonly process: ProcessFigures | undefined;
   /** Undefined if no request is traced. */
   readonly spans: { readonly sent: number; readonly dropped: number } | undefined;
-  readonly requests: RequestFigures;
+  readonly requests: RequestStats;
   /** Undefined if this node lets nobody in by a secret. */
   readonly invitations: { readonly counts: { readonly invited: number; readonly refused: number } } | undefined;
   readonly issuers?: IssuerFigures | undefined;
@@ -84,14 +84,14 @@ export interface Seen {
 
 /** All metrics of a part of the node, by name. A name ends with its unit, then with `_total` if the value only rises while the process
  *  runs. New metrics use seconds and bytes. */
-export type Metrics = Readonly<Record<string, Metric<Seen>>>;
-export type Read = Metric<Seen>["read"];
+export type Metrics = Readonly<Record<string, Metric<Scrape>>>;
+export type Read = Metric<Scrape>["read"];
 
-export const gauge = (help: string, read: Read): Metric<Seen> => ({ type: "gauge", help, read });
-export const counter = (help: string, read: Read): Metric<Seen> => ({ type: "counter", help, read });
-export const histogram = (help: string, read: Read): Metric<Seen> => ({ type: "histogram", help, read });
+export const gauge = (help: string, read: Read): Metric<Scrape> => ({ type: "gauge", help, read });
+export const counter = (help: string, read: Read): Metric<Scrape> => ({ type: "counter", help, read });
+export const histogram = (help: string, read: Read): Metric<Scrape> => ({ type: "histogram", help, read });
 /** For the metrics whose first name had no `_total`. */
-export const oldCounter = (help: string, read: Read): Metric<Seen> => ({ ...counter(help, read), isGaugeToo: true });
+export const oldCounter = (help: string, read: Read): Metric<Scrape> => ({ ...counter(help, read), isGaugeToo: true });
 
 /** Samples that differ in one label. */
 export function samples(label: string, values: Readonly<Record<string, Value>>): Sample[] {

@@ -115,20 +115,30 @@ const ROWS: Readonly<Record<string, (tables: readonly AgreedTable[]) => readonly
     }),
   pg_index: (tables) =>
     tables.map((table) => ({
-      ...{ indexrelid: indexOf(table), indrelid: oidOf(table), indnatts: 1, indnkeyatts: 1, indkey: 1, indoption: 0 },
-      ...{
-        indisunique: true,
-        indisprimary: true,
-        indimmediate: true,
-        indisvalid: true,
-        indisready: true,
-        indislive: true,
-      },
+      indexrelid: indexOf(table),
+      indrelid: oidOf(table),
+      indnatts: 1,
+      indnkeyatts: 1,
+      indkey: 1,
+      indoption: 0,
+      indisunique: true,
+      indisprimary: true,
+      indimmediate: true,
+      indisvalid: true,
+      indisready: true,
+      indislive: true,
     })),
   pg_constraint: (tables) =>
     tables.map((table) => ({
-      ...{ oid: indexOf(table), conname: keyOf(table), connamespace: SCHEMAS.public, contype: "p", convalidated: true },
-      ...{ conrelid: oidOf(table), conindid: indexOf(table), conkey: 1, conislocal: true },
+      oid: indexOf(table),
+      conname: keyOf(table),
+      connamespace: SCHEMAS.public,
+      contype: "p",
+      convalidated: true,
+      conrelid: oidOf(table),
+      conindid: indexOf(table),
+      conkey: 1,
+      conislocal: true,
     })),
   pg_attribute: (tables) =>
     tables.flatMap((table) =>

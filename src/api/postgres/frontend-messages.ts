@@ -18,7 +18,7 @@ export interface Message {
 }
 
 /** Splits the bytes from a client into messages. */
-export class Messages {
+export class FrontendMessageReader {
   #held: Buffer = Buffer.alloc(0);
   /** False until the session begins: the messages before that have no letter. */
   hasBegun = false;

@@ -6,7 +6,7 @@ import type { Token } from "./dialect/tokens.ts";
 import { FIXED, SHOWN } from "./settings.ts";
 
 /** The answer to a command that is no query. */
-export interface Talk {
+export interface CommandResult {
   readonly tag: string;
   readonly result?: QueryResult;
   /** The prepared statement to forget; "" for all. */
@@ -34,7 +34,7 @@ export class Transaction {
   }
 
   /** Answers a command; null for a query. Throws InputError if the command isn't allowed at present. */
-  take(tokens: readonly Token[]): Talk | null {
+  take(tokens: readonly Token[]): CommandResult | null {
     const words = tokens.map(({ kind, value }) => (kind === "text" ? value : value.toLowerCase()));
     const [first = ""] = words;
     const ended = this.#ended(first, words);
@@ -58,7 +58,7 @@ export class Transaction {
   }
 
   /** The commands that end a transaction. They are accepted even after an error. */
-  #ended(first: string, words: readonly string[]): Talk | null {
+  #ended(first: string, words: readonly string[]): CommandResult | null {
     if (first === "rollback" && words.includes("to")) {
       this.#mustBeOpen("ROLLBACK TO SAVEPOINT");
       this.#savepoints.length = this.#placeOf(words.at(-1) ?? "") + 1;
@@ -83,7 +83,7 @@ export class Transaction {
   }
 }
 
-function talkOf(first: string, words: readonly string[]): Talk | null {
+function talkOf(first: string, words: readonly string[]): CommandResult | null {
   switch (first) {
     case "set":
       mustStay(words);

@@ -20,8 +20,8 @@ import {
   welcome,
 } from "./backend-messages.ts";
 import { statementsIn } from "./dialect/tokens.ts";
-import { CANCEL, GSS_PLEASE, type Message, Messages, TLS_PLEASE } from "./frontend-messages.ts";
-import { isTalk, type Talk, Transaction } from "./session-commands.ts";
+import { CANCEL, FrontendMessageReader, GSS_PLEASE, type Message, TLS_PLEASE } from "./frontend-messages.ts";
+import { type CommandResult, isTalk, Transaction } from "./session-commands.ts";
 import { SETTINGS } from "./settings.ts";
 import { Statement } from "./statement.ts";
 import { decode, encode } from "./types.ts";
@@ -47,7 +47,7 @@ interface Portal {
 
 interface Outcome {
   /** The answer to a command that is no query; null for a query. */
-  readonly talk: Talk | null;
+  readonly talk: CommandResult | null;
   /** The rows; null if the statement returns none. */
   readonly result: QueryResult | null;
 }
@@ -60,7 +60,7 @@ const CHARS_MAX = 65_536;
 /** One client of the Postgres protocol, version 3. It takes bytes and writes answers, one message after the other. */
 export class Session {
   readonly #o: SessionParts;
-  readonly #messages = new Messages();
+  readonly #messages = new FrontendMessageReader();
   readonly #statements = new Map<string, Statement>();
   readonly #portals = new Map<string, Portal>();
   #stage: "greeting" | "password" | "open" | "ended" = "greeting";

@@ -6,9 +6,9 @@ import { castErrorIn } from "./dialect/casts.ts";
 import type { Token } from "./dialect/tokens.ts";
 import type { Param } from "./dialect/type-inference.ts";
 import { type Translation, translate, typesOf } from "./translate.ts";
-import { kindSent, oidOf, oidOfParam, type Told, toldAs, toldBy } from "./types.ts";
+import { type ColumnType, kindSent, oidOf, oidOfParam, toldAs, toldBy } from "./types.ts";
 
-export interface Asked {
+export interface StatementContext {
   readonly queries: Pick<QueriesApi, "tables" | "run">;
   readonly reads: Reads;
 }
@@ -24,7 +24,7 @@ export class Statement {
   /** The tables for which the translation was made. */
   #tables = "";
   /** The column types that the client was told. It reads all later rows by them. */
-  #told: readonly Told[] | null = null;
+  #told: readonly ColumnType[] | null = null;
 
   constructor(tokens: readonly Token[], oids: readonly number[], isKept: boolean) {
     this.tokens = tokens;
@@ -32,30 +32,34 @@ export class Statement {
     this.#isKept = isKept;
   }
 
-  params(asked: Asked): readonly Param[] {
+  params(asked: StatementContext): readonly Param[] {
     return this.#translated(asked).params;
   }
 
   /** The types of the parameters: as the client named them, else as the statement needs them. */
-  paramOids(asked: Asked): readonly number[] {
+  paramOids(asked: StatementContext): readonly number[] {
     return this.params(asked).map((param, i) => this.oids[i] || oidOfParam(param));
   }
 
-  async run(asked: Asked, params: readonly SqlValue[]): Promise<QueryResult> {
+  async run(asked: StatementContext, params: readonly SqlValue[]): Promise<QueryResult> {
     const { sql, more } = this.#translated(asked);
     return ask(asked, sql, [...params, ...more]);
   }
 
   /** The columns of the result, without any rows. The parameters' values don't matter for that. */
-  async describe(asked: Asked): Promise<QueryResult> {
+  async describe(asked: StatementContext): Promise<QueryResult> {
     const { sql, params, more } = this.#translated(asked);
     return ask(asked, `SELECT * FROM (${sql}\n) LIMIT 0`, [...params.map(() => null), ...more]);
   }
 
   /** Describes the result's columns; they stay the same for all runs. If the statement doesn't tell a column's type, it is text
    *  for a named statement, else the type of the rows. */
-  fields(asked: Asked, result: QueryResult, formats: readonly number[]): readonly (Field & { readonly told: Told })[] {
-    this.#told ??= typesOf(this.#translated(asked), result).map(({ kind, type }, i): Told => {
+  fields(
+    asked: StatementContext,
+    result: QueryResult,
+    formats: readonly number[],
+  ): readonly (Field & { readonly told: ColumnType })[] {
+    this.#told ??= typesOf(this.#translated(asked), result).map(({ kind, type }, i): ColumnType => {
       if (type?.name) return { name: type.name, size: type.size };
       if (this.#isKept) return toldAs(kind ?? "text");
       const values = toldBy(valuesOf(result.rows, i));
@@ -70,7 +74,7 @@ export class Statement {
     });
   }
 
-  #translated({ queries, reads }: Asked): Translation {
+  #translated({ queries, reads }: StatementContext): Translation {
     const tables: readonly AgreedTable[] = queries.tables().filter((table) => sees(reads, table));
     const named = tables.map(({ table, version }) => `${table}.${version}`).join();
     if (this.#translation === null || this.#tables !== named)
@@ -80,7 +84,11 @@ export class Statement {
   }
 }
 
-async function ask({ queries, reads }: Asked, sql: string, params: readonly SqlValue[]): Promise<QueryResult> {
+async function ask(
+  { queries, reads }: StatementContext,
+  sql: string,
+  params: readonly SqlValue[],
+): Promise<QueryResult> {
   try {
     return await queries.run({ sql, params, reads });
   } catch (error) {

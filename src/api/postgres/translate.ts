@@ -4,7 +4,7 @@ import { columnsOf } from "../../db/sql/sqlite/schema.ts";
 import { aliasOf, catalogueColumns, catalogueOf, DATABASE, TYPES } from "./catalogue.ts";
 import type { Facts } from "./dialect/expressions.ts";
 import { ONLY_OF_CATALOGUE, writersOf } from "./dialect/functions.ts";
-import { Draft } from "./dialect/rewriter.ts";
+import { Rewriter } from "./dialect/rewriter.ts";
 import type { Tables } from "./dialect/sources.ts";
 import { type Edges, Statements } from "./dialect/statements.ts";
 import type { Token } from "./dialect/tokens.ts";
@@ -40,7 +40,7 @@ export function translate(
   tables: readonly AgreedTable[],
   sent: readonly (Kind | null)[] = [],
 ): Translation {
-  const draft = new Draft(tokens);
+  const draft = new Rewriter(tokens);
   // Other statements don't read; the query engine refuses them.
   if (!draft.isWord(0, "select", "with", "values") && !draft.isMark(0, "("))
     return { sql: draft.text(0, tokens.length), params: [], more: [], columns: null, edges: null };

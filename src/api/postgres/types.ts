@@ -7,7 +7,7 @@ import { type Kind, type Param, type TypeName, together } from "./dialect/type-i
 import { numericBytes, numericFrom, numericText } from "./numeric.ts";
 
 /** The numbers of Postgres' types (pg_type.dat). */
-const OID: Readonly<Record<Told["name"], number>> = {
+const OID: Readonly<Record<ColumnType["name"], number>> = {
   bool: 16,
   bytea: 17,
   char: 18,
@@ -49,7 +49,7 @@ const DATED: ReadonlyMap<number, string> = new Map([
 ]);
 
 /** The type of a result column, as the client was told. It stays the same for all runs of the statement. */
-export interface Told {
+export interface ColumnType {
   readonly name: TypeName | "bytea";
   /** The digits after the point of a `numeric`; the length of a `bpchar`. */
   readonly size?: number | undefined;
@@ -57,8 +57,8 @@ export interface Told {
 
 type Held = Kind | "bytes";
 
-export const toldAs = (held: Held): Told => ({ name: held === "bytes" ? "bytea" : USUAL[held] });
-export const oidOf = ({ name }: Told): number => OID[name];
+export const toldAs = (held: Held): ColumnType => ({ name: held === "bytes" ? "bytea" : USUAL[held] });
+export const oidOf = ({ name }: ColumnType): number => OID[name];
 export const oidOfParam = ({ kind, isList, cast }: Param): number =>
   isList ? LIST_OID[kind] : OID[cast ?? USUAL[kind]];
 
@@ -90,7 +90,7 @@ const isInteger = (value: SqlValue): boolean => typeof value === "bigint" || Num
 
 /** Encodes a value for a DataRow message. Throws InputError `other-type` if the value doesn't have the type that the client was
  *  told, and `out-of-range` if it is too large for that type. */
-export function encode(value: SqlValue, { name, size }: Told, isBinary: boolean): Buffer | null {
+export function encode(value: SqlValue, { name, size }: ColumnType, isBinary: boolean): Buffer | null {
   if (value === null) return null;
   const held = name === "bytea" ? "bytes" : KINDS[name];
   if (!isOf(value, held) || (name === "uuid" && !UUID.test(String(value)))) {

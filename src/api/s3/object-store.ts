@@ -2,21 +2,21 @@ import { BUCKET_KEY } from "../../replica/chunks/manifest.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import type { Gateway } from "../gateway/gateway.ts";
-import { openPort } from "../listener/gateway-port.ts";
 import type { Answerer } from "../gateway/rpc.ts";
+import { openPort } from "../listener/gateway-port.ts";
 import type { HttpRequest } from "../listener/request.ts";
 import { admit } from "./operations/authentication.ts";
 import { handlerOf, nameOfCall } from "./operations/dispatch.ts";
 import { isForm, postForm } from "./operations/forms.ts";
 import { mustBeOffered } from "./operations/metadata.ts";
 import { Payload } from "./operations/payload.ts";
-import { type Exchange, emptyAnswer, type Kit, OWNER } from "./operations/request-context.ts";
+import { emptyAnswer, OWNER, type RequestContext, type S3Services } from "./operations/request-context.ts";
 import { Buckets } from "./records/buckets.ts";
 import { ConditionalWrites } from "./records/conditional-writes.ts";
 import { isoTime } from "./records/layout.ts";
-import { Holdings, type S3Parts } from "./records/object-storage.ts";
+import { ObjectStorage, type S3Parts } from "./records/object-storage.ts";
 import { checkKey, Objects } from "./records/objects.ts";
-import { Majority } from "./records/quorum.ts";
+import { Quorum } from "./records/quorum.ts";
 import { Uploads } from "./records/uploads.ts";
 import { refusalOf, s3Error } from "./wire/errors.ts";
 import { countOf, requestOf, type S3Request, withHoisted } from "./wire/request.ts";
@@ -29,21 +29,21 @@ const EXPOSED = /^(?:x-amz-.*|etag|location|retry-after|accept-ranges|content-(?
 /** An object store for the clients of S3 (docs/protocols/object-store.md). */
 export class ObjectStore implements Gateway {
   readonly #parts: S3Parts;
-  readonly #kit: Kit;
+  readonly #kit: S3Services;
   readonly answerOthers: Answerer;
 
   constructor(parts: S3Parts) {
     this.#parts = parts;
-    const holdings = new Holdings(parts);
-    const majority = new Majority(holdings);
-    const objects = new Objects(holdings, majority);
-    const conditionalWrites = new ConditionalWrites(holdings, objects, majority);
+    const storage = new ObjectStorage(parts);
+    const majority = new Quorum(storage);
+    const objects = new Objects(storage, majority);
+    const conditionalWrites = new ConditionalWrites(storage, objects, majority);
     this.#kit = {
-      holdings,
+      storage,
       objects,
       conditionalWrites,
-      buckets: new Buckets(holdings),
-      uploads: new Uploads(holdings),
+      buckets: new Buckets(storage),
+      uploads: new Uploads(storage),
     };
     this.answerOthers = conditionalWrites.answerOthers;
   }
@@ -66,7 +66,7 @@ export class ObjectStore implements Gateway {
   async #answer(signed: S3Request): Promise<BufferedResponse | Response> {
     const { call } = signed;
     const { cryptography } = this.#parts.env;
-    const { holdings, buckets } = this.#kit;
+    const { storage, buckets } = this.#kit;
     if (isForm(signed)) return postForm(this.#kit, signed);
     const check = admit(this.#parts, call, claimOf(cryptography, signed));
     const request = withHoisted(signed);
@@ -76,17 +76,17 @@ export class ObjectStore implements Gateway {
     else if (!isRead || key !== "")
       throw s3Error("MethodNotAllowed", "name a bucket in the path: this server knows path style only");
     mustBeOffered(request.headers);
-    await holdings.mustBeReady();
+    await storage.mustBeReady();
     if (key !== "") checkKey(key, this.#parts.config.limits.keyBytes);
     const isOfOneObject = key !== "" && !request.query.has("uploadId");
-    if (isRead) await holdings.records.meetReadLevel(bucket, isOfOneObject ? [BUCKET_KEY, key] : null);
+    if (isRead) await storage.records.meetReadLevel(bucket, isOfOneObject ? [BUCKET_KEY, key] : null);
     if (bucket === "") return this.#listBuckets(request);
     if (key === "" && nameOfCall(request) === "PUT") {
       await buckets.create(call, bucket);
       return emptyAnswer(200, { location: `/${bucket}` });
     }
     const found = await buckets.find(bucket);
-    const payload: Exchange["payload"] = (name) => new Payload(cryptography, request, check, name);
+    const payload: RequestContext["payload"] = (name) => new Payload(cryptography, request, check, name);
     // Node 20 spreads several objects into one in 12 µs, and assigns them in 0.2.
     return handlerOf(request)(Object.assign({ found, payload }, this.#kit, request));
   }

@@ -62,14 +62,14 @@ export async function openArchive(command: Command, notMeant?: string): Promise<
     );
   // Loaded only here: all other commands should start at once.
   const { Archive } = await import("../../cluster/backup/archive/archive.ts");
-  const { allOf } = await import("../../cluster/backup/archive/merged-targets.ts");
+  const { mergeTargets } = await import("../../cluster/backup/archive/merged-targets.ts");
   const { parseBackupKey } = await import("../../cluster/backup/archive/encryption.ts");
   const { realArchives } = await import("../../runtime/env/real/backup-targets/targets.ts");
   const { makeAead } = await import("../../runtime/env/real/aead.ts");
   const text = textIn(keyFile ?? values["backup.key_file"]);
   const key = text === null ? null : parseBackupKey(text);
   const places = new Map(named.map((one) => [one, realArchives.open(one)]));
-  const target = allOf([...places.values()]);
+  const target = mergeTargets([...places.values()]);
   const found = await Archive.clusters({ archives: realArchives }, target);
   if (found.length === 0) throw new CliError(EXIT.notFound, `there are no backups in ${place}`);
   const sha256 = (bytes: Uint8Array): Uint8Array => new Uint8Array(createHash("sha256").update(bytes).digest());

@@ -3,7 +3,7 @@ import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatBytes, formatCount, formatSpan } from "../output/format.ts";
-import { Progress } from "../output/progress.ts";
+import { ProgressBar } from "../output/progress.ts";
 
 export type RunAnswer = ResponseOf<"POST /v1/backup">;
 
@@ -72,7 +72,7 @@ function tellShards({ out }: Context, made: readonly ShardAnswer[]): void {
 
 async function untilDone({ out, client }: Context, started: RunAnswer): Promise<RunAnswer> {
   const shown = !out.json && process.stderr.isTTY;
-  const progress = new Progress({ total: started.progress.total, unit: "partitions", shown });
+  const progress = new ProgressBar({ total: started.progress.total, unit: "partitions", shown });
   try {
     let run = started;
     let done = 0;

@@ -101,7 +101,10 @@ function rowOf(one: Listed): string[] {
   const { bucket, home, records, bytes, quotaBytes, state } = one;
   const isFull = bytes !== null && quotaBytes !== null && bytes >= quotaBytes;
   return [
-    ...[bucket, home, records === null ? "?" : formatCount(records), bytes === null ? "" : formatBytes(bytes)],
+    bucket,
+    home,
+    records === null ? "?" : formatCount(records),
+    bytes === null ? "" : formatBytes(bytes),
     ...SETTINGS.map((name) => one[name] ?? ""),
     state === "open" && isFull ? "full" : state,
   ];

@@ -67,7 +67,17 @@ function memberTable(out: Output, nodes: readonly NodeView[]): void {
   const isSecure = nodes.some(({ certificateExpiresAt }) => certificateExpiresAt !== undefined);
   out.table(
     [
-      ...["node", "region", "state", "role", "client", "gossip", "peer", "link", "to send", "to come", "rtt"],
+      "node",
+      "region",
+      "state",
+      "role",
+      "client",
+      "gossip",
+      "peer",
+      "link",
+      "to send",
+      "to come",
+      "rtt",
       ...(isSecure ? ["certificate ends"] : []),
     ],
     nodes.map((node) => [

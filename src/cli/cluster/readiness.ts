@@ -2,7 +2,7 @@ import type { NodeView } from "../framework/node-discovery.ts";
 import { formatCount } from "../output/format.ts";
 
 /** What one node knows about the others at a moment. */
-export interface Look {
+export interface ClusterObservation {
   readonly nodes: readonly NodeView[];
   /** Since when the asked node's link to each other node is up or down. Older versions don't say. */
   readonly linkedSince: ReadonlyMap<string, string | undefined>;
@@ -26,7 +26,7 @@ interface Finding {
 }
 
 /** Finds out by repeated looks whether a node is alive, linked and complete. */
-export class Completeness {
+export class ReadinessCheck {
   readonly #node: string;
   #held: { readonly sinceMs: number; readonly counts: Set<number> } | null = null;
 
@@ -35,7 +35,7 @@ export class Completeness {
   }
 
   /** @returns what is missing, in a few words; null if nothing is */
-  look(look: Look, nowMs: number): string | null {
+  look(look: ClusterObservation, nowMs: number): string | null {
     const { missing, onTheirWay, holdMs = 0 } = findingOf(this.#node, look);
     if (onTheirWay === undefined) this.#held = null;
     else {
@@ -48,7 +48,7 @@ export class Completeness {
   }
 }
 
-function findingOf(node: string, { nodes, linkedSince }: Look): Finding {
+function findingOf(node: string, { nodes, linkedSince }: ClusterObservation): Finding {
   const view = nodes.find(({ id }) => id === node);
   if (!view) return { missing: "the cluster doesn't know it yet" };
   if (view.shardsNotReady) return { missing: `${view.shardsNotReady} of its shards are not ready` };

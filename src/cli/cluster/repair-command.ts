@@ -3,7 +3,7 @@ import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatCount, formatSpan } from "../output/format.ts";
-import { Progress } from "../output/progress.ts";
+import { ProgressBar } from "../output/progress.ts";
 import { terminal } from "../output/prompt.ts";
 import { acceptLoss } from "./repair-accept.ts";
 
@@ -60,7 +60,7 @@ async function waitForRepair({ out, client }: Context, started: RepairAnswer): P
     unit: "partitions" as const,
     shown: !out.json && process.stderr.isTTY,
   };
-  const progress = new Progress(bar);
+  const progress = new ProgressBar(bar);
   try {
     let repair = started;
     let shown = 0;

@@ -5,7 +5,7 @@ import { CliError, EXIT, type ExitCode } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import { nodeViews } from "../framework/node-discovery.ts";
 import { formatSpan } from "../output/format.ts";
-import { Completeness, type Look } from "./readiness.ts";
+import { type ClusterObservation, ReadinessCheck } from "./readiness.ts";
 
 const POLL_MS = 250;
 /** How often a changed number alone is worth a new line. */
@@ -36,7 +36,7 @@ export function waitCommand(): Command {
 /** @returns how long it took. Rejects with CliError if the node isn't complete in time, or if the asked node refuses to answer. */
 export async function waitFor({ client, out }: Context, node: string, timeoutMs: number): Promise<number> {
   const startMs = performance.now();
-  const completeness = new Completeness(node);
+  const completeness = new ReadinessCheck(node);
   const said = { text: "", atMs: 0 };
   for (;;) {
     const { missing, exitCode } = await lookAt(client, node, completeness);
@@ -59,7 +59,7 @@ interface Seen {
   readonly exitCode: ExitCode;
 }
 
-async function lookAt(client: NodeClient, node: string, completeness: Completeness): Promise<Seen> {
+async function lookAt(client: NodeClient, node: string, completeness: ReadinessCheck): Promise<Seen> {
   try {
     const look = await lookOf(client);
     const isKnown = look.nodes.some(({ id }) => id === node);
@@ -73,7 +73,7 @@ async function lookAt(client: NodeClient, node: string, completeness: Completene
   }
 }
 
-async function lookOf(client: NodeClient): Promise<Look> {
+async function lookOf(client: NodeClient): Promise<ClusterObservation> {
   const nodes = await nodeViews(client);
   const path = "/cluster/sync/status";
   const { peers } = await client.get(path);

@@ -3,7 +3,7 @@ import type { ReachableNode } from "../framework/node-discovery.ts";
 import type { RegionImport } from "../import/command.ts";
 import { importCities, planCities } from "../import/command.ts";
 import { formatCount, formatRate, shortId } from "../output/format.ts";
-import { Progress } from "../output/progress.ts";
+import { ProgressBar } from "../output/progress.ts";
 import type { City } from "./cities.ts";
 import { CITIES_BUCKET, cityKey, loadCities, sampleCities } from "./cities.ts";
 import { statesOf, waitForEqualDigests } from "./convergence.ts";
@@ -66,7 +66,7 @@ async function measureCount(stage: TourStage, all: readonly City[]): Promise<num
 
 async function importPlan({ narrator }: TourStage, plan: readonly RegionImport[], total: number): Promise<number> {
   const shown = !narrator.out.json && process.stderr.isTTY;
-  const progress = new Progress({ total, unit: "records", shown });
+  const progress = new ProgressBar({ total, unit: "records", shown });
   try {
     const summary = await importCities(plan, STREAMS, (lines) => progress.add(lines, lines));
     if (summary.refusedCount > 0 || summary.written !== total)

@@ -4,7 +4,7 @@ import { toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
 import { whyNotNow } from "../node/clock-check.ts";
 import { exactText, parseExact } from "./exact-json.ts";
 import { CliError, EXIT, linesOfProblem } from "./exit.ts";
-import { PATIENCE_MS, Patience, Stalled } from "./stall-timeout.ts";
+import { PATIENCE_MS, Stalled, StallTimeout } from "./stall-timeout.ts";
 import { send } from "./tls-trust.ts";
 import { upgradeHint } from "./upgrade-hint.ts";
 
@@ -49,7 +49,7 @@ export class NodeClient {
   /** @param path begins with a slash */
   async request(method: string, path: string, options: RequestOptions = {}): Promise<Response> {
     const { body, headers = {}, patienceMs = PATIENCE_MS, allow = [] } = options;
-    const patience = new Patience(patienceMs);
+    const patience = new StallTimeout(patienceMs);
     const failed = (error: unknown): Error => unreachable(this.url, error);
     const asked = send(
       this.url + path,

@@ -15,7 +15,7 @@ export class Stalled extends Error {
 
 /** Aborts a request if the node makes no progress for a time. Only the time counts in which the node has to act, and not the time that this
  *  program or the reader of its output needs. */
-export class Patience {
+export class StallTimeout {
   readonly #ms: number;
   readonly #controller = new AbortController();
   #timer: NodeJS.Timeout | undefined;

@@ -1,12 +1,12 @@
 import { InputError } from "../../core/kernel/assert.ts";
-import { type Precision, parseMomentMs } from "../../core/kernel/parse-time.ts";
+import { type Precision, parseTimeMs } from "../../core/kernel/parse-time.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import type { Output } from "../output/output.ts";
 
 /** Reads an option that is a time, or how long ago it was: `2026-11-30T09:00:00Z`, `90m`. Throws InputError. */
 export function momentMsOf(flag: string, text: string, nowMs: number, least: Precision = "time"): number {
   try {
-    if (!/^[\d.]+[a-z]/.test(text)) return parseMomentMs(text, least, "the value");
+    if (!/^[\d.]+[a-z]/.test(text)) return parseTimeMs(text, least, "the value");
     return Math.max(0, nowMs - parseDurationMs(text));
   } catch (error) {
     if (!(error instanceof InputError)) throw error;

@@ -9,7 +9,7 @@ import { CliError, EXIT, type ExitCode } from "./exit.ts";
 // Sends requests with the authority and the client certificate that the command was given.
 
 /** A request to a node, in the form that `fetch` accepts. */
-export interface Asked {
+export interface NodeRequest {
   readonly method: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly signal: AbortSignal;
@@ -86,7 +86,7 @@ export function learnAuthority(url: string, fingerprint: string): Promise<string
 
 /** Does the same as `fetch`, which on Node 20 has no way to name trusted authorities.
  *  @param ca the authority of this node only; the certificate may then have any host name */
-export function send(url: string, asked: Asked, ca?: string, hopsLeft = HOPS_MAX): Promise<Response> {
+export function send(url: string, asked: NodeRequest, ca?: string, hopsLeft = HOPS_MAX): Promise<Response> {
   if (!url.startsWith("https:") || (ca ?? own.ca ?? own.cert) === undefined) {
     const { body, ...rest } = asked;
     return fetch(url, { ...rest, ...(body !== undefined && { body, duplex: "half" }) });

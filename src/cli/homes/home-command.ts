@@ -208,12 +208,11 @@ function loadCommand(): Command {
         out.table(
           ["shard", "holders", "reads/s", "writes/s", "size"],
           shards.map((one) => [
-            ...[one.shard, one.holds.join(" ")],
-            ...[
-              formatCount(one.readsPerSecond ?? 0),
-              formatCount(one.writesPerSecond ?? 0),
-              formatBytes(one.bytes ?? 0),
-            ],
+            one.shard,
+            one.holds.join(" "),
+            formatCount(one.readsPerSecond ?? 0),
+            formatCount(one.writesPerSecond ?? 0),
+            formatBytes(one.bytes ?? 0),
           ]),
         );
         if (hotKeys.length === 0) return;

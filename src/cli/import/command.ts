@@ -7,7 +7,7 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import { NodeClient } from "../framework/http-client.ts";
 import { listOwners } from "../framework/node-discovery.ts";
 import { formatCount } from "../output/format.ts";
-import { Progress } from "../output/progress.ts";
+import { ProgressBar } from "../output/progress.ts";
 import { importFile } from "./file.ts";
 import type { LineBlock } from "./lines.ts";
 import { blocksOfLines } from "./lines.ts";
@@ -173,7 +173,7 @@ async function runCities(context: Context, options: ImportOptions, streams: numb
   const plan = planCities(cities, await regionNodes(client, options.nodes));
   if (!out.json)
     for (const part of plan) out.note(`${part.region}: ${formatCount(part.cities.length)} places → ${part.url}`);
-  const progress = new Progress({ total: cities.length, unit: "records", shown: !out.json && process.stderr.isTTY });
+  const progress = new ProgressBar({ total: cities.length, unit: "records", shown: !out.json && process.stderr.isTTY });
   try {
     const onProgress = (lines: number): void => progress.add(lines, lines);
     const summary = await importCities(plan, streams, onProgress, (url) => client.at(url));

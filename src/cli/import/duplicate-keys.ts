@@ -6,7 +6,7 @@ import { preview } from "../output/output.ts";
 const KEYS_KNOWN_MAX = 2_000_000;
 
 /** Counts the records of a file that have the same key as an earlier one. */
-export class RepeatedKeys {
+export class DuplicateKeys {
   count = 0;
   first: { readonly key: string; readonly line: number } | null = null;
   readonly #known = new Set<number>();

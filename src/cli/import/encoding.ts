@@ -1,11 +1,11 @@
 import { isUtf8 } from "node:buffer";
-import { SavedText } from "../../core/kernel/text-encoding.ts";
+import { TextTranscoder } from "../../core/kernel/text-encoding.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { preview } from "../output/output.ts";
 
 /** Converts the bytes of a file to UTF-8. */
 export async function* utf8Of(source: AsyncIterable<Uint8Array>, encoding: string | null): AsyncGenerator<Uint8Array> {
-  const saved = new SavedText();
+  const saved = new TextTranscoder();
   const decode = encoding === null ? null : decoderOf(encoding);
   for await (const piece of source) yield decode ? Buffer.from(decode(piece, true)) : saved.take(piece);
   yield decode ? Buffer.from(decode(new Uint8Array(), false)) : saved.end();

@@ -1,4 +1,4 @@
-import { SavedText } from "../../core/kernel/text-encoding.ts";
+import { TextTranscoder } from "../../core/kernel/text-encoding.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { textOfLines } from "./encoding.ts";
 
@@ -24,7 +24,7 @@ export const LINE_BYTES_MAX = 256 * 1024 ** 2;
 
 /** Cuts a text into blocks of whole lines, in UTF-8. Throws InputError `not-text`. */
 export async function* lineBlocks(source: AsyncIterable<Uint8Array>): AsyncGenerator<LineBlock> {
-  const text = new SavedText();
+  const text = new TextTranscoder();
   let held: Uint8Array[] = [];
   let heldBytes = 0;
   let firstLine = 1;

@@ -1,4 +1,4 @@
-import type { Deal, Piece } from "./partitioner.ts";
+import type { PartitionedBlock, Piece } from "./partitioner.ts";
 
 /** How many bytes may wait for their lane. If more would be needed to find a lane's next line, that lane ends its request instead, so
  *  that a node never has to wait for data. */
@@ -13,8 +13,8 @@ export interface Watermark {
 
 /** Hands the lines of a source to lanes that send at the same time. All lines with the same key go to the same lane, in their order, so
  *  that the last of them is written last. */
-export class Lanes {
-  readonly #source: AsyncIterator<Deal>;
+export class ParallelSenders {
+  readonly #source: AsyncIterator<PartitionedBlock>;
   readonly #waiting: Piece[][];
   /** By lane, the first piece of the request that is under way. */
   readonly #unanswered: (Piece | null)[];
@@ -29,7 +29,7 @@ export class Lanes {
   failure: unknown = null;
 
   /** @param recordsBefore how many records come before the first deal */
-  constructor(source: AsyncIterator<Deal>, count: number, recordsBefore: number) {
+  constructor(source: AsyncIterator<PartitionedBlock>, count: number, recordsBefore: number) {
     this.#source = source;
     this.#waiting = Array.from({ length: count }, () => []);
     this.#unanswered = this.#waiting.map(() => null);
@@ -101,7 +101,7 @@ export class Lanes {
     this.#wakeAll();
   }
 
-  #add({ pieces, records }: Deal): void {
+  #add({ pieces, records }: PartitionedBlock): void {
     for (const [lane, piece] of pieces.entries()) {
       if (!piece) continue;
       this.#waiting[lane]?.push(piece);

@@ -20,14 +20,14 @@ export interface Piece {
 }
 
 /** The lines of one block. */
-export interface Deal {
+export interface PartitionedBlock {
   /** By lane; null for a lane that gets nothing. */
   readonly pieces: readonly (Piece | null)[];
   /** How many records the source has had, with these. */
   readonly records: number;
 }
 
-export interface Dealing {
+export interface PartitionOptions {
   readonly streams: number;
   /** How many records at the start of the source are left out. */
   readonly skip?: number;
@@ -45,7 +45,10 @@ interface OpenPiece extends Pick<Piece, "linesBefore" | "recordsBefore"> {
   readonly keys: (string | null)[];
 }
 
-export async function* dealsOf(source: AsyncIterable<LineBlock>, dealing: Dealing): AsyncGenerator<Deal> {
+export async function* dealsOf(
+  source: AsyncIterable<LineBlock>,
+  dealing: PartitionOptions,
+): AsyncGenerator<PartitionedBlock> {
   const { streams, skip = 0, onKey } = dealing;
   const linesOfLane = Array.from({ length: streams }, () => 0);
   let records = 0;

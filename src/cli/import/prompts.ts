@@ -1,6 +1,6 @@
 import { CliError, EXIT } from "../framework/exit.ts";
 import { preview } from "../output/output.ts";
-import type { Ask } from "../output/prompt.ts";
+import type { Prompt } from "../output/prompt.ts";
 
 /** One of several ways to read something in a file. */
 export interface Choice<Options> {
@@ -23,7 +23,7 @@ const NOTHING_WRITTEN = "nothing is written";
 /** Asks until no question is left. If there is no terminal, it throws an error that names the options which answer the questions. */
 export async function settled<Options>(
   options: Options,
-  ask: Ask | null,
+  ask: Prompt | null,
   questionsFor: (options: Options) => readonly Question<Options>[] | Promise<readonly Question<Options>[]>,
   joined = (known: Options, more: Options): Options => ({ ...known, ...more }),
 ): Promise<Options> {
@@ -58,7 +58,7 @@ function listed(questions: readonly Question<unknown>[]): string[] {
   ]);
 }
 
-async function answerTo<Options>({ asks, choices, other }: Question<Options>, ask: Ask): Promise<Options> {
+async function answerTo<Options>({ asks, choices, other }: Question<Options>, ask: Prompt): Promise<Options> {
   const lines = choices.map(({ option, means }, i) => `  ${i + 1}  ${preview(`${means} (${option})`, 300)}`);
   const which = choices.length === 0 ? "" : `1${choices.length === 1 ? "" : ` to ${choices.length}`}`;
   const prompt = [which, other ? "something else" : ""].filter((part) => part !== "").join(", or ");

@@ -5,8 +5,8 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import { tidily } from "../framework/signals.ts";
 import { formatCount, formatRate, formatSpan } from "../output/format.ts";
 import { type Output, preview } from "../output/output.ts";
-import { Progress } from "../output/progress.ts";
-import { RepeatedKeys } from "./duplicate-keys.ts";
+import { ProgressBar } from "../output/progress.ts";
+import { DuplicateKeys } from "./duplicate-keys.ts";
 import type { Findings } from "./findings.ts";
 import { type LineBlock, linesIn } from "./lines.ts";
 import { withAllDigits } from "./numbers.ts";
@@ -43,7 +43,7 @@ interface Result extends ImportSummary {
 
 /** Follows the keys of a file while they are sent, and adds the reader's findings to the node's summary. */
 function watching({ findings, areKeysChecked }: Records) {
-  const repeated = new RepeatedKeys();
+  const repeated = new DuplicateKeys();
   const onKey = (key: string, line: number): void => {
     if (!areKeysChecked) repeated.add(key, line);
   };
@@ -59,7 +59,7 @@ function watching({ findings, areKeysChecked }: Records) {
 export async function send({ out, client, sending, args, isPiped }: Run, records: Records): Promise<void> {
   const { size, unit = "line" } = records;
   const { onKey, resultOf } = watching(records);
-  const progress = new Progress({ ...size, shown: !out.json && process.stderr.isTTY });
+  const progress = new ProgressBar({ ...size, shown: !out.json && process.stderr.isTTY });
   const interrupt = new AbortController();
   const options: Sending = {
     ...sending,

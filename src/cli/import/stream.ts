@@ -3,8 +3,8 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import type { LineBlock } from "./lines.ts";
-import { Lanes, type Watermark } from "./parallel-senders.ts";
-import { type Deal, type Dealing, dealsOf } from "./partitioner.ts";
+import { ParallelSenders, type Watermark } from "./parallel-senders.ts";
+import { dealsOf, type PartitionedBlock, type PartitionOptions } from "./partitioner.ts";
 import { type ImportSummary, sendRequest, takesNames } from "./requests.ts";
 
 // Streams blocks of lines to nodes, and tracks up to which line all are written.
@@ -19,7 +19,7 @@ const REQUEST_TARGET_MS = 2000;
 const REQUEST_LINES_FIRST = 250;
 const REQUEST_LINES_MAX = 20_000;
 
-export interface Sending extends Dealing {
+export interface Sending extends PartitionOptions {
   /** A name for the import. If several imports have this name, the same file and the same number of streams, each line counts once. */
   readonly name?: string;
   /** The name that an import without one takes from its first counter on. Other lines may be written twice without harm, but a counter
@@ -75,7 +75,7 @@ export async function importBlocks(
   }
   // All lines without a name are answered before the first one with a name is sent. Otherwise a run that goes on could write an earlier
   // line of a key again, while it drops the later line as a repetition.
-  const held: Deal[] = [];
+  const held: PartitionedBlock[] = [];
   const reached = await sendAll(client, untilCounter(deals, held), start, options);
   if (held.length === 0) return summary;
   const isNamed = await takesNames(client, nameForCounters).catch((error: unknown) => {
@@ -86,7 +86,10 @@ export async function importBlocks(
 }
 
 /** Ends at the first deal that may have a counter, and puts that deal into `held`. */
-async function* untilCounter(deals: AsyncIterator<Deal>, held: Deal[]): AsyncGenerator<Deal> {
+async function* untilCounter(
+  deals: AsyncIterator<PartitionedBlock>,
+  held: PartitionedBlock[],
+): AsyncGenerator<PartitionedBlock> {
   for (let deal = await deals.next(); !deal.done; deal = await deals.next()) {
     if (deal.value.pieces.some((piece) => piece && hasCounter(piece.bytes))) {
       held.push(deal.value);
@@ -100,19 +103,22 @@ function hasCounter({ buffer, byteOffset, length }: Uint8Array): boolean {
   return /"type"\s*:\s*"counter"/.test(Buffer.from(buffer, byteOffset, length).toString("latin1"));
 }
 
-async function* joined(first: readonly Deal[], rest: AsyncIterable<Deal>): AsyncGenerator<Deal> {
+async function* joined(
+  first: readonly PartitionedBlock[],
+  rest: AsyncIterable<PartitionedBlock>,
+): AsyncGenerator<PartitionedBlock> {
   yield* first;
   yield* rest;
 }
 
 async function sendAll(
   client: NodeClient,
-  deals: AsyncIterator<Deal>,
+  deals: AsyncIterator<PartitionedBlock>,
   start: Reached,
   options: Sending,
 ): Promise<Reached> {
   const { streams, signal, isDryRun = false } = options;
-  const lanes = new Lanes(deals, streams, start.records);
+  const lanes = new ParallelSenders(deals, streams, start.records);
   const common = { client, signal, isDryRun, headers: writeHeaders(options) };
   let maxLines = REQUEST_LINES_FIRST;
   const worker = async (lane: number): Promise<void> => {

@@ -5,7 +5,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { toBase64 } from "../../core/kernel/bytes.ts";
 import type { SettingName, Values } from "../../runtime/config/settings.ts";
 import type { Config } from "../../runtime/config/types.ts";
-import type { Kept, Keychain } from "../../security/pki/keychain.ts";
+import type { Keychain, StoredCredentials } from "../../security/pki/keychain.ts";
 import { hostsOf } from "../../security/pki/keychain.ts";
 import { readIfThere, writeSecretFile } from "./cluster-file.ts";
 
@@ -54,7 +54,7 @@ export function keychainIn(dataDir: string): Keychain {
   };
 }
 
-export function keepSecurity(dataDir: string, kept: Kept): void {
+export function keepSecurity(dataDir: string, kept: StoredCredentials): void {
   const paths = pathsIn(dataDir);
   const write = (path: string, text: string): void => {
     if (text !== (readIfThere(path) ?? "")) writeSecretFile(path, text);

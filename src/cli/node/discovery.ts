@@ -1,6 +1,10 @@
 import { request as askPlain, type IncomingMessage } from "node:http";
 import { request as askSecurely } from "node:https";
-import { Search, type SearchOptions, type Ways } from "../../cluster/bootstrap/discovery.ts";
+import {
+  type BootstrapActions,
+  ClusterDiscovery,
+  type ClusterDiscoveryOptions,
+} from "../../cluster/bootstrap/discovery.ts";
 import { Invitations } from "../../cluster/bootstrap/invitations.ts";
 import { ANSWER_BYTES_MAX } from "../../cluster/bootstrap/shared-secret.ts";
 import type { Wait } from "../../cluster/bootstrap/wait.ts";
@@ -14,14 +18,14 @@ import { pastOfEmpty } from "./last-run.ts";
 
 /** Lets a node with an empty data directory look for its cluster among the nodes that it expects.
  *  @param isAnew an operator wants a new cluster, whatever there was before */
-export function searchFor(values: Values, isAnew: boolean, env: SearchOptions["env"]): Wait<OwnCluster> {
+export function searchFor(values: Values, isAnew: boolean, env: ClusterDiscoveryOptions["env"]): Wait<OwnCluster> {
   const { "node.id": self, "node.data_dir": dataDir, "cluster.expect": expect } = values;
   const secret = secretIn(values["cluster.secret_file"]);
   const before = pastOfEmpty(dataDir)?.cluster ?? null;
   const expected = [...expect].map(([name, address]) => ({ name, address }));
   const cluster = values["cluster.name"];
   const ways = waysOf(values, env);
-  const search = new Search({ self, cluster, before, isAnew, expected, secret, ways, env });
+  const search = new ClusterDiscovery({ self, cluster, before, isAnew, expected, secret, ways, env });
   return {
     why: () => search.why,
     async look() {
@@ -41,7 +45,7 @@ export function secretIn(path: string): () => string | null {
   return () => readIfThere(path)?.trim() || null;
 }
 
-function waysOf(values: Values, { log }: SearchOptions["env"]): Ways {
+function waysOf(values: Values, { log }: ClusterDiscoveryOptions["env"]): BootstrapActions {
   return {
     ask,
     async join(member, token, replace) {
@@ -83,7 +87,7 @@ async function backupIn(values: Values): Promise<string | null> {
 }
 
 /** Members speak HTTPS, and nodes without a cluster HTTP. No certificate is trusted here: the answer proves itself by the secret. */
-const ask: Ways["ask"] = async (to, question, timeoutMs) => {
+const ask: BootstrapActions["ask"] = async (to, question, timeoutMs) => {
   const secure = await send(true, to, question, timeoutMs);
   return secure === "plain" ? ((await send(false, to, question, timeoutMs)) as Uint8Array | null) : secure;
 };
@@ -97,7 +101,12 @@ function send(
 ): Promise<Uint8Array | "plain" | null> {
   return new Promise((resolve) => {
     const options = {
-      ...{ host, port, method: "POST", path: "/cluster/invite", agent: false, signal: AbortSignal.timeout(timeoutMs) },
+      host,
+      port,
+      method: "POST",
+      path: "/cluster/invite",
+      agent: false,
+      signal: AbortSignal.timeout(timeoutMs),
       headers: { "content-type": "application/json", "content-length": question.length },
     };
     const onAnswer = (answer: IncomingMessage): void => {

@@ -7,7 +7,7 @@ import { readIfThere, writeSecretFile } from "./cluster-file.ts";
 
 /** The last known facts about a data directory. They are stored beside it, because the directory may be lost, or its disk may not be mounted.
  *  An empty directory would then look like that of a new node. The file has no secrets. */
-export interface Past {
+export interface LastRun {
   readonly node: string;
   /** The cluster's name; null if the node asked to join a cluster and has not been accepted yet. */
   readonly cluster: string | null;
@@ -22,11 +22,11 @@ export function pastPath(dataDir: string): string {
 }
 
 /** Returns the stored facts; null if there are none, or if this version can't read them. */
-export function readPast(dataDir: string): Past | null {
+export function readPast(dataDir: string): LastRun | null {
   const text = readIfThere(pastPath(dataDir));
   if (text === null) return null;
   try {
-    const { node, cluster, others, hadDisk }: Record<keyof Past, unknown> = JSON.parse(text);
+    const { node, cluster, others, hadDisk }: Record<keyof LastRun, unknown> = JSON.parse(text);
     const isPast = typeof node === "string" && (cluster === null || typeof cluster === "string");
     if (!isPast || !Array.isArray(others)) return null;
     return { node, cluster, others: others.map(String), hadDisk: hadDisk === true };
@@ -36,8 +36,8 @@ export function readPast(dataDir: string): Past | null {
 }
 
 /** Stores the facts. Throws a CliError if that fails: the node's user may have no right to write beside the directory. */
-export function keepPast(dataDir: string, past: Omit<Past, "hadDisk">): void {
-  const whole: Past = { ...past, hadDisk: isDisk(dataDir) };
+export function keepPast(dataDir: string, past: Omit<LastRun, "hadDisk">): void {
+  const whole: LastRun = { ...past, hadDisk: isDisk(dataDir) };
   // A node that was alone, and not on a disk of its own, may begin again: somebody has emptied the directory on purpose.
   if (!isTelling(whole)) {
     rmSync(pastPath(dataDir), { force: true });
@@ -56,16 +56,16 @@ export function keepPast(dataDir: string, past: Omit<Past, "hadDisk">): void {
 }
 
 /** Returns the facts that speak against founding a cluster in this empty directory; null if none do. */
-export function pastOfEmpty(dataDir: string): Past | null {
+export function pastOfEmpty(dataDir: string): LastRun | null {
   const past = readPast(dataDir);
   return past !== null && (hadOthers(past) || (past.hadDisk && !isDisk(dataDir))) ? past : null;
 }
 
-function isTelling(past: Past): boolean {
+function isTelling(past: LastRun): boolean {
   return hadOthers(past) || past.hadDisk;
 }
 
-function hadOthers({ cluster, others }: Past): boolean {
+function hadOthers({ cluster, others }: LastRun): boolean {
   return cluster === null || others.length > 0;
 }
 

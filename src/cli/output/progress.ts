@@ -2,7 +2,7 @@ import { Presets, SingleBar } from "cli-progress";
 import { formatBytes, formatCount, formatRate, formatSpan } from "./format.ts";
 
 /** Shows the progress, speed and remaining time of long work on a terminal. Prints nothing elsewhere. */
-export class Progress {
+export class ProgressBar {
   readonly #bar: SingleBar | null;
   readonly #startedMs = Date.now();
   readonly #total: number;

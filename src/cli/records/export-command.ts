@@ -5,7 +5,7 @@ import { CliError, EXIT, type ExitCode } from "../framework/exit.ts";
 import { unreachable } from "../framework/http-client.ts";
 import { formatBytes, formatCount, formatRate, formatSpan } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
-import { Progress } from "../output/progress.ts";
+import { ProgressBar } from "../output/progress.ts";
 
 // `starling export`: writes records as NDJSON, which `starling import` reads.
 
@@ -31,7 +31,7 @@ export function exportCommand(): Command {
       if (leftOut !== null)
         out.note(`the export lacks the buckets of home ${leftOut}: only nodes in its regions serve them`);
       const target = await openTarget(out, options.out, body);
-      const progress = new Progress({
+      const progress = new ProgressBar({
         total: 0,
         unit: "records",
         shown: process.stderr.isTTY && options.out !== undefined,

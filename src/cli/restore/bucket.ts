@@ -3,8 +3,8 @@ import { setTimeout as pause } from "node:timers/promises";
 import type { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import type { ObjectRecord } from "../../cluster/backup/restore/objects.ts";
-import type { Past, Restoring, Scope } from "../../cluster/backup/restore/restorer.ts";
-import type { UnsureSettings } from "../../cluster/backup/restore/uncertain-config.ts";
+import type { BackupRestorer, Past, Scope } from "../../cluster/backup/restore/restorer.ts";
+import type { UncertainSettings } from "../../cluster/backup/restore/uncertain-config.ts";
 import { BUCKET_KEY, OWN_KEYS } from "../../replica/chunks/manifest.ts";
 import { type OpenedArchive, openArchive } from "../backup/archive-options.ts";
 import { backUp } from "../backup/backup-now.ts";
@@ -37,7 +37,7 @@ import { writeChanges } from "./writes.ts";
 /** One run of `restore --bucket`. */
 interface Job extends Context, Pick<OpenedArchive, "archive" | "places" | "cluster"> {
   readonly options: RestoreOptions & { readonly bucket: string };
-  readonly restoring: Restoring;
+  readonly restoring: BackupRestorer;
 }
 
 interface Compared {
@@ -117,7 +117,7 @@ async function whyHidden({ client, cluster, places }: Job, to: string): Promise<
 }
 
 async function bringBack(
-  job: Job & { readonly unsure: UnsureSettings | null },
+  job: Job & { readonly unsure: UncertainSettings | null },
   past: Past,
   asOf: string,
   dir: string,

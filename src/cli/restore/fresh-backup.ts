@@ -6,7 +6,7 @@ import { CliError, EXIT } from "../framework/exit.ts";
 const BACKUPS_MAX = 4;
 const PAUSE_MS = 1_000;
 
-export interface Freshening {
+export interface FreshBackupOptions {
   /** Infinity: the time of the newest backup. */
   readonly atMs: number;
   /** Reads the archive anew. */
@@ -19,7 +19,13 @@ export interface Freshening {
 }
 
 /** Asks for backups until the archive has all writes up to the moment. Returns null if it has them, and else why it hasn't. */
-export async function coverMoment({ atMs, shortfalls, backUp, whyHidden, pause }: Freshening): Promise<string | null> {
+export async function coverMoment({
+  atMs,
+  shortfalls,
+  backUp,
+  whyHidden,
+  pause,
+}: FreshBackupOptions): Promise<string | null> {
   let [short] = await shortfalls();
   // A fresh backup would become the newest one, and so change the moment.
   if (short && !Number.isFinite(atMs)) return `${lackText(short)}. Name a time with --at: then a fresh backup can help`;
@@ -48,7 +54,7 @@ function isSame(before: ReplicaShortfall, after: ReplicaShortfall): boolean {
 function whyNoMore(
   before: ReplicaShortfall,
   short: ReplicaShortfall,
-  { to, reason }: Awaited<ReturnType<Freshening["backUp"]>>,
+  { to, reason }: Awaited<ReturnType<FreshBackupOptions["backUp"]>>,
   made: number,
 ): string | null {
   if (isSame(before, short) && reason !== null)

@@ -1,7 +1,7 @@
 import { nodesSinceText } from "../../cluster/backup/archive/coverage.ts";
 import type { ShardPlan } from "../../cluster/backup/restore/bucket-locations.ts";
-import type { Ask, ObjectRecord } from "../../cluster/backup/restore/objects.ts";
-import type { Restoring } from "../../cluster/backup/restore/restorer.ts";
+import type { ObjectRecord, SendRequest } from "../../cluster/backup/restore/objects.ts";
+import type { BackupRestorer } from "../../cluster/backup/restore/restorer.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import type { Values } from "../../runtime/config/settings.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
@@ -16,7 +16,7 @@ const OBJECTS_NAMED = 10;
 export type KeyValues = Pick<Values, "security.key_file" | "security.key_command">;
 
 /** Loads the parts that read backups. @param values say where the keys of encrypted buckets are */
-export type OpenRestoring = (values: KeyValues) => Promise<Restoring>;
+export type OpenRestoring = (values: KeyValues) => Promise<BackupRestorer>;
 
 export interface RestoreOptions {
   readonly at?: string;
@@ -72,7 +72,7 @@ export function noteUnheard(out: Output, plans: readonly Pick<ShardPlan, "unhear
   if (nodes !== "") out.note(`the backups may lack writes of ${nodes}: keep the disks of these nodes`);
 }
 
-export function askOf(client: NodeClient): Ask {
+export function askOf(client: NodeClient): SendRequest {
   return (method, path, body) =>
     client.request(method, path, body && { body, headers: { "content-type": "application/octet-stream" } });
 }

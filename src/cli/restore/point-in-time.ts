@@ -1,7 +1,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { ShardPlan } from "../../cluster/backup/restore/bucket-locations.ts";
-import type { Past, Restoring, Scope } from "../../cluster/backup/restore/restorer.ts";
+import type { BackupRestorer, Past, Scope } from "../../cluster/backup/restore/restorer.ts";
 import { present } from "../../core/kernel/assert.ts";
 import { compareBytes, utf8 } from "../../core/kernel/bytes.ts";
 import { SealedLines } from "../framework/temporary.ts";
@@ -9,7 +9,7 @@ import { SealedLines } from "../framework/temporary.ts";
 /** The records of a bucket as they were. Shards are made one after another, and each leaves only a file with its records.
  *  @param dir an empty directory. The caller removes it */
 export async function pastOf(
-  restoring: Restoring,
+  restoring: BackupRestorer,
   plans: readonly ShardPlan[],
   scope: Scope,
   dir: string,

@@ -1,5 +1,5 @@
 import type { BucketView } from "../../cluster/backup/restore/restorer.ts";
-import type { UnsureSettings } from "../../cluster/backup/restore/uncertain-config.ts";
+import type { UncertainSettings } from "../../cluster/backup/restore/uncertain-config.ts";
 import { bucketPath } from "../buckets/bucket-settings.ts";
 import { CliError } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
@@ -25,7 +25,7 @@ export async function restoreSettings(
   client: NodeClient,
   { bucket, version, ...all }: BucketView,
   reason: string | null,
-  unsure: UnsureSettings | null = null,
+  unsure: UncertainSettings | null = null,
 ): Promise<RestoredSettings | null> {
   if (version === 0) return null;
   const named = Object.entries(all).filter(([, value]) => value !== null);
@@ -53,7 +53,7 @@ export async function restoreSettings(
 }
 
 /** Says which backup the settings are from, if they may have been others at the moment. */
-export function unsureText({ fromMs, toMs, knownBy }: UnsureSettings): string {
+export function unsureText({ fromMs, toMs, knownBy }: UncertainSettings): string {
   const [from, to] = [fromMs, toMs].map((atMs) => new Date(atMs).toISOString());
   if (knownBy === "none")
     return `no backup has settings of this bucket: if it got some between the backup of ${from} and its drop, set them again`;

@@ -42,16 +42,16 @@ function show(out: Output, instances: readonly Instance[]): void {
 }
 
 const COLUMNS = {
-  ...{
-    name: "text",
-    id: "text",
-    datacenter: "text",
-    node: "text",
-    address: "text",
-    nodeAddress: "text",
-    port: "integer",
-  },
-  ...{ status: "text", tags: "json", meta: "json" },
+  name: "text",
+  id: "text",
+  datacenter: "text",
+  node: "text",
+  address: "text",
+  nodeAddress: "text",
+  port: "integer",
+  status: "text",
+  tags: "json",
+  meta: "json",
 };
 
 function tableCommand(): Command {

@@ -7,7 +7,7 @@ const FIRST_MS = 2_000;
 const LONGEST_MS = 60_000;
 
 /** The pauses between attempts that are costly and keep failing. Each pause is twice as long as the one before it. */
-export class Pauses {
+export class BootstrapBackoff {
   readonly #clock: Clock;
   #nextMs = FIRST_MS;
   #pause: { readonly untilMs: number; readonly reason: string } | null = null;

@@ -1,4 +1,4 @@
-import type { Answer } from "./messages.ts";
+import type { BootstrapResponse } from "./messages.ts";
 
 // The pure decision of cluster bootstrap: found, join or wait. It keeps nodes that start together from founding two clusters.
 
@@ -10,7 +10,7 @@ export interface Situation {
   /** The nodes that `cluster.expect` names, in its order. */
   readonly expected: readonly string[];
   /** What the others said in this round; null: nothing. Absent: not asked yet. */
-  readonly answers: ReadonlyMap<string, Answer | null>;
+  readonly answers: ReadonlyMap<string, BootstrapResponse | null>;
   /** The cluster that this node was a member of before its data directory was emptied. */
   readonly before: string | null;
   /** An operator wants a new cluster, although there was one before. */
@@ -39,9 +39,9 @@ export function decide(situation: Situation): Decision {
   return wrongAddress(situation) ?? joining(situation) ?? doubt(situation) ?? founding(situation);
 }
 
-type Said<S extends Answer["state"]> = Extract<Answer, { state: S }>;
+type Said<S extends BootstrapResponse["state"]> = Extract<BootstrapResponse, { state: S }>;
 
-function saying<S extends Answer["state"]>({ answers }: Situation, state: S): Said<S>[] {
+function saying<S extends BootstrapResponse["state"]>({ answers }: Situation, state: S): Said<S>[] {
   return [...answers.values()].filter((answer): answer is Said<S> => answer?.state === state);
 }
 

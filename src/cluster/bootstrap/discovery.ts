@@ -1,8 +1,8 @@
 import { toHex } from "../../core/kernel/bytes.ts";
 import type { Address, Env } from "../../runtime/env/env.ts";
-import { Pauses } from "./backoff.ts";
+import { BootstrapBackoff } from "./backoff.ts";
 import { decide, type Situation } from "./decision.ts";
-import { type Answer, NONCE_BYTES, type Question } from "./messages.ts";
+import { type BootstrapRequest, type BootstrapResponse, NONCE_BYTES } from "./messages.ts";
 import { SharedSecret } from "./shared-secret.ts";
 
 // The driver of automatic bootstrap; decision.ts has its rules.
@@ -17,7 +17,7 @@ export interface Expected {
 const ASK_MS = { news: 3_000, token: 10_000 } as const;
 
 /** What a node can do to get a cluster. `join` and `found` reject with an Error that says why it didn't work. */
-export interface Ways {
+export interface BootstrapActions {
   /** Sends a question; null if nobody answers it in time. */
   ask(to: Address, question: Uint8Array, timeoutMs: number): Promise<Uint8Array | null>;
   /** @param replace the member whose place the node takes; null if it is new */
@@ -27,27 +27,27 @@ export interface Ways {
   lookBack(): Promise<string | null>;
 }
 
-export interface SearchOptions extends Pick<Situation, "self" | "cluster" | "before" | "isAnew"> {
+export interface ClusterDiscoveryOptions extends Pick<Situation, "self" | "cluster" | "before" | "isAnew"> {
   readonly env: Pick<Env, "clock" | "sha256" | "aead" | "secretBytes" | "log">;
   readonly secret: () => string | null;
   readonly expected: readonly Expected[];
-  readonly ways: Ways;
+  readonly ways: BootstrapActions;
 }
 
 /** Looks for the cluster of a node that has none yet, by asking the nodes that it expects. */
-export class Search {
-  readonly #o: SearchOptions;
+export class ClusterDiscovery {
+  readonly #o: ClusterDiscoveryOptions;
   /** A look into the archive lists all its files, and S3 charges for that. */
-  readonly #lookingBack: Pauses;
+  readonly #lookingBack: BootstrapBackoff;
   /** Each token takes an agreement of the cluster, and a member makes only a few in a minute for all nodes together. */
-  readonly #joining: Pauses;
+  readonly #joining: BootstrapBackoff;
   /** What the node waits for. */
   why = "asking the expected nodes whether they know of a cluster";
 
-  constructor(options: SearchOptions) {
+  constructor(options: ClusterDiscoveryOptions) {
     this.#o = options;
-    this.#lookingBack = new Pauses(options.env.clock);
-    this.#joining = new Pauses(options.env.clock);
+    this.#lookingBack = new BootstrapBackoff(options.env.clock);
+    this.#joining = new BootstrapBackoff(options.env.clock);
   }
 
   /** Asks everybody once, and does what follows from the answers. Returns true if the node has a cluster now. */
@@ -63,7 +63,7 @@ export class Search {
 
   async #look(): Promise<boolean> {
     const { self, cluster, before, isAnew, expected, ways, env } = this.#o;
-    const answers = new Map<string, Answer | null>();
+    const answers = new Map<string, BootstrapResponse | null>();
     let objection: string | null | undefined;
     const names = expected.map(({ name }) => name);
     for (;;) {
@@ -116,13 +116,13 @@ export class Search {
     return false;
   }
 
-  async #ask(to: Address, wants: Question["wants"]): Promise<Answer | null> {
+  async #ask(to: Address, wants: BootstrapRequest["wants"]): Promise<BootstrapResponse | null> {
     const { self, secret, ways, env } = this.#o;
     const text = secret();
     if (text === null) throw new Error("cluster.secret_file names no file with a secret: all nodes need the same one");
     const shared = new SharedSecret(text, env);
     const nonce = toHex(env.secretBytes(NONCE_BYTES));
-    const question: Question = { node: self, nonce, atMs: Math.floor(env.clock.wallMs()), wants };
+    const question: BootstrapRequest = { node: self, nonce, atMs: Math.floor(env.clock.wallMs()), wants };
     const sealed = await ways.ask(to, shared.sign(question), ASK_MS[wants]);
     return sealed && shared.open(question, sealed);
   }

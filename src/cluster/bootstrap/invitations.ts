@@ -2,7 +2,7 @@ import type { Aead } from "../../core/kernel/aead.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { Clock } from "../../runtime/env/env.ts";
-import type { Answer, Question } from "./messages.ts";
+import type { BootstrapRequest, BootstrapResponse } from "./messages.ts";
 import { QUESTION_BYTES_MAX, SharedSecret } from "./shared-secret.ts";
 
 // The server side of automatic bootstrap, by which nodes join without an operator's command.
@@ -43,7 +43,7 @@ export class Invitations {
   async answer(
     bytes: Uint8Array,
     node: string,
-    tell: (question: Question) => Answer | Promise<Answer>,
+    tell: (question: BootstrapRequest) => BootstrapResponse | Promise<BootstrapResponse>,
   ): Promise<Uint8Array | null> {
     const secret = this.#current();
     if (!secret) return null;
@@ -66,7 +66,7 @@ export class Invitations {
   }
 
   /** False if the question was heard before: somebody has recorded it. */
-  #isNew({ nonce, atMs }: Question, nowMs: number): boolean {
+  #isNew({ nonce, atMs }: BootstrapRequest, nowMs: number): boolean {
     for (const [old, untilMs] of this.#nonces) {
       if (untilMs >= nowMs) break;
       this.#nonces.delete(old);
@@ -77,11 +77,11 @@ export class Invitations {
   }
 
   async #tell(
-    question: Question,
+    question: BootstrapRequest,
     node: string,
     nowMs: number,
-    tell: (question: Question) => Answer | Promise<Answer>,
-  ): Promise<Answer> {
+    tell: (question: BootstrapRequest) => BootstrapResponse | Promise<BootstrapResponse>,
+  ): Promise<BootstrapResponse> {
     if (question.wants === "news") return tell(question);
     this.#tokensMs = this.#tokensMs.filter((atMs) => Math.abs(nowMs - atMs) < CLOCKS_MS);
     if (this.#tokensMs.length >= TOKENS_MAX)

@@ -18,7 +18,7 @@ export const questionSchema = z.strictObject({
   /** `news`: does the answering node know of a cluster? `token`: let me in. */
   wants: z.enum(["news", "token"]),
 });
-export type Question = z.infer<typeof questionSchema>;
+export type BootstrapRequest = z.infer<typeof questionSchema>;
 
 /** Most nodes that `cluster.expect` names. */
 export const EXPECTED_MAX = 64;
@@ -51,4 +51,4 @@ export const answerSchema = z.discriminatedUnion("state", [
   /** The question's time is too far from the answering node's clock. */
   z.strictObject({ ...shared, state: z.literal("other-time"), atMs: z.int().min(0) }),
 ]);
-export type Answer = z.infer<typeof answerSchema>;
+export type BootstrapResponse = z.infer<typeof answerSchema>;

@@ -3,7 +3,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { fromHex, fromUtf8, toHex, utf8, Writer } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
-import { type Answer, answerSchema, type Question, questionSchema } from "./messages.ts";
+import { answerSchema, type BootstrapRequest, type BootstrapResponse, questionSchema } from "./messages.ts";
 
 // Mutual authentication by a pre-shared key, for the bootstrap protocol.
 
@@ -39,25 +39,25 @@ export class SharedSecret {
   }
 
   /** Returns the question as it is sent. */
-  sign(question: Question): Uint8Array {
+  sign(question: BootstrapRequest): Uint8Array {
     return utf8(JSON.stringify({ ...question, mac: toHex(this.#macOf(question)) }));
   }
 
   /** Returns null unless somebody who has the secret wrote this question. */
-  read(bytes: Uint8Array): Question | null {
+  read(bytes: Uint8Array): BootstrapRequest | null {
     const { mac, ...rest } = objectIn(bytes) ?? {};
     const { data } = questionSchema.safeParse(rest);
     if (!data || typeof mac !== "string" || !/^[0-9a-f]{32}$/.test(mac)) return null;
     return equalMacs(this.#macOf(data), fromHex(mac)) ? data : null;
   }
 
-  seal(question: Question, answer: Answer): Uint8Array {
+  seal(question: BootstrapRequest, answer: BootstrapResponse): Uint8Array {
     const key = this.#keyFor("answer", question.nonce);
     return this.#crypto.aead.seal(key, utf8(JSON.stringify(answer)), utf8(question.node));
   }
 
   /** Returns null unless somebody who has the secret answered this very question. */
-  open(question: Question, sealed: Uint8Array): Answer | null {
+  open(question: BootstrapRequest, sealed: Uint8Array): BootstrapResponse | null {
     const plain = this.#crypto.aead.open(this.#keyFor("answer", question.nonce), sealed, utf8(question.node));
     return (plain && answerSchema.safeParse(objectIn(plain)).data) ?? null;
   }
@@ -66,7 +66,7 @@ export class SharedSecret {
     return this.#crypto.sha256(new Writer().text(`starling ${use}`).text(this.#text).text(nonce).finish());
   }
 
-  #macOf({ node, nonce, atMs, wants }: Question): Uint8Array {
+  #macOf({ node, nonce, atMs, wants }: BootstrapRequest): Uint8Array {
     const signed = this.#mac.end(this.#mac.begin().text(node).text(nonce).uint(atMs).text(wants)).finish();
     return signed.slice(-MAC_BYTES);
   }

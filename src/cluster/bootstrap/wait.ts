@@ -1,5 +1,5 @@
 import type { Invitations } from "./invitations.ts";
-import type { Answer } from "./messages.ts";
+import type { BootstrapResponse } from "./messages.ts";
 
 // The interface between a node's wait at startup and what it waits for, such as the discovery of its cluster.
 
@@ -16,5 +16,5 @@ export interface Wait<T> {
 /** What a node without a cluster tells others that look for one, too. */
 export interface OpenQuestion {
   readonly invitations: Invitations;
-  readonly told: Answer;
+  readonly told: BootstrapResponse;
 }

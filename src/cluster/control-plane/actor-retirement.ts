@@ -4,19 +4,19 @@ import { MAX } from "../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../core/metadata/state.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { OutcomeUnknown } from "../raft-driver/refusal.ts";
-import type { Wish } from "./api.ts";
+import type { CommandRequest } from "./api.ts";
 import type { PlaneOptions } from "./options.ts";
 
 // Proposes the retirement of actors through Raft, so that all nodes prune their version vectors alike.
 
-export interface EndingsOptions extends Pick<PlaneOptions, "config" | "copy" | "owners"> {
+export interface ActorRetirementProposerOptions extends Pick<PlaneOptions, "config" | "copy" | "owners"> {
   readonly env: Pick<Env, "clock">;
   readonly state: () => ControlState | null;
   readonly isLeader: () => boolean;
-  readonly propose: (wish: Wish, timeoutMs: number) => Promise<Result>;
+  readonly propose: (wish: CommandRequest, timeoutMs: number) => Promise<Result>;
 }
 
-type RunsToEnd = NonNullable<ReturnType<PlaneOptions["copy"]["endingRuns"]["former"]>>;
+type RunsToEnd = NonNullable<ReturnType<PlaneOptions["copy"]["actorRetirement"]["former"]>>;
 
 /** Short, because the node's other regular checks wait meanwhile. A later look tries again. */
 const PROPOSE_TIMEOUT_MS = 1_000;
@@ -26,12 +26,12 @@ const FORMER_MS = 120_000;
 
 /** Gets the cluster to agree on runs that have ended and that every owner has completely. Each member proposes its own earlier
  *  runs, the leader those of former members. */
-export class Endings {
-  readonly #o: EndingsOptions;
+export class ActorRetirementProposer {
+  readonly #o: ActorRetirementProposerOptions;
   #notBeforeMs = 0;
   #nextFormer = 0;
 
-  constructor(options: EndingsOptions) {
+  constructor(options: ActorRetirementProposerOptions) {
     this.#o = options;
   }
 
@@ -44,7 +44,7 @@ export class Endings {
     if (env.clock.monotonicMs() < this.#notBeforeMs) return;
     const me = state.members.get(config.node.id);
     if (me?.state !== "active" && me?.state !== "maintenance") return;
-    const found = (await copy.endingRuns.own()) ?? this.#former(state);
+    const found = (await copy.actorRetirement.own()) ?? this.#former(state);
     if (found) await this.#propose(found);
   }
 
@@ -58,7 +58,7 @@ export class Endings {
       ({ id, atMs }) => atMs <= dueMs && !members.has(id) && (hasRoom || endedRuns.has(id)),
     );
     const next = former[this.#nextFormer++ % former.length];
-    return next ? copy.endingRuns.former(next.id) : null;
+    return next ? copy.actorRetirement.former(next.id) : null;
   }
 
   async #propose(found: RunsToEnd): Promise<void> {

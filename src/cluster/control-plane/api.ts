@@ -2,19 +2,19 @@ import type { Result } from "../../core/metadata/apply.ts";
 import type { Command } from "../../core/metadata/commands.ts";
 import type { Going, Obstacle } from "../../core/metadata/removal-checks.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
-import type { Feed } from "../../core/metadata/watch-feed.ts";
+import type { WatchFeed } from "../../core/metadata/watch-feed.ts";
 import type { Snapshotted } from "../raft-driver/ready-loop.ts";
 import type { RaftStatus } from "../raft-driver/status.ts";
 
 // The control plane's interface to the layers above it, so that they don't depend on Raft.
 
 export { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
-export { type RaftStatus, seatIn } from "../raft-driver/status.ts";
+export { type RaftStatus, suffrageIn } from "../raft-driver/status.ts";
 
 type Envelope = "id" | "basis" | "level" | "atMs";
 type Without<C, K extends string> = C extends unknown ? Omit<C, K> : never;
 /** A command as callers ask for it. The plane adds time, id, level and basis. */
-export type Wish = Without<Command, Envelope>;
+export type CommandRequest = Without<Command, Envelope>;
 
 /** State of this node's connection to another member of the group. */
 export interface ControlLink {
@@ -31,7 +31,7 @@ export interface PlaneApi {
   readonly state: ControlState | null;
   /** Hash of the state, in hex. Nodes with the same version have the same hash. */
   readonly hash: string | null;
-  readonly feed: Pick<Feed, "version" | "since" | "after">;
+  readonly feed: Pick<WatchFeed, "version" | "since" | "after">;
   /** The last step of autopilot and its reason. Null unless this node leads. */
   readonly advice: string | null;
   /** What this node waits for before it can join or leave the cluster; null if it waits for nothing. */
@@ -45,9 +45,9 @@ export interface PlaneApi {
   onChange(listener: () => void): () => void;
   /** Resolves with the command's result once it was applied here. Rejects with RaftRefusal if nothing has happened, with
    *  OutcomeUnknown if nobody can tell whether it was applied, and with InputError if the command is invalid. */
-  propose(wish: Wish, timeoutMs: number): Promise<Result>;
+  propose(wish: CommandRequest, timeoutMs: number): Promise<Result>;
   /** The result that the command would have, judged by this node's state. Throws InputError if the command is invalid. */
-  preview(wish: Wish): Result;
+  preview(wish: CommandRequest): Result;
   /** Reasons why the member may not go, the most serious first. Only the leader also checks whether the other voters could still
    *  decide: no other node knows which of them answer. */
   obstacles(going: Going, id: string): readonly Obstacle[];

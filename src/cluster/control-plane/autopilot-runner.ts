@@ -6,18 +6,18 @@ import type { GroupChange } from "../../core/raft/configuration.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
 import type { RaftStatus } from "../raft-driver/status.ts";
-import type { Wish } from "./api.ts";
-import { Looks } from "./periodic-task.ts";
+import type { CommandRequest } from "./api.ts";
+import { PeriodicTask } from "./periodic-task.ts";
 
 // The driver of autopilot, whose pure rules are in core/metadata/autopilot.ts.
 
 /** What the runner can see and do. */
-export interface Stewardship {
+export interface AutopilotHost {
   readonly status: () => RaftStatus;
   readonly state: () => ControlState | null;
   /** Returns a look-up of what gossip says now about each member. */
   readonly hearsay: () => (node: string) => Hearsay | null;
-  readonly propose: (wish: Wish) => Promise<Pick<Result, "ok">>;
+  readonly propose: (wish: CommandRequest) => Promise<Pick<Result, "ok">>;
   readonly changeGroup: (change: GroupChange) => Promise<unknown>;
   readonly transfer: (to: string) => void;
 }
@@ -32,19 +32,19 @@ const SOON_MS = 100;
 const REASON_CHARS_MAX = 256;
 
 /** Carries out autopilot's advice on the leader, one step at a time. */
-export class Steward {
+export class AutopilotRunner {
   readonly #env: Env;
-  readonly #o: Stewardship;
+  readonly #o: AutopilotHost;
   /** When the last message from each other member arrived. */
   readonly #heardMs = new Map<string, number>();
-  readonly #looks: Looks;
+  readonly #looks: PeriodicTask;
   #leaderSinceMs: number | null = null;
   advice: string | null = null;
 
-  constructor(env: Env, stewardship: Stewardship) {
+  constructor(env: Env, stewardship: AutopilotHost) {
     this.#env = env;
     this.#o = stewardship;
-    this.#looks = new Looks(env, async () => ((await this.#look()) ? SOON_MS : LOOK_MS));
+    this.#looks = new PeriodicTask(env, async () => ((await this.#look()) ? SOON_MS : LOOK_MS));
   }
 
   start(): void {

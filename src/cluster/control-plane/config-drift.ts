@@ -12,7 +12,7 @@ import { saltProof } from "./init-cluster.ts";
 type Settings = Pick<Config, "node" | "cluster">;
 
 /** Why a node with these settings must not run in the cluster of this state, and what to do; null if it may. */
-export function contradictionOf(state: ControlState, { node, cluster }: Settings, sha256: Sha256): string | null {
+export function configDriftOf(state: ControlState, { node, cluster }: Settings, sha256: Sha256): string | null {
   if (state.cluster.id !== cluster.id) return null;
   if (state.cluster.saltProof !== saltProof(cluster, sha256))
     return (
@@ -41,7 +41,7 @@ function wayToMove(state: ControlState, { id, region }: Config["node"]): string 
   );
 }
 
-export interface ContradictionsOptions {
+export interface ConfigDriftOptions {
   readonly config: Settings;
   readonly sha256: Sha256;
   /** The newest state here, whether it fits the settings or not. */
@@ -55,11 +55,11 @@ const REFRESH_TIMEOUT_MS = 3_000;
 
 /** Keeps a node from acting on a state that contradicts its settings. Such a state is neither shown nor saved. It may only be old: a node
  *  that took the place of a member of the same id may hear of its predecessor first. So the node ends only when the leader confirms it. */
-export class Contradictions {
-  readonly #o: ContradictionsOptions;
+export class ConfigDrift {
+  readonly #o: ConfigDriftOptions;
   #judged: { readonly state: ControlState | null; readonly why: string | null } = { state: null, why: null };
 
-  constructor(options: ContradictionsOptions) {
+  constructor(options: ConfigDriftOptions) {
     this.#o = options;
   }
 
@@ -67,7 +67,7 @@ export class Contradictions {
   get why(): string | null {
     const state = this.#o.state();
     if (state !== this.#judged.state)
-      this.#judged = { state, why: state && contradictionOf(state, this.#o.config, this.#o.sha256) };
+      this.#judged = { state, why: state && configDriftOf(state, this.#o.config, this.#o.sha256) };
     return this.#judged.why;
   }
 

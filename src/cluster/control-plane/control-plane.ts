@@ -5,64 +5,64 @@ import { encodeCommand } from "../../core/metadata/codec.ts";
 import { type Going, type Obstacle, obstaclesTo } from "../../core/metadata/removal-checks.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { ControlMachine } from "../../core/metadata/state-machine.ts";
-import type { Feed } from "../../core/metadata/watch-feed.ts";
+import type { WatchFeed } from "../../core/metadata/watch-feed.ts";
 import { RaftHost } from "../raft-driver/host.ts";
 import { type RaftLinkStatus, RaftLinks } from "../raft-driver/links.ts";
 import type { Snapshotted } from "../raft-driver/ready-loop.ts";
 import { RaftRefusal } from "../raft-driver/refusal.ts";
 import { RAFT_SETTINGS } from "../raft-driver/settings.ts";
 import type { RaftStatus } from "../raft-driver/status.ts";
-import { Endings } from "./actor-retirement.ts";
-import type { PlaneApi, Wish } from "./api.ts";
-import { Steward } from "./autopilot-runner.ts";
-import { Contradictions } from "./config-drift.ts";
+import { ActorRetirementProposer } from "./actor-retirement.ts";
+import type { CommandRequest, PlaneApi } from "./api.ts";
+import { AutopilotRunner } from "./autopilot-runner.ts";
+import { ConfigDrift } from "./config-drift.ts";
 import { type StateTag, tagOf, tagsOf } from "./gossip-tags.ts";
-import { Forming } from "./group-completeness.ts";
+import { GroupCompleteness } from "./group-completeness.ts";
 import { commandOf } from "./make-command.ts";
-import { Residence } from "./member-lifecycle.ts";
+import { MemberLifecycle } from "./member-lifecycle.ts";
 import type { PlaneOptions } from "./options.ts";
 import { Ownership, peerAddressIn } from "./ownership.ts";
-import { Looks } from "./periodic-task.ts";
-import { Seat } from "./raft-membership.ts";
+import { PeriodicTask } from "./periodic-task.ts";
+import { RaftMembership } from "./raft-membership.ts";
 import { whyNoData } from "./removed-members.ts";
-import { untilSettled } from "./retry.ts";
-import { Outside } from "./rpc-client.ts";
-import { Answers } from "./rpc-server.ts";
-import { Keeper } from "./state-cache.ts";
-import { Applying } from "./state-machine-adapter.ts";
-import { Following } from "./state-publisher.ts";
-import { Waits } from "./wait-log.ts";
+import { retryProposal } from "./retry.ts";
+import { ControlRpcClient } from "./rpc-client.ts";
+import { ControlRpcServer } from "./rpc-server.ts";
+import { StateCache } from "./state-cache.ts";
+import { StateMachineAdapter } from "./state-machine-adapter.ts";
+import { StatePublisher } from "./state-publisher.ts";
+import { WaitLog } from "./wait-log.ts";
 
 // The composition root of the control plane, which replicates the cluster's metadata with Raft.
 
-/** How often the node checks what to do about its seat. */
+/** How often the node checks what to do about its Raft membership. */
 const LOOK_MS = 1_000;
 /** Shorter interval for a node that waits for something soon after its start: mostly it waits for nodes that start with it. */
 const EARLY_LOOK_MS = 200;
 const EARLY_MS = 15_000;
-/** Time limit for the steward's own proposals. Its next look comes a second later anyway. */
-const STEWARD_TIMEOUT_MS = 5_000;
+/** Time limit for the autopilot's own proposals. Its next look comes a second later anyway. */
+const AUTOPILOT_TIMEOUT_MS = 5_000;
 
 /** A node's part in what the cluster agrees on: its membership in the Raft group, the latest committed state, and what follows from that
  *  state here. No read or write of data depends on it (I10). */
 export class ControlPlane implements PlaneApi {
   readonly #o: PlaneOptions;
   readonly #machine: ControlMachine;
-  readonly #contradictions: Contradictions;
-  readonly #keeper: Keeper;
-  readonly #steward: Steward;
-  readonly #residence: Residence;
-  readonly #seat: Seat;
-  readonly #outside: Outside;
-  readonly #answers: Answers;
-  readonly #waits: Waits;
-  readonly #forming: Forming;
+  readonly #configDrift: ConfigDrift;
+  readonly #stateCache: StateCache;
+  readonly #autopilot: AutopilotRunner;
+  readonly #lifecycle: MemberLifecycle;
+  readonly #membership: RaftMembership;
+  readonly #rpcClient: ControlRpcClient;
+  readonly #answers: ControlRpcServer;
+  readonly #waits: WaitLog;
+  readonly #completeness: GroupCompleteness;
   readonly #ownership: Ownership;
-  readonly #following: Following;
-  readonly #endings: Endings;
+  readonly #statePublisher: StatePublisher;
+  readonly #retirementProposer: ActorRetirementProposer;
   #host: RaftHost<Result> | null = null;
   #links: RaftLinks | null = null;
-  readonly #looks: Looks;
+  readonly #looks: PeriodicTask;
   readonly #openedMs: number;
   #isStopped = false;
 
@@ -74,62 +74,62 @@ export class ControlPlane implements PlaneApi {
   }
 
   private constructor(options: PlaneOptions) {
-    const { env, notebook, config, copy, onGone } = options;
+    const { env, localState, config, copy, onGone } = options;
     this.#o = options;
     this.#openedMs = env.clock.monotonicMs();
-    this.#looks = new Looks(env, () => this.#lookNow());
+    this.#looks = new PeriodicTask(env, () => this.#lookNow());
     this.#machine = new ControlMachine(env.sha256);
-    this.#contradictions = new Contradictions({
+    this.#configDrift = new ConfigDrift({
       config,
       sha256: env.sha256,
       onFailure: options.onFailure,
       state: () => this.#machine.state,
       refresh: (timeoutMs) => this.#refresh(timeoutMs),
     });
-    this.#keeper = new Keeper(notebook, env);
-    this.#ownership = new Ownership(options, () => this.#contradictions.why);
-    this.#following = new Following({
+    this.#stateCache = new StateCache(localState, env);
+    this.#ownership = new Ownership(options, () => this.#configDrift.why);
+    this.#statePublisher = new StatePublisher({
       owners: options.owners,
       ownership: this.#ownership,
-      keeper: this.#keeper,
+      stateCache: this.#stateCache,
       encode: () => this.state && this.#machine.tell(0),
       onMembers: (before, state) => this.#membersChanged(before, state),
     });
-    this.#waits = new Waits(env, "node.waiting");
-    this.#forming = new Forming({
+    this.#waits = new WaitLog(env, "node.waiting");
+    this.#completeness = new GroupCompleteness({
       self: config.node.id,
       env,
       state: () => this.state,
       status: () => this.status(),
       waitsFor: () => this.waitsFor,
     });
-    this.#seat = this.#makeSeat();
-    this.#outside = this.#makeOutside();
+    this.#membership = this.#makeMembership();
+    this.#rpcClient = this.#makeOutside();
     this.#answers = this.#makeAnswers();
-    this.#steward = new Steward(env, {
+    this.#autopilot = new AutopilotRunner(env, {
       status: () => this.#raft.status(),
       state: () => this.#machine.appliedState,
-      hearsay: () => this.#outside.hearsay(),
-      propose: (wish) => this.propose(wish, STEWARD_TIMEOUT_MS),
-      changeGroup: (change) => this.#raft.changeGroup(change, STEWARD_TIMEOUT_MS),
+      hearsay: () => this.#rpcClient.hearsay(),
+      propose: (wish) => this.propose(wish, AUTOPILOT_TIMEOUT_MS),
+      changeGroup: (change) => this.#raft.changeGroup(change, AUTOPILOT_TIMEOUT_MS),
       transfer: (to) => this.#raft.transfer(to),
     });
-    this.#endings = new Endings({
+    this.#retirementProposer = new ActorRetirementProposer({
       ...options,
       state: () => this.state,
       isLeader: () => this.#raft.status().role === "leader",
       propose: (wish, timeoutMs) => this.propose(wish, timeoutMs),
     });
-    this.#residence = new Residence({
+    this.#lifecycle = new MemberLifecycle({
       self: config.node.id,
       env,
       copy,
       hasShards: options.hasShards,
       chunks: options.chunks,
       state: () => this.state,
-      isSettled: () => this.#seat.why === null,
+      isSettled: () => this.#membership.why === null,
       isNeeded: () => this.#raft.status().leader !== null && this.#isInGroup(config.node.id),
-      isLetGo: (timeoutMs) => this.#outside.isLetGo(timeoutMs),
+      isLetGo: (timeoutMs) => this.#rpcClient.isLetGo(timeoutMs),
       propose: (wish, timeoutMs) => this.propose(wish, timeoutMs),
       onGone,
     });
@@ -137,13 +137,13 @@ export class ControlPlane implements PlaneApi {
 
   async #open(): Promise<void> {
     const { config, env, settings } = this.#o;
-    this.#keeper.restore((bytes) => this.#machine.adopt(bytes));
-    this.#contradictions.mustFit();
+    this.#stateCache.restore((bytes) => this.#machine.adopt(bytes));
+    this.#configDrift.mustFit();
     const store = await env.disk.openRaftStore(config.node.dataDir);
-    const machine = new Applying(
+    const machine = new StateMachineAdapter(
       this.#machine,
       () => this.#changed(),
-      () => this.#following.tell(),
+      () => this.#statePublisher.tell(),
     );
     const host = await RaftHost.open<Result>({
       env,
@@ -153,23 +153,23 @@ export class ControlPlane implements PlaneApi {
       settings: { ...RAFT_SETTINGS, ...settings },
       // Before the links are there a message is lost, and Raft repeats it.
       send: (message) => this.#links?.send(message),
-      mayBeElected: (lastIndex, isTransfer) => this.#seat.mayBeElected(lastIndex, isTransfer),
+      mayBeElected: (lastIndex, isTransfer) => this.#membership.mayBeElected(lastIndex, isTransfer),
       // A newcomer hears of its group from whoever has the salt; later the committed members count.
       allow: (node) => this.state === null || this.state.members.has(node),
-      mayTakePart: (log) => this.#seat.mayTakePart(log),
+      mayTakePart: (log) => this.#membership.mayTakePart(log),
       onFailure: (reason) => (machine.isTooOld ? undefined : this.#o.onFailure(reason)),
     });
     this.#host = host;
     this.#links = this.#openLinks(host);
-    host.onLeader(() => this.#following.tell());
+    host.onLeader(() => this.#statePublisher.tell());
     this.#changed();
-    this.#steward.start();
+    this.#autopilot.start();
     this.#looks.within(0);
   }
 
-  #makeSeat(): Seat {
+  #makeMembership(): RaftMembership {
     const { config, env, partitionBits, neighbours, addresses } = this.#o;
-    return new Seat({
+    return new RaftMembership({
       config,
       env,
       partitionBits,
@@ -181,13 +181,13 @@ export class ControlPlane implements PlaneApi {
       propose: (wish, timeoutMs) => this.propose(wish, timeoutMs),
       askToFound: (node, timeoutMs) => this.#control.ask(node, "found", EMPTY_BYTES, timeoutMs),
       learnFrom: (node) => this.learnFrom(node),
-      keep: () => this.#keeper.save(),
+      keep: () => this.#stateCache.save(),
     });
   }
 
-  #makeOutside(): Outside {
+  #makeOutside(): ControlRpcClient {
     const { env, neighbours } = this.#o;
-    return new Outside({
+    return new ControlRpcClient({
       env,
       self: this.#o.config.node.id,
       neighbours,
@@ -200,35 +200,35 @@ export class ControlPlane implements PlaneApi {
         this.#changed();
       },
       ask: (node, op, body, timeoutMs) => this.#control.ask(node, op, body, timeoutMs),
-      seat: () => (this.#hasSeat ? this.#raft.status() : null),
+      raftStatus: () => (this.#isRaftMember ? this.#raft.status() : null),
     });
   }
 
-  #makeAnswers(): Answers {
-    return new Answers({
+  #makeAnswers(): ControlRpcServer {
+    return new ControlRpcServer({
       state: () => this.state,
       tell: (seen) => this.#machine.tell(seen),
-      hasSeat: () => this.#hasSeat,
+      isRaftMember: () => this.#isRaftMember,
       propose: async (bytes, timeoutMs) => (await this.#raft.propose(bytes, timeoutMs)).result,
       read: (timeoutMs) => this.#raft.read(timeoutMs),
-      mayFound: (caller) => this.#seat.answerFound(caller),
+      mayFound: (caller) => this.#membership.answerFound(caller),
       isInGroup: (node) => this.#isInGroup(node),
     });
   }
 
   #openLinks(host: RaftHost<Result>): RaftLinks {
-    const { env, door, config } = this.#o;
-    if (config.tls) door.judge = (caller) => whyNoData(this.state, caller, env.clock.wallMs());
+    const { env, peerListener, config } = this.#o;
+    if (config.tls) peerListener.judge = (caller) => whyNoData(this.state, caller, env.clock.wallMs());
     return new RaftLinks({
       env,
-      hello: door.mine,
-      heartbeatMs: door.heartbeatMs,
-      door,
+      hello: peerListener.mine,
+      heartbeatMs: peerListener.heartbeatMs,
+      peerListener,
       epoch: () => this.#epoch,
       addressOf: (node) => this.#o.gossipedAddress(node) ?? peerAddressIn(this.state, node, this.#o.config.cluster),
       receive: (from, bytes) => {
         host.receive(from, bytes);
-        this.#steward.heard(from); // only what was taken: nothing is kept of strangers
+        this.#autopilot.heard(from); // only what was taken: nothing is kept of strangers
       },
       answer: (op, body, caller) => this.#answers.answer(op, body, caller),
       broke: (node) => host.linkBroke(node),
@@ -250,8 +250,8 @@ export class ControlPlane implements PlaneApi {
   }
 
   /** Whether this node has a part in the Raft group. A node whose log lacks changes has one: it answers why nothing is agreed. */
-  get #hasSeat(): boolean {
-    if (!this.#raft.isRunning) return this.#seat.lacks !== null;
+  get #isRaftMember(): boolean {
+    if (!this.#raft.isRunning) return this.#membership.lacks !== null;
     const me = this.state?.members.get(this.#o.config.node.id);
     return me === undefined ? this.state === null : me.role !== "none";
   }
@@ -265,14 +265,14 @@ export class ControlPlane implements PlaneApi {
   // ---- what is known
 
   get state(): ControlState | null {
-    return this.#contradictions.why === null ? this.#machine.state : null;
+    return this.#configDrift.why === null ? this.#machine.state : null;
   }
 
   get hash(): string | null {
     return this.#machine.hash();
   }
 
-  get feed(): Feed {
+  get feed(): WatchFeed {
     return this.#machine.feed;
   }
 
@@ -287,15 +287,15 @@ export class ControlPlane implements PlaneApi {
     return tagsOf(this.#tag(), this.#raft.status(), node.id, cluster.start);
   }
 
-  /** Without a seat, or before the group's log has arrived, gossip says who leads and who votes. */
+  /** Outside the Raft group, or before the group's log has arrived, gossip says who leads and who votes. */
   status(): RaftStatus {
     const status = this.#raft.status();
-    if (status.state === "running" && this.#hasSeat && status.voters.length > 0) return status;
-    return { ...this.#outside.statusOf(status), reason: this.#seat.why ?? status.reason };
+    if (status.state === "running" && this.#isRaftMember && status.voters.length > 0) return status;
+    return { ...this.#rpcClient.statusOf(status), reason: this.#membership.why ?? status.reason };
   }
 
-  readiness(): ReturnType<Forming["check"]> {
-    return this.#forming.check();
+  readiness(): ReturnType<GroupCompleteness["check"]> {
+    return this.#completeness.check();
   }
 
   links(): RaftLinkStatus[] {
@@ -303,25 +303,25 @@ export class ControlPlane implements PlaneApi {
   }
 
   get advice(): string | null {
-    return this.#steward.advice;
+    return this.#autopilot.advice;
   }
 
   get waitsFor(): string | null {
-    return this.#contradictions.why ?? this.#seat.why ?? this.#residence.why ?? this.#ownership.why;
+    return this.#configDrift.why ?? this.#membership.why ?? this.#lifecycle.why ?? this.#ownership.why;
   }
 
   onChange(listener: () => void): () => void {
-    return this.#following.onChange(listener);
+    return this.#statePublisher.onChange(listener);
   }
 
   // ---- what is asked
 
   /** Resolves with the command's result once it was applied. Rejects with RaftRefusal if nothing has happened, with OutcomeUnknown if
    *  nobody can tell, and with InputError if the command is invalid. */
-  async propose(wish: Wish, timeoutMs: number): Promise<Result> {
+  async propose(wish: CommandRequest, timeoutMs: number): Promise<Result> {
     const { env } = this.#o;
     const bytes = encodeCommand(commandOf(wish, this.state?.version ?? 0, env));
-    return untilSettled(
+    return retryProposal(
       env,
       timeoutMs,
       (ms) => this.#try(bytes, ms),
@@ -330,41 +330,41 @@ export class ControlPlane implements PlaneApi {
   }
 
   async #try(bytes: Uint8Array, timeoutMs: number): Promise<Result> {
-    if (this.#outside.isNeeded) return this.#outside.propose(bytes, timeoutMs);
+    if (this.#rpcClient.isNeeded) return this.#rpcClient.propose(bytes, timeoutMs);
     return (await this.#raft.propose(bytes, timeoutMs)).result;
   }
 
   /** Resolves with a state that is at least as new as any that a node had acknowledged before this call. Rejects with RaftRefusal. */
   async read(timeoutMs: number): Promise<ControlState> {
     await this.#refresh(timeoutMs);
-    const { why } = this.#contradictions;
+    const { why } = this.#configDrift;
     if (why !== null) throw new RaftRefusal("raft-not-running", why, null);
     return present(this.state, "a group that answers has been founded");
   }
 
   async #refresh(timeoutMs: number): Promise<void> {
-    if (this.#outside.isNeeded) await this.#outside.read(timeoutMs);
+    if (this.#rpcClient.isNeeded) await this.#rpcClient.read(timeoutMs);
     else await this.#raft.read(timeoutMs);
   }
 
   /** Fetches the state of a node that may have a newer one. Resolves with false if the node didn't answer. */
   learnFrom(node: string): Promise<boolean> {
-    return this.#outside.learnFrom(node);
+    return this.#rpcClient.learnFrom(node);
   }
 
   /** Resolves with true once the present state is on disk for the next start, and with false if there is no room. */
-  readonly keep = (): Promise<boolean> => this.#keeper.save();
+  readonly keep = (): Promise<boolean> => this.#stateCache.save();
 
-  preview(wish: Wish): Result {
+  preview(wish: CommandRequest): Result {
     return this.#machine.preview(commandOf(wish, this.state?.version ?? 0, this.#o.env));
   }
 
   obstacles(going: Going, id: string): readonly Obstacle[] {
-    return this.state ? obstaclesTo(going, this.state, id, this.#steward.evidence()) : [];
+    return this.state ? obstaclesTo(going, this.state, id, this.#autopilot.evidence()) : [];
   }
 
   heardAtMs(id: string): number | null {
-    return this.#outside.heardAtMs(id);
+    return this.#rpcClient.heardAtMs(id);
   }
 
   snapshot(): Promise<Snapshotted> {
@@ -374,16 +374,16 @@ export class ControlPlane implements PlaneApi {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#looks.stop();
-    this.#steward.stop();
+    this.#autopilot.stop();
     this.#links?.stop();
     await this.#host?.stop();
-    await this.#keeper.stop();
+    await this.#stateCache.stop();
   }
 
   // ---- what follows
 
   #changed(): void {
-    this.#following.follow(this.state);
+    this.#statePublisher.follow(this.state);
   }
 
   #membersChanged(before: ControlState | null, state: ControlState): void {
@@ -391,18 +391,18 @@ export class ControlPlane implements PlaneApi {
     if (before !== null && before.cluster.incarnation !== state.cluster.incarnation) this.#links?.reopen();
     if (this.#host === null) return;
     this.#looks.within(0);
-    this.#steward.soon();
+    this.#autopilot.soon();
   }
 
-  /** Does what is due for this node's seat. Returns after how many ms to look again. */
+  /** Does what is due for this node's Raft membership. Returns after how many ms to look again. */
   async #lookNow(): Promise<number> {
     try {
-      await this.#outside.pull();
-      await (this.#contradictions.why === null ? this.#seat.look() : this.#contradictions.confirm());
-      await this.#residence.look();
+      await this.#rpcClient.pull();
+      await (this.#configDrift.why === null ? this.#membership.look() : this.#configDrift.confirm());
+      await this.#lifecycle.look();
       this.#ownership.look(this.state);
-      await this.#endings.look();
-      this.#o.door.review();
+      await this.#retirementProposer.look();
+      this.#o.peerListener.review();
       this.#waits.say(this.waitsFor);
     } catch (error) {
       if (this.#isStopped) return LOOK_MS;

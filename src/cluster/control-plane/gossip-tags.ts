@@ -1,6 +1,6 @@
 import type { ControlState } from "../../core/metadata/state.ts";
 import type { Config } from "../../runtime/config/types.ts";
-import { type RaftStatus, type Seat, seatIn } from "../raft-driver/status.ts";
+import { type RaftStatus, type Suffrage, suffrageIn } from "../raft-driver/status.ts";
 
 // The control plane's gossip tags: hints by which nodes find the leader and a newer state without Raft links (I11).
 
@@ -14,7 +14,7 @@ export interface StateTag {
 
 /** What gossip says about another node's part in the control plane. It is hearsay (I11): use it to choose whom to ask, never as a
  *  fact. */
-export interface Neighbour {
+export interface PeerTags {
   readonly id: string;
   readonly region: string;
   readonly zone: string;
@@ -27,7 +27,7 @@ export interface Neighbour {
   readonly leads: number | null;
   /** The node's part in the Raft group, by the configuration that it has applied. Null: unknown, because older versions don't
    *  send it. */
-  readonly seat: Seat | null;
+  readonly suffrage: Suffrage | null;
   /** The number of nodes with which it waits to found a cluster (`cluster.bootstrap_expect`); null if it doesn't wait. */
   readonly expects: number | null;
 }
@@ -43,15 +43,15 @@ export function formatTag({ incarnation, version, hash }: StateTag): string {
   return `${incarnation}.${version}.${hash}`;
 }
 
-const SEATS: readonly Seat[] = ["voter", "learner", "none"];
+const SUFFRAGES: readonly Suffrage[] = ["voter", "learner", "none"];
 
 /** The seat's text in gossip, where room is scarce: its first letter. */
-export function formatSeat(seat: Seat): string {
-  return seat.slice(0, 1);
+export function formatSuffrage(suffrage: Suffrage): string {
+  return suffrage.slice(0, 1);
 }
 
-export function parseSeat(text: string | undefined): Seat | null {
-  return SEATS.find((seat) => formatSeat(seat) === text) ?? null;
+export function parseSuffrage(text: string | undefined): Suffrage | null {
+  return SUFFRAGES.find((suffrage) => formatSuffrage(suffrage) === text) ?? null;
 }
 
 /** Returns null for a malformed tag. */
@@ -62,7 +62,7 @@ export function parseTag(text: string | undefined): StateTag | null {
   return { incarnation: Number(incarnation), version: Number(version), hash };
 }
 
-/** Tags in which a node describes itself. Other nodes read them as a `Neighbour`. */
+/** Tags in which a node describes itself. Other nodes read them as a `PeerTags`. */
 export function tagsOf(
   tag: StateTag | null,
   status: RaftStatus,
@@ -71,7 +71,7 @@ export function tagsOf(
 ): Map<string, string> {
   const { role, term, state } = status;
   return new Map([
-    ["seat", tag ? formatSeat(seatIn(status, self)) : ""],
+    ["seat", tag ? formatSuffrage(suffrageIn(status, self)) : ""],
     ["ctl", tag ? formatTag(tag) : ""],
     ["lead", state === "running" && role === "leader" ? String(term) : ""],
     ["boot", tag === null && start.kind === "expect" ? String(start.count) : ""],
@@ -84,23 +84,23 @@ export function compareTags(a: StateTag, b: StateTag): number {
 }
 
 /** Living nodes with a state, in the order in which to ask them: the leader first, then by the newest state. */
-export function worthAsking(neighbours: readonly Neighbour[]): Neighbour[] {
+export function worthAsking(neighbours: readonly PeerTags[]): PeerTags[] {
   return neighbours
     .filter(({ isAlive, state }) => isAlive && state !== null)
     .sort((a, b) => (b.leads ?? -1) - (a.leads ?? -1) || newerFirst(a, b) || (a.id < b.id ? -1 : 1));
 }
 
 /** The same nodes, the newest state first. Among equal states the leader comes first. */
-export function newestAmong(neighbours: readonly Neighbour[]): Neighbour[] {
+export function newestAmong(neighbours: readonly PeerTags[]): PeerTags[] {
   return worthAsking(neighbours).sort(newerFirst);
 }
 
-function newerFirst(a: Neighbour, b: Neighbour): number {
+function newerFirst(a: PeerTags, b: PeerTags): number {
   return a.state && b.state ? compareTags(b.state, a.state) : Number(b.state !== null) - Number(a.state !== null);
 }
 
 /** The node that says it leads. If several do, the one with the latest term. */
-export function leaderAmong(neighbours: readonly Neighbour[]): { readonly id: string; readonly term: number } | null {
+export function leaderAmong(neighbours: readonly PeerTags[]): { readonly id: string; readonly term: number } | null {
   const [first] = worthAsking(neighbours);
   return first && first.leads !== null ? { id: first.id, term: first.leads } : null;
 }

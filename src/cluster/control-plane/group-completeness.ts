@@ -4,7 +4,7 @@ import type { RaftStatus } from "../raft-driver/status.ts";
 
 // The control plane's part of the readiness check.
 
-export interface FormingOptions {
+export interface GroupCompletenessOptions {
   readonly self: string;
   readonly env: Pick<Env, "clock">;
   readonly state: () => ControlState | null;
@@ -19,12 +19,12 @@ const VOTERS_MIN = 3;
 
 /** Checks whether the Raft group is complete, so that it survives the loss of any one node. It checks from the node's start until
  *  that was true once. Rolling restarts and new clusters wait for this answer. */
-export class Forming {
-  readonly #o: FormingOptions;
+export class GroupCompleteness {
+  readonly #o: GroupCompletenessOptions;
   readonly #startedMs: number;
   #hasBeenWhole = false;
 
-  constructor(options: FormingOptions) {
+  constructor(options: GroupCompletenessOptions) {
     this.#o = options;
     this.#startedMs = options.env.clock.monotonicMs();
   }

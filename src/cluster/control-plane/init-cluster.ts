@@ -8,7 +8,7 @@ import { ControlMachine } from "../../core/metadata/state-machine.ts";
 import type { ClusterConfig, Config } from "../../runtime/config/types.ts";
 import { formatAddress } from "../../runtime/env/env.ts";
 import type { PlaneApi } from "./api.ts";
-import type { Neighbour } from "./gossip-tags.ts";
+import type { PeerTags } from "./gossip-tags.ts";
 
 // Initializes a new cluster: which node founds it, and the first command of its Raft log.
 
@@ -34,7 +34,7 @@ export type FoundingPlan =
 
 /** Only one node founds: the one with the smallest id, and only if the others know of no cluster. Otherwise a node with an
  *  emptied data directory would found a second cluster beside the first. */
-export function foundingPlan({ cluster, node }: Config, neighbours: readonly Neighbour[]): FoundingPlan {
+export function foundingPlan({ cluster, node }: Config, neighbours: readonly PeerTags[]): FoundingPlan {
   const self: Founder = { id: node.id, region: node.region, zone: node.zone, peer: null };
   const { start } = cluster;
   const knowing = neighbours.find(({ state }) => state !== null);
@@ -64,7 +64,7 @@ function waitingForFirst(first: string | undefined): string {
   return `waiting for ${first} to found the cluster: start it, if it doesn't run`;
 }
 
-function planOfExpected(self: Founder, count: number, neighbours: readonly Neighbour[]): FoundingPlan {
+function planOfExpected(self: Founder, count: number, neighbours: readonly PeerTags[]): FoundingPlan {
   const there = neighbours.filter(({ isAlive, expects }) => isAlive && expects === count);
   if (there.length + 1 < count)
     return {

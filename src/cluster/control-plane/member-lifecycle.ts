@@ -5,7 +5,7 @@ import type { ControlState } from "../../core/metadata/state.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { OutcomeUnknown } from "../raft-driver/refusal.ts";
-import type { Wish } from "./api.ts";
+import type { CommandRequest } from "./api.ts";
 
 // The life cycle of this node as a member, from joining to decommissioning.
 
@@ -26,7 +26,7 @@ export interface CopyProgress {
 /** A mark whose meaning only its maker knows. */
 export type CopyMark = Parameters<Replica["isHandedOver"]>[0];
 
-export interface ResidenceOptions {
+export interface MemberLifecycleOptions {
   readonly self: string;
   readonly env: Env;
   readonly copy: CopyProgress;
@@ -37,7 +37,7 @@ export interface ResidenceOptions {
   readonly state: () => ControlState | null;
   /** True if the cluster has agreed on this node's log, or if the node doesn't wait for that. */
   readonly isSettled: () => boolean;
-  readonly propose: (wish: Wish, timeoutMs: number) => Promise<Result>;
+  readonly propose: (wish: CommandRequest, timeoutMs: number) => Promise<Result>;
   /** True while the Raft group has a leader and still includes this node. */
   readonly isNeeded: () => boolean;
   /** True once a member of the Raft group says that the group has removed this node. Rejects with RaftRefusal or
@@ -58,8 +58,8 @@ const NEEDED_MS_MAX = 15_000;
 
 /** The steps of joining and leaving that a member takes by itself: it becomes an owner once it has caught up, and leaves once
  *  others have what was written here. */
-export class Residence {
-  readonly #o: ResidenceOptions;
+export class MemberLifecycle {
+  readonly #o: MemberLifecycleOptions;
   #drainingSinceMs: number | null = null;
   #toHandOver: CopyMark | undefined;
   #notBeforeMs = 0;
@@ -70,7 +70,7 @@ export class Residence {
   /** What a draining or joining node waits for; otherwise null. */
   why: string | null = null;
 
-  constructor(options: ResidenceOptions) {
+  constructor(options: MemberLifecycleOptions) {
     this.#o = options;
   }
 
@@ -144,7 +144,7 @@ export class Residence {
     }
   }
 
-  async #propose(wish: Wish): Promise<void> {
+  async #propose(wish: CommandRequest): Promise<void> {
     const { env, propose } = this.#o;
     const nowMs = env.clock.monotonicMs();
     if (nowMs < this.#notBeforeMs) return;

@@ -4,9 +4,9 @@ import type { Replica } from "../../replica/replica.ts";
 import type { ReplicaSet } from "../../replica/types/replica-set.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Address, Env } from "../../runtime/env/env.ts";
-import type { PeerDoor } from "../../runtime/transport/listener.ts";
+import type { PeerListener } from "../../runtime/transport/listener.ts";
 import type { RaftSettings } from "../raft-driver/settings.ts";
-import type { Neighbour } from "./gossip-tags.ts";
+import type { PeerTags } from "./gossip-tags.ts";
 import type { CopyProgress } from "./member-lifecycle.ts";
 
 // The control plane's dependencies, apart from control-plane.ts so that its parts can import them without a cycle.
@@ -18,9 +18,9 @@ export interface PlaneOptions {
   readonly partitionBits: number;
   /** The plane updates these owners from the committed members. */
   readonly owners: ReplicaSet;
-  readonly door: PeerDoor;
-  readonly notebook: LocalState;
-  readonly copy: CopyProgress & { readonly endingRuns: Pick<Replica["endingRuns"], "own" | "former"> };
+  readonly peerListener: PeerListener;
+  readonly localState: LocalState;
+  readonly copy: CopyProgress & { readonly actorRetirement: Pick<Replica["actorRetirement"], "own" | "former"> };
   /** True while this node has a folder of a shard, or the table gives it one. */
   readonly hasShards: () => boolean;
   /** Absent on a node without files of objects. */
@@ -30,7 +30,7 @@ export interface PlaneOptions {
   /** The newest peer address of a node that gossip knows. */
   readonly gossipedAddress: (node: string) => Address | null;
   /** All other nodes that gossip knows. */
-  readonly neighbours: () => readonly Neighbour[];
+  readonly neighbours: () => readonly PeerTags[];
   readonly settings?: Partial<RaftSettings>;
   /** Called when this node is no longer a member: it should hand over its remaining data and stop. */
   readonly onGone: (why: string) => void;

@@ -8,24 +8,24 @@ import type { PlaneOptions } from "./options.ts";
 
 // Keeps the replica set in step with the committed membership.
 
-/** Name of the notebook entry that says that the copy was lost. */
+/** Name of the local state entry that says that the copy was lost. */
 const LOST_NOTE = "copy.lost";
 
 /** Applies the committed owners of the data (I11). A node that owns nothing answers no questions about data. Nor does a node whose data
  *  directory was emptied: the cluster still counts it as an owner, and data that it hasn't copied yet would look deleted. */
 export class Ownership {
-  readonly #o: Pick<PlaneOptions, "config" | "owners" | "copy" | "notebook">;
+  readonly #o: Pick<PlaneOptions, "config" | "owners" | "copy" | "localState">;
   readonly #contradiction: () => string | null;
   #isLost: boolean;
 
   /** @param contradiction why the node's settings don't fit the agreed state; null if they do */
   constructor(
-    options: Pick<PlaneOptions, "config" | "owners" | "copy" | "notebook">,
+    options: Pick<PlaneOptions, "config" | "owners" | "copy" | "localState">,
     contradiction: () => string | null,
   ) {
     this.#o = options;
     this.#contradiction = contradiction;
-    this.#isLost = options.notebook.remembered.get(LOST_NOTE) === "yes";
+    this.#isLost = options.localState.remembered.get(LOST_NOTE) === "yes";
   }
 
   get why(): string | null {
@@ -60,7 +60,7 @@ export class Ownership {
   #note(isLost: boolean): void {
     this.#isLost = isLost;
     // Where there is no room for it, a further start takes what is here for all.
-    void this.#o.notebook.remember(LOST_NOTE, isLost ? "yes" : "no").catch(() => false);
+    void this.#o.localState.remember(LOST_NOTE, isLost ? "yes" : "no").catch(() => false);
   }
 }
 

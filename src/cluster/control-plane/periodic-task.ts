@@ -3,7 +3,7 @@ import type { Env, Timer } from "../../runtime/env/env.ts";
 // A periodic task, which drives the control plane's reconciliation loops.
 
 /** Runs a periodic check, never twice at the same time. */
-export class Looks {
+export class PeriodicTask {
   readonly #env: Pick<Env, "clock" | "timers">;
   /** Runs the check. Returns after how many ms to run it again. Never rejects. */
   readonly #look: () => Promise<number>;

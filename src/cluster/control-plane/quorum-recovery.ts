@@ -4,16 +4,16 @@ import { encodeCommand, encodeControl, encodeState } from "../../core/metadata/c
 import { COMMAND_LEVEL } from "../../core/metadata/commands.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { ControlMachine } from "../../core/metadata/state-machine.ts";
-import { encodeTold } from "../../core/metadata/state-transfer.ts";
+import { encodeStateTransfer } from "../../core/metadata/state-transfer.ts";
 import { goesOnAlone, type Saved } from "../../core/raft/core.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RaftLoad, RaftStore } from "../../storage/raft-store.ts";
 import { commitOf, type Store } from "../../storage/store.ts";
 import { unframe } from "../raft-driver/proposals.ts";
-import { contradictionOf, isFreeToMove } from "./config-drift.ts";
+import { configDriftOf, isFreeToMove } from "./config-drift.ts";
 import { compareTags, tagOf } from "./gossip-tags.ts";
-import { Keeper, keptEntry } from "./state-cache.ts";
+import { keptEntry, StateCache } from "./state-cache.ts";
 
 // Disaster recovery after the permanent loss of the Raft quorum: it forces a new group with one voter.
 
@@ -74,7 +74,7 @@ async function recoverFrom(
   if (!voters.includes(self))
     throw new InputError("bad-voters", `name ${self} itself among the voters: it alone has the configuration then`);
   const placed = inOwnRegion(before, config);
-  const contradiction = contradictionOf(placed, config, env.sha256);
+  const contradiction = configDriftOf(placed, config, env.sha256);
   if (contradiction !== null) throw new InputError("settings-differ", contradiction);
   if (placed !== before) machine.restore(snapshotOf(placed));
   const instance = toHex(env.secretBytes(16));
@@ -102,7 +102,9 @@ async function recoverFrom(
   const identity = { cluster: config.cluster.id, node: self, instance };
   await store.replace(identity, goesOnAlone(self, last, machine.snapshot()));
   // What is kept with the data says whose log may take part. Should this fail: what is there can be recovered once more.
-  await data.commit(commitOf({ settings: [keptEntry(encodeTold(encodeState(after), machine.feed.after(0)))] }));
+  await data.commit(
+    commitOf({ settings: [keptEntry(encodeStateTransfer(encodeState(after), machine.feed.after(0)))] }),
+  );
   return {
     incarnation: after.cluster.incarnation,
     version: after.version,
@@ -132,8 +134,8 @@ function newestOf(
   { sha256, timers, log }: Pick<Env, "sha256" | "timers" | "log">,
 ): ControlMachine {
   const told = new ControlMachine(sha256);
-  const notebook = { remembered, remember: () => Promise.resolve(false) };
-  new Keeper(notebook, { timers, log }).restore((bytes) => told.adopt(bytes));
+  const localState = { remembered, remember: () => Promise.resolve(false) };
+  new StateCache(localState, { timers, log }).restore((bytes) => told.adopt(bytes));
   const logged = new ControlMachine(sha256);
   if (load.kind === "whole") replay(logged, load.saved);
   const [ours, theirs] = [logged.state, told.state];
@@ -144,7 +146,7 @@ function newestOf(
 
 /** Which commands led to the state isn't known: none that was made before may be applied any more. */
 function snapshotOf(state: ControlState): Uint8Array {
-  return encodeTold(encodeControl({ state, recent: { entries: [], floor: state.version } }), []);
+  return encodeStateTransfer(encodeControl({ state, recent: { entries: [], floor: state.version } }), []);
 }
 
 export function replay(machine: ControlMachine, { snapshot, entries }: Saved): void {

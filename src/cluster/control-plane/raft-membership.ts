@@ -8,15 +8,15 @@ import type { Env } from "../../runtime/env/env.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import type { RaftHost } from "../raft-driver/host.ts";
 import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
-import type { Wish } from "./api.ts";
-import { leaderAmong, type Neighbour } from "./gossip-tags.ts";
+import type { CommandRequest } from "./api.ts";
+import { leaderAmong, type PeerTags } from "./gossip-tags.ts";
 import { type FoundingPlan, foundingOf, foundingPlan } from "./init-cluster.ts";
-import { Inquiry } from "./rollback-check.ts";
+import { RollbackCheck } from "./rollback-check.ts";
 import { decodeFoundAnswer, type FoundAnswer } from "./rpc-messages.ts";
 
 // This node's membership in the Raft group, with fencing against a log that was lost or rolled back.
 
-export interface SeatOptions {
+export interface RaftMembershipOptions {
   /** The host may be called only after it was opened. */
   readonly host: () => Pick<RaftHost<Result>, "status" | "found" | "renew" | "reconsider" | "read">;
   readonly config: Config;
@@ -25,10 +25,10 @@ export interface SeatOptions {
   readonly state: () => ControlState | null;
   /** The state that the log leads to. It may be older than `state`. */
   readonly logged: () => ControlState | null;
-  readonly neighbours: () => readonly Neighbour[];
+  readonly neighbours: () => readonly PeerTags[];
   /** Addresses at which others reach this node; null while it opens its listeners. */
   readonly addresses: () => Member["addresses"] | null;
-  readonly propose: (wish: Wish, timeoutMs: number) => Promise<Result>;
+  readonly propose: (wish: CommandRequest, timeoutMs: number) => Promise<Result>;
   /** Rejects with LinkError or InputError. */
   readonly askToFound: (node: string, timeoutMs: number) => Promise<Uint8Array>;
   /** Fetches the state of another member. Resolves when it has answered, or failed to. */
@@ -52,15 +52,15 @@ const BEHIND =
   "its Raft log lacks changes that were agreed, so it waits for a leader that has them. If no voter has them any more, stop the " +
   "node whose `config` in `starling cluster status` is the highest, and run `starling recover` there";
 
-type Host = ReturnType<SeatOptions["host"]>;
+type Host = ReturnType<RaftMembershipOptions["host"]>;
 
 /** Decides which Raft log this node takes part with, if any. Each log has a random instance, and the cluster knows the instance of each
  *  member's log. A node that lost its log, went back to an older copy, or was left behind by a recovered cluster makes a new instance. The
  *  cluster has to agree on it first, and that removes the node from the voters. So no vote or acknowledgement counts that comes from a node
  *  which may have forgotten earlier ones (etcd also treats a member that lost its data as a new member). */
-export class Seat {
-  readonly #o: SeatOptions;
-  readonly #inquiry: Inquiry;
+export class RaftMembership {
+  readonly #o: RaftMembershipOptions;
+  readonly #rollbackCheck: RollbackCheck;
   /** Instance of a new log, until the cluster has agreed on it. */
   #drawn: string | null = null;
   /** Instance of this node's log in the last agreed state that knew it, in this run. */
@@ -72,9 +72,9 @@ export class Seat {
   /** What the node waits for; null if it has its place. */
   why: string | null = null;
 
-  constructor(options: SeatOptions) {
+  constructor(options: RaftMembershipOptions) {
     this.#o = options;
-    this.#inquiry = new Inquiry({ ...options, self: options.config.node.id });
+    this.#rollbackCheck = new RollbackCheck({ ...options, self: options.config.node.id });
   }
 
   get #host(): Host {
@@ -84,7 +84,7 @@ export class Seat {
   /** Takes one step towards the log that this node should have. Called regularly. */
   async look(): Promise<void> {
     const { state: doing, instance, leader } = this.#host.status();
-    if (leader !== null) this.#inquiry.end();
+    if (leader !== null) this.#rollbackCheck.end();
     if (doing === "failed" || doing === "stopped" || doing === "waiting") return;
     const state = this.#o.state();
     if (state === null) {
@@ -124,7 +124,7 @@ export class Seat {
   /** Whether this node may vote for a candidate whose log ends at this index, or be that candidate.
    *  @param isTransfer a living leader has chosen the candidate, and found its log complete */
   mayBeElected(lastIndex: number, isTransfer: boolean): boolean {
-    return (isTransfer || !this.#inquiry.holdsVotes()) && lastIndex >= this.#knownCommitted;
+    return (isTransfer || !this.#rollbackCheck.holdsVotes()) && lastIndex >= this.#knownCommitted;
   }
 
   /** The version of a state is the index of the entry that made it. 0 unless others have shown a newer state than the log leads to. */
@@ -264,7 +264,7 @@ export class Seat {
     if (mine === null || env.clock.monotonicMs() < this.#claimNotBeforeMs) return;
     const addresses = this.#claimable(mine, before);
     this.#claimNotBeforeMs = env.clock.monotonicMs() + CLAIM_RETRY_MS;
-    const wish: Wish = {
+    const wish: CommandRequest = {
       kind: "update-member",
       member: this.#self,
       instance,

@@ -10,7 +10,7 @@ const RETRY_MS = 100;
 
 /** Repeats a command while that may help. Its id makes sure that it is applied only once (apply.ts, Recent). Rejects with
  *  RaftRefusal if nothing has happened, and with OutcomeUnknown if nobody can tell. */
-export async function untilSettled<T>(
+export async function retryProposal<T>(
   { clock, timers }: Pick<Env, "clock" | "timers">,
   timeoutMs: number,
   attempt: (timeoutMs: number) => Promise<T>,

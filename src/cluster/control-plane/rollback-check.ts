@@ -1,14 +1,14 @@
 import type { ControlState } from "../../core/metadata/state.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import { compareTags, type Neighbour, tagOf } from "./gossip-tags.ts";
+import { compareTags, type PeerTags, tagOf } from "./gossip-tags.ts";
 
 // Detects a Raft log that was rolled back, before its node can be elected with it.
 
-export interface InquiryOptions {
+export interface RollbackCheckOptions {
   readonly self: string;
   readonly env: Pick<Env, "clock">;
   readonly state: () => ControlState | null;
-  readonly neighbours: () => readonly Neighbour[];
+  readonly neighbours: () => readonly PeerTags[];
   /** Fetches a member's state. Resolves when it has answered, or failed to. */
   readonly learnFrom: (node: string) => Promise<unknown>;
 }
@@ -19,13 +19,13 @@ const ANSWER_MS = 3_000;
 /** A directory that went back to an older copy looks like one that was only stopped. So before its first election, a voter that has heard no
  *  leader since its start asks the other members what was agreed, also those without a vote. It doesn't wait for members that are away:
  *  a majority of the voters must be enough for an election. */
-export class Inquiry {
-  readonly #o: InquiryOptions;
+export class RollbackCheck {
+  readonly #o: RollbackCheckOptions;
   /** Null until an election needs the answers. */
   #untilMs: number | null = null;
   #isOver = false;
 
-  constructor(options: InquiryOptions) {
+  constructor(options: RollbackCheckOptions) {
     this.#o = options;
   }
 

@@ -6,18 +6,18 @@ import type { ControlState } from "../../core/metadata/state.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
-import type { RaftStatus, Seat } from "../raft-driver/status.ts";
-import { compareTags, leaderAmong, type Neighbour, newestAmong, type StateTag, worthAsking } from "./gossip-tags.ts";
-import { Turns } from "./peer-picker.ts";
+import type { RaftStatus, Suffrage } from "../raft-driver/status.ts";
+import { compareTags, leaderAmong, newestAmong, type PeerTags, type StateTag, worthAsking } from "./gossip-tags.ts";
+import { PeerPicker } from "./peer-picker.ts";
 import { decodeLetGoAnswer, decodeOutcome, encodeSeen, type Op, type ProposeOutcome } from "./rpc-messages.ts";
-import { Waits } from "./wait-log.ts";
+import { WaitLog } from "./wait-log.ts";
 
 // The client side of the control plane's RPC: state transfer and the forwarding of proposals.
 
-export interface OutsideOptions {
+export interface ControlRpcClientOptions {
   readonly self: string;
   readonly env: Env;
-  readonly neighbours: () => readonly Neighbour[];
+  readonly neighbours: () => readonly PeerTags[];
   readonly state: () => ControlState | null;
   readonly tag: () => StateTag | null;
   /** Takes a newer state. Throws InputError if the state isn't this cluster's. */
@@ -25,23 +25,23 @@ export interface OutsideOptions {
   /** Rejects with LinkError, or with InputError if the other node refused. */
   readonly ask: (node: string, op: Op, body: Uint8Array, timeoutMs: number) => Promise<Uint8Array>;
   /** This node's part in the Raft group; null if it has none. */
-  readonly seat: () => Pick<RaftStatus, "leader" | "role"> | null;
+  readonly raftStatus: () => Pick<RaftStatus, "leader" | "role"> | null;
 }
 
 const PULL_TIMEOUT_MS = 5_000;
 /** Raft soon tells a follower about a new state. Until this time is over, the node asks nobody. */
 const PATIENCE_MS = 3_000;
 
-/** Lets nodes use the control plane without Raft links to the leader. Nodes without a seat fetch the state from any other node, and ask
- *  nodes with a seat to propose for them. Nodes with a seat do the same while only others reach the leader. The node that is asked uses
+/** Lets nodes use the control plane without Raft links to the leader. Nodes outside the Raft group fetch the state from any other node, and ask
+ *  nodes in the Raft group to propose for them. Nodes in the Raft group do the same while only others reach the leader. The node that is asked uses
  *  Raft itself, so no request is passed on twice. */
-export class Outside {
-  readonly #o: OutsideOptions;
+export class ControlRpcClient {
+  readonly #o: ControlRpcClientOptions;
   readonly #openedMs: number;
   /** A node that can't read the agreed state (because its version is older, say) asks again each second, without end. This limits
    *  its log lines. */
-  readonly #waits: Waits;
-  readonly #turns: Turns;
+  readonly #waits: WaitLog;
+  readonly #turns: PeerPicker;
   readonly #learning = new Map<string, Promise<boolean>>();
   /** When a look last found that Raft knew a leader here. */
   #ledAtMs: number;
@@ -51,32 +51,32 @@ export class Outside {
   /** At the last look another node had a different state of the same version. Only a person can repair that. */
   #differs = false;
 
-  constructor(options: OutsideOptions) {
+  constructor(options: ControlRpcClientOptions) {
     this.#o = options;
     this.#openedMs = options.env.clock.monotonicMs();
     this.#ledAtMs = this.#openedMs;
-    this.#waits = new Waits(options.env, "plane.state-not-pulled");
-    this.#turns = new Turns(options.env.clock);
+    this.#waits = new WaitLog(options.env, "plane.state-not-pulled");
+    this.#turns = new PeerPicker(options.env.clock);
   }
 
-  /** True if this node has no seat, or if its seat has known no leader for longer than an election takes. */
+  /** True if this node has no seat, or if its Raft membership has known no leader for longer than an election takes. */
   get isNeeded(): boolean {
-    const seat = this.#o.seat();
-    if (seat === null) return true;
-    return seat.leader === null && this.#o.env.clock.monotonicMs() - this.#ledAtMs >= PATIENCE_MS;
+    const raftStatus = this.#o.raftStatus();
+    if (raftStatus === null) return true;
+    return raftStatus.leader === null && this.#o.env.clock.monotonicMs() - this.#ledAtMs >= PATIENCE_MS;
   }
 
   /** Whether Raft tells this node what was agreed. Nobody tells the leader. */
   get #isTold(): boolean {
-    const seat = this.#o.seat();
-    return seat !== null && seat.role !== "leader";
+    const raftStatus = this.#o.raftStatus();
+    return raftStatus !== null && raftStatus.role !== "leader";
   }
 
   /** Fetches the newest state that any node claims to have, if it is newer than the state here. Called each second. */
   async pull(): Promise<void> {
-    const { env, seat, tag } = this.#o;
+    const { env, raftStatus, tag } = this.#o;
     const nowMs = env.clock.monotonicMs();
-    if (seat()?.leader) this.#ledAtMs = nowMs;
+    if (raftStatus()?.leader) this.#ledAtMs = nowMs;
     const mine = tag();
     const neighbours = this.#o.neighbours();
     this.#compare(mine, neighbours);
@@ -128,7 +128,7 @@ export class Outside {
     return encodeSeen(this.#o.state()?.version ?? 0);
   }
 
-  #compare(mine: StateTag | null, neighbours: readonly Neighbour[]): void {
+  #compare(mine: StateTag | null, neighbours: readonly PeerTags[]): void {
     if (mine === null) return;
     const other = neighbours.find(
       ({ isAlive, state }) => isAlive && state && compareTags(state, mine) === 0 && state.hash !== mine.hash,
@@ -138,13 +138,13 @@ export class Outside {
     this.#differs = other !== undefined;
   }
 
-  /** Asks a node with a seat to propose the command. Resolves and rejects as `RaftHost.propose` does. */
+  /** Asks a node in the Raft group to propose the command. Resolves and rejects as `RaftHost.propose` does. */
   async propose(bytes: Uint8Array, timeoutMs: number): Promise<Result> {
     const { clock } = this.#o.env;
     const untilMs = clock.monotonicMs() + timeoutMs;
     // Where the whole group is out of reach, a node of it says that nothing has happened. It couldn't if a proposal had got
     // lost: so it asks first who reaches a leader.
-    if (this.#o.seat() !== null) await this.read(timeoutMs);
+    if (this.#o.raftStatus() !== null) await this.read(timeoutMs);
     const { id, answer } = await this.#askSeated("propose", bytes, Math.max(1, untilMs - clock.monotonicMs()));
     const outcome = outcomeIn(answer, id);
     if (outcome.kind !== "applied") this.#turns.failed(id);
@@ -189,7 +189,7 @@ export class Outside {
     // Everybody would refuse it, and from a refusal alone nobody can tell that nothing has happened.
     if (known && !members?.has(self))
       throw new RaftRefusal("not-a-member", `${self} is no member of ${known.cluster.name}: ask another node`, null);
-    // Somebody without a seat would only ask the next.
+    // Somebody outside the Raft group would only ask the next.
     const seated = worthAsking(neighbours()).filter(({ id }) => (members?.get(id)?.role ?? "voter") !== "none");
     const [best] = this.#turns.sorted(seated);
     if (!best) throw this.#noLeader("no member of the Raft group can be reached: try again");
@@ -207,10 +207,10 @@ export class Outside {
     }
   }
 
-  /** A node with a seat reports the state of its own group. That other nodes were asked as well would explain nothing. */
+  /** A node in the Raft group reports the state of its own group. That other nodes were asked as well would explain nothing. */
   #noLeader(why: string): RaftRefusal {
-    const hasSeat = this.#o.seat() !== null;
-    return new RaftRefusal("no-leader", hasSeat ? "the group has no leader now: try again" : why, RETRY_MS);
+    const isRaftMember = this.#o.raftStatus() !== null;
+    return new RaftRefusal("no-leader", isRaftMember ? "the group has no leader now: try again" : why, RETRY_MS);
   }
 
   /** What gossip says now about each member. This node itself counts as alive. */
@@ -230,24 +230,24 @@ export class Outside {
     return Math.floor(clock.wallMs() - agoMs);
   }
 
-  /** Status for a node without a seat: gossip says who leads and who votes. A member that was chosen as a voter counts as one
+  /** Status for a node outside the Raft group: gossip says who leads and who votes. A member that was chosen as a voter counts as one
    *  only once it says so itself. */
   statusOf(status: RaftStatus): RaftStatus {
     const { self, state } = this.#o;
     const neighbours = this.#o.neighbours();
-    const told = new Map<string, Seat | null>(neighbours.map(({ id, seat }) => [id, seat]));
+    const told = new Map<string, Suffrage | null>(neighbours.map(({ id, suffrage }) => [id, suffrage]));
     told.set(self, "none");
     const members = [...(state()?.members.values() ?? [])];
-    const seated = (seat: Seat): string[] =>
-      members.filter(({ id, role }) => lesser(role, told.get(id) ?? role) === seat).map(({ id }) => id);
+    const withSuffrage = (suffrage: Suffrage): string[] =>
+      members.filter(({ id, role }) => lesser(role, told.get(id) ?? role) === suffrage).map(({ id }) => id);
     const leader = leaderAmong(neighbours)?.id ?? null;
-    return { ...status, leader, voters: seated("voter").sort(), learners: seated("learner").sort() };
+    return { ...status, leader, voters: withSuffrage("voter").sort(), learners: withSuffrage("learner").sort() };
   }
 }
 
 /** The lower of two seats. Gossip still shows a dead member's old seat, and a member that was just made a voter doesn't vote
  *  yet. */
-function lesser(agreed: Seat, told: Seat): Seat {
+function lesser(agreed: Suffrage, told: Suffrage): Suffrage {
   if (agreed === "none" || told === "none") return "none";
   return agreed === "voter" && told === "voter" ? "voter" : "learner";
 }

@@ -9,7 +9,7 @@ import { count } from "../../core/metadata/schemas.ts";
 // asked has checked that the caller knows the cluster's salt.
 
 /** `state`: the newest state here. `read`: a state that is at least as new as any that was acknowledged. `propose`: a command of
- *  a node without a seat in the group. `found`: may I found the cluster? `let-go`: am I no longer in the Raft group? */
+ *  a node outside the Raft group in the group. `found`: may I found the cluster? `let-go`: am I no longer in the Raft group? */
 export const OPS = ["state", "read", "propose", "found", "let-go"] as const;
 export type Op = (typeof OPS)[number];
 

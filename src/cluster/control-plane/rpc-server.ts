@@ -16,12 +16,12 @@ import {
 
 // The server side of the control plane's RPC.
 
-export interface AnswersOptions {
+export interface ControlRpcServerOptions {
   readonly state: () => ControlState | null;
   /** Encodes the state for a caller that has seen version `seen`. Null before this node has heard of a cluster. */
   readonly tell: (seen: number) => Uint8Array | null;
   /** Whether this node takes part in the Raft group. */
-  readonly hasSeat: () => boolean;
+  readonly isRaftMember: () => boolean;
   readonly propose: (bytes: Uint8Array, timeoutMs: number) => Promise<Result>;
   readonly read: (timeoutMs: number) => Promise<unknown>;
   readonly mayFound: (caller: string) => FoundAnswer;
@@ -33,10 +33,10 @@ export interface AnswersOptions {
 const ANSWER_TIMEOUT_MS = 5_000;
 
 /** Answers the requests of nodes that can't use Raft directly (rpc-client.ts). */
-export class Answers {
-  readonly #o: AnswersOptions;
+export class ControlRpcServer {
+  readonly #o: ControlRpcServerOptions;
 
-  constructor(options: AnswersOptions) {
+  constructor(options: ControlRpcServerOptions) {
     this.#o = options;
   }
 
@@ -48,15 +48,15 @@ export class Answers {
       case "found":
         return encodeFoundAnswer(this.#o.mayFound(node));
       case "read":
-        this.#mustHaveSeat(node);
+        this.#mustBeRaftMember(node);
         await this.#o.read(ANSWER_TIMEOUT_MS);
         return this.#tell(body);
       case "let-go":
-        this.#mustHaveSeat(node);
+        this.#mustBeRaftMember(node);
         await this.#o.read(ANSWER_TIMEOUT_MS);
         return encodeLetGoAnswer(!this.#o.isInGroup(node));
       case "propose":
-        this.#mustHaveSeat(node);
+        this.#mustBeRaftMember(node);
         decodeCommand(body); // what isn't one stays out of the log
         return encodeOutcome(await this.#proposeFor(body));
     }
@@ -68,10 +68,11 @@ export class Answers {
     return bytes;
   }
 
-  #mustHaveSeat(caller: string): void {
-    const { state, hasSeat } = this.#o;
+  #mustBeRaftMember(caller: string): void {
+    const { state, isRaftMember } = this.#o;
     if (!state()?.members.has(caller)) throw new InputError("not-a-member", `${caller} is no member of this cluster`);
-    if (!hasSeat()) throw new InputError("no-seat", "this node has no part in the Raft group now: ask another one");
+    if (!isRaftMember())
+      throw new InputError("no-seat", "this node has no part in the Raft group now: ask another one");
   }
 
   async #proposeFor(bytes: Uint8Array): Promise<ProposeOutcome> {

@@ -8,12 +8,12 @@ import type { Env, Timer } from "../../runtime/env/env.ts";
 
 const NAME = "control.state";
 
-/** The notebook entry that holds a state. */
+/** The local state entry that holds a state. */
 export function keptEntry(bytes: Uint8Array): { readonly name: string; readonly value: string } {
   return { name: NAME, value: toBase64(bytes) };
 }
 
-/** The saved state among a notebook's entries, as `keptEntry` got it. */
+/** The saved state among a local state's entries, as `keptEntry` got it. */
 export function keptIn(entries: ReadonlyMap<string, string>): Uint8Array | null {
   const text = entries.get(NAME);
   return text === undefined ? null : fromBase64(text);
@@ -23,10 +23,10 @@ export function keptIn(entries: ReadonlyMap<string, string>): Uint8Array | null 
  *  could be set. What a crash loses, other nodes tell again. */
 const SAVE_AFTER_MS = 5_000;
 
-/** Saves the newest state for the next start. A node without a seat has no log to find the state in, and it must know who owns
+/** Saves the newest state for the next start. A node outside the Raft group has no log to find the state in, and it must know who owns
  *  the data before it can ask anybody. */
-export class Keeper {
-  readonly #notebook: LocalState;
+export class StateCache {
+  readonly #localState: LocalState;
   readonly #env: Pick<Env, "timers" | "log">;
   #timer: Timer | null = null;
   /** The state to save next, and a function that encodes it. */
@@ -35,15 +35,15 @@ export class Keeper {
   #saving: Promise<boolean> = Promise.resolve(true);
   #isStopped = false;
 
-  constructor(notebook: LocalState, env: Pick<Env, "timers" | "log">) {
-    this.#notebook = notebook;
+  constructor(localState: LocalState, env: Pick<Env, "timers" | "log">) {
+    this.#localState = localState;
     this.#env = env;
   }
 
   /** Passes the saved state to `adopt`. Ignores one that can't be read (damaged, or of another version): other nodes tell it
    *  again. */
   restore(adopt: (bytes: Uint8Array) => void): void {
-    const text = this.#notebook.remembered.get(NAME);
+    const text = this.#localState.remembered.get(NAME);
     if (text === undefined) return;
     try {
       adopt(fromBase64(text));
@@ -74,7 +74,7 @@ export class Keeper {
     if (this.#isStopped || bytes === null) return false;
     try {
       const { name, value } = keptEntry(bytes);
-      if (await this.#notebook.remember(name, value)) {
+      if (await this.#localState.remember(name, value)) {
         this.#saved = newest.state;
         return true;
       }

@@ -7,7 +7,7 @@ import type { Applied, StateMachine } from "../raft-driver/state-machine.ts";
 // An adapter that keeps the Raft driver ignorant of the metadata that it replicates.
 
 /** Adapts the control state to the state machine interface of the Raft driver. */
-export class Applying implements StateMachine<Result> {
+export class StateMachineAdapter implements StateMachine<Result> {
   readonly #machine: ControlMachine;
   readonly #onChange: () => void;
   readonly #onGroup: () => void;

@@ -1,14 +1,14 @@
 import { type ControlState, ttlsOf } from "../../core/metadata/state.ts";
 import type { ReplicaSet } from "../../replica/types/replica-set.ts";
 import type { Ownership } from "./ownership.ts";
-import type { Keeper } from "./state-cache.ts";
+import type { StateCache } from "./state-cache.ts";
 
 // Publishes committed metadata inside the node, whether it came from the Raft log or from a peer.
 
-export interface FollowingOptions {
+export interface StatePublisherOptions {
   readonly owners: ReplicaSet;
   readonly ownership: Ownership;
-  readonly keeper: Keeper;
+  readonly stateCache: StateCache;
   /** Encodes the newest state for the next start. */
   readonly encode: () => Uint8Array | null;
   /** Called when the members or the cluster's incarnation have changed. */
@@ -16,17 +16,17 @@ export interface FollowingOptions {
 }
 
 /** Passes each new agreed state on to the rest of the node, and has it saved for the next start. */
-export class Following {
-  readonly #o: FollowingOptions;
+export class StatePublisher {
+  readonly #o: StatePublisherOptions;
   readonly #listeners = new Set<() => void>();
   #followed: ControlState | null = null;
 
-  constructor(options: FollowingOptions) {
+  constructor(options: StatePublisherOptions) {
     this.#o = options;
   }
 
   follow(state: ControlState | null): void {
-    const { owners, ownership, keeper, encode, onMembers } = this.#o;
+    const { owners, ownership, stateCache, encode, onMembers } = this.#o;
     if (state !== null && state === this.#followed) return;
     const before = this.#followed;
     this.#followed = state;
@@ -36,9 +36,9 @@ export class Following {
     const isAboutMembers = before?.members !== state?.members || before?.cluster !== state?.cluster;
     if (isAboutMembers || state === null) ownership.follow(state);
     if (state === null) return;
-    keeper.changed(state, encode);
+    stateCache.changed(state, encode);
     // A start asks the saved state who owns the data, and where buckets live.
-    if (isAboutMembers || before?.sharding?.version !== state.sharding?.version) void keeper.save();
+    if (isAboutMembers || before?.sharding?.version !== state.sharding?.version) void stateCache.save();
     if (isAboutMembers) onMembers(before, state);
     this.tell();
   }

@@ -7,7 +7,7 @@ const PATIENCE_MS = 3_000;
 const SAY_AGAIN_MS = 60_000;
 
 /** Logs what a node waits for, so that operators see why it doesn't serve data or follow the cluster. */
-export class Waits {
+export class WaitLog {
   readonly #env: Pick<Env, "clock" | "log">;
   readonly #event: string;
   readonly #patienceMs: number;

@@ -7,11 +7,11 @@ import type { Message } from "../../core/raft/messages.ts";
 import type { Id } from "../../core/raft/quorum.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { closeAll } from "../../storage/close-all.ts";
-import { Turns } from "../../storage/mutex.ts";
+import { Mutex } from "../../storage/mutex.ts";
 import type { RaftIdentity, RaftLoad, RaftStore, WholeRaftLoad } from "../../storage/raft-store.ts";
 import { DiskFullError } from "../../storage/store.ts";
 import type { Outcome } from "./proposals.ts";
-import { Run } from "./raft-node.ts";
+import { RaftNode } from "./raft-node.ts";
 import { ROOM_RETRY_MS, type Snapshotted } from "./ready-loop.ts";
 import { RaftRefusal } from "./refusal.ts";
 import type { RaftSettings } from "./settings.ts";
@@ -48,7 +48,7 @@ export interface LogInHand {
 
 export type LeaderListener = (leader: Id | null, term: number) => void;
 
-/** Drives one member of a Raft group on an Env. Holds its log, decides whether the member may take part with it, and runs a `Run` while it may. */
+/** Drives one member of a Raft group on an Env. Holds its log, decides whether the member may take part with it, and runs a `RaftNode` while it may. */
 export class RaftHost<Result> {
   readonly node: Id;
   readonly #o: RaftHostOptions<Result>;
@@ -59,9 +59,9 @@ export class RaftHost<Result> {
   /** In state `aside`: the log that was loaded; null while the store works on it. */
   #loaded: WholeRaftLoad | null = null;
   /** The latest run. It goes on while the state is `running`. */
-  #run: Run<Result> | null = null;
+  #run: RaftNode<Result> | null = null;
   /** Queues calls to the store, which takes one at a time. */
-  readonly #turns = new Turns();
+  readonly #turns = new Mutex();
   #received = 0;
   #refused = 0;
   readonly #listeners = new Set<LeaderListener>();
@@ -153,7 +153,7 @@ export class RaftHost<Result> {
     const onLost = (lost: LostLogError): void => this.#lost(lost);
     const onFailure = (error: unknown): void => this.#fail(error);
     try {
-      this.#run = new Run({ ...this.#o, node: this.node, onLeader, onLost, onFailure }, log);
+      this.#run = new RaftNode({ ...this.#o, node: this.node, onLeader, onLost, onFailure }, log);
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
       this.#fail(error); // a later version's snapshot: ends the seat, not the node, whose data needs no log
@@ -334,7 +334,7 @@ export class RaftHost<Result> {
 
   // ---- what it is
 
-  #present(): Run<Result> {
+  #present(): RaftNode<Result> {
     if (this.#state !== "running") throw this.#notRunning();
     return present(this.#run, "a running host has its parts");
   }

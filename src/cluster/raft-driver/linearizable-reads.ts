@@ -22,7 +22,7 @@ const LIVES = 2 ** 21;
 
 /** Linearizable reads of this node. Each first waits for a quorum, then until the entries up to the index from its answer are
  *  applied here. */
-export class LinearReads {
+export class LinearizableReads {
   readonly #env: Env;
   readonly #ask: (id: number) => void;
   readonly #max: number;

@@ -5,8 +5,8 @@ import type { Address, Env } from "../../runtime/env/env.ts";
 import { dial } from "../../runtime/transport/dial.ts";
 import { bytes, FRAME, type Hello, parseBody } from "../../runtime/transport/frames.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
-import type { PeerDoor } from "../../runtime/transport/listener.ts";
-import { Asks, checkAnswer } from "./rpc.ts";
+import type { PeerListener } from "../../runtime/transport/listener.ts";
+import { checkAnswer, RaftRpc } from "./rpc.ts";
 import { encodeMessage } from "./wire.ts";
 
 // The transport of Raft, apart from replication so that data traffic can't delay heartbeats.
@@ -17,7 +17,7 @@ export interface RaftLinksOptions {
   readonly hello: Omit<Hello, "traffic">;
   readonly heartbeatMs: number;
   /** Takes incoming links. From now on it passes `control` links to this object. */
-  readonly door: PeerDoor;
+  readonly peerListener: PeerListener;
   readonly addressOf: (node: Id) => Address | null;
   /** The cluster's incarnation, as this node knows it. Raft messages of another incarnation are refused. */
   readonly epoch: () => number;
@@ -65,17 +65,17 @@ const REOPENED = "another incarnation of the cluster began";
 export class RaftLinks {
   readonly #o: RaftLinksOptions;
   readonly #peers = new Map<Id, RaftPeer>();
-  readonly #asks: Asks;
+  readonly #asks: RaftRpc;
   #isStopped = false;
 
   constructor(options: RaftLinksOptions) {
     this.#o = options;
-    this.#asks = new Asks(options);
+    this.#asks = new RaftRpc(options);
     const note = (body: unknown, caller: Hello): void => {
       checkEpoch(caller, options.epoch());
       options.receive(caller.node, parseBody(bytes, body));
     };
-    options.door.serve(["control"], {
+    options.peerListener.serve(["control"], {
       vectors: () => [],
       note,
       answer: async (op, body, caller) => {

@@ -5,7 +5,7 @@ import type { Id } from "../../core/raft/quorum.ts";
 import { Raft } from "../../core/raft/raft.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RaftStore, WholeRaftLoad } from "../../storage/raft-store.ts";
-import { LinearReads } from "./linearizable-reads.ts";
+import { LinearizableReads } from "./linearizable-reads.ts";
 import { checkPlausible } from "./message-validation.ts";
 import { checkForwarded, type Outcome, Proposals } from "./proposals.ts";
 import { ReadyLoop } from "./ready-loop.ts";
@@ -17,7 +17,7 @@ import { Ticker } from "./ticker.ts";
 
 // A running Raft node: it connects the pure core with its ticker, its storage and its state machine.
 
-export interface RunOptions<Result> {
+export interface RaftNodeOptions<Result> {
   readonly env: Env;
   readonly node: Id;
   readonly store: RaftStore;
@@ -34,17 +34,17 @@ export interface RunOptions<Result> {
 }
 
 /** Runs the Raft core with one log, from its load to the end of its part in the group. Adds time, disk, proposals and reads. */
-export class Run<Result> implements FigureSources<Result> {
+export class RaftNode<Result> implements FigureSources<Result> {
   readonly raft: Raft;
   readonly loop: ReadyLoop<Result>;
   readonly proposals: Proposals<Result>;
-  readonly reads: LinearReads;
+  readonly reads: LinearizableReads;
   readonly ticker: Ticker;
-  readonly #o: RunOptions<Result>;
+  readonly #o: RaftNodeOptions<Result>;
   #hasEnded = false;
 
   /** Call `begin` afterwards. */
-  constructor(options: RunOptions<Result>, { identity, saved, life }: WholeRaftLoad) {
+  constructor(options: RaftNodeOptions<Result>, { identity, saved, life }: WholeRaftLoad) {
     const { env, node, machine, settings } = options;
     this.#o = options;
     const { snapshot } = saved;
@@ -54,7 +54,7 @@ export class Run<Result> implements FigureSources<Result> {
     const proposals = new Proposals<Result>(env, node, { instance: identity.instance, life }, inFlightMax);
     // An emptied node counts its lives from one again, but with another log.
     const readsFrom = Number.parseInt(identity.instance.slice(0, 5), 16) + life;
-    const reads = new LinearReads(env, readsFrom, inFlightMax, electionTicks, (id) =>
+    const reads = new LinearizableReads(env, readsFrom, inFlightMax, electionTicks, (id) =>
       this.#ask((core) => core.read(id)),
     );
     const onLeader = (leader: Id | null, term: number): void => this.#onLeader(leader, term);

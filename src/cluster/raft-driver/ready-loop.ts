@@ -9,7 +9,7 @@ import type { Env } from "../../runtime/env/env.ts";
 import type { RaftSave, RaftStore } from "../../storage/raft-store.ts";
 import { DiskFullError } from "../../storage/store.ts";
 import { Latencies } from "./latencies.ts";
-import type { LinearReads } from "./linearizable-reads.ts";
+import type { LinearizableReads } from "./linearizable-reads.ts";
 import { type Proposals, unframe } from "./proposals.ts";
 import { RaftRefusal } from "./refusal.ts";
 import { Sender } from "./sender.ts";
@@ -28,7 +28,7 @@ export interface ReadyLoopOptions<Result> {
   readonly machine: StateMachine<Result>;
   readonly settings: RaftSettings;
   readonly proposals: Proposals<Result>;
-  readonly reads: LinearReads;
+  readonly reads: LinearizableReads;
   readonly send: (message: Message) => void;
   readonly onLeader: (leader: Id | null, term: number) => void;
   readonly onFailure: (error: unknown) => void;

@@ -7,7 +7,7 @@ import { type Link, LinkError } from "../../runtime/transport/link.ts";
 
 // Request and response between members, beside Raft's one-way messages.
 
-export interface AsksOptions {
+export interface RaftRpcOptions {
   readonly env: Env;
   readonly hello: Omit<Hello, "traffic">;
   readonly heartbeatMs: number;
@@ -35,11 +35,11 @@ function checkSize(what: string, { length }: Uint8Array): void {
 
 /** Sends this node's questions to others, on separate `control` links. A link with Raft messages is closed if they belong to an
  *  old incarnation. Exactly the nodes that send such messages have to ask for the newer state. */
-export class Asks {
-  readonly #o: AsksOptions;
+export class RaftRpc {
+  readonly #o: RaftRpcOptions;
   readonly #asked = new Map<Id, Asked>();
 
-  constructor(options: AsksOptions) {
+  constructor(options: RaftRpcOptions) {
     this.#o = options;
   }
 
@@ -61,14 +61,14 @@ export class Asks {
 /** Another node that this node asks. It is kept for a while after the last question. */
 class Asked {
   readonly #node: Id;
-  readonly #o: AsksOptions;
+  readonly #o: RaftRpcOptions;
   readonly #onIdle: () => void;
   #link: Promise<Link> | null = null;
   #inFlight = 0;
   #idle: Timer | null = null;
   #stopReason: string | null = null;
 
-  constructor(node: Id, options: AsksOptions, onIdle: () => void) {
+  constructor(node: Id, options: RaftRpcOptions, onIdle: () => void) {
     this.#node = node;
     this.#o = options;
     this.#onIdle = onIdle;

@@ -2,7 +2,7 @@ import type { Role } from "../../core/raft/core.ts";
 import type { Id } from "../../core/raft/quorum.ts";
 import type { Raft } from "../../core/raft/raft.ts";
 import { Latencies, type LatencyFigures } from "./latencies.ts";
-import type { LinearReads } from "./linearizable-reads.ts";
+import type { LinearizableReads } from "./linearizable-reads.ts";
 import type { Proposals } from "./proposals.ts";
 import type { ReadyLoop } from "./ready-loop.ts";
 import type { Ticker } from "./ticker.ts";
@@ -75,11 +75,11 @@ export interface RaftStatus {
   readonly figures: RaftFigures;
 }
 
-export type Seat = "voter" | "learner" | "none";
+export type Suffrage = "voter" | "learner" | "none";
 
 /** The part that a member has in decisions. Until a change of the group has ended, nothing is decided without the old voters, so
  *  a voter that is still to come doesn't count as one yet. */
-export function seatIn({ voters, outgoingVoters, learners }: GroupStatus, id: Id): Seat {
+export function suffrageIn({ voters, outgoingVoters, learners }: GroupStatus, id: Id): Suffrage {
   const isJoint = outgoingVoters.length > 0;
   if ((isJoint ? outgoingVoters : voters).includes(id)) return "voter";
   return learners.includes(id) || voters.includes(id) ? "learner" : "none";
@@ -129,7 +129,7 @@ export function statusOf<Result>(run: { readonly raft: Raft; readonly loop: Read
 export interface FigureSources<Result> {
   readonly loop: ReadyLoop<Result>;
   readonly proposals: Proposals<Result>;
-  readonly reads: LinearReads;
+  readonly reads: LinearizableReads;
   readonly ticker: Ticker;
 }
 

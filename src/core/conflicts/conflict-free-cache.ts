@@ -7,16 +7,16 @@ import { countBelow, hasKind, hasOnly, LOOKS_EACH, largeCells, samePath, slotTyp
 /** The cells of large rows that are known to be without conflict. */
 const calm = new WeakSet<Row["cells"]>();
 
-export function isKnownCalm({ cells }: Row): boolean {
+export function isKnownConflictFree({ cells }: Row): boolean {
   return calm.has(cells);
 }
 
-export function noteCalm(row: Row): void {
+export function noteConflictFree(row: Row): void {
   if (largeCells(row)) calm.add(row.cells);
 }
 
 /** Is this large row without conflict because it was so before these values were added? False also if that isn't certain. */
-export function staysCalm(before: Row, after: Row, adds: Entry["adds"]): boolean {
+export function staysConflictFree(before: Row, after: Row, adds: Entry["adds"]): boolean {
   const cells = largeCells(after);
   if (!cells || !calm.has(before.cells) || before.copies || after.copies) return false;
   let last: Entry["adds"][number] | null = null;
@@ -32,6 +32,6 @@ export function staysCalm(before: Row, after: Row, adds: Entry["adds"]): boolean
     if (!hasOnly(cells, path, type) || (type === "counter" && hasKind(after, "share"))) return false;
     if (content.kind === "register" && countBelow(cells, path) > 1) return false;
   }
-  noteCalm(after);
+  noteConflictFree(after);
   return true;
 }

@@ -3,7 +3,7 @@ import { compareDots, dotKey, parseDotKey, register, samePath, startsWith, write
 import { InputError } from "../kernel/assert.ts";
 import { fromBase64Url, toBase64Url, Writer } from "../kernel/bytes.ts";
 import type { Sha256 } from "../kernel/hashing.ts";
-import { isKnownCalm, noteCalm } from "./conflict-free-cache.ts";
+import { isKnownConflictFree, noteConflictFree } from "./conflict-free-cache.ts";
 import { LWW, type Policy } from "./policy.ts";
 import { fieldsOf, nameOfType, placeOf } from "./projection.ts";
 import { leading, showRegister } from "./resolution-rules.ts";
@@ -28,9 +28,9 @@ export interface Conflict {
 /** All conflicts of a row, sorted by path. They depend only on the row, so nodes with equal rows have equal conflicts. The policy decides
  *  only which value shows. */
 export function conflictsOf(row: Row, policy: Policy = LWW): Conflict[] {
-  if (row.cells.size < 2 || isKnownCalm(row)) return [];
+  if (row.cells.size < 2 || isKnownConflictFree(row)) return [];
   const conflicts = isPlainMap(row) ? [] : conflictsAt([...row.cells.values()], [], policy);
-  if (conflicts.length === 0) noteCalm(row);
+  if (conflicts.length === 0) noteConflictFree(row);
   return conflicts;
 }
 

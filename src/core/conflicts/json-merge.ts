@@ -4,7 +4,7 @@ import { jsonOf, membersOf, objectOf } from "./json-text.ts";
 import { contentOf, latest } from "./orderings.ts";
 
 // A three-way merge of JSON objects that doesn't need their common ancestor. Each value says which write set which of its fields, and which
-// writes its author knew (crdt/trace.ts). One side's field gives way if another side knew it and holds something else. So the merge depends
+// writes its author knew (crdt/field-provenance.ts). One side's field gives way if another side knew it and holds something else. So the merge depends
 // only on the values that stand side by side.
 
 export interface Merged {

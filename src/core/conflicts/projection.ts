@@ -47,7 +47,7 @@ export function typeShown(row: Row): Shown["type"] | null {
 type PlaceType = Exclude<SlotType, "document"> | DocumentContent["engine"] | "map";
 
 /** One place of a row. `depth` is the number of fields that lead to it. */
-export interface Place {
+export interface RowPosition {
   readonly depth: number;
   /** The place's cells by type. More than one type is a clash. */
   readonly slots: ReadonlyMap<PlaceType, readonly Cell[]>;
@@ -66,7 +66,7 @@ export function nameOfType(type: PlaceType): TypeName {
   return type === "yjs" || type === "automerge" ? "document" : type;
 }
 
-export function placeOf(cells: readonly Cell[], depth: number): Place {
+export function placeOf(cells: readonly Cell[], depth: number): RowPosition {
   const slots = new Map<PlaceType, Cell[]>();
   for (const cell of cells) {
     const type = typeAt(cell, depth);

@@ -3,7 +3,7 @@ import { InputError } from "./assert.ts";
 // A bounds-checked reader for foreign binary formats; bytes.ts has the one for our own.
 
 /** Reads the formats of other systems, whose numbers are big-endian. Throws InputError at the end of the bytes. */
-export class Cursor {
+export class BinaryCursor {
   at = 0;
   readonly #bytes: Uint8Array;
   readonly #what: string;

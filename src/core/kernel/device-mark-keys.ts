@@ -1,12 +1,12 @@
-import { LAST_CHARACTER } from "./max-character.ts";
+import { MAX_CHARACTER } from "./max-character.ts";
 
 // The reserved keys under which offline devices' batches are deduplicated. A device's mark says which of its batches counted
 // (db/records/device-marks.ts). It is a record of the bucket that the device edits, so it is moved, encrypted and backed up with that
 // bucket. No client can name its key, and lists, counts and listeners leave it out.
 
-export const MARK_KEYS: string = `${LAST_CHARACTER}mark/`;
+export const MARK_KEYS: string = `${MAX_CHARACTER}mark/`;
 /** Sorts after each mark, and before each other key that follows them. */
-export const PAST_MARKS: string = MARK_KEYS + LAST_CHARACTER;
+export const PAST_MARKS: string = MARK_KEYS + MAX_CHARACTER;
 
 export function isMarkKey(key: string): boolean {
   return key.startsWith(MARK_KEYS);

@@ -2,7 +2,7 @@
 
 /** Returns the same test with a memory for the last text that passed. Most requests bring the same texts as the request before, and
  *  fifteen regular expressions for each request took an eighth of the time of a small write. */
-export function remembering(passes: (text: string) => boolean): (text: string) => boolean {
+export function memoizeLast(passes: (text: string) => boolean): (text: string) => boolean {
   let last: string | null = null;
   return (text) => {
     if (text === last) return true;

@@ -31,7 +31,7 @@ type Fields = Readonly<Record<string, string | undefined>>;
 
 /** Returns ms since 1970. Digits beyond milliseconds are cut off. Throws InputError.
  *  @param what the option, parameter or field that holds the text */
-export function parseMomentMs(text: string, least: Precision, what: string, slug = "bad-time"): number {
+export function parseTimeMs(text: string, least: Precision, what: string, slug = "bad-time"): number {
   const refuse = (why: string): never => {
     throw new InputError(slug, `${what} is a time, such as ${EXAMPLE}, but ${why}`);
   };

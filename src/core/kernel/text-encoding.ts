@@ -49,7 +49,7 @@ function isControl(byte: number): boolean {
 
 /** Turns a text that comes in pieces into UTF-8 without a byte-order mark. Bytes that aren't UTF-8 pass, because the caller knows in
  *  which line they are. */
-export class SavedText {
+export class TextTranscoder {
   #start: Uint8Array | null = EMPTY_BYTES;
   #decoder: TextDecoder | null = null;
 
@@ -91,7 +91,7 @@ export function withoutMark(text: Uint8Array): Uint8Array {
 
 /** The text of a whole file, without its byte-order mark. Throws InputError `not-text`, or `not-utf8` with the number of the line. */
 export function textOf(file: Uint8Array): string {
-  const saved = new SavedText();
+  const saved = new TextTranscoder();
   const text = concatBytes([saved.take(file), saved.end()]);
   try {
     return fromUtf8(text);

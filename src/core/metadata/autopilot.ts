@@ -9,7 +9,7 @@ import {
   silentMs,
   slackOf,
 } from "./raft-roles.ts";
-import { followRoles } from "./reconcile-roles.ts";
+import { reconcileRoles } from "./reconcile-roles.ts";
 import type { Member } from "./schemas.ts";
 import { sorted, votersFor, votersWanted } from "./state.ts";
 import { rankedBySpread } from "./voter-ranking.ts";
@@ -33,7 +33,7 @@ const STANDBY_MAX = 2;
 export function advise(situation: Situation): Decision {
   const { state, group } = situation;
   if (group.configuration.outgoing.size > 0) return nothing("a change of the group is under way");
-  const step = followRoles(situation);
+  const step = reconcileRoles(situation);
   if (step) return step;
   if (!state.autopilot.on) return nothing("autopilot is off: roles change by command only");
   const waits = waitingFor(situation);

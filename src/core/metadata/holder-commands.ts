@@ -89,7 +89,7 @@ function done(holders: Holders, node: string, since: number, version: number): H
 function withoutHolder(holders: Holders, node: string): Holders {
   const { change, ...rest } = opened(holders, node);
   const holds = rest.holds.filter((one) => one !== node);
-  // A holder that is going stays if another one is lost: the steward decides anew.
+  // A holder that is going stays if another one is lost: the balancer decides anew.
   return change?.kind === "coming" && change.node !== node ? { ...rest, holds, change } : { ...rest, holds };
 }
 

@@ -5,7 +5,7 @@ import { type ControlState, sorted } from "./state.ts";
 // Validates the homes of a state that didn't come from applying commands here.
 
 /** Returns the state. Throws InputError `bad-state` if no command can have made its homes: a node that followed them would stop. */
-export function withSoundHomes(state: ControlState): ControlState {
+export function validateHomes(state: ControlState): ControlState {
   const why = whyHomesUnsound(state);
   if (why !== null) throw new InputError("bad-state", why);
   return state;

@@ -1,7 +1,7 @@
 import { compareText } from "../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
 import type { Holders, Sharding } from "./homes.ts";
-import type { Asked } from "./rebalancing.ts";
+import type { RequestedTransfer } from "./rebalancing.ts";
 import { refuse } from "./refusals.ts";
 import type { ControlState } from "./state.ts";
 
@@ -37,7 +37,7 @@ function withoutComing(state: ControlState, sharding: Sharding, version: number)
   return { ...state, homes: new Map(homes), sharding: { ...sharding, version } };
 }
 
-/** The state in which the steward gives this member its share of the shards. */
+/** The state in which the balancer gives this member its share of the shards. */
 export function withNewcomer(state: ControlState, node: string): ControlState {
   const { newcomers = [] } = state.sharding ?? {};
   if (state.homes.size === 0 || newcomers.includes(node)) return state;
@@ -50,7 +50,10 @@ export function withoutNewcomers(state: ControlState, nodes: readonly string[]):
   return left.length === newcomers.length ? state : withRebalancing(state, { newcomers: left });
 }
 
-export function withoutAsked(state: ControlState, ended: readonly Pick<Asked, "shard" | "to">[]): ControlState {
+export function withoutAsked(
+  state: ControlState,
+  ended: readonly Pick<RequestedTransfer, "shard" | "to">[],
+): ControlState {
   const { asked = [] } = state.sharding ?? {};
   const left = asked.filter(({ shard, to }) => !ended.some((one) => one.shard === shard && one.to === to));
   return left.length === asked.length ? state : withRebalancing(state, { asked: left });
@@ -59,7 +62,7 @@ export function withoutAsked(state: ControlState, ended: readonly Pick<Asked, "s
 interface Rebalancing {
   readonly halt?: NonNullable<Sharding["halt"]> | null;
   readonly newcomers?: string[];
-  readonly asked?: Asked[];
+  readonly asked?: RequestedTransfer[];
 }
 
 function withRebalancing(state: ControlState, changes: Rebalancing): ControlState {

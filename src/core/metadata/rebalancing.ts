@@ -13,13 +13,13 @@ export type Cause = z.infer<typeof causeSchema>;
 
 const askedSchema = z.strictObject({ shard: count, from: name, to: name });
 /** A copy that an operator's rebalance takes from one node to another. */
-export type Asked = z.infer<typeof askedSchema>;
+export type RequestedTransfer = z.infer<typeof askedSchema>;
 const askedList = z.array(askedSchema).max(ASKED_MAX);
 const members = z.array(name).max(MAX.members);
 
 /** Fields of `sharding`. Each is left out while it has nothing to say. */
 export const rebalancingFields = {
-  /** The steward begins nothing. It ends the rest after a cancel by itself; only an operator ends a pause. */
+  /** The balancer begins nothing. It ends the rest after a cancel by itself; only an operator ends a pause. */
   halt: z.strictObject({ kind: z.enum(["paused", "cancelled"]), since: count }).exactOptional(),
   /** Members that have not got their share of the shards yet. Sorted. */
   newcomers: members.min(1).exactOptional(),
@@ -30,7 +30,7 @@ export const rebalancingFields = {
 export const orderSchema = z.discriminatedUnion("what", [
   z.strictObject({ what: z.literal("begin"), asked: askedList }),
   z.strictObject({ what: z.enum(["pause", "resume", "cancel"]) }),
-  /** The steward names newcomers that have their share, and asked transfers that can't be made any more. */
+  /** The balancer names newcomers that have their share, and asked transfers that can't be made any more. */
   z.strictObject({ what: z.literal("forget"), newcomers: members, asked: askedList }),
 ]);
 export type Order = z.infer<typeof orderSchema>;

@@ -8,7 +8,7 @@ import { sorted } from "./state.ts";
 // because Raft would otherwise use what it knew about the old one.
 
 /** The next step that brings the group to the roles; null if nothing is possible or necessary. */
-export function followRoles(situation: Situation): Decision | null {
+export function reconcileRoles(situation: Situation): Decision | null {
   return handOver(situation) ?? followLearners(situation) ?? followVoters(situation);
 }
 

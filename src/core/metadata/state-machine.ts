@@ -11,10 +11,10 @@ import {
   mustKnowLevel,
 } from "./codec.ts";
 import type { Command } from "./commands.ts";
-import { withSoundHomes } from "./home-validation.ts";
+import { validateHomes } from "./home-validation.ts";
 import { type ControlState, LEVEL_KNOWN } from "./state.ts";
-import { decodeTold, encodeTold } from "./state-transfer.ts";
-import { Feed } from "./watch-feed.ts";
+import { decodeStateTransfer, encodeStateTransfer } from "./state-transfer.ts";
+import { WatchFeed } from "./watch-feed.ts";
 
 // The replicated state machine of the cluster's metadata, with monotonic reads at each node.
 
@@ -24,9 +24,9 @@ import { Feed } from "./watch-feed.ts";
 export class ControlMachine {
   #applied: Control = UNFOUNDED;
   #shown: ControlState | null = null;
-  #feed = new Feed(null);
+  #feed = new WatchFeed(null);
   /** Feed of the log while the shown state is ahead of the log; null while they are equal. */
-  #behind: Feed | null = null;
+  #behind: WatchFeed | null = null;
   #stopped: InputError | null = null;
   #hash: { readonly of: ControlState; readonly hex: string } | null = null;
   #told: { readonly of: ControlState; readonly seen: number; readonly encoded: Uint8Array } | null = null;
@@ -49,7 +49,7 @@ export class ControlMachine {
   }
 
   /** The versions of `state`. */
-  get feed(): Feed {
+  get feed(): WatchFeed {
     return this.#feed;
   }
 
@@ -94,13 +94,13 @@ export class ControlMachine {
 
   /** A snapshot of the state that the log leads to, with the versions that led there. */
   snapshot(): Uint8Array {
-    return encodeTold(encodeControl(this.#applied), (this.#behind ?? this.#feed).after(0));
+    return encodeStateTransfer(encodeControl(this.#applied), (this.#behind ?? this.#feed).after(0));
   }
 
   /** Replaces the state that the log leads to by a snapshot, even an older one. Throws InputError, and keeps what it has, if the
    *  bytes aren't a snapshot. */
   restore(bytes: Uint8Array): void {
-    const told = decodeTold(bytes);
+    const told = decodeStateTransfer(bytes);
     this.#applied = decodeControl(told.state, this.#levelKnown);
     this.#stopped = null;
     const { state } = this.#applied;
@@ -108,7 +108,7 @@ export class ControlMachine {
       this.#shown = state;
       this.#feed = this.#feed.continued(state, told.past);
     }
-    this.#behind = new Feed(state);
+    this.#behind = new WatchFeed(state);
     this.#catchUp();
   }
 
@@ -119,7 +119,7 @@ export class ControlMachine {
     if (state === null) return null;
     // Many ask for the same, who have seen the same.
     if (this.#told?.of !== state || this.#told.seen !== seen)
-      this.#told = { of: state, seen, encoded: encodeTold(encodeState(state), this.#feed.after(seen)) };
+      this.#told = { of: state, seen, encoded: encodeStateTransfer(encodeState(state), this.#feed.after(seen)) };
     return this.#told.encoded;
   }
 
@@ -129,8 +129,8 @@ export class ControlMachine {
    *  (`state-differs`): then one of the two is wrong, and this node can't tell which. */
   adopt(bytes: Uint8Array): boolean {
     const mine = this.#shown;
-    const told = decodeTold(bytes);
-    const theirs = withSoundHomes(decodeState(told.state, this.#levelKnown));
+    const told = decodeStateTransfer(bytes);
+    const theirs = validateHomes(decodeState(told.state, this.#levelKnown));
     if (mine && mine.cluster.id !== theirs.cluster.id)
       throw new InputError("wrong-cluster", `a state of cluster ${theirs.cluster.name}, which isn't this one`);
     const isOther = mine !== null && mine.founding !== theirs.founding;
@@ -160,7 +160,7 @@ export class ControlMachine {
     const { state } = this.#applied;
     if (this.#behind === null || (state === null ? this.#shown !== null : age(state, this.#shown) < 0)) return;
     const isPast = state !== null && age(state, this.#shown) > 0;
-    if (isPast) this.#feed = new Feed(state);
+    if (isPast) this.#feed = new WatchFeed(state);
     else if (this.#behind.floor < this.#feed.floor) this.#feed = this.#behind;
     this.#shown = state;
     this.#behind = null;

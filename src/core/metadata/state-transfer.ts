@@ -13,14 +13,14 @@ import { FEED_EVENTS_MAX, type PastVersion, type VersionEvent } from "./watch-fe
  *  `reset` after fewer versions than the feed keeps. */
 export const PAST_BYTES_MAX: number = 2 ** 20;
 
-export interface Told {
+export interface StateTransfer {
   readonly state: Uint8Array;
   /** Newest first. */
   readonly past: readonly PastVersion[];
 }
 
 /** @param events the versions that led to the state, oldest first */
-export function encodeTold(state: Uint8Array, events: readonly VersionEvent[]): Uint8Array {
+export function encodeStateTransfer(state: Uint8Array, events: readonly VersionEvent[]): Uint8Array {
   const writer = new Writer().bytes(state);
   const bytesMax = writer.length + PAST_BYTES_MAX;
   for (const event of events.toReversed()) {
@@ -54,7 +54,7 @@ function pastOf({ changes, ...event }: VersionEvent): Json {
 
 /** Throws InputError if there is no state in the bytes. Ignores earlier versions that can't be read: a later release may write
  *  them in another form, and the state is what counts. */
-export function decodeTold(bytes: Uint8Array): Told {
+export function decodeStateTransfer(bytes: Uint8Array): StateTransfer {
   if (isStateAlone(bytes)) return { state: bytes, past: [] };
   const reader = new Reader(bytes);
   const state = reader.bytes();

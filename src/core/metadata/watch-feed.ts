@@ -38,7 +38,7 @@ export const FEED_CHANGES_MAX = 4096;
 
 /** The latest versions, for watchers. Each watcher gets every version after the one that it names, once and in order. That holds
  *  across reconnects and on any node, because versions are Raft indexes. */
-export class Feed {
+export class WatchFeed {
   #events: VersionEvent[] = [];
   #changes = 0;
   /** `#events` has all versions after this one. */
@@ -89,8 +89,8 @@ export class Feed {
    *  than it ends, the versions between are unknown. Versions that don't fit together, or that don't follow from a version seen
    *  here, are ignored.
    *  @param past newest first */
-  continued(state: ControlState, past: readonly PastVersion[]): Feed {
-    const next = new Feed(state);
+  continued(state: ControlState, past: readonly PastVersion[]): WatchFeed {
+    const next = new WatchFeed(state);
     // Each step back copies and compares a whole table. A node that starts has no view to compare the other rows with.
     const isWhole = this.#state !== null || past.some(({ previous }) => previous === null);
     const paths = past.flatMap(({ undo }) => undo.map(({ path }) => path));

@@ -1,5 +1,5 @@
 import { InputError } from "../kernel/assert.ts";
-import { Progress } from "./progress.ts";
+import { FollowerProgress } from "./progress.ts";
 import { type Id, jointCommitted, jointVote, type VoteResult } from "./quorum.ts";
 
 // Membership changes of Raft, by single steps and by joint consensus (Ongaro 2014, §4).
@@ -36,7 +36,7 @@ export interface GroupChange {
   readonly changes: readonly MemberChange[];
 }
 
-export type ProgressMap = ReadonlyMap<Id, Progress>;
+export type ProgressMap = ReadonlyMap<Id, FollowerProgress>;
 
 /** A configuration, with what a leader knows about its members. */
 export interface Group {
@@ -117,7 +117,7 @@ class Draft {
   readonly outgoing: Set<Id>;
   readonly #learners: Set<Id>;
   readonly #learnersNext: Set<Id>;
-  readonly #progress: Map<Id, Progress>;
+  readonly #progress: Map<Id, FollowerProgress>;
   readonly #lastIndex: number;
 
   constructor({ configuration, progress }: Group, lastIndex: number) {
@@ -195,7 +195,7 @@ class Draft {
   }
 
   #meet(id: Id, isLearner: boolean): void {
-    const progress = new Progress(Math.max(this.#lastIndex, 1), isLearner);
+    const progress = new FollowerProgress(Math.max(this.#lastIndex, 1), isLearner);
     // Who has just come may not be counted as silent at once.
     progress.recentlyActive = true;
     this.#progress.set(id, progress);

@@ -11,7 +11,7 @@ import {
 } from "./configuration.ts";
 import { type Entry, Log, type SavedGroup, type Snapshot } from "./log.ts";
 import type { Message } from "./messages.ts";
-import { Progress } from "./progress.ts";
+import { FollowerProgress } from "./progress.ts";
 import type { Id } from "./quorum.ts";
 
 // The persistent and volatile state of a Raft member, apart from raft.ts so that election, leader and reads can share it.
@@ -209,9 +209,9 @@ export class Core {
     this.#enter("leader", this.term);
     this.leader = this.config.id;
     const { lastIndex } = this.log;
-    const fresh = new Map<Id, Progress>();
+    const fresh = new Map<Id, FollowerProgress>();
     for (const [id, { isLearner }] of this.group.progress) {
-      const progress = new Progress(lastIndex + 1, isLearner);
+      const progress = new FollowerProgress(lastIndex + 1, isLearner);
       progress.recentlyActive = id === this.config.id;
       fresh.set(id, progress);
     }
@@ -251,7 +251,7 @@ export function restored(saved: SavedGroup | null, lastIndex: number): Group {
   };
   if (configuration.incoming.size === 0) throw new InputError("bad-snapshot", "a group has at least one voter");
   const ids = memberIds(configuration);
-  const progress = new Map(ids.map((id) => [id, new Progress(lastIndex + 1, configuration.learners.has(id))]));
+  const progress = new Map(ids.map((id) => [id, new FollowerProgress(lastIndex + 1, configuration.learners.has(id))]));
   return { configuration, progress };
 }
 

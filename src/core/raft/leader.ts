@@ -3,22 +3,22 @@ import { changed, committedOf, type GroupChange, isJoint, voteOf } from "./confi
 import type { Core } from "./core.ts";
 import { type Entry, fitting, type Payload, sizeOf } from "./log.ts";
 import type { AppendReply, HeartbeatReply } from "./messages.ts";
-import type { Progress } from "./progress.ts";
+import type { FollowerProgress } from "./progress.ts";
 import type { Id } from "./quorum.ts";
-import { Reads } from "./read-index.ts";
+import { ReadIndex } from "./read-index.ts";
 
 // Log replication and leadership transfer: the leader's half of Raft.
 
 const END_JOINT: GroupChange = { transition: "joint-explicit", changes: [] };
 
 /** The work of a leader: it sends its log to the others, counts who has it, sends heartbeats and hands over. */
-export class Leading {
+export class Leader {
   readonly #core: Core;
-  readonly reads: Reads;
+  readonly reads: ReadIndex;
 
   constructor(core: Core) {
     this.#core = core;
-    this.reads = new Reads(core, () => this.beat());
+    this.reads = new ReadIndex(core, () => this.beat());
   }
 
   /** Appends an empty entry as the first one of the new term. Entries of earlier terms can be committed only together with an
@@ -95,7 +95,7 @@ export class Leading {
   }
 
   /** Returns true if there may be more to send. */
-  #sendOne(to: Id, progress: Progress, mayBeEmpty: boolean): boolean {
+  #sendOne(to: Id, progress: FollowerProgress, mayBeEmpty: boolean): boolean {
     const { log, term, config } = this.#core;
     if (progress.state === "snapshot" || (progress.state === "probe" && progress.isPaused)) return false;
     const limit = { messages: config.inflightMessagesMax, bytes: config.inflightBytesMax };
@@ -114,7 +114,7 @@ export class Leading {
     return progress.state === "replicate" && entries.length > 0;
   }
 
-  #sendSnapshot(to: Id, progress: Progress): false {
+  #sendSnapshot(to: Id, progress: FollowerProgress): false {
     const { log, term, config } = this.#core;
     // One that was not heard of would get it for nothing.
     if (!progress.recentlyActive) return false;
@@ -146,7 +146,7 @@ export class Leading {
 
   /** Handles a refused append. The follower's hint is the last index up to which the logs can agree. This leader's own terms may
    *  show that they differ even earlier. */
-  #onRefused({ from, index, hint }: AppendReply, progress: Progress): void {
+  #onRefused({ from, index, hint }: AppendReply, progress: FollowerProgress): void {
     const { log } = this.#core;
     const at = hint ?? { index: index - 1, term: 0 };
     const parting = at.term > 0 ? log.conflictHint(Math.min(at.index, log.lastIndex), at.term).index : at.index;
@@ -155,7 +155,7 @@ export class Leading {
     this.send(from);
   }
 
-  #onAccepted({ from, index }: AppendReply, progress: Progress): void {
+  #onAccepted({ from, index }: AppendReply, progress: FollowerProgress): void {
     const core = this.#core;
     assert(index <= core.log.lastIndex, "nobody has more of our term than we sent");
     const isNews = progress.reached(index);

@@ -8,7 +8,7 @@ import { assert } from "../kernel/assert.ts";
 export type ProgressState = "probe" | "replicate" | "snapshot";
 
 /** What a leader knows about one member's log. */
-export class Progress {
+export class FollowerProgress {
   state: ProgressState = "probe";
   /** The last index that the member is known to have, and the next one to send. */
   match = 0;
@@ -29,8 +29,8 @@ export class Progress {
     this.isLearner = isLearner;
   }
 
-  copy(): Progress {
-    const copy = new Progress(this.next, this.isLearner);
+  copy(): FollowerProgress {
+    const copy = new FollowerProgress(this.next, this.isLearner);
     copy.state = this.state;
     copy.match = this.match;
     copy.recentlyActive = this.recentlyActive;

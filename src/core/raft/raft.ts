@@ -3,10 +3,10 @@ import type { Rng } from "../kernel/rng.ts";
 import { type Configuration, isJoint } from "./configuration.ts";
 import { Core, type HardState, type RaftConfig, type Role, restored, type Saved, savedGroup } from "./core.ts";
 import { Election } from "./election.ts";
-import { Leading } from "./leader.ts";
+import { Leader } from "./leader.ts";
 import { type Entry, LostLogError, type Payload, type Snapshot } from "./log.ts";
 import type { Append, Heartbeat, InstallSnapshot, Message } from "./messages.ts";
-import type { Progress } from "./progress.ts";
+import type { FollowerProgress } from "./progress.ts";
 import type { Id } from "./quorum.ts";
 import type { ReadState } from "./read-index.ts";
 
@@ -38,13 +38,13 @@ const APPLY_BYTES_MAX = 4 * 1024 * 1024;
 export class Raft {
   readonly #core: Core;
   readonly #election: Election;
-  readonly #leading: Leading;
+  readonly #leading: Leader;
   #savedState: HardState;
   #inHand: Ready | null = null;
 
   constructor(config: RaftConfig, saved: Saved, rng: Rng) {
     this.#core = new Core(config, saved, rng);
-    this.#leading = new Leading(this.#core);
+    this.#leading = new Leader(this.#core);
     this.#election = new Election(this.#core, () => this.#leading.begin());
     this.#savedState = this.#core.hardState;
   }
@@ -82,7 +82,7 @@ export class Raft {
   }
 
   /** What a leader knows about the other members; empty if this node doesn't lead. */
-  progress(): ReadonlyMap<Id, Progress> {
+  progress(): ReadonlyMap<Id, FollowerProgress> {
     return this.role === "leader" ? this.#core.group.progress : new Map();
   }
 

@@ -25,7 +25,7 @@ export interface ReadState {
 const PENDING_MAX = 1024;
 
 /** Linearizable reads that need no log entry: the leader asks a quorum whether it still leads (Ongaro 2014, §6.4). */
-export class Reads {
+export class ReadIndex {
   readonly #core: Core;
   readonly #beat: () => void;
   #pending: Pending[] = [];

@@ -3,7 +3,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { type Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
 import { fnv1a } from "../../core/kernel/hashing.ts";
 import { parseActorId } from "../../core/kernel/ids.ts";
-import type { PartitionSeen, Reached } from "../../replica/api.ts";
+import type { FeedPosition, PartitionSeen } from "../../replica/api.ts";
 import { type RuleRange, rangesMark, under } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -38,7 +38,7 @@ export function scopeFor(caller: Principal, bucket: string, prefix: string): Sco
 
 /** The place from which a stream of changes can go on. */
 export interface FeedPlace {
-  readonly reached: Reached;
+  readonly reached: FeedPosition;
   /** A mark of the policies under which all records were sent; null if unknown. */
   readonly policies: number | null;
 }
@@ -110,7 +110,7 @@ export interface Sight {
   /** The length of the prefix. -1 if the reader was not told all records, or if an earlier version made the token. */
   readonly prefixChars: number;
   readonly place:
-    | (Pick<Reached, "seen" | "ahead" | "endsMs"> & { readonly isSure: boolean })
+    | (Pick<FeedPosition, "seen" | "ahead" | "endsMs"> & { readonly isSure: boolean })
     | { readonly inShards: Reader };
 }
 

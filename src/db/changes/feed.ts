@@ -1,5 +1,5 @@
 import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
-import type { ChangedKeys, Reached, ReadResult } from "../../replica/api.ts";
+import type { ChangedKeys, FeedPosition, ReadResult } from "../../replica/api.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { covers, scanning } from "../../security/auth/covered-keys.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
@@ -210,7 +210,7 @@ export class Feed {
     if (!this.#hasNews) yield { text: "", after: this.#place() };
   }
 
-  #place(reached: Reached = this.#changes.reached): FeedPlace {
+  #place(reached: FeedPosition = this.#changes.reached): FeedPlace {
     this.#placeMs = this.#local.env.clock.monotonicMs();
     this.#hasPlace = true;
     return { reached, policies: this.#policies };

@@ -73,7 +73,7 @@ export class ShardFeeds {
 
   constructor(router: Router) {
     this.#router = router;
-    router.everywhere.placement?.sending.serve(KIND, (held, channel, first) => this.#serve(held, channel, first));
+    router.everywhere.placement?.shardRpc.serve(KIND, (held, channel, first) => this.#serve(held, channel, first));
   }
 
   /** Rejects with a 503 if no holder takes the reader.
@@ -89,7 +89,12 @@ export class ShardFeeds {
   }
 
   async #openAt(shard: Shard, asked: FeedAsked, node: string | undefined): Promise<ShardFeed> {
-    const reached = await this.#router.placement.sending.ask(shard, { kind: KIND, head: asked, mayRepeat: true, node });
+    const reached = await this.#router.placement.shardRpc.ask(shard, {
+      kind: KIND,
+      head: asked,
+      mayRepeat: true,
+      node,
+    });
     if (!reached.here) return carriedFeed(reached.node, reached.channel, reached.first);
     const { here } = reached;
     if (node !== undefined && !here.isReady) throw new Unavailable("catching-up", `${shard.name} is not ready here`);

@@ -1,6 +1,6 @@
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { type ConflictChange, isPassing } from "../../replica/api.ts";
+import { type ConflictChange, isTransient } from "../../replica/api.ts";
 import type { Timers } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
@@ -142,7 +142,7 @@ export class MergedEvents {
       try {
         await this.#read(shard, followed);
       } catch (error) {
-        if (!isPassing(error)) throw error;
+        if (!isTransient(error)) throw error;
       }
       followed.open = null;
       if (followed.isFirstTry) this.#heard(followed);

@@ -7,7 +7,7 @@ import { fromBase64Url, fromUtf8, toBase64Url } from "../../core/kernel/bytes.ts
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { JournalEntry, ReadResult, WriteRequest } from "../../replica/api.ts";
 import { readJournalRecord } from "../../replica/api.ts";
-import { lookAt } from "../../replica/documents/inspect.ts";
+import { inspectDocument } from "../../replica/documents/inspect.ts";
 import type { JournalRecord, RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import type { Context } from "../context.ts";
@@ -222,6 +222,6 @@ async function documentBack(local: LocalShard, key: RowKey, cells: readonly Cell
       "the document that went is no longer kept: its edits are for replication.history",
     );
   const { engine } = first.content;
-  const update = await lookAt(local.documents, engine, parts, (doc) => doc.encode());
+  const update = await inspectDocument(local.documents, engine, parts, (doc) => doc.encode());
   return { kind: "document", engine, update: update ?? new Uint8Array(0) };
 }

@@ -12,7 +12,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES, fromBase64Url, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
-import { EndedRuns, type PartitionSeen, type RunsBefore } from "../../replica/api.ts";
+import { type PartitionSeen, RetiredActors, type RunsBefore } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { rowMark } from "../values/etag.ts";
 import {
@@ -56,7 +56,7 @@ export class Tokens {
   readonly #mac: Mac;
   /** The first bytes of the messages from which MACs are made, by purpose. */
   readonly #begun: Readonly<Record<Purpose, Uint8Array>>;
-  readonly #endedRuns: EndedRuns;
+  readonly #endedRuns: RetiredActors;
   /** What this replica's partitions are numbered from in sessions and receipts. */
   readonly #base: number;
   /** Begins each context of a home: its dots mean nothing in another home. */
@@ -67,14 +67,14 @@ export class Tokens {
     readonly salt: Uint8Array;
     readonly clusterId: string;
     /** Runs that have ended. If absent, tokens name all runs. */
-    readonly endedRuns?: EndedRuns;
+    readonly endedRuns?: RetiredActors;
     /** The shard that makes and reads the tokens. If absent, they are those of the data that every node holds. */
     readonly shard?: { readonly number: number; readonly index: number };
   }) {
     const { number = 0, index = 0 } = parts.shard ?? {};
     this.#base = number * SHARD_PARTITIONS;
     this.#home = number === 0 ? "" : `${number - index}${HOME_MARK}`;
-    this.#endedRuns = parts.endedRuns ?? new EndedRuns();
+    this.#endedRuns = parts.endedRuns ?? new RetiredActors();
     this.#sha256 = parts.sha256;
     this.#salt = parts.salt;
     this.#mac = new Mac(parts.sha256, parts.sha256(new Writer().raw(parts.salt).raw(utf8("tokens")).finish()));

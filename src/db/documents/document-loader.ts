@@ -4,7 +4,7 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ReadResult } from "../../replica/api.ts";
 import type { EngineName, OpenDocument } from "../../replica/documents/engine.ts";
-import { lookAt } from "../../replica/documents/inspect.ts";
+import { inspectDocument } from "../../replica/documents/inspect.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { type DatabaseDeps } from "../deps.ts";
 import { MAX_JSON_DEPTH, toJson, type View } from "../values/json.ts";
@@ -66,7 +66,7 @@ export async function lookNow<T>(
   }
   const { row, parts, sessionVector } = await replica.documents.read(key);
   if (!isDocument(row, engine)) return null;
-  return { read: { ...read, sessionVector }, found: await lookAt(documents, engine, parts, see) };
+  return { read: { ...read, sessionVector }, found: await inspectDocument(documents, engine, parts, see) };
 }
 
 /** The document as JSON. Rejects with 406 `too-deep`. */

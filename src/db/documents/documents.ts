@@ -13,7 +13,7 @@ import { type LaneAsked, type ServeLane, ShardLanes } from "./shard-lanes.ts";
 import { applyUpdate, replaceText } from "./write.ts";
 
 export type { EngineName } from "../../replica/documents/engine.ts";
-export type { Caller, Hub, Relay, Seat } from "../../replica/documents/hub.ts";
+export type { Caller, Hub, HubSession, Relay } from "../../replica/documents/hub.ts";
 export type { Room, Viewer } from "../../replica/documents/room.ts";
 
 /** An editor's socket, which is closed when its bucket gets another home. Its documents are in this node's hub if every node holds the

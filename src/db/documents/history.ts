@@ -11,7 +11,7 @@ import {
   undoneIn,
   undoReason,
 } from "../../replica/documents/history.ts";
-import { lookAt } from "../../replica/documents/inspect.ts";
+import { inspectDocument } from "../../replica/documents/inspect.ts";
 import { findUndo } from "../../replica/documents/server-edits.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
@@ -149,7 +149,7 @@ export async function undoEdits(
   if (deletion)
     throw new ProblemError("deleted", `${key.bucket}/${key.key} was deleted: there is nothing to undo in it`);
   const undo = await findUndo(local.documents, engine, parts, { author, fromMs, toMs }, local.env.sha256);
-  const shown = await lookAt(local.documents, engine, parts, async (doc) => {
+  const shown = await inspectDocument(local.documents, engine, parts, async (doc) => {
     if (undo.update) await doc.apply(undo.update);
     return documentJson(doc);
   });

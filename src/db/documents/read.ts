@@ -3,7 +3,7 @@ import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { PartitionSeen, ReadResult } from "../../replica/api.ts";
 import type { EngineName, OpenDocument } from "../../replica/documents/engine.ts";
 import { asOf } from "../../replica/documents/history.ts";
-import { lookAt } from "../../replica/documents/inspect.ts";
+import { inspectDocument } from "../../replica/documents/inspect.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { meetSession } from "../consistency/session.ts";
 import { type SessionState, sessionAfterRead } from "../consistency/session-token.ts";
@@ -108,7 +108,7 @@ async function readPast(
     throw new ProblemError("unknown", `this node knows of no document ${key.bucket}/${key.key} at that time`);
   const { engine, read } = stored;
   const selection = select(engine);
-  const body = await lookAt(local.documents, engine, parts, (doc) => bodyOf(doc, selection));
+  const body = await inspectDocument(local.documents, engine, parts, (doc) => bodyOf(doc, selection));
   const { form } = selection;
   return { engine, form, view: null, etag: null, isUnchanged: false, body, ...stateAfter(local, before, read) };
 }

@@ -54,7 +54,7 @@ export class ShardLanes {
 
   constructor(router: Router) {
     this.router = router;
-    router.everywhere.placement?.sending.serve(KIND, (held, channel, first) => {
+    router.everywhere.placement?.shardRpc.serve(KIND, (held, channel, first) => {
       const asked = parseBody(askedSchema, first.head);
       return serveLane(channel, (socket) => this.#serve(held, asked, socket));
     });
@@ -62,7 +62,7 @@ export class ShardLanes {
 
   /** Rejects with Unavailable if no holder takes the lane. */
   async open(shard: Shard, asked: LaneAsked, client: LaneClient): Promise<Lane> {
-    const reached = await this.router.placement.sending.ask(shard, { kind: KIND, head: asked, mayRepeat: true });
+    const reached = await this.router.placement.shardRpc.ask(shard, { kind: KIND, head: asked, mayRepeat: true });
     const { here } = reached;
     if (here) {
       const end = laneHere(client, (socket) => this.#serve(here, asked, socket));

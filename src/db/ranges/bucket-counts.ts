@@ -29,7 +29,7 @@ const numbersSchema = z.array(z.int());
 const answerSchema = z.array(countsSchema.nullable());
 
 /** Lets other nodes ask for the counts of this node's shards: of many at once, or of one. */
-export function serveBucketCounts({ links, sending, shards }: Placement): void {
+export function serveBucketCounts({ links, shardRpc, shards }: Placement): void {
   const countsOf = async (number: number): Promise<Counts | null> => {
     const held = shards.find(number);
     // If the shard closes meanwhile, the other node asks another holder.
@@ -38,7 +38,7 @@ export function serveBucketCounts({ links, sending, shards }: Placement): void {
   links.serve(KIND, async (channel, { head }) => {
     channel.send({ head: await Promise.all(parseBody(numbersSchema, head).map(countsOf)), isLast: true });
   });
-  sending.serve(KIND, async (held, channel) => {
+  shardRpc.serve(KIND, async (held, channel) => {
     channel.send({ head: await countsIn(held.replica).catch(() => null), isLast: true });
   });
 }
@@ -104,9 +104,9 @@ async function askNode(
   }
 }
 
-async function countOne({ everywhere, placement: { sending } }: Router, shard: Shard): Promise<Counts> {
+async function countOne({ everywhere, placement: { shardRpc } }: Router, shard: Shard): Promise<Counts> {
   if (shard.number === EVERYWHERE.number) return countsIn(everywhere.replica);
-  const reached = await sending.ask(shard, { kind: KIND, isLast: true, mayRepeat: true });
+  const reached = await shardRpc.ask(shard, { kind: KIND, isLast: true, mayRepeat: true });
   return reached.here ? countsIn(reached.here.replica) : parseBody(countsSchema, reached.first.head);
 }
 

@@ -4,7 +4,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
 import { Unavailable } from "../../replica/api.ts";
 import type { Editor } from "../../replica/documents/edits.ts";
-import { lookAt } from "../../replica/documents/inspect.ts";
+import { inspectDocument } from "../../replica/documents/inspect.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { documentJson } from "../documents/document-loader.ts";
 import { checkBucket, checkKey } from "../keys.ts";
@@ -30,7 +30,7 @@ export async function documentLine(
   const shown = documentIn(row);
   if (!shown) return null;
   const { engine } = shown;
-  return lookAt(local.documents, engine, parts, async (doc) => {
+  return inspectDocument(local.documents, engine, parts, async (doc) => {
     const state = toBase64((await doc.encode()) ?? EMPTY_BYTES);
     const value = await documentJson(doc).catch((error: unknown) => {
       if (error instanceof InputError && error.slug === "too-deep") return null; // the line then has no `value`

@@ -1,4 +1,4 @@
-import { LAST_CHARACTER } from "../../core/kernel/max-character.ts";
+import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
 import type { Page, ReplicaApi } from "../../replica/api.ts";
 import { sizeOfRead } from "../../security/auth/covered-keys.ts";
 import type { KeyRange } from "../../storage/store.ts";
@@ -39,9 +39,9 @@ export async function scanFolder(
     }
     const folder = key.slice(0, key.indexOf(delimiter, range.prefix.length) + delimiter.length);
     // A folder is found again if one of its keys contains that character. It was named already, maybe on the page before.
-    const isNew = !after?.startsWith(folder + LAST_CHARACTER);
+    const isNew = !after?.startsWith(folder + MAX_CHARACTER);
     if (isNew) folders.push(folder);
-    after = isNew ? folder + LAST_CHARACTER : key;
+    after = isNew ? folder + MAX_CHARACTER : key;
     step = 1;
   }
   return { rows, folders, next: { bucket: range.bucket, key: after ?? "" } };

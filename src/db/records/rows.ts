@@ -10,7 +10,7 @@ import {
   type WriteRequest,
   type WriteResult,
 } from "../../replica/api.ts";
-import type { Slots } from "../../storage/mutex.ts";
+import type { Semaphore } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { notMet, waitsFor } from "../consistency/durability.ts";
 import { readLevel, type WriteLevel, writeLevel } from "../consistency/levels.ts";
@@ -22,7 +22,7 @@ import type { LocalShard } from "../local-shard.ts";
 import { livesHere } from "../local-shard.ts";
 
 export type { Level, Page, PartitionSeen, WriteResult } from "../../replica/api.ts";
-export { ignorePassing, isPassing, Unavailable } from "../../replica/api.ts";
+export { ignoreTransient, isTransient, Unavailable } from "../../replica/api.ts";
 
 // Row-level access, for protocols that lay out their own data in records. They see each concurrent value with its dot, where other clients
 // get a projection. Their rights are about certificates, services and objects, so each protocol checks its own.
@@ -175,7 +175,7 @@ export class Rows {
 
   /** Writes all changes or none. Waits for the default level of the first change's bucket, and rejects like a write over HTTP.
    *  @param slots one of them is held until this node's disk has the changes */
-  async write(writer: Writer, changes: readonly Change[], slots?: Slots): Promise<WriteResult[]> {
+  async write(writer: Writer, changes: readonly Change[], slots?: Semaphore): Promise<WriteResult[]> {
     const local = this.#local;
     const [first] = changes;
     if (!first) return [];

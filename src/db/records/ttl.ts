@@ -1,6 +1,6 @@
 import { EXPIRY_LEVEL } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import { parseMomentMs } from "../../core/kernel/parse-time.ts";
+import { parseTimeMs } from "../../core/kernel/parse-time.ts";
 import { needsLevel } from "../../core/metadata/state.ts";
 import type { WriteRequest } from "../../replica/api.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
@@ -44,7 +44,7 @@ export function mayEnd({ plane }: Pick<LocalShard, "plane">): void {
 
 /** Reads an expiry time, which must name its zone. Throws InputError `bad-expires`. */
 export function parseExpiresMs(text: unknown): number {
-  const atMs = typeof text === "string" ? parseMomentMs(text, "zone", "expires", "bad-expires") : 0;
+  const atMs = typeof text === "string" ? parseTimeMs(text, "zone", "expires", "bad-expires") : 0;
   if (!(atMs > 0)) throw new InputError("bad-expires", "expires is a time such as 2026-11-30T09:00:00.000Z");
   return atMs;
 }

@@ -47,7 +47,7 @@ export class LongSessions {
 
   constructor(local: LocalShard) {
     this.#local = local;
-    local.placement?.sending.serve(KIND, async (held, channel, { head, bytes }) => {
+    local.placement?.shardRpc.serve(KIND, async (held, channel, { head, bytes }) => {
       const { left, isStuck } = await unsettledAt(held, seenIn(bytes), head === true);
       channel.send({ head: isStuck, bytes: bytesOf(left), isLast: true });
     });
@@ -130,7 +130,7 @@ export class LongSessions {
 
   async #askHolder(shard: Shard, seen: readonly PartitionSeen[], waits: boolean): Promise<Unsettled> {
     const question = { kind: KIND, head: waits, bytes: bytesOf(seen), isLast: true, mayRepeat: true };
-    const reached = await present(this.#local.placement, "a node with homes has a placement").sending.ask(
+    const reached = await present(this.#local.placement, "a node with homes has a placement").shardRpc.ask(
       shard,
       question,
     );

@@ -1,4 +1,4 @@
-import { LAST_CHARACTER } from "../../core/kernel/max-character.ts";
+import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
 import { compareUtf8 } from "../../storage/key-order.ts";
 
 // Pure: makes one sorted scan of the sorted scans of many shards.
@@ -100,7 +100,7 @@ export class MergedScan {
     this.#entries = this.#entries.slice(entries.length);
     if (reached === null && this.#entries.length === 0) return { entries, next: null };
     const [name, text] = entries.at(-1) ?? [];
-    if (name !== undefined) this.#after = text === null ? name + LAST_CHARACTER : name;
+    if (name !== undefined) this.#after = text === null ? name + MAX_CHARACTER : name;
     // The scans may have passed keys that show nothing.
     const isAllTaken = entries.length === certain.length;
     if (isAllTaken && typeof reached === "string" && !covers(this.#after, reached)) this.#after = reached;

@@ -54,7 +54,7 @@ export class Router {
   constructor(everywhere: LocalShard) {
     this.everywhere = everywhere;
     this.sessions = new LongSessions(everywhere);
-    everywhere.placement?.sending.serve(KIND, (held, channel, first) => this.#take(held, channel, first));
+    everywhere.placement?.shardRpc.serve(KIND, (held, channel, first) => this.#take(held, channel, first));
   }
 
   /** Throws unless the node has one, as every node does that knows of a home. */
@@ -132,7 +132,7 @@ export class Router {
     if (!isAboutShard) this.mustBeAllowed(shard, context);
     const request = op.codec.request(input);
     const message = { kind: KIND, head: headOf(op, context, request), bytes: bytesOf(request.body), isLast: true };
-    const reached = await this.placement.sending.ask(shard, { ...message, mayRepeat, node });
+    const reached = await this.placement.shardRpc.ask(shard, { ...message, mayRepeat, node });
     if (reached.here) return this.#runHere(reached.here, op, context, input);
     const reply = replyOn(reached.channel, reached.first);
     if (reply.status >= 400) throw errorIn(reply);

@@ -12,7 +12,7 @@ export interface KeptTable extends AgreedTable {
 }
 
 /** How far a table has followed its records. It is stored with the rows. */
-export interface Mark {
+export interface Watermark {
   /** The version vector seen of each partition, as bytes. Empty while the table is being filled. */
   readonly seen: readonly (readonly [partition: number, vector: Uint8Array])[];
   /** A mark of the policies by which the rows were made (core/conflicts/policy.ts). */
@@ -33,7 +33,7 @@ export interface Copied {
 /** Takes the rows that one replica's records make. Each call waits until the one before has ended. */
 export interface TableSink {
   /** Null if the table is new and empty. */
-  readonly mark: Mark | null;
+  readonly mark: Watermark | null;
   /** Keys whose rows another replica has written since the mark. This replica may never get those changes. */
   readonly doubted?: readonly string[];
   /** Replaces the rows after a key (null: from the first one on) by the next records, read directly from the node's data file, so
@@ -42,7 +42,7 @@ export interface TableSink {
   /** Replaces the rows after one key and up to another (null: to the end). */
   fill(after: string | null, upTo: string | null, rows: readonly TableRow[]): Promise<void>;
   /** Writes and deletes rows in one transaction, together with the mark, if any. */
-  write(rows: readonly TableRow[], gone: readonly string[], mark: Mark | null): Promise<void>;
+  write(rows: readonly TableRow[], gone: readonly string[], mark: Watermark | null): Promise<void>;
   /** Says that the next write is only a part of one change. */
   tear?(): void;
   /** Ends a copy that is being made; `copy` then returns null. */
@@ -81,7 +81,7 @@ export interface TableFiles {
   keepOnly(tables: readonly KeptTable[]): Promise<void>;
 }
 
-export interface Ask {
+export interface EngineQuery {
   readonly sql: string;
   readonly params: readonly SqlValue[];
   /** The tables that the statement can see, each with the keys of the rows that it can see. */
@@ -90,10 +90,10 @@ export interface Ask {
 
 /** Runs statements outside the node's event loop. */
 export interface Engine {
-  run(ask: Ask): Promise<QueryResult>;
+  run(ask: EngineQuery): Promise<QueryResult>;
   /** Runs a statement of a live query.
    *  @param live the query's number: the engine remembers the last result under it, and returns only the differences */
-  follow(ask: Ask, live: number): Promise<Followed>;
+  follow(ask: EngineQuery, live: number): Promise<Followed>;
   forget(live: number): void;
   /** Called with the name of a table whose file turned out to be damaged. */
   onDamage: (table: string) => void;
@@ -104,7 +104,7 @@ export type Followed =
   | { readonly columns: readonly ResultColumn[]; readonly rows: readonly LiveRow[] }
   | { readonly changes: readonly RowChange[] };
 
-export interface QueryMachine {
+export interface QueryBackend {
   readonly files: TableFiles;
   /** Null in a simulation. */
   readonly engine: Engine | null;

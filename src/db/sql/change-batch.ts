@@ -8,7 +8,7 @@ import type { TableRow } from "./rows.ts";
 const ROW_SIZE = 100;
 
 /** The changes of a table's next transaction: rows to write, and keys to delete. */
-export class Moment {
+export class ChangeBatch {
   readonly #rows = new Map<string, TableRow | null>();
   readonly #keys = new Map<string, RowKey>();
   /** The approximate size, in characters and bytes. */

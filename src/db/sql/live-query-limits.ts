@@ -13,7 +13,7 @@ export const LIVE_MAX = 100;
 export const LIVE_OF_KEYS_MAX = 10_000;
 
 /** Counts a node's live queries. The two kinds are counted apart, so that persons take no room from operators. */
-export class LiveRoom {
+export class LiveQueryLimits {
   readonly #whole = { count: 0, max: LIVE_MAX, what: "live queries over whole buckets" };
   readonly #ofKeys = { count: 0, max: LIVE_OF_KEYS_MAX, what: "live queries over some keys" };
 
@@ -44,7 +44,7 @@ export class LiveRoom {
 const AGAIN_AT_ONCE = 4;
 
 /** Lets live queries run again in the order in which they were woken. */
-export class LiveTurns {
+export class LiveQueryScheduler {
   readonly #waiting = new Set<() => void>();
   #running = 0;
 

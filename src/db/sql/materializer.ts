@@ -1,10 +1,10 @@
 import { type ChangedKeys, type PartitionSeen, StoreFailedError, Unavailable } from "../../replica/api.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
-import { type Copied, type KeptTable, type Mark, TableDamaged, type TableSink } from "./backend.ts";
-import { Moment } from "./change-batch.ts";
+import { type Copied, type KeptTable, TableDamaged, type TableSink, type Watermark } from "./backend.ts";
+import { ChangeBatch } from "./change-batch.ts";
 import { type Found, type TableRow, tableRow } from "./rows.ts";
-import type { KeeperParts, TableKeeper } from "./table-state.ts";
+import type { KeeperParts, TableMaterializer } from "./table-state.ts";
 import { seenOf, UNFILLED } from "./watermarks.ts";
 
 // Incremental maintenance of a materialized view, from the replica's change feed.
@@ -26,7 +26,7 @@ const AHEAD_MS = 30_000;
 const MOMENT_SIZE = 2 ** 24;
 
 /** Keeps one table equal to its records: reads all of them once, then follows their changes. */
-export class Keeper implements TableKeeper {
+export class Materializer implements TableMaterializer {
   readonly table: KeptTable;
   readonly #o: KeeperParts;
   #changes: ChangedKeys;
@@ -37,7 +37,7 @@ export class Keeper implements TableKeeper {
   #seen: readonly PartitionSeen[] = [];
   #markedMs = Number.NEGATIVE_INFINITY;
   /** The last mark in the file. Null while the file lacks records. */
-  #marked: Mark | null = null;
+  #marked: Watermark | null = null;
   /** The latest time by which a record was left out because it had expired. */
   #endedMs = 0;
   /** Commits in any bucket since the last page. */
@@ -216,7 +216,7 @@ export class Keeper implements TableKeeper {
       if (copied === null) return;
       const unclear = copied.unclear.map((key) => ({ bucket, key }));
       for (const key of unclear) this.#stuck.set(key.key, key);
-      const moment = new Moment();
+      const moment = new ChangeBatch();
       await this.#read(unclear, moment);
       await this.#write(file, moment);
       this.done += copied.looked;
@@ -282,7 +282,7 @@ export class Keeper implements TableKeeper {
   /** Takes the table to a later moment in one transaction, so that records which changed together appear together. Records that
    *  change while others are read are read again, until none has changed. */
   async #catchUp(file: TableSink): Promise<void> {
-    let moment = new Moment();
+    let moment = new ChangeBatch();
     for (let isWhole = false; !isWhole; ) {
       const { keys, seen } = await this.#changes.take();
       if (!this.#changes.reachesBack()) return; // all records will be read again
@@ -296,7 +296,7 @@ export class Keeper implements TableKeeper {
         file.tear?.();
         this.isReady = false;
         await this.#write(file, moment);
-        moment = new Moment();
+        moment = new ChangeBatch();
         isWhole = false;
       }
       this.#seen = seen;
@@ -306,7 +306,7 @@ export class Keeper implements TableKeeper {
   }
 
   /** Reads records, except damaged ones that can't be healed now. */
-  async #read(keys: readonly RowKey[], moment: Moment): Promise<void> {
+  async #read(keys: readonly RowKey[], moment: ChangeBatch): Promise<void> {
     const { ends } = this.#o.replica;
     const beganMs = ends.nowMs(); // a clock may be set back meanwhile
     const founds = await Promise.all(keys.map((key) => this.#find(key)));
@@ -326,7 +326,7 @@ export class Keeper implements TableKeeper {
     }
   }
 
-  async #write(file: TableSink, moment: Moment): Promise<void> {
+  async #write(file: TableSink, moment: ChangeBatch): Promise<void> {
     // A table must not show the deletions by which a home drops its copy of a bucket that has moved.
     while (this.#o.mayHaveMoved?.(this.table) && (!this.isReady || moment.gone.length > 0)) {
       if (this.#stopped) return;
@@ -343,7 +343,7 @@ export class Keeper implements TableKeeper {
 
   /** If a clock is hours ahead, records are left out too early. They must come back even after a crash, so the file stores the
    *  time by which they were left out. */
-  #markOfEnds(): Mark | null {
+  #markOfEnds(): Watermark | null {
     if (this.#marked === null || this.#endedMs < (this.#marked.endedMs ?? 0) + AHEAD_MS) return null;
     this.#marked = { ...this.#marked, endedMs: this.#endedMs };
     return this.#marked;
@@ -365,14 +365,14 @@ export class Keeper implements TableKeeper {
     if (mark) await file.write([], [], mark);
   }
 
-  #markIfDue(): Mark | null {
+  #markIfDue(): Watermark | null {
     const nowMs = this.#o.env.clock.monotonicMs();
     if (nowMs - this.#markedMs < MARK_MS) return null;
     this.#markedMs = nowMs;
     return this.#mark();
   }
 
-  #mark(): Mark {
+  #mark(): Watermark {
     const seen = this.#seen.map(({ partition, vector }) => [partition, vector.encode()] as const);
     this.#marked = { seen, policies: this.#policies, endedMs: this.#endedMs };
     return this.#marked;

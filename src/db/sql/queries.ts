@@ -4,8 +4,8 @@ import type { ReplicaApi } from "../../replica/api.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 import { type LiveEvent, type LiveQuery, type Query, type QueryResult, TableMissing, type TableStatus } from "./api.ts";
-import type { Ask, Engine } from "./backend.ts";
-import { LiveRoom, LiveTurns } from "./live-query-limits.ts";
+import type { Engine, EngineQuery } from "./backend.ts";
+import { LiveQueryLimits, LiveQueryScheduler } from "./live-query-limits.ts";
 import { rowsSeen, sees, seesProgress } from "./row-security.ts";
 import { readStatement } from "./statement.ts";
 import { Tables, type TablesParts } from "./tables.ts";
@@ -31,8 +31,8 @@ export class Queries {
   readonly #engine: Engine | null;
   readonly #env: Pick<Env, "clock" | "timers">;
   readonly #readiness: ReplicaApi["readiness"];
-  readonly #room = new LiveRoom();
-  readonly #turns = new LiveTurns();
+  readonly #room = new LiveQueryLimits();
+  readonly #turns = new LiveQueryScheduler();
   readonly #pace: Pace;
   #lastLive = 0;
 
@@ -59,8 +59,8 @@ export class Queries {
     this.#mustBeReady();
     const leave = this.#room.take(query, this.tables());
     const id = ++this.#lastLive;
-    let followed: readonly (Ask["tables"][number] & { readonly stop: () => void })[] = [];
-    const follow = (tables: Ask["tables"], wake: () => void): void => {
+    let followed: readonly (EngineQuery["tables"][number] & { readonly stop: () => void })[] = [];
+    const follow = (tables: EngineQuery["tables"], wake: () => void): void => {
       const before = followed;
       const named = tables.filter(({ table }) => words.has(table));
       // A caller may have thousands of ranges, and they seldom change from one run to the next.
@@ -105,7 +105,7 @@ export class Queries {
     await this.#tables.stop();
   }
 
-  async #asking<T>({ sql, params, reads }: Query, ask: (engine: Engine, about: Ask) => Promise<T>): Promise<T> {
+  async #asking<T>({ sql, params, reads }: Query, ask: (engine: Engine, about: EngineQuery) => Promise<T>): Promise<T> {
     if (!this.#engine) throw new InputError("no-queries", "this node runs no statements");
     const tables = this.#tables.ready
       .filter((table) => sees(reads, table))
@@ -135,7 +135,7 @@ interface LiveParts {
   /** True if this node has every atomic batch as a whole. */
   readonly isReady: () => boolean;
   readonly ask: (wake: () => void) => ReturnType<Engine["follow"]>;
-  readonly turns: LiveTurns;
+  readonly turns: LiveQueryScheduler;
   /** Calls `wake` now, or in a later turn of the event loop if many are woken. */
   readonly inTurn: (wake: () => void) => void;
   /** False if another node may have the table that is being built here. */

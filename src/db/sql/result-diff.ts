@@ -3,13 +3,13 @@ import type { ResultColumn, RowChange, SqlValue } from "./api.ts";
 // Diffs successive results of a live query, so that its reader gets only the rows that changed.
 
 /** A row that was sent to the reader. */
-export interface ToldRow {
+export interface SentRow {
   readonly id: string;
   /** A digest of the row's values: it changes when they do. */
   readonly mark: string;
 }
 
-export interface NamedRow extends ToldRow {
+export interface NamedRow extends SentRow {
   readonly values: readonly SqlValue[];
 }
 
@@ -37,7 +37,7 @@ function textOf(values: readonly SqlValue[]): string {
 }
 
 /** The changes that turn one result into the other (see RowChange). */
-export function differences(before: readonly ToldRow[], now: readonly NamedRow[]): RowChange[] {
+export function differences(before: readonly SentRow[], now: readonly NamedRow[]): RowChange[] {
   const places = new Map(before.map(({ id, mark }, place) => [id, { place, mark }]));
   const changes: RowChange[] = [];
   let last = -1;

@@ -1,5 +1,5 @@
 import type { Policies } from "../../core/conflicts/policy.ts";
-import type { Ends, ReplicaApi } from "../../replica/api.ts";
+import type { ExpiredKeys, ReplicaApi } from "../../replica/api.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { TableState } from "./api.ts";
@@ -8,7 +8,7 @@ import type { KeptTable, TableFiles, TableSink } from "./backend.ts";
 // The interface and the status of a materialized table, alike with and without a home.
 
 /** Keeps one version of one table: from this node's replica (materializer.ts), or from the shards of a home (db/sql/homes/home-table.ts). */
-export interface TableKeeper extends Omit<TableState, "state"> {
+export interface TableMaterializer extends Omit<TableState, "state"> {
   readonly table: KeptTable;
   /** True if the table may answer queries. */
   readonly isReady: boolean;
@@ -22,11 +22,11 @@ export interface TableKeeper extends Omit<TableState, "state"> {
 }
 
 /** @param keys the only rows that have changed; absent if any may have, or the table's state */
-export type OnChange = (keeper: TableKeeper, keys?: readonly string[]) => void;
+export type OnChange = (materializer: TableMaterializer, keys?: readonly string[]) => void;
 
 export interface KeeperParts {
   readonly replica: Pick<ReplicaApi, "changes" | "scan" | "read" | "conflicts" | "buckets" | "owners"> & {
-    readonly ends: Pick<Ends, "nowMs" | "between">;
+    readonly ends: Pick<ExpiredKeys, "nowMs" | "between">;
     /** Brings all records to their place in the file that `TableSink.copy` reads. */
     readonly placeRows: () => Promise<void>;
   };
@@ -39,9 +39,9 @@ export interface KeeperParts {
   readonly onChange: OnChange;
 }
 
-/** @param keeper null if it has not begun yet */
-export function stateOf(keeper: TableKeeper | null): TableState {
-  const { isReady = false, done = 0, total = 0, behind = 0, problem = null } = keeper ?? {};
+/** @param materializer null if it has not begun yet */
+export function stateOf(materializer: TableMaterializer | null): TableState {
+  const { isReady = false, done = 0, total = 0, behind = 0, problem = null } = materializer ?? {};
   const state = problem !== null ? "failed" : isReady ? "ready" : "building";
   return { state, done, total: Math.max(done, total), behind, problem };
 }

@@ -6,11 +6,11 @@ import { sorted } from "../../core/metadata/state.ts";
 import type { AgreedTable } from "../../core/metadata/tables.ts";
 import type { ReplicaApi } from "../../replica/api.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import { Turns } from "../../storage/mutex.ts";
+import { Mutex } from "../../storage/mutex.ts";
 import type { TableStatus } from "./api.ts";
 import type { KeptTable, TableFiles } from "./backend.ts";
-import { Keeper } from "./materializer.ts";
-import { type KeeperParts, type OnChange, stateOf, type TableKeeper } from "./table-state.ts";
+import { Materializer } from "./materializer.ts";
+import { type KeeperParts, type OnChange, stateOf, type TableMaterializer } from "./table-state.ts";
 
 // Reconciles this node's materialized tables with the agreed declarations.
 
@@ -29,7 +29,7 @@ export interface TableHomes extends Required<Pick<KeeperParts, "mayHaveMoved">> 
   /** The table as this node is to keep it; null if only other nodes keep it. */
   place(table: AgreedTable): KeptTable | null;
   /** Begins to keep a table of a bucket in a home. */
-  begin(table: KeptTable, onChange: OnChange): TableKeeper;
+  begin(table: KeptTable, onChange: OnChange): TableMaterializer;
 }
 
 type Wanted = ReadonlyMap<string, KeptTable>;
@@ -39,15 +39,15 @@ const isSame = (a: KeptTable, b: KeptTable | undefined): boolean =>
 
 /** A table as agreed. Until it is built, its earlier version answers. */
 interface Kept {
-  readonly now: TableKeeper;
-  readonly before: TableKeeper | null;
+  readonly now: TableMaterializer;
+  readonly before: TableMaterializer | null;
 }
 
 /** Keeps the tables on which the cluster has agreed. Without tables this costs nothing. */
 export class Tables {
   readonly #o: TablesParts;
   readonly #kept = new Map<string, Kept>();
-  readonly #turns = new Turns();
+  readonly #turns = new Mutex();
   readonly #listeners = new Set<(table: string) => void>();
   /** Who follows which rows, by table. */
   readonly #followers = new Map<string, KeyIndex<() => void>>();
@@ -65,8 +65,8 @@ export class Tables {
   get ready(): readonly KeptTable[] {
     return [...(this.#wanted?.values() ?? [])].flatMap(({ table, firstShard }) => {
       const kept = this.#kept.get(table);
-      const keeper = kept?.now.isReady ? kept.now : kept?.before;
-      return keeper?.isReady && keeper.table.firstShard === firstShard ? [keeper.table] : [];
+      const materializer = kept?.now.isReady ? kept.now : kept?.before;
+      return materializer?.isReady && materializer.table.firstShard === firstShard ? [materializer.table] : [];
     });
   }
 
@@ -138,7 +138,8 @@ export class Tables {
       // The rows of another home are out of date from now on, and may not be allowed here.
       const isInSameHome = table !== undefined && table.firstShard === now.table.firstShard;
       const last = !isInSameHome ? null : now.isReady ? now : before;
-      for (const keeper of [now, before]) if (keeper && keeper !== last) await this.#end(keeper);
+      for (const materializer of [now, before])
+        if (materializer && materializer !== last) await this.#end(materializer);
       if (table) this.#kept.set(name, { now: this.#begin(table), before: last });
       this.#tell(name);
     }
@@ -149,27 +150,27 @@ export class Tables {
     this.#stopHearing = null;
   }
 
-  #begin(table: KeptTable): TableKeeper {
+  #begin(table: KeptTable): TableMaterializer {
     const { homes } = this.#o;
-    const onChange: OnChange = (keeper, keys) => this.#changed(keeper, keys);
+    const onChange: OnChange = (materializer, keys) => this.#changed(materializer, keys);
     if (homes && table.firstShard !== undefined) return homes.begin(table, onChange);
-    return new Keeper({ ...this.#o, ...(homes && { mayHaveMoved: homes.mayHaveMoved }), onChange }, table);
+    return new Materializer({ ...this.#o, ...(homes && { mayHaveMoved: homes.mayHaveMoved }), onChange }, table);
   }
 
-  async #end(keeper: TableKeeper): Promise<void> {
-    await keeper.stop();
-    await this.#o.files.remove(keeper.table);
+  async #end(materializer: TableMaterializer): Promise<void> {
+    await materializer.stop();
+    await this.#o.files.remove(materializer.table);
   }
 
-  #changed(keeper: TableKeeper, keys?: readonly string[]): void {
-    const name = keeper.table.table;
+  #changed(materializer: TableMaterializer, keys?: readonly string[]): void {
+    const name = materializer.table.table;
     const kept = this.#kept.get(name);
-    if (kept?.before && kept.now === keeper && keeper.isReady) {
+    if (kept?.before && kept.now === materializer && materializer.isReady) {
       const { before } = kept;
-      this.#kept.set(name, { now: keeper, before: null });
+      this.#kept.set(name, { now: materializer, before: null });
       void this.#turns.run(() => this.#end(before));
       this.#tell(name);
-    } else if (kept?.before?.isReady && kept.now === keeper)
+    } else if (kept?.before?.isReady && kept.now === materializer)
       return; // no statement reads the next version yet
     else if (keys) this.#tellRows(name, keys);
     else this.#tell(name);

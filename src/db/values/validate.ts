@@ -1,11 +1,11 @@
 import type { z } from "@hono/zod-openapi";
-import { STOP_EARLY } from "../../core/kernel/abort-early.ts";
+import { ABORT_EARLY } from "../../core/kernel/abort-early.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 
 /** Returns the value if it fits the schema. Throws InputError `unknown-op` for an unknown operation or action, `too-many-ops` for
  *  a list of operations or elements that is too long, else `slug`. The message names the place and what is wrong there. */
 export function check<T>(schema: z.ZodType<T>, value: unknown, slug: string): T {
-  const result = schema.safeParse(value, STOP_EARLY);
+  const result = schema.safeParse(value, ABORT_EARLY);
   if (result.success) return result.data;
   const issue = result.error.issues[0];
   const where = issue && issue.path.length > 0 ? `${issue.path.map(String).join(".").slice(0, 200)}: ` : "";

@@ -3,7 +3,7 @@ import type { Shown } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { fromUtf8, isWellFormed, utf8 } from "../../core/kernel/bytes.ts";
 import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
-import { remembering } from "../../core/kernel/memoize-last.ts";
+import { memoizeLast } from "../../core/kernel/memoize-last.ts";
 import { isHoldType } from "../../replica/escrow/hold.ts";
 import type { JsonObject, View } from "./json.ts";
 import { isObject, isSafe, member, parseJson, RawJson, toJson } from "./json.ts";
@@ -17,7 +17,7 @@ export interface Content {
   readonly bytes: Uint8Array;
 }
 
-const isContentType = remembering((text) =>
+const isContentType = memoizeLast((text) =>
   /^[\w!#$&^.+-]{1,64}\/[\w!#$&^.+-]{1,64}(?:[;, ][\x20-\x7e]{0,192})?$/.test(text),
 );
 

@@ -2,10 +2,10 @@ import { z } from "zod";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { ReplicaApi } from "../api.ts";
-import { failed, type Shelf } from "./chunk-store.ts";
-import { ChunkMissing, type Supply } from "./fetch.ts";
+import { type ChunkStore, failed } from "./chunk-store.ts";
+import { type ChunkFetcher, ChunkMissing } from "./fetch.ts";
 import type { Body } from "./manifest.ts";
-import { type SurveyParts, survey } from "./reference-scan.ts";
+import { type SurveyParts, scanReferences } from "./reference-scan.ts";
 
 // Garbage collection of chunks by mark and sweep. Deleting an object removes only its record, so its files would stay for ever.
 
@@ -24,15 +24,15 @@ const noteSchema = z.object({
 });
 type Note = z.infer<typeof noteSchema>;
 
-export interface SweeperParts extends SurveyParts {
+export interface ChunkGcParts extends SurveyParts {
   readonly replica: SurveyParts["replica"] & Pick<ReplicaApi, "ends">;
   readonly env: Pick<Env, "timers" | "log">;
-  readonly shelf: Shelf;
-  readonly supply: Supply;
+  readonly chunkStore: ChunkStore;
+  readonly fetcher: ChunkFetcher;
   readonly keepMs: () => number;
 }
 
-export interface Swept {
+export interface ChunkGcResult {
   readonly chunks: number;
   readonly unnamed: number;
   readonly removed: number;
@@ -40,12 +40,12 @@ export interface Swept {
 
 /** Deletes this node's copies of chunks that none of this node's records has named for some time. No node deletes a chunk because another
  *  node says so: that node may not have heard of a record yet. */
-export class Sweeper {
-  readonly #parts: SweeperParts;
+export class ChunkGc {
+  readonly #parts: ChunkGcParts;
   /** The record at which the last sweep gave up, because a list of its chunks could not be had. Any chunk may be on that list. */
   stoppedBy: RowKey | null = null;
 
-  constructor(parts: SweeperParts) {
+  constructor(parts: ChunkGcParts) {
     this.#parts = parts;
   }
 
@@ -55,9 +55,9 @@ export class Sweeper {
   }
 
   /** Rejects with Unavailable, and deletes nothing, unless it knows all chunks that records name. */
-  sweep(): Promise<Swept> {
-    const { shelf, replica, keepMs, isStopped } = this.#parts;
-    return shelf.sweeping(async (remove) => {
+  sweep(): Promise<ChunkGcResult> {
+    const { chunkStore, replica, keepMs, isStopped } = this.#parts;
+    return chunkStore.sweeping(async (remove) => {
       const before = await this.#readNote();
       const isNamed = await this.#mark();
       const nowMs = replica.ends.nowMs();
@@ -66,14 +66,15 @@ export class Sweeper {
       const judge = async (name: string): Promise<void> => {
         const sinceMs = Math.min(before.unnamed[name] ?? nowMs, nowMs);
         if (isNamed(name)) {
-          if (markOf(name) % SCRUB_PARTS === note.sweeps % SCRUB_PARTS) await shelf.get(name);
+          if (markOf(name) % SCRUB_PARTS === note.sweeps % SCRUB_PARTS) await chunkStore.get(name);
         } else if (nowMs - sinceMs >= keepMs() && (await remove(name))) return void swept.removed++;
         else [note.unnamed[name], swept.unnamed] = [sinceMs, swept.unnamed + 1];
         swept.chunks += 1;
       };
       try {
-        for await (const names of shelf.blobs.list()) for (const name of names) if (!isStopped()) await judge(name);
-        if (!isStopped()) await shelf.blobs.writeNote(JSON.stringify(note));
+        for await (const names of chunkStore.blobs.list())
+          for (const name of names) if (!isStopped()) await judge(name);
+        if (!isStopped()) await chunkStore.blobs.writeNote(JSON.stringify(note));
       } catch (error) {
         failed(error);
       }
@@ -84,7 +85,7 @@ export class Sweeper {
   async #mark(): Promise<(name: string) => boolean> {
     const marks = Array.from({ length: MARK_SETS }, () => new Set<number>());
     const setOf = (mark: number): Set<number> => marks[mark % MARK_SETS] as Set<number>;
-    for await (const { key, bodies } of survey(this.#parts))
+    for await (const { key, bodies } of scanReferences(this.#parts))
       for (const body of bodies)
         for (const name of await this.#namesOf(key, body)) setOf(markOf(name)).add(markOf(name));
     this.stoppedBy = null;
@@ -92,9 +93,9 @@ export class Sweeper {
   }
 
   async #namesOf(key: RowKey, body: Body): Promise<string[]> {
-    const { shelf, supply } = this.#parts;
+    const { chunkStore, fetcher } = this.#parts;
     try {
-      return await shelf.pinning((pins) => supply.namesOf(pins, body));
+      return await chunkStore.pinning((pins) => fetcher.namesOf(pins, body));
     } catch (error) {
       if (error instanceof ChunkMissing) this.stoppedBy = key;
       throw error;
@@ -103,7 +104,7 @@ export class Sweeper {
 
   /** Without its note, a node only keeps chunks longer. */
   async #readNote(): Promise<Note> {
-    const text = await this.#parts.shelf.blobs.readNote().catch(() => "");
+    const text = await this.#parts.chunkStore.blobs.readNote().catch(() => "");
     try {
       return noteSchema.parse(JSON.parse(text));
     } catch {

@@ -5,7 +5,7 @@ import { roomLevelOf, Unavailable } from "../api.ts";
 
 // A content-addressed store of chunks, with pins that keep the garbage collector from deleting a chunk that is in use.
 
-/** Chunks that some work needs. The sweeper spares them until the work lets go. */
+/** Chunks that some work needs. The garbage collector spares them until the work lets go. */
 export class Pins {
   readonly #names = new Set<string>();
   readonly #count: (name: string, by: 1 | -1) => void;
@@ -29,9 +29,9 @@ export class Pins {
   }
 }
 
-/** The chunks on this node's disk. Work pins a chunk before it looks for the file, and the sweeper looks at pins last. So a chunk that
+/** The chunks on this node's disk. Work pins a chunk before it looks for the file, and the garbage collector looks at pins last. So a chunk that
  *  was found stays until its pin is released. Methods reject with Unavailable if the disk fails or has too little room. */
-export class Shelf {
+export class ChunkStore {
   readonly blobs: BlobStore;
   readonly #env: Pick<Env, "sha256" | "log">;
   readonly #pinned = new Map<string, number>();

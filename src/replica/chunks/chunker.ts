@@ -1,10 +1,10 @@
 import { concatBytes, EMPTY_BYTES, fromBase64, toBase64 } from "../../core/kernel/bytes.ts";
 import type { Env, Timers } from "../../runtime/env/env.ts";
 import { Unavailable } from "../api.ts";
-import type { Pins, Shelf } from "./chunk-store.ts";
-import { AT_ONCE, type Supply } from "./fetch.ts";
+import type { ChunkStore, Pins } from "./chunk-store.ts";
+import { AT_ONCE, type ChunkFetcher } from "./fetch.ts";
 import { type Body, CHUNK_BYTES, type Piece, packPieces } from "./manifest.ts";
-import type { Neighbours } from "./peers.ts";
+import type { ChunkPeers } from "./peers.ts";
 
 // Chunking of object bodies, so that an object of any size is streamed in bounded memory.
 
@@ -17,7 +17,7 @@ const PASS_ON_MS = 2_000;
 /** An upload lets the event loop turn after so many bytes. Otherwise it would hash 2 MiB in each turn, and a small write needs several. */
 const TURN_BYTES = 64 * 2 ** 10;
 
-export interface Writing {
+export interface BodyWriteOptions {
   /** Seals the chunks. */
   readonly key?: string | undefined;
   /** False for a body that becomes part of a larger one. */
@@ -25,33 +25,38 @@ export interface Writing {
 }
 
 /** Cuts streams of bytes into chunks, and puts them together again, with a few chunks in memory. */
-export class Bodies {
+export class Chunker {
   readonly #env: Pick<Env, "aead" | "timers">;
-  readonly #shelf: Shelf;
-  readonly #supply: Supply;
-  readonly #neighbours: Neighbours;
+  readonly #chunkStore: ChunkStore;
+  readonly #fetcher: ChunkFetcher;
+  readonly #neighbours: ChunkPeers;
 
-  constructor(env: Pick<Env, "aead" | "timers">, shelf: Shelf, supply: Supply, neighbours: Neighbours) {
+  constructor(
+    env: Pick<Env, "aead" | "timers">,
+    chunkStore: ChunkStore,
+    fetcher: ChunkFetcher,
+    neighbours: ChunkPeers,
+  ) {
     this.#env = env;
-    this.#shelf = shelf;
-    this.#supply = supply;
+    this.#chunkStore = chunkStore;
+    this.#fetcher = fetcher;
     this.#neighbours = neighbours;
   }
 
   /** Resolves when all chunks are on this node's disk. Meanwhile one more node of the region gets each of them. */
-  async write(pins: Pins, source: AsyncIterable<Uint8Array>, { key, mayInline }: Writing): Promise<Body> {
+  async write(pins: Pins, source: AsyncIterable<Uint8Array>, { key, mayInline }: BodyWriteOptions): Promise<Body> {
     const pieces: Piece[] = [];
     const storing: Promise<void>[] = [];
     let [neighbour] = this.#neighbours.near;
     const store = async (name: string, stored: Uint8Array): Promise<void> => {
-      await this.#shelf.put(pins, name, stored);
+      await this.#chunkStore.put(pins, name, stored);
       if (neighbour && !(await this.#neighbours.ask(neighbour, "put/", stored, PASS_ON_MS))) neighbour = undefined;
     };
     for await (const bytes of inChunks(source, this.#env.timers)) {
       if (mayInline && pieces.length === 0 && bytes.length <= INLINE_BYTES_MAX)
         return { size: bytes.length, data: toBase64(bytes) };
       const stored = key === undefined ? bytes : this.#env.aead.seal(fromBase64(key), bytes, EMPTY_BYTES);
-      const name = this.#shelf.nameOf(stored);
+      const name = this.#chunkStore.nameOf(stored);
       pieces.push({ name, size: bytes.length });
       if (storing.push(awaitedLater(store(name, stored))) >= AT_ONCE) await storing.shift();
     }
@@ -68,8 +73,8 @@ export class Bodies {
     const lists: Piece[] = [];
     for (let at = 0; at < packed.length; at += CHUNK_BYTES) {
       const list = packed.subarray(at, at + CHUNK_BYTES);
-      const name = this.#shelf.nameOf(list);
-      await this.#shelf.put(pins, name, list);
+      const name = this.#chunkStore.nameOf(list);
+      await this.#chunkStore.put(pins, name, list);
       lists.push({ name, size: list.length });
     }
     return { size, pieces: toBase64(packPieces(lists)), isListed: true, key };
@@ -80,7 +85,7 @@ export class Bodies {
     if (body.data !== undefined) return yield fromBase64(body.data).subarray(from, to);
     const wanted: (Piece & { readonly at: number })[] = [];
     let at = 0;
-    for (const piece of await this.#supply.piecesOf(pins, body)) {
+    for (const piece of await this.#fetcher.piecesOf(pins, body)) {
       if (at < to && at + piece.size > from) wanted.push({ ...piece, at });
       at += piece.size;
     }
@@ -98,7 +103,7 @@ export class Bodies {
   }
 
   async #open(pins: Pins, { name, size }: Piece, { key }: Body): Promise<Uint8Array> {
-    const stored = await this.#supply.read(pins, name);
+    const stored = await this.#fetcher.read(pins, name);
     const bytes = key === undefined ? stored : this.#env.aead.open(fromBase64(key), stored, EMPTY_BYTES);
     if (bytes?.length !== size) throw broken();
     return bytes;

@@ -1,19 +1,19 @@
 import type { Config } from "../../runtime/config/types.ts";
 import type { BufferedResponse, Env, Timer } from "../../runtime/env/env.ts";
 import { BLOB_NAME, type BlobStore } from "../../storage/blobs/blob-store.ts";
-import { Turns } from "../../storage/mutex.ts";
+import { Mutex } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { isPassing, type ReadRequest, type ReplicaApi, type ReplicaEvent } from "../api.ts";
-import { Sweeper, type Swept } from "./chunk-gc.ts";
-import { failed, Shelf } from "./chunk-store.ts";
-import { Bodies } from "./chunker.ts";
-import { Spreading } from "./durability.ts";
-import { Supply } from "./fetch.ts";
-import { HandingOver } from "./handoff.ts";
+import { isTransient, type ReadRequest, type ReplicaApi, type ReplicaEvent } from "../api.ts";
+import { ChunkGc, type ChunkGcResult } from "./chunk-gc.ts";
+import { ChunkStore, failed } from "./chunk-store.ts";
+import { Chunker } from "./chunker.ts";
+import { ChunkDurability } from "./durability.ts";
+import { ChunkFetcher } from "./fetch.ts";
+import { ChunkHandoff } from "./handoff.ts";
 import { bodiesIn, mayHaveBodies } from "./manifest.ts";
-import { type AskNode, Neighbours, PREFIX } from "./peers.ts";
-import { Returning } from "./restore.ts";
-import { Gatherer } from "./resync.ts";
+import { type AskNode, ChunkPeers, PREFIX } from "./peers.ts";
+import { ChunkRestore } from "./restore.ts";
+import { ChunkResync } from "./resync.ts";
 
 // The composition root of the chunk layer: its store, fetching, resync and garbage collection.
 
@@ -39,44 +39,44 @@ export interface ChunkFigures {
   /** A record whose list of chunks can't be had. Until it can, or the record is gone, this node deletes no chunk. */
   readonly stopsSweeps: RowKey | null;
   /** The result of the last sweep since the start. */
-  readonly swept: Swept | null;
+  readonly swept: ChunkGcResult | null;
 }
 
 /** The bytes of objects, which lie in files beside the store. In a cluster without objects, this does nothing. */
 export class Chunks {
-  readonly shelf: Shelf;
-  readonly neighbours: Neighbours;
-  readonly supply: Supply;
-  readonly bodies: Bodies;
-  readonly spreading: Spreading;
-  readonly returning: Returning;
+  readonly chunkStore: ChunkStore;
+  readonly neighbours: ChunkPeers;
+  readonly fetcher: ChunkFetcher;
+  readonly bodies: Chunker;
+  readonly durability: ChunkDurability;
+  readonly restore: ChunkRestore;
   readonly #parts: ChunksParts;
-  readonly #gatherer: Gatherer;
-  readonly #sweeper: Sweeper;
-  readonly #handingOver: HandingOver;
-  readonly #sweeps = new Turns();
+  readonly #resync: ChunkResync;
+  readonly #gc: ChunkGc;
+  readonly #handoff: ChunkHandoff;
+  readonly #sweeps = new Mutex();
   /** Null until the cluster is known to have objects. */
   #unfollow: (() => void) | null = null;
   #timer: Timer | null = null;
   #sweptMs: number | null = null;
-  #swept: Swept | null = null;
+  #swept: ChunkGcResult | null = null;
   #isStopped = false;
 
   constructor(parts: ChunksParts) {
     const { env, replica, config } = parts;
     this.#parts = parts;
-    this.shelf = new Shelf(parts.blobs, env);
-    this.neighbours = new Neighbours(replica, parts.askNode);
-    this.supply = new Supply(this.shelf, this.neighbours);
-    const { shelf, neighbours, supply } = this;
-    const shared = { env, replica, shelf, neighbours, supply, isStopped: () => this.#isStopped };
-    this.bodies = new Bodies(env, shelf, supply, neighbours);
-    this.#gatherer = new Gatherer(shared);
-    this.spreading = new Spreading({ ...shared, gatherer: this.#gatherer });
-    this.returning = new Returning({ ...shared, gatherer: this.#gatherer });
-    this.#sweeper = new Sweeper({ ...shared, keepMs: () => config.settings["s3.keep"] });
-    this.#handingOver = new HandingOver(shared);
-    shelf.onDamage = () => this.#gatherer.wantAll();
+    this.chunkStore = new ChunkStore(parts.blobs, env);
+    this.neighbours = new ChunkPeers(replica, parts.askNode);
+    this.fetcher = new ChunkFetcher(this.chunkStore, this.neighbours);
+    const { chunkStore, neighbours, fetcher } = this;
+    const shared = { env, replica, chunkStore, neighbours, fetcher, isStopped: () => this.#isStopped };
+    this.bodies = new Chunker(env, chunkStore, fetcher, neighbours);
+    this.#resync = new ChunkResync(shared);
+    this.durability = new ChunkDurability({ ...shared, resync: this.#resync });
+    this.restore = new ChunkRestore({ ...shared, resync: this.#resync });
+    this.#gc = new ChunkGc({ ...shared, keepMs: () => config.settings["s3.keep"] });
+    this.#handoff = new ChunkHandoff(shared);
+    chunkStore.onDamage = () => this.#resync.wantAll();
   }
 
   /** Begins if this node takes objects or has chunks. Returns the tags that tell other members so. */
@@ -92,7 +92,7 @@ export class Chunks {
     if (this.#unfollow || this.#isStopped) return;
     this.#unfollow = this.#parts.replica.subscribe((event) => this.#hear(event));
     // A start must not cost a look at all ordinary records.
-    this.#gatherer.wantAll("of-objects");
+    this.#resync.wantAll("of-objects");
     this.#lookLater();
   }
 
@@ -100,38 +100,38 @@ export class Chunks {
     this.#isStopped = true;
     this.#unfollow?.();
     this.#timer?.cancel();
-    this.#gatherer.stop();
-    this.returning.stop();
+    this.#resync.stop();
+    this.restore.stop();
   }
 
   /** Null in a cluster without objects. */
   figures(): ChunkFigures | null {
-    const { incomplete, trouble, waiting } = this.#gatherer;
+    const { incomplete, trouble, waiting } = this.#resync;
     const [firstIncomplete = null] = waiting.values();
-    const stopsSweeps = this.#sweeper.stoppedBy;
+    const stopsSweeps = this.#gc.stoppedBy;
     return this.#unfollow && { incomplete, firstIncomplete, trouble, stopsSweeps, swept: this.#swept };
   }
 
   /** True once other nodes have this node's chunks. Keep calling with the same mark. */
   isHandedOver(mark: unknown): boolean {
-    return this.#unfollow === null || this.#handingOver.isDone(mark);
+    return this.#unfollow === null || this.#handoff.isDone(mark);
   }
 
   /** Rejects with Unavailable if this node can't know now which chunks are needed. */
-  sweep(): Promise<Swept> {
+  sweep(): Promise<ChunkGcResult> {
     return this.#sweeps.run(async () => {
-      this.#swept = await this.#sweeper.sweep();
+      this.#swept = await this.#gc.sweep();
       this.#parts.env.log.info("chunks.swept", { ...this.#swept });
       // Somebody may have deleted files.
-      this.#gatherer.wantAll();
+      this.#resync.wantAll();
       return this.#swept;
     });
   }
 
   #hear(event: ReplicaEvent): void {
     if (event.kind === "committed") {
-      if (mayHaveBodies(event.row) && bodiesIn(event.row).length > 0) this.#gatherer.want(event.key);
-    } else if (event.kind === "link") this.#gatherer.hurry();
+      if (mayHaveBodies(event.row) && bodiesIn(event.row).length > 0) this.#resync.want(event.key);
+    } else if (event.kind === "link") this.#resync.hurry();
   }
 
   #lookLater(): void {
@@ -143,15 +143,15 @@ export class Chunks {
   async #look(): Promise<void> {
     const { env, config, blobs, replica } = this.#parts;
     try {
-      this.#sweptMs ??= await this.#sweeper.sweptMs();
+      this.#sweptMs ??= await this.#gc.sweptMs();
       const nowMs = replica.ends.nowMs();
       const isDue = Math.abs(nowMs - this.#sweptMs) >= config.settings["s3.sweep_every"];
-      if (this.#sweeper.stoppedBy !== null || (isDue && !(await blobs.isUnused().catch(failed)))) {
+      if (this.#gc.stoppedBy !== null || (isDue && !(await blobs.isUnused().catch(failed)))) {
         await this.sweep();
         this.#sweptMs = nowMs;
       }
     } catch (error) {
-      if (!isPassing(error)) throw error;
+      if (!isTransient(error)) throw error;
       env.log.warn("chunks.not-swept", { reason: error.message });
     }
     this.#lookLater();
@@ -166,23 +166,24 @@ export class Chunks {
     return this.#answer(target.slice(PREFIX.length, slash), target.slice(slash + 1), sent).then(
       reply,
       (error: unknown) => {
-        if (!isPassing(error)) throw error;
+        if (!isTransient(error)) throw error;
         return reply(null);
       },
     );
   }
 
   async #answer(verb: string, about: string, sent: Uint8Array | undefined): Promise<Uint8Array | null> {
-    const { shelf } = this;
+    const { chunkStore } = this;
     const names = about.split(",");
-    if (verb === "hold") await this.spreading.hold(about);
-    else if (verb === "put" && sent) await shelf.pinning((pins) => shelf.put(pins, shelf.nameOf(sent), sent));
+    if (verb === "hold") await this.durability.hold(about);
+    else if (verb === "put" && sent)
+      await chunkStore.pinning((pins) => chunkStore.put(pins, chunkStore.nameOf(sent), sent));
     else if (!names.every((name) => BLOB_NAME.test(name))) return null;
-    else if (verb === "get") return shelf.get(names[0] as string);
+    else if (verb === "get") return chunkStore.get(names[0] as string);
     else if (verb !== "has") return null;
     else
-      return shelf.pinning(async (pins) =>
-        Uint8Array.from(await Promise.all(names.map((name) => shelf.has(pins, name))), Number),
+      return chunkStore.pinning(async (pins) =>
+        Uint8Array.from(await Promise.all(names.map((name) => chunkStore.has(pins, name))), Number),
       );
     return new Uint8Array();
   }

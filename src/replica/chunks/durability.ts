@@ -6,8 +6,8 @@ import type { Env } from "../../runtime/env/env.ts";
 import { within } from "../../runtime/env/timeout.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isMet, type Level, type PartitionSeen, type ReplicaApi, Unavailable } from "../api.ts";
-import type { Neighbours } from "./peers.ts";
-import type { Gatherer } from "./resync.ts";
+import type { ChunkPeers } from "./peers.ts";
+import type { ChunkResync } from "./resync.ts";
 
 // Write acknowledgement for objects. A replicated record is of no use without its chunks, so a write waits for both.
 
@@ -18,18 +18,18 @@ const ASK_AGAIN_MS = 200;
 
 const questionSchema = z.object({ bucket: z.string(), key: z.string(), partition: z.int(), vector: z.base64() });
 
-export interface SpreadingParts {
+export interface ChunkDurabilityParts {
   readonly replica: Pick<ReplicaApi, "durability" | "owners" | "node" | "region" | "waitFor">;
   readonly env: Pick<Env, "timers" | "clock">;
-  readonly neighbours: Neighbours;
-  readonly gatherer: Gatherer;
+  readonly neighbours: ChunkPeers;
+  readonly resync: ChunkResync;
 }
 
 /** Waits until other nodes have a write of an object. A node counts only when it has the record and all its chunks. */
-export class Spreading {
-  readonly #parts: SpreadingParts;
+export class ChunkDurability {
+  readonly #parts: ChunkDurabilityParts;
 
-  constructor(parts: SpreadingParts) {
+  constructor(parts: ChunkDurabilityParts) {
     this.#parts = parts;
   }
 
@@ -90,6 +90,6 @@ export class Spreading {
     const seen = { partition, vector: VersionVector.decode(fromBase64(vector)) };
     if ((await this.#parts.replica.waitFor([seen], RECORD_MS)).length > 0)
       throw new Unavailable("catching-up", "the record has not come yet");
-    await this.#parts.gatherer.complete({ bucket, key });
+    await this.#parts.resync.complete({ bucket, key });
   }
 }

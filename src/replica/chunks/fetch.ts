@@ -1,8 +1,8 @@
 import { concatBytes } from "../../core/kernel/bytes.ts";
 import { Unavailable } from "../api.ts";
-import type { Pins, Shelf } from "./chunk-store.ts";
+import type { ChunkStore, Pins } from "./chunk-store.ts";
 import { type Body, type Piece, piecesIn, unpackPieces } from "./manifest.ts";
-import type { Neighbours } from "./peers.ts";
+import type { ChunkPeers } from "./peers.ts";
 
 // Read-through access to chunks, with read repair: a record may arrive before its chunks, and a file may be damaged.
 
@@ -20,22 +20,22 @@ export class ChunkMissing extends Unavailable {
 }
 
 /** Gives chunks from this node's disk. It fetches missing and damaged ones from other nodes, and keeps them. */
-export class Supply {
-  readonly #shelf: Shelf;
-  readonly #neighbours: Neighbours;
+export class ChunkFetcher {
+  readonly #chunkStore: ChunkStore;
+  readonly #neighbours: ChunkPeers;
   readonly #fetching = new Map<string, Promise<Fetched>>();
   /** The node that had the last chunk is likely to have the next one. */
   #lastSource: string | null = null;
 
-  constructor(shelf: Shelf, neighbours: Neighbours) {
-    this.#shelf = shelf;
+  constructor(chunkStore: ChunkStore, neighbours: ChunkPeers) {
+    this.#chunkStore = chunkStore;
     this.#neighbours = neighbours;
   }
 
   /** A node whose disk is full still serves chunks that others have. Rejects with ChunkMissing. */
   async read(pins: Pins, name: string): Promise<Uint8Array> {
     pins.add(name);
-    return (await this.#shelf.get(name)) ?? (await this.#fetch(name)).bytes;
+    return (await this.#chunkStore.get(name)) ?? (await this.#fetch(name)).bytes;
   }
 
   /** Resolves when these chunks are on this node's disk. Rejects with Unavailable, once it has all that can be had. */
@@ -45,9 +45,9 @@ export class Supply {
     const work = async (): Promise<void> => {
       for (const name of left) {
         try {
-          if (await this.#shelf.has(pins, name)) continue;
+          if (await this.#chunkStore.has(pins, name)) continue;
           // Otherwise a node with a full disk would fetch the same chunks again and again.
-          await this.#shelf.mustHaveRoom();
+          await this.#chunkStore.mustHaveRoom();
           const { refusal } = await this.#fetch(name);
           if (refusal) throw refusal;
         } catch (error) {
@@ -91,10 +91,10 @@ export class Supply {
       (near.includes(node) ? 0 : 2) + (node === this.#lastSource ? 0 : 1);
     for (const node of live.sort((a, b) => rank(a) - rank(b))) {
       const bytes = await this.#neighbours.ask(node, `get/${name}`);
-      if (!bytes || this.#shelf.nameOf(bytes) !== name) continue;
+      if (!bytes || this.#chunkStore.nameOf(bytes) !== name) continue;
       this.#lastSource = node;
       try {
-        await this.#shelf.pinning((pins) => this.#shelf.put(pins, name, bytes));
+        await this.#chunkStore.pinning((pins) => this.#chunkStore.put(pins, name, bytes));
         return { bytes, refusal: null };
       } catch (refusal) {
         if (refusal instanceof Unavailable) return { bytes, refusal };

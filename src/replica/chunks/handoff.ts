@@ -1,29 +1,29 @@
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import { isPassing, Unavailable } from "../api.ts";
-import type { Shelf } from "./chunk-store.ts";
-import type { Supply } from "./fetch.ts";
-import type { Neighbours } from "./peers.ts";
-import { type SurveyParts, survey } from "./reference-scan.ts";
+import { isTransient, Unavailable } from "../api.ts";
+import type { ChunkStore } from "./chunk-store.ts";
+import type { ChunkFetcher } from "./fetch.ts";
+import type { ChunkPeers } from "./peers.ts";
+import { type SurveyParts, scanReferences } from "./reference-scan.ts";
 
 // Handoff of chunks before a node is decommissioned, because it may have their only copies.
 
 const NAMES_AT_ONCE = 32;
 
-export interface HandingParts extends SurveyParts {
+export interface ChunkHandoffParts extends SurveyParts {
   readonly env: Pick<Env, "timers" | "log">;
-  readonly shelf: Shelf;
-  readonly supply: Supply;
-  readonly neighbours: Neighbours;
+  readonly chunkStore: ChunkStore;
+  readonly fetcher: ChunkFetcher;
+  readonly neighbours: ChunkPeers;
 }
 
 /** Lets a node that leaves wait until the other nodes have its chunks. */
-export class HandingOver {
-  readonly #parts: HandingParts;
+export class ChunkHandoff {
+  readonly #parts: ChunkHandoffParts;
   #isRunning = false;
   #doneFor: unknown = null;
 
-  constructor(parts: HandingParts) {
+  constructor(parts: ChunkHandoffParts) {
     this.#parts = parts;
   }
 
@@ -47,7 +47,7 @@ export class HandingOver {
       await this.#give(names);
       this.#doneFor = mark;
     } catch (error) {
-      if (!isPassing(error)) throw error;
+      if (!isTransient(error)) throw error;
       this.#parts.env.log.info("chunks.not-handed-over", { reason: error.message });
     } finally {
       this.#isRunning = false;
@@ -56,12 +56,12 @@ export class HandingOver {
 
   /** The chunks that records name, and of which this node has a sound copy. */
   async *#held(): AsyncGenerator<string> {
-    const { shelf, supply } = this.#parts;
-    for await (const { bodies } of survey(this.#parts))
+    const { chunkStore, fetcher } = this.#parts;
+    for await (const { bodies } of scanReferences(this.#parts))
       for (const body of bodies)
-        yield* await shelf.pinning(async (pins) => {
+        yield* await chunkStore.pinning(async (pins) => {
           const held: string[] = [];
-          for (const name of await supply.namesOf(pins, body)) if (await shelf.has(pins, name)) held.push(name);
+          for (const name of await fetcher.namesOf(pins, body)) if (await chunkStore.has(pins, name)) held.push(name);
           return held;
         });
   }
@@ -77,11 +77,11 @@ export class HandingOver {
 
   /** Other nodes ask only owners for chunks, and a node that drains is no owner to them. */
   async #giveTo(node: NodeId, names: readonly string[]): Promise<boolean> {
-    const { neighbours, shelf } = this.#parts;
+    const { neighbours, chunkStore } = this.#parts;
     const has = await neighbours.ask(node, `has/${names.join()}`);
     if (!has) return false;
     for (const name of names.filter((_, at) => !has[at])) {
-      const bytes = await shelf.get(name);
+      const bytes = await chunkStore.get(name);
       if (bytes && !(await neighbours.ask(node, "put/", bytes))) return false;
     }
     return true;

@@ -1,16 +1,16 @@
 import { z } from "zod";
 import type { Cell, Row } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import { bigEndian, Cursor } from "../../core/kernel/binary-cursor.ts";
+import { BinaryCursor, bigEndian } from "../../core/kernel/binary-cursor.ts";
 import { concatBytes, fromBase64, fromHex, fromUtf8, toHex } from "../../core/kernel/bytes.ts";
-import { LAST_CHARACTER } from "../../core/kernel/max-character.ts";
+import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
 
 // The manifest of an object: how a record names the chunks that lie outside the store (docs/protocols/object-store.md, Records and files).
 
 /** A value of this type is JSON with a field `body`. Nodes keep the chunks that such values name, in whatever bucket. */
 export const MANIFEST_TYPE = "application/vnd.starling.manifest";
 /** Keys that begin with the greatest character sort after all objects. They belong to the object store itself. */
-export const OWN_KEYS: string = LAST_CHARACTER;
+export const OWN_KEYS: string = MAX_CHARACTER;
 /** The record that makes a bucket one of objects. */
 export const BUCKET_KEY: string = `${OWN_KEYS}s3/bucket`;
 export const CHUNK_BYTES: number = 2 ** 20;
@@ -58,7 +58,7 @@ export function packPieces(pieces: readonly Piece[]): Uint8Array {
 }
 
 export function unpackPieces(packed: Uint8Array): Piece[] {
-  const cursor = new Cursor(packed, "a list of chunks");
+  const cursor = new BinaryCursor(packed, "a list of chunks");
   const pieces: Piece[] = [];
   while (cursor.left >= PIECE_BYTES)
     pieces.push({ name: toHex(cursor.take(NAME_BYTES)), size: cursor.uint(SIZE_BYTES) });

@@ -14,7 +14,7 @@ const TIMEOUT_MS = 60_000;
 export type AskNode = (node: string, request: ReadRequest, timeoutMs?: number) => Promise<BufferedResponse>;
 
 /** The other nodes, as far as chunks are concerned. */
-export class Neighbours {
+export class ChunkPeers {
   readonly #replica: Pick<ReplicaApi, "heard" | "region">;
   readonly #askNode: AskNode;
 

@@ -18,7 +18,7 @@ export interface SurveyParts {
 export type Buckets = "all" | "of-objects";
 
 /** The records of this node that name chunks. Rejects with Unavailable unless it has seen all records of these buckets. */
-export async function* survey(
+export async function* scanReferences(
   parts: SurveyParts,
   buckets: Buckets = "all",
 ): AsyncGenerator<{ key: RowKey; bodies: Body[] }> {

@@ -2,10 +2,10 @@ import { InputError } from "../../core/kernel/assert.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { BLOB_NAME } from "../../storage/blobs/blob-store.ts";
 import type { ReplicaApi } from "../api.ts";
-import type { Pins, Shelf } from "./chunk-store.ts";
-import { ChunkMissing, type Supply } from "./fetch.ts";
+import type { ChunkStore, Pins } from "./chunk-store.ts";
+import { type ChunkFetcher, ChunkMissing } from "./fetch.ts";
 import { type Body, bodiesIn } from "./manifest.ts";
-import type { Gatherer } from "./resync.ts";
+import type { ChunkResync } from "./resync.ts";
 
 // The receiving end of a restore of objects into a running cluster.
 
@@ -15,33 +15,33 @@ const WANTED_AT_ONCE = 100;
 
 type Wanted = { bucket: string; key: string; bodies: Pick<Body, "size" | "pieces" | "isListed">[] };
 
-export interface ReturningParts {
+export interface ChunkRestoreParts {
   readonly replica: Pick<ReplicaApi, "read">;
   readonly env: Pick<Env, "timers">;
-  readonly shelf: Shelf;
-  readonly supply: Supply;
-  readonly gatherer: Gatherer;
+  readonly chunkStore: ChunkStore;
+  readonly fetcher: ChunkFetcher;
+  readonly resync: ChunkResync;
 }
 
 /** Takes chunks that come back from a backup. */
-export class Returning {
-  readonly #parts: ReturningParts;
+export class ChunkRestore {
+  readonly #parts: ChunkRestoreParts;
   #pinned: { readonly pins: Pins; readonly timer: Timer } | null = null;
 
-  constructor(parts: ReturningParts) {
+  constructor(parts: ChunkRestoreParts) {
     this.#parts = parts;
   }
 
   /** True if this node holds the chunk now. Without bytes, it looks on its disk and asks the other nodes. Rejects with Unavailable. */
   async take(name: string, bytes: Uint8Array): Promise<boolean> {
-    const { shelf, supply, env } = this.#parts;
-    if (bytes.length > 0 ? shelf.nameOf(bytes) !== name : !BLOB_NAME.test(name))
+    const { chunkStore, fetcher, env } = this.#parts;
+    if (bytes.length > 0 ? chunkStore.nameOf(bytes) !== name : !BLOB_NAME.test(name))
       throw new InputError("bad-parameter", "`chunk` is the SHA-256 of the chunk's bytes, in hex");
     this.#pinned?.timer.cancel();
-    const pins = this.#pinned?.pins ?? shelf.pins();
+    const pins = this.#pinned?.pins ?? chunkStore.pins();
     this.#pinned = { pins, timer: env.timers.after(PINNED_MS, () => this.stop()) };
     try {
-      await (bytes.length > 0 ? shelf.put(pins, name, bytes) : supply.keep(pins, [name]));
+      await (bytes.length > 0 ? chunkStore.put(pins, name, bytes) : fetcher.keep(pins, [name]));
       return true;
     } catch (error) {
       if (error instanceof ChunkMissing) return false;
@@ -51,8 +51,8 @@ export class Returning {
 
   /** Some records whose chunks may be missing here, in the order of `bucket/key`. The keys of encrypted objects are left out. */
   wanted(after: string): Promise<Wanted[]> {
-    const { gatherer, replica } = this.#parts;
-    const next = [...gatherer.waiting].filter(([id]) => id > after).sort(([a], [b]) => (a < b ? -1 : 1));
+    const { resync, replica } = this.#parts;
+    const next = [...resync.waiting].filter(([id]) => id > after).sort(([a], [b]) => (a < b ? -1 : 1));
     return Promise.all(
       next.slice(0, WANTED_AT_ONCE).map(async ([, { bucket, key }]) => {
         const { row } = await replica.read({ bucket, key });

@@ -1,10 +1,10 @@
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { isPassing, type ReplicaApi } from "../api.ts";
-import type { Shelf } from "./chunk-store.ts";
-import type { Supply } from "./fetch.ts";
+import { isTransient, type ReplicaApi } from "../api.ts";
+import type { ChunkStore } from "./chunk-store.ts";
+import type { ChunkFetcher } from "./fetch.ts";
 import { type Body, bodiesIn } from "./manifest.ts";
-import { type Buckets, type SurveyParts, survey } from "./reference-scan.ts";
+import { type Buckets, type SurveyParts, scanReferences } from "./reference-scan.ts";
 
 // Background resync of chunks. Replication brings only records, so each node pulls the chunks itself.
 
@@ -14,19 +14,19 @@ const WAITING_MAX = 50_000;
 const AT_ONCE = 8;
 const RETRY_MS = { least: 500, most: 30_000 };
 
-export interface GathererParts extends SurveyParts {
+export interface ChunkResyncParts extends SurveyParts {
   readonly replica: SurveyParts["replica"] & Pick<ReplicaApi, "read">;
   readonly env: Pick<Env, "timers" | "log">;
-  readonly shelf: Shelf;
-  readonly supply: Supply;
+  readonly chunkStore: ChunkStore;
+  readonly fetcher: ChunkFetcher;
 }
 
 /** Fetches the chunks that this node's records name, so that every node comes to hold every object. */
-export class Gatherer {
-  readonly #parts: GathererParts;
+export class ChunkResync {
+  readonly #parts: ChunkResyncParts;
   readonly #waiting = new Map<string, RowKey>();
   /** Bodies whose chunks were all here, so that a new version of a key doesn't cost a look at the files of all others. Only a body of
-   *  a record in memory is found again, and the sweeper spares its chunks. Whatever else loses a file asks for a survey. */
+   *  a record in memory is found again, and the garbage collector spares its chunks. Whatever else loses a file asks for a survey. */
   #whole = new WeakSet<Body>();
   #needsSurvey = false;
   #buckets: Buckets = "all";
@@ -38,7 +38,7 @@ export class Gatherer {
   /** Why the last round left records incomplete. */
   trouble: string | null = null;
 
-  constructor(parts: GathererParts) {
+  constructor(parts: ChunkResyncParts) {
     this.#parts = parts;
   }
 
@@ -86,19 +86,19 @@ export class Gatherer {
 
   /** Resolves when this node holds all chunks of a record. Rejects with Unavailable. */
   async complete(key: RowKey): Promise<void> {
-    const { replica, shelf, supply } = this.#parts;
+    const { replica, chunkStore, fetcher } = this.#parts;
     const { row } = await replica.read(key);
     const failures: Error[] = [];
     const whole = this.#whole;
     // A version whose chunks can't be had must not hold back the others.
     for (const body of bodiesIn(row).filter((one) => !whole.has(one)))
-      await shelf
-        .pinning(async (pins) => supply.keep(pins, await supply.namesOf(pins, body)))
+      await chunkStore
+        .pinning(async (pins) => fetcher.keep(pins, await fetcher.namesOf(pins, body)))
         .then(
           () => whole.add(body),
           (error: Error) => failures.push(error),
         );
-    if (failures[0]) throw failures.find((error) => !isPassing(error)) ?? failures[0];
+    if (failures[0]) throw failures.find((error) => !isTransient(error)) ?? failures[0];
   }
 
   async #run(): Promise<void> {
@@ -123,7 +123,7 @@ export class Gatherer {
       work.then(
         () => true,
         (error: unknown) => {
-          if (!isPassing(error)) throw error;
+          if (!isTransient(error)) throw error;
           trouble = error.message;
           return false;
         },
@@ -149,7 +149,7 @@ export class Gatherer {
     const complete = async (key: RowKey): Promise<void> => {
       if (!(await isDone(this.complete(key))) && !this.#note(key)) isFull = true;
     };
-    for await (const { key } of survey(this.#parts, this.#buckets))
+    for await (const { key } of scanReferences(this.#parts, this.#buckets))
       if (running.push(complete(key)) >= AT_ONCE) await running.shift();
     await Promise.all(running);
     this.#needsSurvey = isFull || wishes !== this.#surveys;

@@ -7,7 +7,7 @@ import { chainsOf, valueInSteps } from "../../../crdt/index.ts";
  *  which people typed for hours has hundreds of parts instead of a hundred thousand. */
 const SPAN_MS = 60_000;
 
-export interface FoldPlan {
+export interface CompactionPlan {
   /** Chains of parts that become one part each, and keep what was deleted in them. */
   readonly merge: readonly (readonly Part[])[];
   /** Chains from the document's beginning, older than the history: each becomes one part without what was deleted. */
@@ -19,11 +19,11 @@ export interface FoldPlan {
 
 /** Plans which parts of a document to merge or drop. `isSettled` says that nobody will extend an edit's base any more. This is
  *  each node's own housekeeping: if it were a write, it would bring back what somebody deletes meanwhile. */
-export function* planFold(
+export function* planCompaction(
   parts: ReadonlyMap<DotKey, Part>,
   live: readonly Dot[],
   { isSettled, historyFromMs }: { readonly isSettled: (dot: Dot) => boolean; readonly historyFromMs: number },
-): Steps<FoldPlan> {
+): Steps<CompactionPlan> {
   const value = yield* valueInSteps(live, parts);
   // Some parts are missing, and repair will bring them. Until then the plan does nothing.
   if (value.missing.length > 0) return { merge: [], compact: [], drop: [] };

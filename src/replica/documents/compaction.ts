@@ -6,13 +6,13 @@ import { finishInTurns } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { ReplicaApi } from "../api.ts";
 import { StoreFailedError, Unavailable } from "../api.ts";
-import { dotsBelowTop, planFold } from "./compaction-plan.ts";
+import { dotsBelowTop, planCompaction } from "./compaction-plan.ts";
 import { updatesOf } from "./engine.ts";
 import type { Engines } from "./engines.ts";
 
 // Background compaction of collaborative documents; compaction-plan.ts decides what is merged.
 
-export interface HousekeepingOptions {
+export interface DocumentCompactionOptions {
   readonly replica: Pick<ReplicaApi, "documents" | "deletion" | "owners">;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -41,15 +41,15 @@ interface Deleted {
 
 /** Keeps the number of stored parts small: it merges parts that nobody will extend, and drops those that nobody will look at
  *  again. */
-export class Housekeeping {
-  readonly #o: HousekeepingOptions;
+export class DocumentCompaction {
+  readonly #o: DocumentCompactionOptions;
   #timer: Timer | null = null;
   #stopped = false;
   readonly #tooHeavy = new Set<string>();
   readonly #deleted = new Map<string, Deleted>();
   folded = 0;
 
-  constructor(options: HousekeepingOptions) {
+  constructor(options: DocumentCompactionOptions) {
     this.#o = options;
     this.#later();
   }
@@ -100,7 +100,7 @@ export class Housekeeping {
     const historyFromMs = clock.wallMs() - replica.owners.rules.historyMsOf(key.bucket, replication.historyMs);
     const deletion = live.length === 0 ? await replica.deletion(key) : undefined;
     if (deletion && deletion.atMs >= historyFromMs) return; // the deletion can still be undone, however old the text is
-    const steps = planFold(parts, live, { isSettled: replica.documents.settled(key), historyFromMs });
+    const steps = planCompaction(parts, live, { isSettled: replica.documents.settled(key), historyFromMs });
     const plan = await finishInTurns(steps, () => this.#pause());
     const put: Part[] = [];
     for (const chain of plan.merge) put.push(await this.#fold(chain, "merge"));

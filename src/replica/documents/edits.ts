@@ -1,8 +1,8 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { WriteRequest, WriteResult } from "../api.ts";
+import type { DocumentState } from "./document-state.ts";
 import type { Engine } from "./engine.ts";
-import type { Memory } from "./tombstone-state.ts";
 
 // Batches of document edits, so that fast typing doesn't cost a log entry for each key.
 
@@ -11,12 +11,15 @@ export type Editor = Pick<WriteRequest, "author" | "reason" | "requestId" | "mar
 
 /** The author of restored text: it is used when a document was deleted while somebody edited it, because other people wrote the
  *  rest of the text. */
-export const KEEPER: Editor = { author: "starling", reason: "kept whole: an edit came that its deletion had not seen" };
+export const REVIVER: Editor = {
+  author: "starling",
+  reason: "kept whole: an edit came that its deletion had not seen",
+};
 
 /** Edits that become one log entry: one author made them while the entry before was being written. */
-export interface Batch<Viewer> {
+export interface EditBatch<Viewer> {
   /** The memory to which the edits were applied. */
-  readonly memory: Memory;
+  readonly memory: DocumentState;
   readonly editor: Editor;
   readonly updates: Uint8Array[];
   readonly from: Set<Viewer | null>;

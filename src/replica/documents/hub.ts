@@ -56,7 +56,7 @@ export class Hub {
 
   /** Adds a client to a document. It hears at once who else is there at this node; clients of other nodes answer when they hear
    *  of it. */
-  meet(key: RowKey, listener: Listener): Seat {
+  meet(key: RowKey, listener: Listener): HubSession {
     const id = idOf(key);
     let meeting = this.#meetings.get(id);
     if (!meeting) {
@@ -136,7 +136,7 @@ export interface Relay {
 }
 
 /** A client's place among those that have a document open. */
-export interface Seat {
+export interface HubSession {
   /** The states of all editors that are present; null if there are none. */
   all(): Uint8Array | null;
   /** Takes what the client tells about itself. Throws InputError `bad-message`. */

@@ -5,7 +5,7 @@ import type { Engines } from "./engines.ts";
 // Read-only access to a document that no editor needs to have open.
 
 /** Opens the document that these parts make up, calls `see` with it, and closes it. */
-export async function lookAt<T>(
+export async function inspectDocument<T>(
   engines: Engines,
   name: EngineName,
   parts: readonly Part[],

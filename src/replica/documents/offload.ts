@@ -9,7 +9,7 @@ const MANY = 256;
 
 /** An engine that does small work in this thread, where an edit costs least, and large work in another thread, which can be
  *  ended. */
-export function withLargeWorkElsewhere(here: Engine, elsewhere: Engine): Engine {
+export function withOffload(here: Engine, elsewhere: Engine): Engine {
   const isLarge = (updates: readonly Uint8Array[]): boolean => updates.length > MANY || sizeOf(updates) > LARGE_BYTES;
   return {
     name: here.name,

@@ -1,21 +1,21 @@
 import type { Part, Row } from "../../../crdt/index.ts";
 import { dotKey, isDocument } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import { Turns } from "../../storage/mutex.ts";
+import { Mutex } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { WriteRequest, WriteResult } from "../api.ts";
-import { type Batch, type Editor, GoneError, KEEPER, mayShareEntry, requestOf } from "./edits.ts";
-import { type Engine, isComplete, isNoBase, type OpenDocument, updatesOf } from "./engine.ts";
 import {
   checkSize,
   type DocumentDisk,
+  type DocumentState,
   forget,
   isBeyond,
-  type Memory,
   remember,
   revive,
   spokenOf,
-} from "./tombstone-state.ts";
+} from "./document-state.ts";
+import { type EditBatch, type Editor, GoneError, mayShareEntry, REVIVER, requestOf } from "./edits.ts";
+import { type Engine, isComplete, isNoBase, type OpenDocument, updatesOf } from "./engine.ts";
 
 // The editing session of one document: it applies edits, persists them, and then broadcasts them to the viewers.
 
@@ -45,12 +45,12 @@ export class Room {
   readonly engine: Engine;
   readonly #host: RoomHost;
   readonly #viewers = new Set<Viewer>();
-  readonly #turns = new Turns();
-  readonly #writes = new Turns();
-  #memory: Memory | null = null;
+  readonly #turns = new Mutex();
+  readonly #writes = new Mutex();
+  #memory: DocumentState | null = null;
   /** What all viewers have, in the library's short format. When the document is in memory again, they get the rest. */
   #shown: Uint8Array | null = null;
-  #last: Batch<Viewer> | null = null;
+  #last: EditBatch<Viewer> | null = null;
   #closed: string | null = null;
   #writing = 0;
 
@@ -91,11 +91,11 @@ export class Room {
 
   // ---- memory
 
-  #turn<T>(run: (memory: Memory) => Promise<T>): Promise<T> {
+  #turn<T>(run: (memory: DocumentState) => Promise<T>): Promise<T> {
     return this.#turns.run(() => this.#wake().then(run));
   }
 
-  async #wake(): Promise<Memory> {
+  async #wake(): Promise<DocumentState> {
     this.#checkOpen();
     if (this.#memory && this.#memory.lost !== null) this.#drop();
     this.#host.enter(this);
@@ -118,7 +118,7 @@ export class Room {
     if (this.#closed !== null) throw new InputError("document-closed", this.#closed);
   }
 
-  #watch(memory: Memory, doc: OpenDocument): void {
+  #watch(memory: DocumentState, doc: OpenDocument): void {
     doc.onLost?.((reason) => this.#lose(memory, reason));
   }
 
@@ -137,7 +137,7 @@ export class Room {
   }
 
   /** The memory differs from the disk, so it must be read again. Viewers stay, except the one whose edit was refused. */
-  #lose(memory: Memory, reason: string): void {
+  #lose(memory: DocumentState, reason: string): void {
     if (memory.lost !== null) return;
     memory.lost = reason;
     void this.rest();
@@ -166,7 +166,7 @@ export class Room {
   }
 
   /** Looks again if something that it saw could not be written. */
-  async #see<T>(see: (memory: Memory) => Promise<T>, reads = 3): Promise<T> {
+  async #see<T>(see: (memory: DocumentState) => Promise<T>, reads = 3): Promise<T> {
     const [memory, seen] = await this.#turn(async (now) => [now, await see(now)] as const);
     try {
       await this.#written(memory);
@@ -177,7 +177,7 @@ export class Room {
     }
   }
 
-  async #written(memory: Memory): Promise<void> {
+  async #written(memory: DocumentState): Promise<void> {
     if (this.#last?.memory === memory) await this.#last.written;
     this.#checkOpen();
     if (memory.lost !== null) throw new InputError("document-closed", memory.lost);
@@ -233,7 +233,7 @@ export class Room {
     return this.#turn(async ({ isNew }) => !isNew);
   }
 
-  async #enter(take: (memory: Memory) => Promise<Batch<Viewer> | null>): Promise<WriteResult | null> {
+  async #enter(take: (memory: DocumentState) => Promise<EditBatch<Viewer> | null>): Promise<WriteResult | null> {
     this.#writing += 1;
     try {
       const [memory, batch] = await this.#turn(async (now) => {
@@ -262,7 +262,12 @@ export class Room {
     });
   }
 
-  async #take(memory: Memory, update: Uint8Array, editor: Editor, from: Viewer | null): Promise<Batch<Viewer> | null> {
+  async #take(
+    memory: DocumentState,
+    update: Uint8Array,
+    editor: Editor,
+    from: Viewer | null,
+  ): Promise<EditBatch<Viewer> | null> {
     await checkSize(memory, update, this.#host.limits.documentBytes);
     const { ghost } = memory;
     if (ghost && !(await isBeyond(ghost, update))) return null;
@@ -274,14 +279,19 @@ export class Room {
     // An edit of the deleted document brings all of it back, unless the ghost lacks the edit's base, too.
     await ghost.apply(update);
     const gone = await this.#host.remains(this.key);
-    if (gone.length > 0) await this.#add(memory, await this.engine.merge(updatesOf(gone)), KEEPER, null);
+    if (gone.length > 0) await this.#add(memory, await this.engine.merge(updatesOf(gone)), REVIVER, null);
     const whole = await ghost.encode();
     ghost.close();
     memory.ghost = null;
     return whole && this.#add(memory, whole, editor, from);
   }
 
-  async #add(memory: Memory, update: Uint8Array, editor: Editor, from: Viewer | null): Promise<Batch<Viewer> | null> {
+  async #add(
+    memory: DocumentState,
+    update: Uint8Array,
+    editor: Editor,
+    from: Viewer | null,
+  ): Promise<EditBatch<Viewer> | null> {
     const brought = await memory.doc.apply(update).catch((error: unknown) => {
       if (!(error instanceof InputError)) this.#lose(memory, "an edit broke it: open it anew"); // a part of it is only in memory
       throw error;
@@ -289,7 +299,7 @@ export class Room {
     return brought && this.#queue(memory, brought, editor, from);
   }
 
-  #queue(memory: Memory, update: Uint8Array, editor: Editor, from: Viewer | null): Batch<Viewer> {
+  #queue(memory: DocumentState, update: Uint8Array, editor: Editor, from: Viewer | null): EditBatch<Viewer> {
     const last = this.#last;
     if (last?.memory === memory && last.updates.length > 0 && mayShareEntry(last.editor, editor)) {
       last.updates.push(update);
@@ -297,13 +307,13 @@ export class Room {
       return last;
     }
     const written = this.#writes.run(() => this.#write(batch));
-    const batch: Batch<Viewer> = { memory, editor, updates: [update], from: new Set([from]), written };
+    const batch: EditBatch<Viewer> = { memory, editor, updates: [update], from: new Set([from]), written };
     written.catch(() => {}); // errors reach those that wait for it, and there may be none
     this.#last = batch;
     return batch;
   }
 
-  async #write({ memory, editor, updates, from }: Batch<Viewer>): Promise<WriteResult | null> {
+  async #write({ memory, editor, updates, from }: EditBatch<Viewer>): Promise<WriteResult | null> {
     this.#checkOpen();
     if (memory.lost !== null) throw new InputError("document-closed", memory.lost);
     const update = await this.engine.merge(updates.splice(0));
@@ -320,7 +330,7 @@ export class Room {
     }
   }
 
-  async #commit(memory: Memory, update: Uint8Array, editor: Editor): Promise<WriteResult> {
+  async #commit(memory: DocumentState, update: Uint8Array, editor: Editor): Promise<WriteResult> {
     const mustLive = (row: Row): void => {
       if (!isDocument(row, this.engine.name)) throw new GoneError();
     };
@@ -333,7 +343,7 @@ export class Room {
       if (!(error instanceof GoneError)) throw error;
       // The document was deleted by somebody who hadn't seen this edit, so the edit keeps all of it.
       const whole = await this.#turns.run(() => revive(memory));
-      if (whole) await this.#host.write(requestOf(this, whole, KEEPER));
+      if (whole) await this.#host.write(requestOf(this, whole, REVIVER));
       return this.#host.write(requestOf(this, update, editor));
     }
   }
@@ -352,7 +362,7 @@ export class Room {
     });
   }
 
-  async #show(memory: Memory, { update, extends: below }: Received): Promise<void> {
+  async #show(memory: DocumentState, { update, extends: below }: Received): Promise<void> {
     memory.isNew = false;
     let brought: Uint8Array | null;
     try {
@@ -366,7 +376,7 @@ export class Room {
   }
 
   /** Reads the document again. The edit builds on others that are missing here: the document was deleted here and kept elsewhere. */
-  async #reload({ doc, edits }: Memory): Promise<Uint8Array | null> {
+  async #reload({ doc, edits }: DocumentState): Promise<Uint8Array | null> {
     const { parts } = await this.#host.read(this.key);
     for (const { dot } of parts) edits.add(dotKey(dot));
     return doc.apply(await this.engine.merge(updatesOf(parts)));
@@ -396,7 +406,7 @@ export class Room {
       await this.#writes.run(async () => {});
       // An edit that was being written meanwhile may build on deleted ones. Then the whole document is kept.
       const isWhole = await isComplete(this.engine, (await this.#host.read(this.key)).parts);
-      if (whole && !isWhole) await this.#host.write(requestOf(this, whole, KEEPER));
+      if (whole && !isWhole) await this.#host.write(requestOf(this, whole, REVIVER));
     });
   }
 

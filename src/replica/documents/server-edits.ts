@@ -9,7 +9,7 @@ import type { Editor } from "./edits.ts";
 import type { EngineName, OpenDocument, Rewriting } from "./engine.ts";
 import type { Engines } from "./engines.ts";
 import { type Selection, toUndo } from "./history.ts";
-import { lookAt } from "./inspect.ts";
+import { inspectDocument } from "./inspect.ts";
 
 // Server-side edits: those that a node makes for a request, such as a new text or an undo. Editors send their own edits.
 
@@ -28,7 +28,7 @@ export async function putText(
   editor: Editor,
 ): Promise<WriteResult | null> {
   const rewrite = (doc: OpenDocument): Promise<Uint8Array | null> => doc.rewrite(text, options);
-  const made = seen && (await lookAt(documents, engine, seen, rewrite));
+  const made = seen && (await inspectDocument(documents, engine, seen, rewrite));
   return documents.use(key, engine, (room) =>
     room.change(async (doc) => (seen ? (made ?? null) : rewrite(doc)), editor),
   );

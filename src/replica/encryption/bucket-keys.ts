@@ -3,13 +3,13 @@ import type { Env } from "../../runtime/env/env.ts";
 import type { Store, StoredRow } from "../../storage/store.ts";
 import { StoreFailedError } from "../../storage/store.ts";
 import type { Replica } from "../replica.ts";
-import { isPassing } from "../types/transient-errors.ts";
+import { isTransient } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { hasOldValues, type OldValues, sealOldRows } from "./backfill.ts";
-import { SealedStore } from "./encrypted-store.ts";
+import { EncryptedStore } from "./encrypted-store.ts";
 import { isSealed, kindOfEntry, kindOfRow, open } from "./envelope.ts";
-import { type Among, KeyQuestions, type KeyState, type KeyStateOf } from "./key-rpc.ts";
-import { type AgreedKey, noKey, Wrapping } from "./key-wrapping.ts";
+import { type Among, KeyRpc, type KeyState, type KeyStateOf } from "./key-rpc.ts";
+import { type AgreedKey, KeyWrapping, noKey } from "./key-wrapping.ts";
 import { Keyring } from "./keyring.ts";
 
 // The life cycle of the buckets' data keys in one replica, from agreement to destruction.
@@ -33,7 +33,7 @@ export interface Agreement {
   onChange(listener: () => void): unknown;
 }
 
-type Host = Pick<Replica, "door" | "owners" | "readiness" | "remember" | "alone">;
+type Host = Pick<Replica, "peerListener" | "owners" | "readiness" | "remember" | "alone">;
 
 /** One replica's part in the keys of buckets. It unwraps agreed keys, keeps them wrapped for the next start, and forgets those that are
  *  destroyed. */
@@ -41,7 +41,7 @@ export class BucketKeys {
   readonly #env: Env;
   readonly #fail: (reason: string) => void;
   readonly #keyring: Keyring;
-  readonly #wrapping: Wrapping;
+  readonly #wrapping: KeyWrapping;
   /** The keys as they are saved. */
   readonly #known = new Map<string, KeptKey>();
   /** Buckets whose key was destroyed, with what is left to do for that. */
@@ -52,7 +52,7 @@ export class BucketKeys {
   #stores: Pick<OldValues, "inner" | "store"> | null = null;
   #replica: Host | null = null;
   #agreement: Agreement | null = null;
-  #questions: KeyQuestions | null = null;
+  #questions: KeyRpc | null = null;
   #isStopped = false;
   #following: Promise<void> = Promise.resolve();
   #next: readonly AgreedKey[] | null = null;
@@ -63,12 +63,12 @@ export class BucketKeys {
     this.#env = env;
     this.#fail = fail;
     this.#keyring = new Keyring(env);
-    this.#wrapping = new Wrapping(env);
+    this.#wrapping = new KeyWrapping(env);
   }
 
   /** Puts a store that seals bodies over this one. Loading it rejects with an InputError if the key of a bucket can't be had. */
   over(store: Store): Store {
-    const sealed = new SealedStore(store, this.#keyring, (settings) => this.#restore(settings));
+    const sealed = new EncryptedStore(store, this.#keyring, (settings) => this.#restore(settings));
     this.#stores = { inner: store, store: sealed };
     return sealed;
   }
@@ -96,10 +96,10 @@ export class BucketKeys {
     this.#agreement = plane;
     replica.owners.destroyed = new Set(this.#ended.keys());
     replica.owners.keys.here = this.#known.size;
-    replica.door.agreedKeys = () => plane.state?.bucketKeys.size ?? 0;
+    replica.peerListener.agreedKeys = () => plane.state?.bucketKeys.size ?? 0;
     // The first holders of a new shard have no peer yet that tells them of keys, and must not store a value in plain text meanwhile.
-    replica.owners.keys.told(replica.door.mine.node, replica.door.agreedKeys());
-    this.#questions = new KeyQuestions(replica, this.#wrapping, (bucket) => this.#stateAtNode(bucket));
+    replica.owners.keys.told(replica.peerListener.mine.node, replica.peerListener.agreedKeys());
+    this.#questions = new KeyRpc(replica, this.#wrapping, (bucket) => this.#stateAtNode(bucket));
     for (const bucket of this.#known.keys()) void this.#sealOld(bucket);
     const follow = (): void => {
       if (plane.state) this.#follow(plane.state.bucketKeys.values());
@@ -192,7 +192,7 @@ export class BucketKeys {
       if (key) await this.#keep({ ...key, plainIsLeft });
     } catch (error) {
       if (this.#isStopped) return;
-      if (!isPassing(error)) throw error;
+      if (!isTransient(error)) throw error;
       this.#env.log.warn("bucket.not-sealed-yet", { bucket, reason: String(error) });
     } finally {
       this.#looking.delete(bucket);
@@ -227,7 +227,7 @@ export class BucketKeys {
     return this.#asking.states(bucket, among);
   }
 
-  get #asking(): KeyQuestions {
+  get #asking(): KeyRpc {
     return present(this.#questions, "the API opens after the keys are served");
   }
 

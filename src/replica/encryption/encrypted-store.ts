@@ -23,7 +23,7 @@ import type { Keyring } from "./keyring.ts";
 
 /** A store that seals the bodies of buckets that have a key. Its callers see plain bodies, or what remains of them. While no bucket has
  *  a key, it passes everything on as it is. */
-export class SealedStore implements Store {
+export class EncryptedStore implements Store {
   readonly #inner: Store;
   readonly #keyring: Keyring;
   readonly staging: Staging;

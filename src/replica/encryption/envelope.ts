@@ -15,7 +15,7 @@ import { concatBytes, fromUtf8, Reader, utf8, Writer } from "../../core/kernel/b
 import type { RowKey } from "../../storage/store.ts";
 import { isDue } from "../expiry/expiry-index.ts";
 import { encodeReceipt, readReceipt } from "../idempotency/receipts.ts";
-import { isBeside, recordBeside } from "../rows/aux-rows.ts";
+import { isAuxRow, recordOfAuxRow } from "../rows/aux-rows.ts";
 import { documentOf, isPart } from "../rows/document-parts.ts";
 import type { JournalBody } from "../write/conflict-journal.ts";
 import type { Keyring } from "./keyring.ts";
@@ -66,12 +66,12 @@ function cut(body: Uint8Array): { readonly remains: Uint8Array; readonly sealed:
 export function kindOfRow(row: RowKey): Kind | null {
   const { bucket, key } = row;
   const about = `row ${bucket}/${key}`;
-  if (!isBeside(row)) return { bucket, about, remains: (plain) => encodeRow(remainsOfRow(decodeRow(plain))) };
+  if (!isAuxRow(row)) return { bucket, about, remains: (plain) => encodeRow(remainsOfRow(decodeRow(plain))) };
   if (isDue(row)) return null;
   const remains = isPart(row)
     ? (plain: Uint8Array) => encodePart(remainsOfPart(decodePart(documentOf(row).dot, plain)))
     : remainsOfReceipt;
-  return { bucket: recordBeside(row).record.bucket, about, remains };
+  return { bucket: recordOfAuxRow(row).record.bucket, about, remains };
 }
 
 /** Leaves out the hash of the request's body and what it added to counters: they say something of values. */

@@ -3,8 +3,8 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import type { Replica } from "../replica.ts";
-import { bucketKeyBody, bucketKeyReply, type KeyTold } from "../sync/messages.ts";
-import type { AgreedKey, Wrapped, Wrapping } from "./key-wrapping.ts";
+import { bucketKeyBody, bucketKeyReply, type KeyResponse } from "../sync/messages.ts";
+import type { AgreedKey, KeyWrapping, Wrapped } from "./key-wrapping.ts";
 
 // RPC between nodes about bucket keys, so that one node can tell how far all of them have encrypted a bucket.
 
@@ -37,28 +37,28 @@ const wrapBody = bucketKeyBody.extend({ agreed: agreedKey.nullable() });
 /** Null if the node has no wrapping key for the bucket. */
 const wrapReply = z.object({ key: agreedKey, wrapping: z.string().max(64) }).nullable();
 
-type Host = Pick<Replica, "door" | "owners" | "readiness">;
+type Host = Pick<Replica, "peerListener" | "owners" | "readiness">;
 
 /** What nodes ask each other about the key of a bucket. Only wrapped keys and fingerprints travel. */
-export class KeyQuestions {
+export class KeyRpc {
   readonly #host: Host;
-  readonly #wrapping: Wrapping;
+  readonly #wrapping: KeyWrapping;
   readonly #stateOf: (bucket: string) => Promise<KeyState>;
 
-  constructor(host: Host, wrapping: Wrapping, stateOf: (bucket: string) => Promise<KeyState>) {
+  constructor(host: Host, wrapping: KeyWrapping, stateOf: (bucket: string) => Promise<KeyState>) {
     this.#host = host;
     this.#wrapping = wrapping;
     this.#stateOf = stateOf;
-    host.door.answerTo(STATE, (body) => this.#tell(parseBody(bucketKeyBody, body).bucket));
-    host.door.answerTo(WRAP, (body) => {
+    host.peerListener.answerTo(STATE, (body) => this.#tell(parseBody(bucketKeyBody, body).bucket));
+    host.peerListener.answerTo(WRAP, (body) => {
       const { bucket, agreed } = parseBody(wrapBody, body);
       return wrapping.wrap(bucket, agreed ?? undefined).catch(asNull);
     });
-    host.door.answerTo(OPEN, (body) => this.#opens(parseBody(agreedKey, body)));
+    host.peerListener.answerTo(OPEN, (body) => this.#opens(parseBody(agreedKey, body)));
   }
 
   get #self(): string {
-    return this.#host.door.mine.node;
+    return this.#host.peerListener.mine.node;
   }
 
   /** Wraps the bucket's key, or a new one, at one of these nodes. Rejects with InputError `no-bucket-key` unless each of them has that
@@ -101,12 +101,12 @@ export class KeyQuestions {
     return (await this.#wrapping.unwrap(key).catch(asNull)) !== null;
   }
 
-  async #tell(bucket: string): Promise<KeyTold> {
+  async #tell(bucket: string): Promise<KeyResponse> {
     const wrapping = await this.#wrapping.fingerprints(bucket);
     return { ...(await this.#stateOf(bucket)), wrapping };
   }
 
-  async #askOthers(bucket: string, among: Among): Promise<Map<string, KeyTold | null>> {
+  async #askOthers(bucket: string, among: Among): Promise<Map<string, KeyResponse | null>> {
     const nodes = among?.filter((node) => node !== this.#self) ?? this.#host.owners.others.map(({ id }) => id);
     const ask = async (node: string) => [node, await this.#ask(node, STATE, { bucket }, bucketKeyReply)] as const;
     return new Map(await Promise.all(nodes.map(ask)));

@@ -23,7 +23,7 @@ export interface Wrapped {
 const FINGERPRINT_CHARS = 32;
 
 /** Wraps and unwraps the keys of buckets with the keys in this node's key file. All methods reject with InputError `no-bucket-key`. */
-export class Wrapping {
+export class KeyWrapping {
   readonly #env: Env;
 
   constructor(env: Env) {

@@ -17,7 +17,7 @@ interface Share extends Cell {
 
 /** A client that deletes a counter with bounds can't have seen what nodes are moving between its shares just then. Such a move is no
  *  client's write, and must not outlive the delete as one would. So each node removes those of its own shares that only a move has left. */
-export class Outlived {
+export class OrphanShares {
   readonly #node: NodeId;
   readonly #store: Pick<Store, "readLogOf">;
   readonly #pipeline: Pick<Pipeline, "write">;

@@ -1,9 +1,9 @@
 import type { Side } from "../../../crdt/index.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { Reading } from "../read/reader.ts";
+import type { RowReader } from "../read/reader.ts";
 import type { Page } from "../types/records.ts";
-import { isPassing } from "../types/transient-errors.ts";
+import { isTransient } from "../types/transient-errors.ts";
 
 // Handoff of escrow shares when a node is decommissioned.
 
@@ -17,9 +17,9 @@ export interface Passed extends Counter {
   readonly side: Side;
 }
 
-export interface HandingOnOptions {
+export interface EscrowHandoffOptions {
   readonly env: Pick<Env, "clock" | "timers" | "log">;
-  readonly reading: Pick<Reading, "scan">;
+  readonly reader: Pick<RowReader, "scan">;
   readonly buckets: () => Promise<readonly { readonly bucket: string }[]>;
   /** This node's shares in a row, as far as there is anything in them. */
   readonly sharesIn: (row: Page["rows"][number]) => readonly Passed[];
@@ -37,12 +37,12 @@ const AGAIN_MS = 500;
 const ASKED_MS = 10_000;
 
 /** A node that leaves for good gives its shares of counters with bounds to others: nobody may use them when it is gone. */
-export class HandingOn {
-  readonly #o: HandingOnOptions;
+export class EscrowHandoff {
+  readonly #o: EscrowHandoffOptions;
   #askedMs = Number.NEGATIVE_INFINITY;
   #state: "none" | "under way" | "done" = "none";
 
-  constructor(options: HandingOnOptions) {
+  constructor(options: EscrowHandoffOptions) {
     this.#o = options;
   }
 
@@ -64,7 +64,7 @@ export class HandingOn {
       await this.#handOn();
       this.#state = "done";
     } catch (error) {
-      if (!isPassing(error)) throw error;
+      if (!isTransient(error)) throw error;
       this.#state = "none"; // the next question begins anew
     }
   }
@@ -87,7 +87,7 @@ export class HandingOn {
     let left = 0;
     for (const { bucket } of await this.#o.buckets())
       for (let after: string | undefined, isEnd = false; !isEnd; ) {
-        const { rows, next } = await this.#o.reading.scan({ bucket, ...PAGE, ...(after !== undefined && { after }) });
+        const { rows, next } = await this.#o.reader.scan({ bucket, ...PAGE, ...(after !== undefined && { after }) });
         const shares = rows.flatMap(this.#o.sharesIn);
         for (let at = 0; at < shares.length; at += AT_ONCE) {
           const taken = await Promise.all(shares.slice(at, at + AT_ONCE).map(this.#o.pass));

@@ -6,24 +6,24 @@ import type { Env } from "../../runtime/env/env.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import type { RowKey, Store, StoreState } from "../../storage/store.ts";
-import type { DiskRoom } from "../limits/disk-space.ts";
+import type { DiskSpaceMonitor } from "../limits/disk-space.ts";
 import type { Peers } from "../peers/peers.ts";
-import { Hearing } from "../peers/sync-barrier.ts";
-import type { Reading } from "../read/reader.ts";
-import { isBeside } from "../rows/aux-rows.ts";
+import { SyncBarrier } from "../peers/sync-barrier.ts";
+import type { RowReader } from "../read/reader.ts";
+import { isAuxRow } from "../rows/aux-rows.ts";
 import { shareBody, shareReply, takeBody } from "../sync/messages.ts";
-import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { WriteRequest } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
-import { ignorePassing, isPassing } from "../types/transient-errors.ts";
-import type { Waiting } from "../types/waiters.ts";
+import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
+import type { VectorWaiters } from "../types/waiters.ts";
 import type { Accepted } from "../write/jobs.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
-import { Outlived } from "./orphan-shares.ts";
-import { type Counter, HandingOn, type Passed } from "./share-handoff.ts";
+import { OrphanShares } from "./orphan-shares.ts";
+import { type Counter, EscrowHandoff, type Passed } from "./share-handoff.ts";
 import { explained, shortageIn, sumOf, waitingIn } from "./shortage.ts";
 
-// Escrow transfers for counters with bounds (crdt/bounded.ts). A node may use only its own share, so it asks others for more.
+// Escrow transfers for counters with bounds (crdt/escrow-counter.ts). A node may use only its own share, so it asks others for more.
 
 /** How long a write waits for what other nodes hold. Longer: more is sold while links are slow; shorter: refused clients know sooner. */
 const FIND_MS = 2_000;
@@ -38,15 +38,15 @@ const SIDES = ["down", "up"] as const;
 const LOOK_MS = 50;
 const DIALS_UNTIL_AWAY = 2;
 
-export interface SharingOptions {
+export interface EscrowTransfersOptions {
   readonly node: NodeId;
   readonly env: Env;
   readonly owners: ReplicaSet;
   readonly pipeline: Pipeline;
-  readonly waiting: Waiting;
-  readonly room: DiskRoom;
-  readonly peers: Pick<Peers, "outgoing" | "showed" | "door">;
-  readonly reading: Pick<Reading, "scan">;
+  readonly waiting: VectorWaiters;
+  readonly room: DiskSpaceMonitor;
+  readonly peers: Pick<Peers, "outgoing" | "showed" | "peerListener">;
+  readonly reader: Pick<RowReader, "scan">;
   readonly store: Pick<Store, "buckets" | "readLogOf">;
   readonly saved: Pick<StoreState, "settings">;
   readonly isReplaying?: boolean;
@@ -56,33 +56,33 @@ export interface SharingOptions {
 const ANY_NOTE = "counters.shared";
 
 /** Moves what nodes hold of counters with bounds to the nodes that use it: ahead of need, or while a write waits for it. */
-export class Sharing {
-  readonly #o: SharingOptions;
+export class EscrowTransfers {
+  readonly #o: EscrowTransfersOptions;
   readonly #asking = new Map<string, Promise<boolean>>();
   /** Counters for which others were asked in vain, and until when they aren't asked again (monotonic ms). */
   readonly #quietUntilMs = new Map<string, number>();
-  readonly handingOn: HandingOn;
-  readonly #outlived: Outlived;
-  readonly #hearing: Hearing;
+  readonly handoff: EscrowHandoff;
+  readonly #orphanShares: OrphanShares;
+  readonly #syncBarrier: SyncBarrier;
   #hasAny: boolean;
 
-  constructor(options: SharingOptions) {
+  constructor(options: EscrowTransfersOptions) {
     this.#o = options;
-    const { env, reading, store, saved } = options;
-    this.#outlived = new Outlived(options.node, store, options.pipeline);
-    this.#hearing = new Hearing(options);
+    const { env, reader, store, saved } = options;
+    this.#orphanShares = new OrphanShares(options.node, store, options.pipeline);
+    this.#syncBarrier = new SyncBarrier(options);
     this.#hasAny = saved.settings.has(ANY_NOTE);
-    this.handingOn = new HandingOn({
+    this.handoff = new EscrowHandoff({
       env,
-      reading,
+      reader,
       buckets: async () => (this.#hasAny ? (await store.buckets()).filter(this.#hasRecords) : []),
       sharesIn: (row) => this.#passedIn(row),
       pass: (share) => this.#pass(share),
     });
-    options.peers.door.answerTo("take-share", (body, { node }) => this.#take(body, parseNodeId(node)));
+    options.peers.peerListener.answerTo("take-share", (body, { node }) => this.#take(body, parseNodeId(node)));
     options.pipeline.runs.others = () => (options.owners.notServing === null ? options.peers.outgoing : null);
     options.pipeline.runs.mayBeMore = () => options.owners.mayBeMore();
-    options.peers.door.answerTo("share", (body) => this.#give(body));
+    options.peers.peerListener.answerTo("share", (body) => this.#give(body));
   }
 
   /** Like `Pipeline.write`. A request that is refused because others hold the rest is tried again with what they give. */
@@ -148,7 +148,7 @@ export class Sharing {
     if (rights.length === 0) return false;
     const requests = rights.map(({ since }) => since);
     return this.#once(`${idOf(counter, "down")} ${requests.map(dotKey)}`, () =>
-      this.#hearing.ofAll(this.#o.pipeline.place(counter).partition, requests, timeoutMs),
+      this.#syncBarrier.ofAll(this.#o.pipeline.place(counter).partition, requests, timeoutMs),
     );
   }
 
@@ -167,7 +167,7 @@ export class Sharing {
     if (known) return known;
     const asking = ask()
       .catch((error: unknown) => {
-        if (isPassing(error)) return false;
+        if (isTransient(error)) return false;
         throw error;
       })
       .finally(() => this.#asking.delete(id));
@@ -188,7 +188,7 @@ export class Sharing {
     if (await this.#regains(others)) return true;
     const to = held.find(this.#isOwn)?.name ?? (await this.#begin(counter));
     if (!to) return false;
-    const wished = this.handingOn.isGoing ? 0n : this.#evenShare(held, side);
+    const wished = this.handoff.isGoing ? 0n : this.#evenShare(held, side);
     const body = { ...counter, to: dotKey(to), side, least: String(least), wished: String(wished) };
     const untilMs = this.#o.env.clock.monotonicMs() + FIND_MS;
     for (const { node } of others.sort((a, b) => Number((b[side] ?? 0n) - (a[side] ?? 0n)))) {
@@ -226,7 +226,7 @@ export class Sharing {
     return heldAt(result.row, counter.path).find(this.#isOwn)?.name ?? null;
   }
 
-  async #hasGiven(peer: OutgoingPeer, counter: Counter, body: unknown): Promise<boolean> {
+  async #hasGiven(peer: OutboundPeer, counter: Counter, body: unknown): Promise<boolean> {
     try {
       const given = parseBody(shareReply, await peer.ask("share", body, ASK_MS));
       if (!given) return false;
@@ -261,7 +261,7 @@ export class Sharing {
     const rights = given && !given.entry ? this.#unheard(counter, heldAt(given.row, path), side) : [];
     if (rights.length > 0) {
       const isFree = await this.#frees(counter, rights, KNOWN_MS);
-      if (isFree || this.handingOn.isGoing) given = await give(!isFree);
+      if (isFree || this.handoff.isGoing) given = await give(!isFree);
     }
     const entry = given?.entry;
     return entry && "adds" in entry ? { dot: dotKey({ actor: entry.actor, seq: lastSeq(entry) }) } : null;
@@ -271,7 +271,7 @@ export class Sharing {
 
   /** False for a bucket whose key is destroyed, too: nobody reads what is left of it. */
   readonly #hasRecords = ({ bucket }: Pick<RowKey, "bucket">): boolean =>
-    !isBeside({ bucket }) && !this.#o.owners.destroyed.has(bucket);
+    !isAuxRow({ bucket }) && !this.#o.owners.destroyed.has(bucket);
 
   #passedIn({ bucket, key, row }: RowKey & { readonly row: Row }): Passed[] {
     return boundedIn(row).flatMap(({ path, held }) => this.#toPass({ bucket, key, path }, held));
@@ -287,7 +287,7 @@ export class Sharing {
 
   /** Passes a share on when others know what was just written. */
   #passSoon(share: Passed): void {
-    this.#o.env.timers.after(KNOWN_MS, () => void this.#pass(share).catch(ignorePassing));
+    this.#o.env.timers.after(KNOWN_MS, () => void this.#pass(share).catch(ignoreTransient));
   }
 
   async #pass({ bucket, key, path, side }: Passed): Promise<boolean> {
@@ -296,7 +296,7 @@ export class Sharing {
       try {
         if ((await peer.ask("take-share", { bucket, key, path, side }, FIND_MS)) === true) return true;
       } catch (error) {
-        if (!isPassing(error)) throw error;
+        if (!isTransient(error)) throw error;
       }
     }
     return false;
@@ -304,7 +304,7 @@ export class Sharing {
 
   /** Called by a node that is leaving. This node then asks it for all that it holds. */
   async #take(body: unknown, from: NodeId): Promise<boolean> {
-    if (this.handingOn.isGoing) return false;
+    if (this.handoff.isGoing) return false;
     const { side, ...counter } = parseBody(takeBody, body);
     const row = await this.#o.pipeline.rows.read(counter);
     const held = row ? heldAt(row, counter.path) : [];
@@ -321,7 +321,7 @@ export class Sharing {
     for (const op of ops) {
       if (!("slot" in op) || (op.slot.op !== "increment" && op.slot.op !== "bound")) continue;
       const [counter, held] = [{ bucket, key, path: op.path }, heldAt(result.row, op.path)];
-      if (!this.handingOn.isGoing) this.#refill(counter, held);
+      if (!this.handoff.isGoing) this.#refill(counter, held);
       else for (const share of this.#toPass(counter, held)) this.#passSoon(share);
     }
   }
@@ -335,9 +335,9 @@ export class Sharing {
       if (!this.#hasAny) void this.#o.pipeline.remember([{ name: ANY_NOTE, value: "yes" }]).catch(() => false);
       this.#hasAny = true;
       if (this.#o.isReplaying) continue;
-      void this.#outlived.takeAway(working, log).catch(ignorePassing);
+      void this.#orphanShares.takeAway(working, log).catch(ignoreTransient);
       const { bucket, key } = working.place;
-      if (this.handingOn.isGoing) continue;
+      if (this.handoff.isGoing) continue;
       for (const { path, held } of counters) this.#refill({ bucket, key, path }, held, true);
     }
   }

@@ -4,7 +4,7 @@ import type { Store } from "../../storage/store.ts";
 import type { WriteRequest } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
-import type { Lives } from "./expiry-filter.ts";
+import type { ExpiryFilter } from "./expiry-filter.ts";
 import { dueBucket } from "./expiry-index.ts";
 
 // A startup barrier for TTLs: they are judged by the wall clock, which nobody has confirmed yet.
@@ -20,7 +20,7 @@ const LOOK_EVERY_MS = 20;
 export interface ClockCheckOptions {
   readonly env: Pick<Env, "clock" | "timers">;
   readonly owners: Pick<ReplicaSet, "notServing">;
-  readonly stamping: { readonly isCompared: boolean };
+  readonly timestamper: { readonly isCompared: boolean };
 }
 
 /** The first comparison of this node's clock with the others after a start. Until then the clock may be off by any amount: the node
@@ -40,9 +40,9 @@ export class ClockCheck {
 
   get isPending(): boolean {
     if (this.#isOver) return false;
-    const { env, owners, stamping } = this.#o;
+    const { env, owners, timestamper } = this.#o;
     const isLate = env.clock.monotonicMs() - this.#startedMs > PENDING_MAX_MS;
-    if (!isLate && !stamping.isCompared && this.reachablePeers() >= PEERS_MIN) return true;
+    if (!isLate && !timestamper.isCompared && this.reachablePeers() >= PEERS_MIN) return true;
     // A node that doesn't serve yet may not know its peers.
     this.#isOver = isLate || owners.notServing === null;
     return false;
@@ -79,12 +79,15 @@ export class ClockCheck {
 }
 
 /** Returns a function that says whether a replica may have a record with an end. If it has none, its reads don't depend on the clock. */
-export function watchEnds(store: Pick<Store, "scanKeys">, lives: Pick<Lives, "hasNotedEnd">): () => boolean {
+export function watchEnds(
+  store: Pick<Store, "scanKeys">,
+  expiryFilter: Pick<ExpiryFilter, "hasNotedEnd">,
+): () => boolean {
   let hadNone = false;
   const note = (due: readonly unknown[]): void => {
     hadNone = due.length === 0;
   };
   // If the store fails, the replica finds that out by itself.
   store.scanKeys({ bucket: dueBucket, prefix: "", limit: 1, maxBytes: 1 }).then(note, () => {});
-  return () => !hadNone || lives.hasNotedEnd;
+  return () => !hadNone || expiryFilter.hasNotedEnd;
 }

@@ -1,7 +1,7 @@
 import type { Dot, Life, LifeWish, Row, SureTimes } from "../../../crdt/index.ts";
 import { compareDots, lifeOf, onceOf, phaseAt, rowsBeforeCopies } from "../../../crdt/index.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
-import type { Place } from "../rows/row-ids.ts";
+import type { KeyLocation } from "../rows/row-ids.ts";
 import type { WriteRequest } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { dueMs, dueRows } from "./expiry-index.ts";
@@ -31,7 +31,7 @@ export const OVER = { author: "starling", reason: "its time to live was over" };
 
 /** Judges by this node's clock which records have expired. This hides records, and removes nothing (expiry-horizon.ts). All that is read
  *  or told passes through here, so nobody outside of replication meets a row that has an end in it. */
-export class Lives {
+export class ExpiryFilter {
   /** The present time (wall ms), as the cluster's clocks have it. */
   readonly nowMs: () => number;
   readonly #owners: Pick<ReplicaSet, "ttls">;
@@ -45,7 +45,7 @@ export class Lives {
   onDue: (atMs: number) => void = () => {};
 
   /** What may be removed of a record, if a write at `nowMs` finds that it is over. */
-  sure: (key: RowKey, nowMs: number) => SureTimes = () => NOTHING_SURE;
+  horizonAt: (key: RowKey, nowMs: number) => SureTimes = () => NOTHING_SURE;
 
   constructor(nowMs: () => number, owners: Pick<ReplicaSet, "ttls">) {
     this.nowMs = nowMs;
@@ -83,7 +83,7 @@ export class Lives {
   }
 
   /** Rows that say when to look at a record that is about to change. They belong to the same transaction. */
-  dueRows(place: Place, before: Row, after: Row): Commit["rows"] {
+  dueRows(place: KeyLocation, before: Row, after: Row): Commit["rows"] {
     const rows = dueRows(place, before, after);
     this.hasNotedEnd ||= rows.length > 0;
     for (const row of rows) if (row.body) this.onDue(dueMs(row));
@@ -93,7 +93,7 @@ export class Lives {
   /** What a write says about the end of its record: what was asked for, or else what holds for the bucket. */
   wishOf(request: WriteRequest, nowMs: number): LifeWish {
     const { bucket, life, settles = false } = request;
-    const sure = (): SureTimes => this.sure(request, nowMs);
+    const sure = (): SureTimes => this.horizonAt(request, nowMs);
     const ttlMs = this.#owners.ttls.get(bucket);
     if (life === undefined || life === "kept") {
       const goesOn = settles || life === "kept";

@@ -7,7 +7,7 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 
 // The expiry horizon: the time up to which expired records may be deleted, and not only hidden (I15).
 
-export interface SureOptions {
+export interface ExpiryHorizonOptions {
   readonly env: Pick<Env, "clock">;
   readonly owners: Pick<ReplicaSet, "others" | "notServing">;
   readonly partitions: readonly Pick<Partition, "state" | "shown">[];
@@ -15,7 +15,7 @@ export interface SureOptions {
   /** `historyMs`: how long to wait for owners that can't be reached. */
   readonly replication: Pick<Config["replication"], "historyMs">;
   /** The time that has certainly come (wall ms); -Infinity if nobody can tell. */
-  readonly sureMs: () => number;
+  readonly earliestNowMs: () => number;
 }
 
 const NEVER = Number.NEGATIVE_INFINITY;
@@ -27,21 +27,21 @@ const UNLINKED_MS = 10_000;
 /** Decides which expired records may be removed. A clock that nobody confirmed may hide records, as that can be taken back. To remove
  *  them takes two things more. The time must certainly have come. And each owner must have told all that it wrote before, so that a
  *  record that was prolonged behind a network cut is still whole when that is heard. */
-export class Sure {
+export class ExpiryHorizon {
   /** Does gossip report this node as alive? That only keeps more values than would be kept without it (I11). */
   isAlive: (node: NodeId) => boolean = () => false;
   /** When each owner was last reported as alive (monotonic ms). */
   #aliveMs = new Map<NodeId, number>();
-  readonly #o: SureOptions;
+  readonly #o: ExpiryHorizonOptions;
   /** What was answered for the write at this time. The write is tried first, and must get the same answers when it is made. */
   #said: { readonly nowMs: number; readonly byPartition: Map<number, SureTimes> } | null = null;
 
-  constructor(options: SureOptions) {
+  constructor(options: ExpiryHorizonOptions) {
     this.#o = options;
   }
 
   /** @param writeMs the time by which the write judges what is over */
-  for(partition: number, writeMs: number): SureTimes {
+  at(partition: number, writeMs: number): SureTimes {
     if (this.#said?.nowMs !== writeMs) this.#said = { nowMs: writeMs, byPartition: new Map() };
     const { byPartition } = this.#said;
     const said = byPartition.get(partition) ?? this.now(partition);
@@ -50,8 +50,8 @@ export class Sure {
   }
 
   now(partition: number): SureTimes {
-    const { owners, replication, sureMs } = this.#o;
-    const nowMs = owners.notServing === null ? Math.floor(sureMs()) : NEVER;
+    const { owners, replication, earliestNowMs } = this.#o;
+    const nowMs = owners.notServing === null ? Math.floor(earliestNowMs()) : NEVER;
     if (nowMs === NEVER) return { nowMs, removableMs: NEVER };
     const others = this.#timesOfOwners(partition, nowMs);
     const heardMs = Math.min(Number.POSITIVE_INFINITY, ...others.map((times) => times.heardMs));

@@ -1,7 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
 import { endsOf } from "../../../crdt/index.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
-import { besidePrefix } from "../rows/aux-rows.ts";
+import { auxPrefix } from "../rows/aux-rows.ts";
 
 // A secondary index by expiry time, so that expired records are found without a scan. Its rows lie beside the records. They are in the
 // order of their times, and written together with the records. Each node makes them from its own records, and never sends them. A record
@@ -27,7 +27,7 @@ export function dueFrom(atMs: number): string {
 }
 
 export function dueKey(record: RowKey, atMs: number): string {
-  return `${dueFrom(atMs)}/${besidePrefix(record)}`;
+  return `${dueFrom(atMs)}/${auxPrefix(record)}`;
 }
 
 export function dueMs({ key }: Pick<RowKey, "key">): number {

@@ -1,27 +1,27 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { OutgoingPeer } from "../sync/outbound-peer.ts";
-import { type RunsSum, sumOfRuns } from "../types/actor-digest.ts";
-import type { AgreedRuns, EndedRuns } from "../types/retired-actors.ts";
+import type { OutboundPeer } from "../sync/outbound-peer.ts";
+import { type ActorDigest, actorDigestOf } from "../types/actor-digest.ts";
+import type { AgreedRuns, RetiredActors } from "../types/retired-actors.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
 // Pruning of version vectors. Each restart adds an actor, so actors are retired once every owner has all their entries.
 
 /** Runs of one node on which the cluster can agree: they began before `beforeMs`, are over, and every owner has all their entries. */
-export interface RunsToEnd extends RunsSum {
+export interface RunsToEnd extends ActorDigest {
   readonly node: string;
   readonly beforeMs: number;
   readonly isAnew: boolean;
 }
 
-export interface EndingRunsOptions {
+export interface ActorRetirementOptions {
   readonly node: NodeId;
   readonly partitions: readonly Partition[];
-  readonly endedRuns: EndedRuns;
+  readonly endedRuns: RetiredActors;
   readonly pipeline: Pick<Pipeline, "actor" | "alone" | "beginRunAfter">;
   /** All other owners. */
-  readonly others: () => readonly Pick<OutgoingPeer, "node" | "shownAtStart">[];
+  readonly others: () => readonly Pick<OutboundPeer, "node" | "shownAtStart">[];
 }
 
 /** How many former members are remembered. Above this number all of them are looked at anew. */
@@ -31,14 +31,14 @@ const FORMER_MAX = 1_024;
  *  runs, and whichever node is asked to for a former member. Whether every owner has all their entries is seen from the vectors that
  *  owners showed over their links since this process began. By then, whatever such a run wrote had reached some owner. So if all owners
  *  have the same, nobody has more. */
-export class EndingRuns {
-  readonly #o: EndingRunsOptions;
+export class ActorRetirement {
+  readonly #o: ActorRetirementOptions;
   /** The present run, once there was nothing more to say about the runs before it. */
   #said: ActorId | null = null;
   /** By former member: what was agreed when there was nothing more to say about it. */
   readonly #saidOf = new Map<string, AgreedRuns | undefined>();
 
-  constructor(options: EndingRunsOptions) {
+  constructor(options: ActorRetirementOptions) {
     this.#o = options;
   }
 
@@ -92,8 +92,8 @@ export class EndingRuns {
   #before(node: string, beforeMs: number): RunsToEnd | null {
     const agreed = this.#o.endedRuns.agreedOf(node);
     const vectors = this.#vectors();
-    const sum = sumOfRuns(vectors, node, beforeMs);
-    const isAnew = agreed !== undefined && sumOfRuns(vectors, node, agreed.beforeMs).sum !== agreed.sum;
+    const sum = actorDigestOf(vectors, node, beforeMs);
+    const isAnew = agreed !== undefined && actorDigestOf(vectors, node, agreed.beforeMs).sum !== agreed.sum;
     const isNews = agreed === undefined ? sum.entries > 0 : isAnew || sum.sum !== agreed.sum;
     return isNews ? { node, beforeMs, ...sum, isAnew } : null;
   }

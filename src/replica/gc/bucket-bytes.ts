@@ -1,7 +1,7 @@
 import { utf8Length } from "../../core/kernel/bytes.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowRead, Store } from "../../storage/store.ts";
-import { recordBeside } from "../rows/aux-rows.ts";
+import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import { partsBucket } from "../rows/document-parts.ts";
 import type { BucketRules } from "../types/bucket-rules.ts";
 import type { Published } from "../write/pipeline.ts";
@@ -121,7 +121,7 @@ export class BucketBytes {
   async #ofLiveDocuments(bucket: string, parts: readonly RowRead[]): Promise<number> {
     const byKey = new Map<string, number>();
     for (const part of parts) {
-      const { key } = recordBeside(part).record;
+      const { key } = recordOfAuxRow(part).record;
       byKey.set(key, (byKey.get(key) ?? 0) + (part.body?.length ?? 0));
     }
     const rows = await this.#o.store.readRows([...byKey.keys()].map((key) => ({ bucket, key })));

@@ -18,7 +18,7 @@ export interface RestoreOptions {
 
 /** Lists the conflicts of a store that an older version wrote: that version marked their rows, and had no list by age. At other starts
  *  there is nothing to do, and no row is read. If the disk has no room, the next start goes on. */
-export async function restoreOpenings({ store, owners, env }: RestoreOptions): Promise<void> {
+export async function rebuildConflictIndex({ store, owners, env }: RestoreOptions): Promise<void> {
   const listed = (await store.countOpenings()).reduce((sum, { open }) => sum + open, 0);
   if (listed === (await store.countConflicts())) return;
   const nowMs = env.clock.wallMs();

@@ -19,7 +19,7 @@ export interface ErasingOptions {
 
 /** Removes what is left of buckets whose keys are destroyed. One node removes their records, by ordinary writes; each node removes what
  *  lies beside them. What comes later, from nodes that were cut off, is removed the next time. */
-export async function eraseWhatIsLeft({ store, pipeline, owners, peers }: ErasingOptions): Promise<void> {
+export async function purgeShredded({ store, pipeline, owners, peers }: ErasingOptions): Promise<void> {
   for (const bucket of owners.destroyed) {
     const [records, ...beside] = scopesOf(bucket);
     for (const scope of beside)

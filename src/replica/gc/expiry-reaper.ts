@@ -5,15 +5,15 @@ import type { Commit, RowKey, RowRead, Store } from "../../storage/store.ts";
 import { commitOf, StoreFailedError } from "../../storage/store.ts";
 import { holdsIn } from "../escrow/hold.ts";
 import { LATE_MS } from "../expiry/expired-keys.ts";
-import { type Lives, OVER } from "../expiry/expiry-filter.ts";
-import type { Sure } from "../expiry/expiry-horizon.ts";
+import { type ExpiryFilter, OVER } from "../expiry/expiry-filter.ts";
+import type { ExpiryHorizon } from "../expiry/expiry-horizon.ts";
 import { dueBucket, dueMs, dueRow } from "../expiry/expiry-index.ts";
-import { recordBeside } from "../rows/aux-rows.ts";
+import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import type { WriteRequest } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
-import { EndedHolds, type EndedHoldsOptions } from "./hold-expiry.ts";
+import { HoldExpiry, type HoldExpiryOptions } from "./hold-expiry.ts";
 
 // The TTL reaper (active expiry), which frees the space of expired records.
 
@@ -33,23 +33,23 @@ const REST = 20;
  *  gone. */
 const TURN_MS = 60_000;
 
-export interface SweeperOptions {
+export interface ExpiryReaperOptions {
   readonly env: Env;
   readonly store: Store;
   readonly pipeline: Pipeline;
   readonly owners: ReplicaSet;
-  readonly lives: Lives;
-  readonly sure: Sure;
-  readonly clocks: Omit<EndedHoldsOptions, "pipeline">;
+  readonly expiryFilter: ExpiryFilter;
+  readonly expiryHorizon: ExpiryHorizon;
+  readonly clocks: Omit<HoldExpiryOptions, "pipeline">;
   /** Called when some of this record is shown to nobody any more. */
   readonly onOver: (key: RowKey, partition: number, row: Row) => void;
 }
 
 /** Removes expired records, by ordinary writes that name what they saw. A record is over without that, because reads judge by the clock.
  *  When it may be removed is decided in replica/expiry/expiry-horizon.ts. */
-export class Sweeper {
-  readonly #o: SweeperOptions;
-  readonly #holds: EndedHolds;
+export class ExpiryReaper {
+  readonly #o: ExpiryReaperOptions;
+  readonly #holds: HoldExpiry;
   #timer: Timer | null = null;
   #stopped = false;
   /** All that was over by this time was told. */
@@ -60,17 +60,17 @@ export class Sweeper {
   #nextMs = 0;
   #isLooking = false;
 
-  constructor(options: SweeperOptions) {
+  constructor(options: ExpiryReaperOptions) {
     this.#o = options;
-    this.#holds = new EndedHolds({ ...options.clocks, pipeline: options.pipeline });
-    this.#toldMs = options.lives.nowMs();
+    this.#holds = new HoldExpiry({ ...options.clocks, pipeline: options.pipeline });
+    this.#toldMs = options.expiryFilter.nowMs();
     this.#lookedAtMs = options.env.clock.monotonicMs();
   }
 
   start(): void {
-    const { lives, pipeline, sure } = this.#o;
-    lives.onDue = (atMs) => this.#expect(atMs);
-    lives.sure = (key, nowMs) => sure.for(pipeline.place(key).partition, nowMs);
+    const { expiryFilter, pipeline, expiryHorizon } = this.#o;
+    expiryFilter.onDue = (atMs) => this.#expect(atMs);
+    expiryFilter.horizonAt = (key, nowMs) => expiryHorizon.at(pipeline.place(key).partition, nowMs);
     this.#schedule();
   }
 
@@ -88,7 +88,7 @@ export class Sweeper {
   #schedule(): void {
     this.#timer?.cancel();
     if (this.#stopped || this.#nextMs === Number.POSITIVE_INFINITY) return;
-    const leftMs = this.#nextMs - this.#o.lives.nowMs();
+    const leftMs = this.#nextMs - this.#o.expiryFilter.nowMs();
     const afterMs = Math.min(LONGEST_MS, Math.max(LOOK_MS, leftMs));
     this.#timer = this.#o.env.timers.after(afterMs, () => {
       this.#isLooking = true;
@@ -101,9 +101,9 @@ export class Sweeper {
 
   /** Goes through all records that are due. */
   async #look(): Promise<void> {
-    const { env, lives } = this.#o;
+    const { env, expiryFilter } = this.#o;
     const startedMs = env.clock.monotonicMs();
-    const nowMs = lives.nowMs();
+    const nowMs = expiryFilter.nowMs();
     this.#nextMs = Number.POSITIVE_INFINITY;
     // Set back since the last look, the clock shows records again that were told to be over: they end once more.
     const backMs = nowMs - (startedMs - this.#lookedAtMs);
@@ -151,7 +151,7 @@ export class Sweeper {
   /** Returns how many records must stay for now. */
   async #step(due: readonly RowRead[], nowMs: number): Promise<number> {
     const { store, pipeline } = this.#o;
-    const records = due.map((row) => ({ ...recordBeside(row).record, slot: row.slot }));
+    const records = due.map((row) => ({ ...recordOfAuxRow(row).record, slot: row.slot }));
     const reads = await store.readRows(records);
     const moved: Commit["rows"][number][] = [];
     const over: WriteRequest[] = [];
@@ -189,7 +189,7 @@ export class Sweeper {
         const removableMs = this.#holds.removableMs(partition);
         if (this.#mayRemove(row, endMs, nowMs, removableMs)) held.push(() => this.#holds.end(record, row, removableMs));
         else stay += 1;
-      } else if (this.#mayRemove(row, endMs, nowMs, this.#o.sure.now(partition).removableMs))
+      } else if (this.#mayRemove(row, endMs, nowMs, this.#o.expiryHorizon.now(partition).removableMs))
         over.push({ bucket: record.bucket, key: record.key, ops: [], seen: "blind", ...OVER });
       else stay += 1;
       // What removes the record removes the one at its end alone.

@@ -3,27 +3,27 @@ import { lifeOf } from "../../../crdt/index.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { ending, holdsIn } from "../escrow/hold.ts";
-import { Sure, type SureOptions } from "../expiry/expiry-horizon.ts";
+import { ExpiryHorizon, type ExpiryHorizonOptions } from "../expiry/expiry-horizon.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
 // Expiry of holds, so that a client that vanishes doesn't keep its part of a counter for ever.
 
 const OVER = { author: "starling", reason: "the time of its hold was over" };
 
-export interface EndedHoldsOptions extends Omit<SureOptions, "replication"> {
+export interface HoldExpiryOptions extends Omit<ExpiryHorizonOptions, "replication"> {
   readonly sha256: Sha256;
   readonly pipeline: Pick<Pipeline, "write">;
 }
 
 /** Gives back what holds took once their time is over. A hold that was kept in time must not be given back, at whatever node it was
  *  kept. So each owner is heard first, however long it is away. */
-export class EndedHolds {
-  readonly #o: EndedHoldsOptions;
-  readonly #heard: Sure;
+export class HoldExpiry {
+  readonly #o: HoldExpiryOptions;
+  readonly #heard: ExpiryHorizon;
 
-  constructor(options: EndedHoldsOptions) {
+  constructor(options: HoldExpiryOptions) {
     this.#o = options;
-    this.#heard = new Sure({ ...options, replication: { historyMs: Number.POSITIVE_INFINITY } });
+    this.#heard = new ExpiryHorizon({ ...options, replication: { historyMs: Number.POSITIVE_INFINITY } });
   }
 
   /** What was over by this time may be given back. */

@@ -6,7 +6,7 @@ import type { Pipeline } from "../write/pipeline.ts";
 
 // Retention of the conflict journal, which would otherwise grow without bound (I12).
 
-export interface JournalRoomOptions {
+export interface JournalRetentionOptions {
   readonly store: Pick<Store, "journalSize">;
   readonly env: Pick<Env, "clock" | "log">;
   readonly pipeline: Pick<Pipeline, "housekeep">;
@@ -20,11 +20,11 @@ const HOUR_MS = 3_600_000;
 const PART = 1 / 8;
 
 /** Keeps the journal within its time and its limit in bytes. The oldest records go first. */
-export class JournalRoom {
-  readonly #o: JournalRoomOptions;
+export class JournalRetention {
+  readonly #o: JournalRetentionOptions;
   #seen = { bytes: 0, lastSeq: 0, oldestAtMs: null as number | null };
 
-  constructor(options: JournalRoomOptions) {
+  constructor(options: JournalRetentionOptions) {
     this.#o = options;
   }
 

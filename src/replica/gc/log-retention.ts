@@ -2,11 +2,11 @@ import { bucketOfEntry, decodeEntry, mayCut, VersionVector } from "../../../crdt
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { LogRecord } from "../../storage/store.ts";
-import type { DiskRoom } from "../limits/disk-space.ts";
-import type { Repair, RepairOptions } from "../repair/merkle-repair.ts";
+import type { DiskSpaceMonitor } from "../limits/disk-space.ts";
+import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
-import { JournalRoom } from "./journal-retention.ts";
+import { JournalRetention } from "./journal-retention.ts";
 
 // Truncation of the replication log. A peer that is behind the cut catches up by a snapshot.
 
@@ -17,27 +17,27 @@ const PART = 1 / 8;
 const CUT_RECORDS = 500;
 const CUT_BYTES = 4 * 2 ** 20;
 
-export interface RetentionOptions extends RepairOptions {
+export interface LogRetentionOptions extends MerkleRepairOptions {
   readonly replication: Pick<Config["replication"], "historyMs" | "logMaxBytes" | "journalMaxBytes">;
   /** The acknowledgements of all other owners count. */
   readonly owners: ReplicaSet;
-  readonly room: Pick<DiskRoom, "logRoomBytes">;
+  readonly room: Pick<DiskSpaceMonitor, "logRoomBytes">;
 }
 
 /** How many times its own history the entry of a bucket stays: to find out whether a cut is due, for a cut, and when the log is too large. */
 const STRETCH = { due: 1 + PART, cut: 1, noRoom: 0 } as const;
 
 /** Cuts the log from its old end, as far as nobody needs it any more (I6), and the journal from its own old end. */
-export class Retention {
-  readonly #o: RetentionOptions;
-  readonly #repair: Repair;
-  readonly journal: JournalRoom;
+export class LogRetention {
+  readonly #o: LogRetentionOptions;
+  readonly #repair: MerkleRepair;
+  readonly journal: JournalRetention;
   /** The partitions whose rows were checked since the last regular run began. */
   readonly #checked = new Set<Partition>();
 
-  constructor(options: RetentionOptions, repair: Repair) {
+  constructor(options: LogRetentionOptions, repair: MerkleRepair) {
     this.#o = options;
-    this.journal = new JournalRoom(options);
+    this.journal = new JournalRetention(options);
     this.#repair = repair;
   }
 

@@ -2,10 +2,10 @@ import type { Dot } from "../../../crdt/index.ts";
 import { decodeRow, hiddenDots, parseDotKey } from "../../../crdt/index.ts";
 import type { RowKey, RowRead, Store } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
-import type { Lives } from "../expiry/expiry-filter.ts";
-import { Sure, type SureOptions } from "../expiry/expiry-horizon.ts";
+import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
+import { ExpiryHorizon, type ExpiryHorizonOptions } from "../expiry/expiry-horizon.ts";
 import { bucketOfDay, DAY_MS, DAYS, dayOf, forgottenBucket, REPEAT_MS, readReceipt } from "../idempotency/receipts.ts";
-import { recordBeside } from "../rows/aux-rows.ts";
+import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
@@ -20,28 +20,28 @@ const OVER = { author: "starling", reason: "another copy of this value was remov
  *  longer cut; each receipt takes some 150 bytes on the disk. */
 const KEEP_MS: number = (DAYS - 2) * DAY_MS;
 
-export interface ForgettingOptions extends Omit<SureOptions, "replication"> {
+export interface ReceiptGcOptions extends Omit<ExpiryHorizonOptions, "replication"> {
   readonly store: Store;
   readonly pipeline: Pipeline;
   readonly partitions: readonly Partition[];
-  readonly lives: Pick<Lives, "nowMs">;
+  readonly expiryFilter: Pick<ExpiryFilter, "nowMs">;
 }
 
 /** Deletes the receipts of requests that nobody may repeat any more. First everything must be here that any owner took until then: a copy
  *  that came later would count again. */
-export class Forgetting {
-  readonly #o: ForgettingOptions;
-  readonly #heard: Sure;
+export class ReceiptGc {
+  readonly #o: ReceiptGcOptions;
+  readonly #heard: ExpiryHorizon;
   /** The receipts of all days up to this one are forgotten. */
   #upTo = Number.NEGATIVE_INFINITY;
 
-  constructor(options: ForgettingOptions) {
+  constructor(options: ReceiptGcOptions) {
     this.#o = options;
-    this.#heard = new Sure({ ...options, replication: { historyMs: KEEP_MS } });
+    this.#heard = new ExpiryHorizon({ ...options, replication: { historyMs: KEEP_MS } });
   }
 
   async run(): Promise<void> {
-    await this.#drop(forgottenBucket(this.#o.lives.nowMs()), () => true);
+    await this.#drop(forgottenBucket(this.#o.expiryFilter.nowMs()), () => true);
     const heardMs = Math.min(...this.#o.partitions.map(({ id }) => this.#heard.now(id).removableMs));
     if (!Number.isFinite(heardMs)) return;
     // Of the day before it, the last request may have been repeated until now.
@@ -74,7 +74,7 @@ export class Forgetting {
     const records = new Map<string, RowKey>();
     for (const row of receipts) {
       if (!row.body || readReceipt(row.body).copies.length < 2) continue;
-      const { record } = recordBeside(row);
+      const { record } = recordOfAuxRow(row);
       records.set(`${record.bucket}/${record.key}`, record);
     }
     if (records.size === 0) return;

@@ -1,18 +1,18 @@
 import type { Env, Timer } from "../../runtime/env/env.ts";
-import { Turns } from "../../storage/mutex.ts";
+import { Mutex } from "../../storage/mutex.ts";
 import { StoreFailedError } from "../../storage/store.ts";
-import type { SureOptions } from "../expiry/expiry-horizon.ts";
-import type { DiskRoom } from "../limits/disk-space.ts";
+import type { ExpiryHorizonOptions } from "../expiry/expiry-horizon.ts";
+import type { DiskSpaceMonitor } from "../limits/disk-space.ts";
 import type { Peers } from "../peers/peers.ts";
-import type { Reading } from "../read/reader.ts";
+import type { RowReader } from "../read/reader.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Published } from "../write/pipeline.ts";
-import { eraseWhatIsLeft } from "./crypto-shredding.ts";
-import type { Sweeper } from "./expiry-reaper.ts";
-import type { Retention } from "./log-retention.ts";
-import { Forgetting, type ForgettingOptions } from "./receipt-gc.ts";
+import { purgeShredded } from "./crypto-shredding.ts";
+import type { ExpiryReaper } from "./expiry-reaper.ts";
+import type { LogRetention } from "./log-retention.ts";
+import { ReceiptGc, type ReceiptGcOptions } from "./receipt-gc.ts";
 import { StrandedEntries } from "./stranded-entries.ts";
 
 // The scheduler of a replica's background maintenance: garbage collection, repair and checkpoints.
@@ -21,46 +21,46 @@ const SAVE_INTERVAL_MS = 30_000;
 /** When damage is healed after a start: links to peers are mostly up by then. */
 const FIRST_HEAL_MS = 1_000;
 
-export interface UpkeepOptions extends ForgettingOptions {
+export interface GcSchedulerOptions extends ReceiptGcOptions {
   readonly env: Env;
   readonly partitions: readonly Partition[];
-  readonly reading: Reading;
-  readonly retention: Retention;
-  readonly room: Pick<DiskRoom, "logRoomBytes">;
-  readonly replication: SureOptions["replication"];
-  readonly sweeper: Sweeper;
+  readonly reader: RowReader;
+  readonly retention: LogRetention;
+  readonly room: Pick<DiskSpaceMonitor, "logRoomBytes">;
+  readonly replication: ExpiryHorizonOptions["replication"];
+  readonly expiryReaper: ExpiryReaper;
   readonly owners: ReplicaSet;
   readonly peers: Pick<Peers, "nearestFirst">;
 }
 
 /** What a node does for its data again and again: it cuts the log, heals what is damaged, and saves what the next start would have to
  *  work out. */
-export class Upkeep {
-  readonly #o: UpkeepOptions;
-  readonly #forgetting: Forgetting;
+export class GcScheduler {
+  readonly #o: GcSchedulerOptions;
+  readonly #receiptGc: ReceiptGc;
   readonly #stranded: StrandedEntries;
   #timer: Timer | null = null;
   #stopped = false;
   /** Bytes that the log got since it was last cut for a disk with little room. */
   #grownBytes = 0;
   /** A regular run and a cut for the disk's sake take turns: both would cut the same records. */
-  readonly #turns = new Turns();
+  readonly #turns = new Mutex();
   #isMakingRoom = false;
 
-  constructor(options: UpkeepOptions) {
+  constructor(options: GcSchedulerOptions) {
     this.#o = options;
-    this.#forgetting = new Forgetting(options);
+    this.#receiptGc = new ReceiptGc(options);
     this.#stranded = new StrandedEntries(options);
   }
 
   start(): void {
     const isDamaged = this.#o.partitions.some(({ damaged }) => damaged.size > 0);
     this.#schedule(isDamaged ? FIRST_HEAL_MS : this.#everyMs());
-    this.#o.sweeper.start();
+    this.#o.expiryReaper.start();
   }
 
   stop(): void {
-    this.#o.sweeper.stop();
+    this.#o.expiryReaper.stop();
     this.#stopped = true;
     this.#timer?.cancel();
   }
@@ -93,16 +93,16 @@ export class Upkeep {
   async #tend(): Promise<void> {
     const { partitions, pipeline, retention } = this.#o;
     await retention.run();
-    await this.#forgetting.run();
-    await eraseWhatIsLeft(this.#o);
+    await this.#receiptGc.run();
+    await purgeShredded(this.#o);
     await this.#stranded.run();
     for (const p of partitions) if (p.damaged.size > 0) await this.#heal(p);
     if (partitions.some(({ sums }) => sums.changedSinceSave > 0)) await pipeline.alone(() => this.save());
   }
 
   async #heal(p: Partition): Promise<void> {
-    const { reading, peers } = this.#o;
-    await reading.heal(p.id, [...p.damaged.keys()]);
+    const { reader, peers } = this.#o;
+    await reader.heal(p.id, [...p.damaged.keys()]);
     const hasFailed = p.damaged.size > 0 && peers.nearestFirst().every(({ isUp }) => isUp);
     p.failedHeals = hasFailed ? p.failedHeals + 1 : 0;
   }

@@ -12,7 +12,7 @@ const LEVEL = 2;
 
 /** Plans how to take back a request that also counted elsewhere: what it added to counters is subtracted, and its other values are
  *  removed. */
-export function takingBack(
+export function planCompensation(
   row: Row,
   { actor, first, last, counted, changed }: TakenCopy,
   by: ActorId,

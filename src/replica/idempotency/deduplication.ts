@@ -15,14 +15,14 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { RowKey, StoredRow } from "../../storage/store.ts";
-import { type Place, rowId } from "../rows/row-ids.ts";
+import { type KeyLocation, rowId } from "../rows/row-ids.ts";
 import type { WriteRequest } from "../types/records.ts";
-import type { Changed, Counted, Receipt, TakenCopy } from "./receipts.ts";
+import type { Receipt, ReceiptCount, ReceiptShareChange, TakenCopy } from "./receipts.ts";
 import { receiptRow } from "./receipts.ts";
 
 // Deduplication by idempotency key: a request with an `Idempotency-Key` counts once, wherever it is repeated. Its entry carries the name,
 // and each node that applies the entry keeps a receipt beside the record, so that it doesn't take the request again. Nodes that could not
-// know of each other may all take the request. Then what they wrote are copies of one value (crdt/copies.ts).
+// know of each other may all take the request. Then what they wrote are copies of one value (crdt/duplicates.ts).
 
 /** Names a request at a record. The same name at another record is another request. */
 export function requestAt(record: RowKey, { id }: RequestMark): string {
@@ -64,7 +64,7 @@ export function receiptOf(entry: Entry, before: Row, ops: WriteRequest["ops"]): 
   if (!alike && entry.adds.some(({ content }) => content.kind === "share"))
     return { mark, copies: [{ ...taken, values: "owed", counted: owedIn(ops), changed: [] }] };
   const said = alike?.counted.values();
-  const counted = entry.adds.flatMap(({ path, content }, i): Counted[] => {
+  const counted = entry.adds.flatMap(({ path, content }, i): ReceiptCount[] => {
     if (content.kind !== "counter") return [];
     const { base, plus, minus } = content;
     const added = said ? said.next().value : addedSince(before, actor, { path, content });
@@ -74,12 +74,12 @@ export function receiptOf(entry: Entry, before: Row, ops: WriteRequest["ops"]): 
   return { mark, copies: [{ ...taken, values, counted, changed: changedBy(entry) }] };
 }
 
-const UNCHANGED: readonly Changed[] = [];
+const UNCHANGED: readonly ReceiptShareChange[] = [];
 
-function changedBy({ alike, actor, first, adds }: Entry): readonly Changed[] {
+function changedBy({ alike, actor, first, adds }: Entry): readonly ReceiptShareChange[] {
   if (!alike?.shared) return UNCHANGED;
   const said = alike.shared.values();
-  return adds.flatMap(({ path, content }, i): Changed[] => {
+  return adds.flatMap(({ path, content }, i): ReceiptShareChange[] => {
     if (content.kind !== "share") return [];
     const { name, version } = content;
     const added = said.next().value;
@@ -103,8 +103,8 @@ function addedSince(before: Row, actor: ActorId, { path, content }: Add & { read
   return null;
 }
 
-function owedIn(ops: WriteRequest["ops"]): Counted[] {
-  return ops.flatMap((op): Counted[] => {
+function owedIn(ops: WriteRequest["ops"]): ReceiptCount[] {
+  return ops.flatMap((op): ReceiptCount[] => {
     if (!("slot" in op) || (op.slot.op !== "increment" && op.slot.op !== "bound")) return [];
     const by = op.slot.op === "increment" ? op.slot.by : op.slot.value;
     const added = by < 0n ? { plus: 0n, minus: -by } : { plus: by, minus: 0n };
@@ -161,7 +161,7 @@ export function noteTaken(row: OpenRow, { copies }: Receipt, vector: VersionVect
 
 /** A request that counted twice, and one copy of which is taken back. */
 export interface Doubled {
-  readonly place: Place;
+  readonly place: KeyLocation;
   /** The copy that is taken back. */
   readonly copy: TakenCopy;
   readonly mark: RequestMark;
@@ -172,7 +172,7 @@ export interface Doubled {
 /** The receipts that a transaction reads and writes, on top of those that the transaction before it is writing. */
 export class Receipts {
   readonly #known = new Map<string, Receipt | null>();
-  readonly #changed = new Map<string, { readonly place: Place; readonly receipt: Receipt }>();
+  readonly #changed = new Map<string, { readonly place: KeyLocation; readonly receipt: Receipt }>();
   readonly #doubled: Doubled[] = [];
   #under: Receipts | null;
 
@@ -199,7 +199,7 @@ export class Receipts {
 
   /** Notes that a request counts here. Returns all that is known of it.
    *  @param mayNoteCopies true if all members read rows that know of copies */
-  note(place: Place, receipt: Receipt, mayNoteCopies: boolean): Receipt {
+  note(place: KeyLocation, receipt: Receipt, mayNoteCopies: boolean): Receipt {
     const known = this.get(place, receipt.mark);
     if (!known) return this.#write(place, receipt);
     const joined = joinReceipts(known, receipt);
@@ -212,7 +212,7 @@ export class Receipts {
     return this.#write(place, { mark: receipt.mark, copies: [stands] });
   }
 
-  #write(place: Place, receipt: Receipt): Receipt {
+  #write(place: KeyLocation, receipt: Receipt): Receipt {
     this.#changed.set(requestAt(place, receipt.mark), { place, receipt });
     return receipt;
   }
@@ -227,7 +227,7 @@ export class Receipts {
     return [...all.values()];
   }
 
-  written(): Iterable<{ readonly place: Place; readonly receipt: Receipt }> {
+  written(): Iterable<{ readonly place: KeyLocation; readonly receipt: Receipt }> {
     return this.#changed.values();
   }
 

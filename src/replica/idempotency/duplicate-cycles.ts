@@ -18,11 +18,11 @@ interface Request {
  *  at another node: then all show, because nobody removed all of them. Receipts tell which is true: a value is over if a way from it
  *  leads to a removal, or to a value that stands.
  *  @param receipts those of the record; null if there are too many: then all such values show, and an operator sees the conflict */
-export function settleTangles(row: OpenRow, receipts: readonly Receipt[] | null): void {
-  const tangled = new Set(tanglesIn(row).flat());
-  if (tangled.size === 0) return;
+export function resolveDuplicateCycles(row: OpenRow, receipts: readonly Receipt[] | null): void {
+  const inCycles = new Set(tanglesIn(row).flat());
+  if (inCycles.size === 0) return;
   if (receipts === null) {
-    letStand(row, (value) => tangled.has(value));
+    letStand(row, (value) => inCycles.has(value));
     return;
   }
   const removers = new Map<DotKey, Request[]>();
@@ -33,7 +33,7 @@ export function settleTangles(row: OpenRow, receipts: readonly Receipt[] | null)
       if (known) known.push(request);
       else removers.set(dotKey(dot), [request]);
     }
-  const overDots = new Set([...tangled].flatMap(({ dots }) => dots.map(dotKey)));
+  const overDots = new Set([...inCycles].flatMap(({ dots }) => dots.map(dotKey)));
   const isLive = ({ actor, first, last }: TakenCopy): boolean => {
     for (let seq = first; seq <= last; seq++) {
       const key = dotKey({ actor, seq });
@@ -55,7 +55,7 @@ export function settleTangles(row: OpenRow, receipts: readonly Receipt[] | null)
   };
   letStand(row, (value) => {
     const request = all.find(({ copy }) => isOf(value, copy));
-    return tangled.has(value) && (!request || !isOver(request.receipt, new Set()));
+    return inCycles.has(value) && (!request || !isOver(request.receipt, new Set()));
   });
 }
 

@@ -4,8 +4,8 @@ import { assert, InputError } from "../../core/kernel/assert.ts";
 import { Reader, toHex, Writer } from "../../core/kernel/bytes.ts";
 import { parseActorId } from "../../core/kernel/ids.ts";
 import type { RowKey, StoredRow } from "../../storage/store.ts";
-import { besidePrefix } from "../rows/aux-rows.ts";
-import type { Place } from "../rows/row-ids.ts";
+import { auxPrefix } from "../rows/aux-rows.ts";
+import type { KeyLocation } from "../rows/row-ids.ts";
 
 // Idempotency receipts: the stored proof that a request was applied, with their keys and their encoding.
 
@@ -21,9 +21,9 @@ export interface TakenCopy extends Taken {
   /** `alike`: the values are the same in all copies. `own`: they depend on what the node had, as those of a merge patch do. `owed`: if
    *  there are several copies, all but one are taken back (compensation.ts). */
   readonly values: "alike" | "own" | "owed";
-  readonly counted: readonly Counted[];
+  readonly counted: readonly ReceiptCount[];
   /** What it changed in counters with bounds. */
-  readonly changed: readonly Changed[];
+  readonly changed: readonly ReceiptShareChange[];
   /** The dots that it removed, if there were few. */
   readonly removed: readonly Dot[];
   /** True if it wrote something. */
@@ -31,7 +31,7 @@ export interface TakenCopy extends Taken {
 }
 
 /** What a request added to a counter, and the sums of the counter's run after that. */
-export interface Counted extends Sums {
+export interface ReceiptCount extends Sums {
   readonly path: readonly string[];
   /** The seq of the dot that began these sums. */
   readonly base: number;
@@ -39,7 +39,7 @@ export interface Counted extends Sums {
 }
 
 /** By how much a request changed a share of a counter with bounds. */
-export interface Changed extends ShareChange {
+export interface ReceiptShareChange extends ShareChange {
   readonly path: readonly string[];
 }
 
@@ -97,7 +97,7 @@ function oldKeys(record: RowKey, id: string, nowMs: number): RowKey[] {
   const period = Math.floor(nowMs / OLD_PERIOD_MS);
   return Array.from({ length: OLD_KNOWN }, (_, i) => ({
     bucket: oldBucketAt(period - i),
-    key: besidePrefix(record) + id,
+    key: auxPrefix(record) + id,
   }));
 }
 
@@ -119,12 +119,12 @@ export function keysBeside(record: RowKey, { mark, copies }: Receipt): RowKey[] 
 }
 
 function keysOfDays(record: RowKey, id: string, days: readonly number[], atMs: number): RowKey[] {
-  const key = besidePrefix(record) + id;
+  const key = auxPrefix(record) + id;
   return days.map((day) => ({ bucket: bucketOfDay(dayOf(atMs) + day), key }));
 }
 
 /** @param mayNoteCopies true if all members read receipts of several entries, and look for them here */
-export function receiptRow(place: Place, receipt: Receipt, nowMs: number, mayNoteCopies: boolean): StoredRow {
+export function receiptRow(place: KeyLocation, receipt: Receipt, nowMs: number, mayNoteCopies: boolean): StoredRow {
   const id = toHex(receipt.mark.id);
   const times = receipt.copies.map(({ atMs }) => atMs || nowMs);
   const [here] = mayNoteCopies ? keysOfDays(place, id, [0], Math.min(...times)) : oldKeys(place, id, nowMs);
@@ -196,7 +196,7 @@ function readCopy(input: Reader): TakenCopy {
   const kind = input.u8();
   const values = VALUES[kind >> 1];
   if (values === undefined) throw new InputError("bad-encoding", "malformed receipt");
-  const counted = Array.from({ length: input.count(6) }, (): Counted => {
+  const counted = Array.from({ length: input.count(6) }, (): ReceiptCount => {
     const [path, base] = [readPath(input), input.uint()];
     const [plus, minus] = [input.bigUint(), input.bigUint()];
     return { path, base, plus, minus, added: { plus: input.bigUint(), minus: input.bigUint() } };
@@ -207,7 +207,7 @@ function readCopy(input: Reader): TakenCopy {
 
 function readOld(input: Reader): TakenCopy {
   const [actor, first, last] = [parseActorId(input.text()), input.uint(), input.uint()];
-  const counted = Array.from({ length: input.count(3) }, (): Counted => {
+  const counted = Array.from({ length: input.count(3) }, (): ReceiptCount => {
     const path = readPath(input);
     const isNegative = input.u8() === 1;
     const by = input.bigUint();

@@ -1,7 +1,7 @@
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
 import type { WriteRequest } from "../types/records.ts";
-import type { RoomLevel } from "../types/status.ts";
+import type { DiskSpaceLevel } from "../types/status.ts";
 import { Unavailable } from "../types/unavailable.ts";
 
 // Watermarks of free disk space, so that a node refuses writes in steps before its disk is full.
@@ -10,7 +10,7 @@ const MIB = 2 ** 20;
 
 /** A level begins below the smaller of its two marks (docs/internals/design.md, A full disk). With a share alone, 3 % of a large disk would be
  *  more than a node needs to get out of trouble: a WAL, a checkpoint, and some commits. */
-const MARKS: readonly { readonly level: RoomLevel; readonly share: number; readonly bytes: number }[] = [
+const MARKS: readonly { readonly level: DiskSpaceLevel; readonly share: number; readonly bytes: number }[] = [
   { level: "full", share: 0.03, bytes: 128 * MIB },
   { level: "scarce", share: 0.08, bytes: 512 * MIB },
   { level: "low", share: 0.15, bytes: 1024 * MIB },
@@ -35,15 +35,15 @@ export function logRoomOf({ dataBytes, freeBytes, totalBytes }: Usage): number {
  *  nobody writes any more. */
 const ASK_MS = 1_000;
 
-export function levelOf({ freeBytes, totalBytes }: { freeBytes: number; totalBytes: number }): RoomLevel {
+export function levelOf({ freeBytes, totalBytes }: { freeBytes: number; totalBytes: number }): DiskSpaceLevel {
   return MARKS.find(({ share, bytes }) => freeBytes < Math.min(share * totalBytes, bytes))?.level ?? "ample";
 }
 
 /** Watches the free room on the disk, and says which writes it is still enough for. */
-export class DiskRoom {
+export class DiskSpaceMonitor {
   readonly #env: Env;
   readonly #store: Store;
-  level: RoomLevel = "ample";
+  level: DiskSpaceLevel = "ample";
   /** Null if not known. */
   freeBytes: number | null = null;
   logRoomBytes: number = Number.POSITIVE_INFINITY;
@@ -109,7 +109,7 @@ export class DiskRoom {
     this.logRoomBytes = bytes;
   }
 
-  #become(level: RoomLevel): void {
+  #become(level: DiskSpaceLevel): void {
     if (level !== this.level)
       this.#env.log[level === "ample" ? "info" : "warn"]("disk.room", { room: level, freeBytes: this.freeBytes });
     this.level = level;

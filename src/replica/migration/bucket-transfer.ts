@@ -2,15 +2,15 @@ import type { Dot, DotKey, Part, RequestMark, Row, VersionVector } from "../../.
 import { decodeRow, dotKey, EMPTY_ROW, isDocument } from "../../../crdt/index.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { Lives } from "../expiry/expiry-filter.ts";
+import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
 import { keysOfRequest, type Receipt, readReceipt } from "../idempotency/receipts.ts";
-import { type DiskRoom, diskFull } from "../limits/disk-space.ts";
+import { type DiskSpaceMonitor, diskFull } from "../limits/disk-space.ts";
 import type { CarriedWrite, WriteRequest } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
-import type { Selling } from "../types/share-owners.ts";
+import type { ShareOwnership } from "../types/share-owners.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { planBeside, planEdits, planInstead, planRemoval } from "./plan.ts";
-import { type Carried, Source, type SourceOptions, STEP } from "./source.ts";
+import { type MigratedRecord, MigrationSource, type MigrationSourceOptions, STEP } from "./source.ts";
 import { valuesToCarry } from "./values.ts";
 
 // A replica's side of a bucket migration: the export from the old home, and the idempotent import into the new one.
@@ -18,31 +18,36 @@ import { valuesToCarry } from "./values.ts";
 const MOVED = { author: "starling", reason: "its bucket lives in another home" };
 const NO_PARTS: ReadonlyMap<DotKey, Part> = new Map();
 
-export interface CarryingOptions extends SourceOptions {
+export interface BucketTransferOptions extends MigrationSourceOptions {
   readonly owners: ReplicaSet;
-  readonly room: DiskRoom;
-  readonly lives: Pick<Lives, "nowMs">;
+  readonly room: DiskSpaceMonitor;
+  readonly expiryFilter: Pick<ExpiryFilter, "nowMs">;
 }
 
 /** Gives a bucket's records to another replica, and takes those of another one as new writes. Methods that write resolve when all is
  *  durable here, and may be repeated. They reject with Unavailable. */
-export class Carrying {
-  readonly source: Source;
-  readonly #o: CarryingOptions;
+export class BucketTransfer {
+  readonly source: MigrationSource;
+  readonly #o: BucketTransferOptions;
 
-  constructor(options: CarryingOptions) {
+  constructor(options: BucketTransferOptions) {
     this.#o = options;
-    this.source = new Source(options);
+    this.source = new MigrationSource(options);
   }
 
   /** The runs whose shares this node may sell here. Null if it can't tell yet. */
-  selling(): Selling | null {
+  selling(): ShareOwnership | null {
     return this.#o.pipeline.runs.selling();
   }
 
   /** Makes these records what they are in the other replica. Requests that counted there count here, too (I14).
    *  @param ended the runs whose shares nobody may sell there */
-  async copy(bucket: string, records: readonly Carried[], attempt: number, ended: ReadonlySet<string>): Promise<void> {
+  async copy(
+    bucket: string,
+    records: readonly MigratedRecord[],
+    attempt: number,
+    ended: ReadonlySet<string>,
+  ): Promise<void> {
     this.#mustHaveRoom(["ample"]);
     const writes: WriteRequest[] = [];
     for (const record of records) {
@@ -65,8 +70,8 @@ export class Carrying {
    *  @param markOf names the carrying of a record, which then counts once, even if a client has replaced the values meanwhile */
   async putBeside(
     bucket: string,
-    records: readonly Carried[],
-    markOf: (of: Carried) => RequestMark,
+    records: readonly MigratedRecord[],
+    markOf: (of: MigratedRecord) => RequestMark,
     ended: ReadonlySet<string>,
   ): Promise<void> {
     this.#mustHaveRoom(["ample", "low"]);
@@ -86,7 +91,7 @@ export class Carrying {
   }
 
   /** Removes exactly the values that these records had when they were read. */
-  removeStrays(bucket: string, records: readonly Carried[]): Promise<void> {
+  removeStrays(bucket: string, records: readonly MigratedRecord[]): Promise<void> {
     const removals = records.map(({ key, body }) => {
       const { cells } = rowOf(body);
       return removalOf({ bucket, key }, null, (dot) => cells.has(dotKey(dot)));
@@ -111,23 +116,28 @@ export class Carrying {
     return { removed: reads.length, next: reads.at(-1)?.key ?? null };
   }
 
-  #mustHaveRoom(levels: readonly DiskRoom["level"][]): void {
+  #mustHaveRoom(levels: readonly DiskSpaceMonitor["level"][]): void {
     const { room } = this.#o;
     room.refresh();
     if (room.level === "full") throw diskFull("full");
     if (!levels.includes(room.level)) throw new Unavailable("disk-full", "the disk has little room left");
   }
 
-  async #partsFor(at: RowKey, { parts }: Carried): Promise<ReadonlyMap<DotKey, Part>> {
+  async #partsFor(at: RowKey, { parts }: MigratedRecord): Promise<ReadonlyMap<DotKey, Part>> {
     if (parts.length === 0 || !isDocument((await this.#o.pipeline.rows.read(at)) ?? EMPTY_ROW)) return NO_PARTS;
     return this.#o.documents.all(at);
   }
 
   /** The record's requests that wrote something here as well. A receipt that was only carried here has written nothing. */
-  async #doubled(at: RowKey, { receipts }: Carried): Promise<Receipt[]> {
+  async #doubled(at: RowKey, { receipts }: MigratedRecord): Promise<Receipt[]> {
     const doubled: Receipt[] = [];
     for (const receipt of receipts) {
-      const keys = keysOfRequest(at, toHex(receipt.mark.id), receipt.copies[0]?.atMs || this.#o.lives.nowMs(), true);
+      const keys = keysOfRequest(
+        at,
+        toHex(receipt.mark.id),
+        receipt.copies[0]?.atMs || this.#o.expiryFilter.nowMs(),
+        true,
+      );
       const known = (await this.#o.store.readRows(keys)).flatMap((read) => (read?.body ? readReceipt(read.body) : []));
       if (known.some(({ copies }) => copies.some(({ adds }) => adds))) doubled.push(receipt);
     }
@@ -153,7 +163,7 @@ function rowOf(body: Uint8Array | null): Row {
 }
 
 function sourceOf(
-  { body, parts }: Carried,
+  { body, parts }: MigratedRecord,
   doubled: readonly Receipt[],
   ended: ReadonlySet<string>,
 ): Parameters<typeof valuesToCarry>[0] {

@@ -19,8 +19,8 @@ import { dueBucket } from "../expiry/expiry-index.ts";
 import { receiptOf } from "../idempotency/deduplication.ts";
 import { type Receipt, readReceipt, receiptBuckets } from "../idempotency/receipts.ts";
 import type { DocumentStore } from "../read/documents.ts";
-import type { Reading } from "../read/reader.ts";
-import { besidePrefix, recordBeside } from "../rows/aux-rows.ts";
+import type { RowReader } from "../read/reader.ts";
+import { auxPrefix, recordOfAuxRow } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
@@ -28,7 +28,7 @@ import type { Pipeline } from "../write/pipeline.ts";
 // The source side of a bucket migration: its records page by page, and then their changes.
 
 /** What one replica has of a record, for another replica. */
-export interface Carried {
+export interface MigratedRecord {
   readonly key: string;
   /** The encoded row, or no bytes if there is none. Null: the row stays, and gets `parts` as further edits. */
   readonly body: Uint8Array | null;
@@ -43,14 +43,14 @@ export interface HoldAt {
 }
 
 /** `next`: the key after which the next page begins; null at the end. */
-export interface Some {
-  readonly records: readonly Carried[];
+export interface SourcePage {
+  readonly records: readonly MigratedRecord[];
   readonly next: string | null;
 }
 
-export interface Changes {
+export interface SourceChanges {
   /** One for each entry, without a body. An edit of a document has its part. */
-  readonly records: readonly Carried[];
+  readonly records: readonly MigratedRecord[];
   /** New holds that are in the bucket, or that took from a counter there. */
   readonly holds: readonly HoldAt[];
   readonly told: readonly VersionVector[];
@@ -60,11 +60,11 @@ export interface Changes {
 /** The check of a large store may outlast a request. Its result then serves the repeated request. */
 const INDEXES_MAX_AGE_MS = 60_000;
 
-export interface SourceOptions {
+export interface MigrationSourceOptions {
   readonly store: Store;
   readonly pipeline: Pipeline;
   readonly partitions: readonly Partition[];
-  readonly reading: Pick<Reading, "read">;
+  readonly reader: Pick<RowReader, "read">;
   readonly documents: Pick<DocumentStore, "all" | "read">;
   readonly pause: () => Promise<void>;
 }
@@ -75,10 +75,10 @@ export const STEP = { limit: 500, maxBytes: 2 ** 20 } as const;
 const ENTRIES_MAX = 4_096;
 
 /** Reads a bucket as it is stored, for another replica. Each method rejects with Unavailable while storage is damaged. */
-export class Source {
-  readonly #o: SourceOptions;
+export class MigrationSource {
+  readonly #o: MigrationSourceOptions;
 
-  constructor(options: SourceOptions) {
+  constructor(options: MigrationSourceOptions) {
     this.#o = options;
   }
 
@@ -102,7 +102,7 @@ export class Source {
     }
   }
 
-  async page(bucket: string, after: string | null): Promise<Some> {
+  async page(bucket: string, after: string | null): Promise<SourcePage> {
     // A damaged index would hide records from this scan, and the move would leave them behind.
     if (after === null) await this.#o.store.checks.indexes(INDEXES_MAX_AGE_MS);
     const reads = await this.#scan(bucket, "", after);
@@ -111,7 +111,7 @@ export class Source {
   }
 
   /** The first of these records, as many as make a step. */
-  async read(bucket: string, keys: readonly string[]): Promise<Carried[]> {
+  async read(bucket: string, keys: readonly string[]): Promise<MigratedRecord[]> {
     const wanted = keys.slice(0, STEP.limit).map((key) => ({ bucket, key }));
     const found = await this.#o.store.readRows(wanted);
     this.#mustBeSound();
@@ -120,10 +120,10 @@ export class Source {
   }
 
   /** Receipts of the bucket's records that lie in one of `receiptBuckets`. */
-  async receipts(bucket: string, among: string, after: string | null): Promise<Some> {
+  async receipts(bucket: string, among: string, after: string | null): Promise<SourcePage> {
     const reads = await this.#scan(among, `${bucket}/`, after);
     const records = reads.flatMap(({ key, body }) =>
-      body ? [{ key: recordBeside({ key }).record.key, body: null, parts: [], receipts: [readReceipt(body)] }] : [],
+      body ? [{ key: recordOfAuxRow({ key }).record.key, body: null, parts: [], receipts: [readReceipt(body)] }] : [],
     );
     return { records, next: reads.at(-1)?.key ?? null };
   }
@@ -132,7 +132,7 @@ export class Source {
     const found: Receipt[] = [];
     for (const bucket of receiptBuckets)
       for (let after: string | null = null, isEnd = false; !isEnd; ) {
-        const reads = await this.#scan(bucket, besidePrefix(record), after);
+        const reads = await this.#scan(bucket, auxPrefix(record), after);
         for (const { body } of reads) if (body) found.push(readReceipt(body));
         after = reads.at(-1)?.key ?? null;
         isEnd = after === null;
@@ -143,17 +143,21 @@ export class Source {
   /** Holds that are in the bucket, or that took from a counter there. Each hold has an end, so only records with an end are read. */
   async holds(bucket: string, after: string | null): Promise<{ holds: HoldAt[]; next: string | null }> {
     const due = await this.#scan(dueBucket, "", after);
-    const reads = await this.#o.store.readRows(due.map((row) => recordBeside(row).record));
+    const reads = await this.#o.store.readRows(due.map((row) => recordOfAuxRow(row).record));
     const holds = reads.flatMap((read) => (read?.body ? holdsAbout(bucket, read, decodeRow(read.body)) : []));
     return { holds, next: due.at(-1)?.key ?? null };
   }
 
   /** The records of a bucket that entries above `since` changed. Null if the log no longer has all these entries.
    *  @param except an actor whose entries are known */
-  async changes(bucket: string, since: readonly VersionVector[], except: ActorId | null): Promise<Changes | null> {
+  async changes(
+    bucket: string,
+    since: readonly VersionVector[],
+    except: ActorId | null,
+  ): Promise<SourceChanges | null> {
     const told = since.map((vector) => vector.copy());
     const now = this.#o.partitions.map(({ state }) => state.vector.copy());
-    const found = { records: [] as Carried[], holds: [] as HoldAt[], told };
+    const found = { records: [] as MigratedRecord[], holds: [] as HoldAt[], told };
     let [entries, bytes] = [0, 0];
     for (const [partition, mine] of told.entries())
       for (const { actor, to } of now[partition]?.missingFrom(mine) ?? [])
@@ -185,13 +189,13 @@ export class Source {
     if (this.#o.partitions.some(({ damaged }) => damaged.size > 0)) throw damaged();
   }
 
-  async #whole(bucket: string, reads: readonly Pick<RowRead, "key" | "body">[]): Promise<Carried[]> {
-    const records: Carried[] = [];
+  async #whole(bucket: string, reads: readonly Pick<RowRead, "key" | "body">[]): Promise<MigratedRecord[]> {
+    const records: MigratedRecord[] = [];
     let bytes = 0;
     for (const { key, body } of reads) {
       if (bytes >= STEP.maxBytes) break;
       if (body === null) {
-        await this.#o.reading.read({ bucket, key }); // heals the row
+        await this.#o.reader.read({ bucket, key }); // heals the row
         throw damaged();
       }
       const isPlain = body.length === 0 || !isDocument(decodeRow(body));
@@ -202,7 +206,7 @@ export class Source {
     return records;
   }
 
-  async #document(key: RowKey): Promise<Carried> {
+  async #document(key: RowKey): Promise<MigratedRecord> {
     const { pipeline, documents, pause } = this.#o;
     const row = await pipeline.rows.read(key);
     if (!row) throw damaged();
@@ -218,7 +222,7 @@ function damaged(): Unavailable {
   return new Unavailable("damaged", "storage is damaged and being healed from a peer");
 }
 
-function noteChange(bucket: string, body: Uint8Array, found: { records: Carried[]; holds: HoldAt[] }): void {
+function noteChange(bucket: string, body: Uint8Array, found: { records: MigratedRecord[]; holds: HoldAt[] }): void {
   const entry = decodeEntry(body);
   if (entry.adds.some(({ content }) => content.kind === "expiry")) {
     const cells = new Map(addedCells(entry).map((cell) => [dotKey(cell.dot), cell]));

@@ -34,7 +34,7 @@ export interface Value {
   readonly parts?: readonly Part[];
 }
 
-export interface Source {
+export interface SourceRow {
   readonly row: Row;
   readonly parts: ReadonlyMap<DotKey, Part>;
   /** Requests that counted in both replicas. What they wrote is left out. */
@@ -44,7 +44,7 @@ export interface Source {
 }
 
 /** @param heir the run that takes over the shares of counters with bounds that may be sold */
-export function valuesToCarry({ row: stored, parts, doubled, ended }: Source, heir: ActorId): Value[] {
+export function valuesToCarry({ row: stored, parts, doubled, ended }: SourceRow, heir: ActorId): Value[] {
   const row = onceOf(stored);
   const life = lifeOf(row);
   const { cells } = valuesOf(row);
@@ -73,7 +73,12 @@ function isOf({ actor, first, last }: TakenCopy, dot: Dot): boolean {
 }
 
 /** The one value that stands for all cells of a counter, or of a document. */
-function joined(cells: readonly Cell[], untilMs: number, all: Source["parts"], twice: readonly TakenCopy[]): Value[] {
+function joined(
+  cells: readonly Cell[],
+  untilMs: number,
+  all: SourceRow["parts"],
+  twice: readonly TakenCopy[],
+): Value[] {
   const { path, content, stamp } = latest(cells);
   if (content.kind !== "document")
     // The sums keep the names of their runs, so sums that are carried twice count once.
@@ -105,7 +110,12 @@ function once(content: Content, path: readonly string[], twice: readonly TakenCo
 
 /** A share keeps its name, by which holds and other shares know it. No rights wait any more: every request has been heard.
  *  A share of an ended run can't stay with that run, because its node knows of the end only in the replica that the share leaves. */
-function shareOf({ dot, content }: Cell, heir: ActorId, ended: Source["ended"], twice: readonly TakenCopy[]): Content {
+function shareOf(
+  { dot, content }: Cell,
+  heir: ActorId,
+  ended: SourceRow["ended"],
+  twice: readonly TakenCopy[],
+): Content {
   if (content.kind !== "share") return content;
   const { uncounted, waiting: _, ...share } = content;
   const name = share.name ?? dot;

@@ -6,7 +6,7 @@ import { lackedInAll } from "./lag.ts";
 // Progress reporting for a node that catches up.
 
 /** How far catching up has come, for people who wait for the data. What comes entry by entry is counted in entries. */
-export class Progress {
+export class CatchUpProgress {
   readonly #clock: Env["clock"];
   readonly #partitions: readonly Partition[];
   readonly #startedMs: number;

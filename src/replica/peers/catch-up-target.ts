@@ -6,7 +6,7 @@ import type { Partition } from "../rows/partitions.ts";
 
 /** A peer's vectors at a fixed moment, as far as this node hasn't reached them. While others write, there may never be a moment at which
  *  nothing is missing. But what had been written by a past moment can always be caught up with. */
-export class Goal {
+export class CatchUpTarget {
   readonly #peer: NodeId;
   readonly #left: Map<Partition, VersionVector>;
 

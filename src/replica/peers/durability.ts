@@ -5,12 +5,12 @@ import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { PartitionSeen } from "../types/records.ts";
 import type { Owner, ReplicaSet } from "../types/replica-set.ts";
-import { ignorePassing } from "../types/transient-errors.ts";
+import { ignoreTransient } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
-import type { Waiters, Waiting } from "../types/waiters.ts";
+import type { VectorWaiters, Waiters } from "../types/waiters.ts";
 import { isMet, type Level, type Placed } from "../types/write-levels.ts";
 import type { Peers } from "./peers.ts";
 
@@ -22,9 +22,9 @@ export interface DurabilityOptions {
   readonly config: Pick<Config, "node">;
   readonly owners: ReplicaSet;
   readonly partitions: readonly Pick<Partition, "state" | "acks">[];
-  readonly peers: Pick<Peers, "outgoing" | "acknowledge" | "isLevelled">;
+  readonly peers: Pick<Peers, "outgoing" | "acknowledge" | "isCaughtUp">;
   /** Requests that wait for what this node hasn't got yet. */
-  readonly waiting: Waiting;
+  readonly waiting: VectorWaiters;
   /** Requests that wait for what others have not acknowledged yet. */
   readonly waiters: Waiters;
 }
@@ -93,7 +93,7 @@ export class Durability {
     const holders = (): NodeId[] => this.holders(seen).map(({ id }) => id);
     const isSo = (): boolean => this.#isMet(level, holders());
     if (isSo()) return Promise.resolve(true);
-    for (const peer of this.#o.peers.outgoing) peer.outbox.hurry();
+    for (const peer of this.#o.peers.outgoing) peer.deltaPush.hurry();
     const untilMs = this.#o.env.clock.monotonicMs() + timeoutMs;
     if (!this.#isPushedFromHere(seen)) void this.#carry(seen, () => isSo() || this.#isAfter(untilMs));
     const partitions = seen.map(({ partition }) => partition);
@@ -121,7 +121,7 @@ export class Durability {
   /** Does another node of this region take entries now? A node that can't would cost each write its 50 ms. */
   hasOneMore(): boolean {
     return this.#o.peers.outgoing.some(
-      (peer) => peer.region === this.#region && peer.isUp && !peer.outbox.stalled && peer.grayReasons().length === 0,
+      (peer) => peer.region === this.#region && peer.isUp && !peer.deltaPush.stalled && peer.grayReasons().length === 0,
     );
   }
 
@@ -138,12 +138,12 @@ export class Durability {
   async #carry(seen: readonly PartitionSeen[], isOver: () => boolean): Promise<void> {
     while (!isOver() && !this.#isStopped) {
       const lacking = this.#o.peers.outgoing.filter((peer) => peer.isUp && !this.#has(peer.node, seen));
-      await Promise.all(lacking.map((peer) => this.#carryTo(peer, seen).catch(ignorePassing)));
+      await Promise.all(lacking.map((peer) => this.#carryTo(peer, seen).catch(ignoreTransient)));
       if (!isOver()) await this.#pause(CARRY_EVERY_MS);
     }
   }
 
-  async #carryTo(peer: OutgoingPeer, seen: readonly PartitionSeen[]): Promise<void> {
+  async #carryTo(peer: OutboundPeer, seen: readonly PartitionSeen[]): Promise<void> {
     const { vectors } = await this.#ask(peer, seen);
     for (const { partition, vector } of seen)
       for (const { actor, from } of vector.missingFrom(vectors.get(partition) ?? new VersionVector())) {
@@ -154,7 +154,7 @@ export class Durability {
       }
   }
 
-  async #ask(peer: OutgoingPeer, seen: readonly Pick<PartitionSeen, "partition">[]): ReturnType<typeof askStanding> {
+  async #ask(peer: OutboundPeer, seen: readonly Pick<PartitionSeen, "partition">[]): ReturnType<typeof askStanding> {
     const standing = await askStanding(peer, seen);
     for (const [partition, vector] of standing.vectors) this.#o.peers.acknowledge(peer.node, partition, vector);
     return standing;
@@ -163,7 +163,7 @@ export class Durability {
   /** Asks every owner that can be reached what it has of these partitions now. After that `holders` knows. */
   async refresh(seen: readonly PartitionSeen[], timeoutMs: number): Promise<void> {
     const lacking = this.#o.peers.outgoing.filter((peer) => peer.isUp && !this.#has(peer.node, seen));
-    await this.#within(Promise.all(lacking.map((peer) => this.#ask(peer, seen).catch(ignorePassing))), timeoutMs);
+    await this.#within(Promise.all(lacking.map((peer) => this.#ask(peer, seen).catch(ignoreTransient))), timeoutMs);
   }
 
   async #within(work: Promise<unknown>, timeoutMs: number): Promise<void> {
@@ -183,15 +183,15 @@ export class Durability {
     const { env, owners, peers, waiting } = this.#o;
     const untilMs = env.clock.monotonicMs() + timeoutMs;
     const asked = partitions.map((partition) => ({ partition }));
-    const answers = new Map<OutgoingPeer, readonly PartitionSeen[]>();
+    const answers = new Map<OutboundPeer, readonly PartitionSeen[]>();
     const answered = (): NodeId[] => [
-      ...(peers.isLevelled ? [this.#self] : []),
+      ...(peers.isCaughtUp ? [this.#self] : []),
       ...[...answers.keys()].map((peer) => peer.node),
     ];
     const isEnough = (): boolean => this.#isMet(level, answered());
     await new Promise<void>((done) => {
       const asking = this.#o.peers.outgoing.map(async (peer) => {
-        const vectors = await this.#askLevelled(peer, asked, untilMs).catch(ignorePassing);
+        const vectors = await this.#askLevelled(peer, asked, untilMs).catch(ignoreTransient);
         if (vectors && !isEnough())
           answers.set(
             peer,
@@ -211,7 +211,7 @@ export class Durability {
       [...answers].map(async ([peer, seen]) => {
         const missing = await waiting.wait(seen, Math.min(PUSHED_MS, leftMs()));
         if (missing.length === 0) return [];
-        void this.#fetch(peer, missing).catch(ignorePassing);
+        void this.#fetch(peer, missing).catch(ignoreTransient);
         return (await waiting.wait(missing, leftMs())).length === 0 ? [] : [peer.node];
       }),
     );
@@ -220,13 +220,13 @@ export class Durability {
 
   /** What a peer has, once its copy counts. Null if it doesn't in time. */
   async #askLevelled(
-    peer: OutgoingPeer,
+    peer: OutboundPeer,
     asked: readonly Pick<PartitionSeen, "partition">[],
     untilMs: number,
   ): Promise<ReadonlyMap<number, VersionVector> | null> {
     while (!this.#isStopped) {
-      const { vectors, isLevelled } = await this.#ask(peer, asked);
-      if (isLevelled) return vectors;
+      const { vectors, isCaughtUp } = await this.#ask(peer, asked);
+      if (isCaughtUp) return vectors;
       if (this.#isAfter(untilMs - ASK_AGAIN_MS)) break;
       await this.#pause(ASK_AGAIN_MS);
     }
@@ -235,7 +235,7 @@ export class Durability {
 
   /** Waits until this node's own copy counts, or until `untilMs`. */
   async #whenLevelled(untilMs: number): Promise<void> {
-    while (!this.#o.peers.isLevelled && !this.#isStopped && !this.#isAfter(untilMs)) await this.#pause(ASK_AGAIN_MS);
+    while (!this.#o.peers.isCaughtUp && !this.#isStopped && !this.#isAfter(untilMs)) await this.#pause(ASK_AGAIN_MS);
   }
 
   #pause(ms: number): Promise<void> {
@@ -243,13 +243,13 @@ export class Durability {
   }
 
   /** Fetches what no push is bringing: the peer may have it from a node that can't reach this one. */
-  async #fetch(peer: OutgoingPeer, missing: readonly PartitionSeen[]): Promise<void> {
+  async #fetch(peer: OutboundPeer, missing: readonly PartitionSeen[]): Promise<void> {
     for (const { partition, vector } of missing)
       for (const { actor, to } of vector.missingFrom(this.#knownOf(this.#self, partition) ?? new VersionVector()))
-        await peer.pulling.pull(partition, actor, to);
+        await peer.antiEntropy.pull(partition, actor, to);
   }
 }
 
-function askStanding(peer: OutgoingPeer, seen: readonly Pick<PartitionSeen, "partition">[]) {
+function askStanding(peer: OutboundPeer, seen: readonly Pick<PartitionSeen, "partition">[]) {
   return peer.standing.ask(seen.map(({ partition }) => partition));
 }

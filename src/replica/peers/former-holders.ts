@@ -5,7 +5,7 @@ import type { Timer } from "../../runtime/env/env.ts";
 import { dial } from "../../runtime/transport/dial.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
-import type { PeerDoor } from "../../runtime/transport/listener.ts";
+import type { PeerListener } from "../../runtime/transport/listener.ts";
 import type { CatchUp } from "../snapshot/catch-up.ts";
 import { BulkLink } from "../sync/bulk-link.ts";
 import type { BulkSource, PeerHost } from "../sync/host.ts";
@@ -19,7 +19,7 @@ export const COPY_OFFER = "copy-offer";
 const OFFER_MS = 30_000;
 
 type Host = Pick<PeerHost, "env" | "partitions" | "heartbeatMs" | "hello" | "addressOf" | "isOwner"> & {
-  readonly door: Pick<PeerDoor, "answerTo">;
+  readonly peerListener: Pick<PeerListener, "answerTo">;
 };
 
 interface Offer {
@@ -37,7 +37,7 @@ export class FormerHolders {
   constructor(host: Host, catchUp: Pick<CatchUp, "offer" | "forget">) {
     this.#host = host;
     this.#catchUp = catchUp;
-    host.door.answerTo(COPY_OFFER, async (body, { node }) => {
+    host.peerListener.answerTo(COPY_OFFER, async (body, { node }) => {
       this.#take(node as NodeId, parseBody(copyOfferBody, body).floors);
       return null;
     });

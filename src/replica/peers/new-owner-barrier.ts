@@ -1,6 +1,6 @@
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
 // A barrier for new owners, so that a write that was acknowledged by all owners is never missing at one that just joined.
@@ -8,10 +8,10 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 /** How long a peer may take to push to a new owner. A peer that hasn't by then can't reach it, or doesn't hear what is agreed. */
 const PUSHED_WITHIN_MS = 15_000;
 
-export interface ArrivalOptions {
+export interface NewOwnerBarrierOptions {
   readonly env: Pick<Env, "clock">;
   readonly owners: ReplicaSet;
-  readonly peers: () => readonly OutgoingPeer[];
+  readonly peers: () => readonly OutboundPeer[];
   /** Has this peer opened a link on which it pushes? */
   readonly isPushedBy: (node: NodeId) => boolean;
   readonly onArrival: () => void;
@@ -19,15 +19,15 @@ export interface ArrivalOptions {
 
 /** For a node that becomes an owner while it runs. Until a peer has heard of that, it answers writes that wait for all owners without
  *  asking this node. A peer that pushes to this node has heard of it: what the peer shows from then on holds all such writes. */
-export class Arrival {
-  readonly #o: ArrivalOptions;
+export class NewOwnerBarrier {
+  readonly #o: NewOwnerBarrierOptions;
   /** True while others own the data and this node doesn't. */
   #isStranger = false;
   /** When this node became an owner (monotonic ms); null if it was one when it started. */
   #arrivedAtMs: number | null = null;
   readonly #pushedSinceMs = new Map<NodeId, number>();
 
-  constructor(options: ArrivalOptions) {
+  constructor(options: NewOwnerBarrierOptions) {
     this.#o = options;
     this.#follow();
     options.owners.onChange(() => this.#follow());
@@ -55,7 +55,7 @@ export class Arrival {
   }
 
   /** Does what this peer showed last hold each write that was answered without this node? */
-  hasShownAll({ node, shownSinceMs }: Pick<OutgoingPeer, "node" | "shownSinceMs">): boolean {
+  hasShownAll({ node, shownSinceMs }: Pick<OutboundPeer, "node" | "shownSinceMs">): boolean {
     if (this.#arrivedAtMs === null) return true;
     const sinceMs = this.#pushedSinceMs.get(node) ?? this.#arrivedAtMs + PUSHED_WITHIN_MS;
     return shownSinceMs !== null && shownSinceMs >= sinceMs;

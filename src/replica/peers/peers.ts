@@ -13,20 +13,20 @@ import { READS_PACKED } from "../../runtime/transport/compression.ts";
 import type { Hello } from "../../runtime/transport/frames.ts";
 import { makeHello } from "../../runtime/transport/handshake.ts";
 import type { ClockExchange } from "../../runtime/transport/link.ts";
-import { PeerDoor } from "../../runtime/transport/listener.ts";
-import { Turns } from "../../storage/mutex.ts";
+import { PeerListener } from "../../runtime/transport/listener.ts";
+import { Mutex } from "../../storage/mutex.ts";
 import type { LogRecord, Store } from "../../storage/store.ts";
-import type { Repair } from "../repair/merkle-repair.ts";
+import type { MerkleRepair } from "../repair/merkle-repair.ts";
 import type { LogTail } from "../rows/log-tail.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { CatchUp } from "../snapshot/catch-up.ts";
-import type { CopyServer } from "../snapshot/server.ts";
+import type { SnapshotServer } from "../snapshot/server.ts";
 import { checkGroup, decodeInParts } from "../sync/entries.ts";
 import type { BulkSource, PeerHost } from "../sync/host.ts";
-import type { Answers } from "../sync/inbound-peers.ts";
-import { IncomingPeers } from "../sync/inbound-peers.ts";
-import { OutgoingPeer } from "../sync/outbound-peer.ts";
-import type { OtherRegions } from "../sync/wan-compression.ts";
+import type { PeerHandlers } from "../sync/inbound-peers.ts";
+import { InboundPeers } from "../sync/inbound-peers.ts";
+import { OutboundPeer } from "../sync/outbound-peer.ts";
+import type { WanCompression } from "../sync/wan-compression.ts";
 import type { PartitionSeen, PeerHint } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { PeerSync } from "../types/status.ts";
@@ -34,7 +34,7 @@ import type { Traces } from "../types/traces.ts";
 import type { Received } from "../write/jobs.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import { FormerHolders } from "./former-holders.ts";
-import { Levelled } from "./quorum-fence.ts";
+import { QuorumFence } from "./quorum-fence.ts";
 
 // The connection manager of replication: one outbound peer for each other owner, and the server for their requests.
 
@@ -48,11 +48,11 @@ export interface PeersOptions {
   readonly heartbeatMs: number;
   /** The number of the shard that this replica is; undefined for the data that every node holds. */
   readonly shard: number | undefined;
-  readonly otherRegions: OtherRegions;
+  readonly wanCompression: WanCompression;
   readonly pipeline: Pipeline;
-  readonly repair: Repair;
+  readonly repair: MerkleRepair;
   readonly catchUp: CatchUp;
-  readonly copies: CopyServer;
+  readonly copies: SnapshotServer;
   readonly addressOf: (node: NodeId) => Address | null;
   /** The share of gossip's probes that the node did not answer directly; null if unknown. */
   readonly directLossOf: (node: NodeId) => number | null;
@@ -76,15 +76,15 @@ export class Peers implements PeerHost {
   readonly partitions: readonly Partition[];
   readonly syncIntervalMs: number;
   readonly heartbeatMs: number;
-  readonly otherRegions: OtherRegions;
+  readonly wanCompression: WanCompression;
   /** Accepts all links that peers open to this node. */
-  readonly door: PeerDoor;
+  readonly peerListener: PeerListener;
   readonly formerHolders: FormerHolders;
   readonly #mine: Omit<Hello, "traffic">;
-  #outgoing: readonly OutgoingPeer[] = [];
-  readonly #levelled: Levelled;
+  #outgoing: readonly OutboundPeer[] = [];
+  readonly #quorumFence: QuorumFence;
   #isStarted = false;
-  readonly #pulls = new Map<number, Turns>();
+  readonly #pulls = new Map<number, Mutex>();
   readonly #vectorHashes = new Map<number, { readonly vector: VersionVector; readonly hash: Uint8Array }>();
 
   constructor(options: PeersOptions) {
@@ -97,21 +97,21 @@ export class Peers implements PeerHost {
     this.partitions = options.partitions;
     this.syncIntervalMs = options.config.replication.syncIntervalMs;
     this.heartbeatMs = options.heartbeatMs;
-    this.#levelled = new Levelled(options.partitions, () => this.#outgoing);
+    this.#quorumFence = new QuorumFence(options.partitions, () => this.#outgoing);
     const { env, layout, heartbeatMs, attribute } = options;
     const { cluster, node } = options.config;
     const features = env.packing ? [READS_PACKED] : [];
     this.#mine = { ...makeHello({ cluster, node, layout }, env.sha256), features };
-    this.otherRegions = options.otherRegions;
-    this.door = new PeerDoor({ env, mine: this.#mine, heartbeatMs, attribute });
-    this.door.serve(["delta", "bulk"], new IncomingPeers(this, this.#answers()));
+    this.wanCompression = options.wanCompression;
+    this.peerListener = new PeerListener({ env, mine: this.#mine, heartbeatMs, attribute });
+    this.peerListener.serve(["delta", "bulk"], new InboundPeers(this, this.#answers()));
     this.formerHolders = new FormerHolders(this, options.catchUp);
     this.#follow();
     options.owners.onChange(() => this.#follow());
   }
 
   /** What this node does towards each other owner. */
-  get outgoing(): readonly OutgoingPeer[] {
+  get outgoing(): readonly OutboundPeer[] {
     return this.#outgoing;
   }
 
@@ -119,12 +119,12 @@ export class Peers implements PeerHost {
   #follow(): void {
     const { others } = this.#o.owners;
     const stays = new Map(this.#outgoing.map((peer) => [peer.node, peer]));
-    this.#outgoing = others.map(({ id, region }) => stays.get(id) ?? new OutgoingPeer(this, id, region));
+    this.#outgoing = others.map(({ id, region }) => stays.get(id) ?? new OutboundPeer(this, id, region));
     for (const peer of stays.values()) if (!this.#outgoing.includes(peer)) this.#drop(peer);
     if (this.#isStarted) for (const peer of this.#outgoing) if (!stays.has(peer.node)) peer.start();
   }
 
-  #drop(peer: OutgoingPeer): void {
+  #drop(peer: OutboundPeer): void {
     peer.stop();
     this.#o.catchUp.forget(peer.node);
     this.#o.owners.keys.forget(peer.node);
@@ -134,7 +134,7 @@ export class Peers implements PeerHost {
   }
 
   /** The order in which to ask peers: gray ones last, and among equals the nearest first. */
-  nearestFirst(): OutgoingPeer[] {
+  nearestFirst(): OutboundPeer[] {
     const order = this.outgoing.map((peer) => ({
       peer,
       isGray: peer.grayReasons().length > 0,
@@ -152,7 +152,7 @@ export class Peers implements PeerHost {
     this.#isStarted = false;
     for (const peer of this.outgoing) peer.stop();
     this.formerHolders.stop();
-    this.door.stop();
+    this.peerListener.stop();
   }
 
   /** To be called when gossip hears of a node: there is no need to wait for the next attempt to dial it. */
@@ -162,8 +162,8 @@ export class Peers implements PeerHost {
 
   /** To be called after a commit: sends this node's new entries. */
   pump(): void {
-    for (const peer of this.outgoing) peer.outbox.pump();
-    this.tail.forget(Math.min(...this.outgoing.map((peer) => peer.outbox.pushedPos)));
+    for (const peer of this.outgoing) peer.deltaPush.pump();
+    this.tail.forget(Math.min(...this.outgoing.map((peer) => peer.deltaPush.pushedPos)));
   }
 
   /** Do all peers that can be reached have everything up to these vectors, and are they at least half of the others? Then this node may
@@ -199,7 +199,7 @@ export class Peers implements PeerHost {
     });
   }
 
-  #answers(): Answers {
+  #answers(): PeerHandlers {
     const { repair, copies, startRepair, onHint } = this.#o;
     return {
       sync: (message) => this.#answerSync(message),
@@ -214,8 +214,8 @@ export class Peers implements PeerHost {
 
   // ---- PeerHost
 
-  get isLevelled(): boolean {
-    return this.#levelled.isSo;
+  get isCaughtUp(): boolean {
+    return this.#quorumFence.isCaughtUp;
   }
 
   partition(id: number): Partition {
@@ -228,7 +228,7 @@ export class Peers implements PeerHost {
 
   hello(traffic: "delta" | "bulk"): Hello {
     const { shard } = this.#o;
-    const hello = { ...this.#mine, traffic, ...this.door.agreed() };
+    const hello = { ...this.#mine, traffic, ...this.peerListener.agreed() };
     return shard === undefined ? hello : { ...hello, traffic: `shard-${traffic}`, shard };
   }
 
@@ -308,7 +308,7 @@ export class Peers implements PeerHost {
 
   inTurn(partition: number, pull: () => Promise<void>): Promise<void> {
     if (this.#o.shard === undefined || this.isOwner()) return pull();
-    const turns = this.#pulls.get(partition) ?? new Turns();
+    const turns = this.#pulls.get(partition) ?? new Mutex();
     this.#pulls.set(partition, turns);
     return turns.run(pull);
   }

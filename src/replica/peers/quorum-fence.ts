@@ -1,5 +1,5 @@
 import type { Partition } from "../rows/partitions.ts";
-import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { OutboundPeer } from "../sync/outbound-peer.ts";
 
 // A fence that keeps a restarted node out of read quorums until it has caught up with a majority.
 
@@ -7,21 +7,21 @@ import type { OutgoingPeer } from "../sync/outbound-peer.ts";
  *  the disk may have been emptied, or an older copy put back, and nothing here tells. So after each start this node counts only when it
  *  has what more than half of the other owners showed it first: one of them has that write, too. It does not matter whether the copies
  *  of those owners count already. Otherwise no copy would ever count after all nodes have started at once. */
-export class Levelled {
+export class QuorumFence {
   readonly #partitions: readonly Pick<Partition, "state" | "shown">[];
-  readonly #peers: () => readonly Pick<OutgoingPeer, "node" | "shownAtStart">[];
-  #isSo = false;
+  readonly #peers: () => readonly Pick<OutboundPeer, "node" | "shownAtStart">[];
+  #isCaughtUp = false;
 
   constructor(
     partitions: readonly Pick<Partition, "state" | "shown">[],
-    peers: () => readonly Pick<OutgoingPeer, "node" | "shownAtStart">[],
+    peers: () => readonly Pick<OutboundPeer, "node" | "shownAtStart">[],
   ) {
     this.#partitions = partitions;
     this.#peers = peers;
   }
 
-  get isSo(): boolean {
-    if (this.#isSo) return true;
+  get isCaughtUp(): boolean {
+    if (this.#isCaughtUp) return true;
     const peers = this.#peers();
     const reached = peers.filter(({ node, shownAtStart }) =>
       shownAtStart?.every((first, index) => {
@@ -31,7 +31,7 @@ export class Levelled {
         return partition?.state.vector.reaches(last.reaches(first) ? first : last);
       }),
     );
-    this.#isSo = peers.length === 0 || 2 * reached.length > peers.length;
-    return this.#isSo;
+    this.#isCaughtUp = peers.length === 0 || 2 * reached.length > peers.length;
+    return this.#isCaughtUp;
   }
 }

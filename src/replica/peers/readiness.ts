@@ -1,13 +1,13 @@
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { LocalState } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { Ready } from "../types/status.ts";
-import { Progress } from "./catch-up-progress.ts";
-import { Goal } from "./catch-up-target.ts";
-import { Arrival } from "./new-owner-barrier.ts";
+import { CatchUpProgress } from "./catch-up-progress.ts";
+import { CatchUpTarget } from "./catch-up-target.ts";
+import { NewOwnerBarrier } from "./new-owner-barrier.ts";
 
 // The readiness check of a replica, which keeps a restarted node from serving stale reads.
 
@@ -21,7 +21,7 @@ const AWAY_MS = 3_000;
 const AWAY_THOUGH_ALIVE_MS = 15_000;
 /** After this time without a copied byte, half-old data serves better than none, if no other node can be asked. */
 const MAX_WAIT_MS = 10 * 60_000;
-/** The notebook has a note of this name while a copy that began with nothing isn't complete. */
+/** The local state has a note of this name while a copy that began with nothing isn't complete. */
 const PARTIAL_NOTE = "copy.partial";
 
 const READY: Ready = { ready: true };
@@ -39,10 +39,10 @@ export interface Hearsay {
 export interface ReadinessOptions {
   readonly env: Env;
   /** The nearest first. */
-  readonly peers: () => readonly OutgoingPeer[];
+  readonly peers: () => readonly OutboundPeer[];
   readonly partitions: readonly Partition[];
   readonly owners: ReplicaSet;
-  readonly notebook: LocalState;
+  readonly localState: LocalState;
   /** Has this peer opened a link on which it pushes? */
   readonly isPushedBy: (node: NodeId) => boolean;
   /** When some of a copy came last (monotonic ms); null if nothing did. */
@@ -53,7 +53,7 @@ export interface ReadinessOptions {
  *  balancers are told so, until this node has levelled with every peer that can be reached. A node that began with nothing while others
  *  had data has no copy until that was complete once: it would say of existing records that there are none. */
 export class Readiness {
-  readonly peers: () => readonly OutgoingPeer[];
+  readonly peers: () => readonly OutboundPeer[];
   hearsay: Hearsay = { isAlive: () => false, isOtherReady: () => false, isReady: () => true };
   /** True until this node has compared its clock after its start: it might hide records that have not expired. */
   isClockUnchecked: () => boolean = () => false;
@@ -61,28 +61,28 @@ export class Readiness {
   readonly #env: Env;
   readonly #levelled = new Set<NodeId>();
   /** By peer: what has to be here before this node has levelled with it. */
-  readonly #goals = new Map<NodeId, { readonly goal: Goal; readonly isLast: boolean }>();
-  readonly arrival: Arrival;
-  readonly progress: Progress;
+  readonly #goals = new Map<NodeId, { readonly target: CatchUpTarget; readonly isLast: boolean }>();
+  readonly newOwnerBarrier: NewOwnerBarrier;
+  readonly progress: CatchUpProgress;
   readonly #downSinceMs = new Map<NodeId, number>();
   /** True if this node had nothing when it started. */
   readonly #wasEmpty: boolean;
   #isPartial: boolean;
   /** What the others have shown since the last copy. `goals` is null when nothing that belongs together is torn apart any more. */
-  #torn: { readonly copiedAtMs: number; readonly goals: Map<NodeId, Goal> | null } | null = null;
+  #torn: { readonly copiedAtMs: number; readonly goals: Map<NodeId, CatchUpTarget> | null } | null = null;
   #startedMs: number;
   #isSettled = false;
 
   constructor(options: ReadinessOptions) {
-    const { env, peers, partitions, notebook, owners, isPushedBy } = options;
+    const { env, peers, partitions, localState, owners, isPushedBy } = options;
     this.#o = options;
     this.#env = env;
     this.peers = peers;
     this.#wasEmpty = partitions.every(({ state }) => state.vector.size === 0);
-    this.#isPartial = notebook.remembered.get(PARTIAL_NOTE) === "yes";
+    this.#isPartial = localState.remembered.get(PARTIAL_NOTE) === "yes";
     this.#startedMs = env.clock.monotonicMs();
-    this.progress = new Progress(env, partitions);
-    this.arrival = new Arrival({ env, owners, peers, isPushedBy, onArrival: () => this.#beginAnew() });
+    this.progress = new CatchUpProgress(env, partitions);
+    this.newOwnerBarrier = new NewOwnerBarrier({ env, owners, peers, isPushedBy, onArrival: () => this.#beginAnew() });
   }
 
   start(): void {
@@ -98,7 +98,7 @@ export class Readiness {
 
   /** To be called when a peer has shown what it has, and was asked for nothing yet. */
   linked(node: NodeId): void {
-    this.#goals.get(node)?.goal.shownAnew();
+    this.#goals.get(node)?.target.shownAnew();
     this.#torn?.goals?.get(node)?.shownAnew();
     if (!this.#wasEmpty || this.#isPartial || this.#isSettled) return;
     if (this.peers().some(({ shownAtStart }) => shownAtStart?.some(({ size }) => size > 0))) this.#notePartial(true);
@@ -118,7 +118,7 @@ export class Readiness {
   #notePartial(isPartial: boolean): void {
     this.#isPartial = isPartial;
     // Where there is no room for it, there is none for data either.
-    void this.#o.notebook.remember(PARTIAL_NOTE, isPartial ? "yes" : "no").catch(() => false);
+    void this.#o.localState.remember(PARTIAL_NOTE, isPartial ? "yes" : "no").catch(() => false);
   }
 
   /** @param together true if several records are to be read that belong together */
@@ -137,12 +137,12 @@ export class Readiness {
     const { goals } = this.#torn;
     if (goals === null) return false;
     if (!this.peers().some(({ isUp }) => isUp)) return this.#isAloneWithHalf(copiedAtMs);
-    const isWhole = ({ node, isUp, shownSinceMs }: OutgoingPeer): boolean => {
+    const isWhole = ({ node, isUp, shownSinceMs }: OutboundPeer): boolean => {
       if (!isUp) return true;
       if (shownSinceMs === null || shownSinceMs <= copiedAtMs) return false;
-      const goal = goals.get(node) ?? new Goal(node, this.#o.partitions);
-      goals.set(node, goal);
-      return goal.isReached();
+      const target = goals.get(node) ?? new CatchUpTarget(node, this.#o.partitions);
+      goals.set(node, target);
+      return target.isReached();
     };
     if (!this.peers().every(isWhole)) return true;
     this.#torn = { copiedAtMs, goals: null };
@@ -210,30 +210,30 @@ export class Readiness {
     return this.peers().filter((peer) => !this.#isAway(peer)).length;
   }
 
-  #isWaitedFor(peer: OutgoingPeer): boolean {
+  #isWaitedFor(peer: OutboundPeer): boolean {
     return !this.#isLevel(peer) && !this.#isAway(peer);
   }
 
-  #isLevel(peer: OutgoingPeer): boolean {
+  #isLevel(peer: OutboundPeer): boolean {
     const { node, shownAtStart } = peer;
     if (this.#levelled.has(node)) return true;
-    if (shownAtStart === null || !this.arrival.hasShownAll(peer)) return false;
-    const goalNow = (): Goal => new Goal(node, this.#o.partitions);
-    let next = this.#goals.get(node) ?? { goal: goalNow(), isLast: false };
-    while (next.goal.isReached()) {
+    if (shownAtStart === null || !this.newOwnerBarrier.hasShownAll(peer)) return false;
+    const goalNow = (): CatchUpTarget => new CatchUpTarget(node, this.#o.partitions);
+    let next = this.#goals.get(node) ?? { target: goalNow(), isLast: false };
+    while (next.target.isReached()) {
       if (next.isLast) {
         this.#levelled.add(node);
         this.#goals.delete(node);
         return true;
       }
       // What it had at first may be long ago: others have written while copies came.
-      next = { goal: goalNow(), isLast: true };
+      next = { target: goalNow(), isLast: true };
     }
     this.#goals.set(node, next);
     return false;
   }
 
-  #isAway({ node, isUp, shownAtStart, failedDials }: OutgoingPeer): boolean {
+  #isAway({ node, isUp, shownAtStart, failedDials }: OutboundPeer): boolean {
     if (isUp) {
       this.#downSinceMs.delete(node);
       return false;

@@ -1,9 +1,9 @@
 import type { Dot } from "../../../crdt/index.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import type { OutgoingPeer } from "../sync/outbound-peer.ts";
-import { ignorePassing } from "../types/transient-errors.ts";
-import type { Waiting } from "../types/waiters.ts";
+import type { OutboundPeer } from "../sync/outbound-peer.ts";
+import { ignoreTransient } from "../types/transient-errors.ts";
+import type { VectorWaiters } from "../types/waiters.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import type { Peers } from "./peers.ts";
 
@@ -20,21 +20,21 @@ const PUSHED_MS = 200;
 const AWAY_MS = 1_000;
 const LOOK_MS = 50;
 
-export interface HearingOptions {
+export interface SyncBarrierOptions {
   readonly env: Pick<Env, "clock" | "timers">;
   readonly pipeline: Pick<Pipeline, "partition" | "runs">;
-  readonly waiting: Waiting;
+  readonly waiting: VectorWaiters;
   readonly peers: Pick<Peers, "outgoing" | "showed">;
 }
 
 /** Lets all owners hear of a request now, and hears what they had then. The next round of anti-entropy does that as well, but a write
  *  may be waiting for what the request gave. */
-export class Hearing {
-  readonly #o: HearingOptions;
+export class SyncBarrier {
+  readonly #o: SyncBarrierOptions;
   /** Since when each peer has been down (monotonic ms), as far as anybody asked. */
   readonly #downSinceMs = new Map<NodeId, number>();
 
-  constructor(options: HearingOptions) {
+  constructor(options: SyncBarrierOptions) {
     this.#o = options;
   }
 
@@ -45,12 +45,12 @@ export class Hearing {
     if (peers.outgoing.every(this.#isThere))
       await this.#within(
         timeoutMs,
-        Promise.all(peers.outgoing.map((peer) => this.#of(peer, partition, requests, untilMs).catch(ignorePassing))),
+        Promise.all(peers.outgoing.map((peer) => this.#of(peer, partition, requests, untilMs).catch(ignoreTransient))),
       );
     return requests.every((dot) => pipeline.runs.hasAllHeard(partition, dot));
   }
 
-  async #of(peer: OutgoingPeer, partition: number, requests: readonly Dot[], untilMs: number): Promise<void> {
+  async #of(peer: OutboundPeer, partition: number, requests: readonly Dot[], untilMs: number): Promise<void> {
     const { pipeline, peers, waiting, env } = this.#o;
     const { levelled } = pipeline.partition(partition);
     const hasHeard = (): boolean => requests.every((dot) => levelled.get(peer.node)?.covers(dot));
@@ -70,7 +70,7 @@ export class Hearing {
     }
   }
 
-  readonly #isThere = ({ node, isUp }: OutgoingPeer): boolean => {
+  readonly #isThere = ({ node, isUp }: OutboundPeer): boolean => {
     if (isUp) {
       this.#downSinceMs.delete(node);
       return true;

@@ -1,7 +1,7 @@
 import { compareText } from "../../core/kernel/bytes.ts";
 import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
 import type { Store } from "../../storage/store.ts";
-import { isBeside } from "../rows/aux-rows.ts";
+import { isAuxRow } from "../rows/aux-rows.ts";
 import type { WorkingRow } from "../write/transaction.ts";
 
 // Record counts by bucket, maintained incrementally so that asking for them costs no scan.
@@ -43,7 +43,7 @@ export class BucketCounts {
     return this.#parts.alone(async () => {
       const found = await this.#parts.store.buckets();
       this.#marks = new Map(found.flatMap(({ bucket, marks }) => (marks ? [[bucket, marks]] : [])));
-      this.#counts = new Map(found.filter((one) => !isBeside(one)).map(({ bucket, rows }) => [bucket, rows]));
+      this.#counts = new Map(found.filter((one) => !isAuxRow(one)).map(({ bucket, rows }) => [bucket, rows]));
     });
   }
 

@@ -1,21 +1,21 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import { decodeEntry, VersionVector as Vector } from "../../../crdt/index.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
-import type { Ends } from "../expiry/expired-keys.ts";
-import { EndsTold, type EndTimes, joined } from "../expiry/reader-watermarks.ts";
+import type { ExpiredKeys } from "../expiry/expired-keys.ts";
+import { type ExpiryWindow, joined, ReaderWatermarks } from "../expiry/reader-watermarks.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { PartitionSeen } from "../types/records.ts";
-import { Ahead, type AheadOptions } from "./unreplicated-reads.ts";
+import { UnreplicatedReads, type UnreplicatedReadsOptions } from "./unreplicated-reads.ts";
 
 // The change feed of one reader. It coalesces changes by key, so a slow reader needs bounded memory.
 
-export interface ChangesOptions extends AheadOptions {
+export interface ChangesOptions extends UnreplicatedReadsOptions {
   readonly store: Pick<Store, "readLogOf">;
-  readonly ends: Pick<Ends, "between" | "nowMs">;
+  readonly ends: Pick<ExpiredKeys, "between" | "nowMs">;
 }
 
 /** How far a reader has been told what changed, and what ended. */
-export interface Reached extends EndTimes {
+export interface FeedPosition extends ExpiryWindow {
   readonly seen: readonly PartitionSeen[];
   /** What the reader may know in addition, from a node that had more than the one that told it last. */
   readonly ahead: readonly PartitionSeen[];
@@ -42,8 +42,8 @@ export class ChangedKeys {
   readonly #wants: (key: RowKey) => boolean;
   /** One vector for each partition: all changes up to it were told. */
   #told: readonly VersionVector[];
-  #ahead: Ahead;
-  readonly #ends: EndsTold;
+  #ahead: UnreplicatedReads;
+  readonly #ends: ReaderWatermarks;
   /** Null if there are too many, or if they aren't known yet. Then the log says what changed, and the store what ended. */
   #waiting: Map<string, RowKey> | null;
 
@@ -53,7 +53,7 @@ export class ChangedKeys {
     options: ChangesOptions,
     wants: (key: RowKey) => boolean,
     seen: readonly PartitionSeen[] | null,
-    more?: Omit<Reached, "seen">,
+    more?: Omit<FeedPosition, "seen">,
   ) {
     this.#o = options;
     this.#wants = wants;
@@ -61,10 +61,10 @@ export class ChangedKeys {
     for (const { partition, vector } of seen ?? []) if (told[partition]) told[partition] = vector.copy();
     this.#told = told;
     const nowMs = options.ends.nowMs();
-    this.#ends = new EndsTold(options, more);
+    this.#ends = new ReaderWatermarks(options, more);
     // A token of an earlier version doesn't say when that was.
     const agoMs = Math.max(0, nowMs - (more?.endsMs || nowMs));
-    this.#ahead = new Ahead(options, [...(seen ?? []), ...(more?.ahead ?? [])], agoMs);
+    this.#ahead = new UnreplicatedReads(options, [...(seen ?? []), ...(more?.ahead ?? [])], agoMs);
     this.#waiting = seen === null ? new Map() : null;
   }
 
@@ -88,7 +88,7 @@ export class ChangedKeys {
     return this.#told.map((vector, partition) => ({ partition, vector }));
   }
 
-  get reached(): Reached {
+  get reached(): FeedPosition {
     return { seen: this.seen, ahead: this.#ahead.left, ...this.#ends.times };
   }
 
@@ -99,7 +99,7 @@ export class ChangedKeys {
   }
 
   /** Where a reader goes on that had reached `before`, and was then told only some of what this clock shows now. */
-  partlyTold(before: Reached): Reached {
+  partlyTold(before: FeedPosition): FeedPosition {
     const { endsMs, latestMs } = this.#ends.times;
     return { ...before, ...joined(before, endsMs, latestMs || endsMs) };
   }
@@ -110,7 +110,7 @@ export class ChangedKeys {
     this.#waiting = new Map();
     this.#told = this.#o.partitions.map(({ state }) => state.vector.copy());
     this.#ends.look();
-    this.#ahead = new Ahead(this.#o, [], 0);
+    this.#ahead = new UnreplicatedReads(this.#o, [], 0);
     return this.seen;
   }
 
@@ -156,7 +156,7 @@ export class ChangedKeys {
     return { keys: [...changed.values()], seen: this.seen };
   }
 
-  async #addEnds(changed: Map<string, RowKey>, { endsMs, latestMs }: EndTimes): Promise<void> {
+  async #addEnds(changed: Map<string, RowKey>, { endsMs, latestMs }: ExpiryWindow): Promise<void> {
     for await (const keys of this.#o.ends.between(endsMs, latestMs))
       for (const key of keys) if (this.#wants(key)) changed.set(rowId(key), key);
   }

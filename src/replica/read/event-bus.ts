@@ -6,7 +6,7 @@ import { nodeOfActor } from "../../core/kernel/ids.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { Lives } from "../expiry/expiry-filter.ts";
+import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { PeerHint } from "../types/records.ts";
 import type { PeerSync } from "../types/status.ts";
@@ -46,9 +46,9 @@ const OVER_MAX = 10_000;
 const SET_MS = 1_000;
 
 /** Tells listeners what happens to records, links and leaves. */
-export class Telling {
+export class EventBus {
   readonly #node: NodeId;
-  readonly #lives: () => Lives;
+  readonly #expiryFilter: () => ExpiryFilter;
   readonly #listeners = new Set<(event: ReplicaEvent) => void>();
   /** The listeners that also hear of the marks of devices. */
   readonly #ofMarks = new Set<(event: ReplicaEvent) => void>();
@@ -57,9 +57,9 @@ export class Telling {
   /** The time that reads go by, minus the monotonic time, as of the last look. */
   #apartMs = 0;
 
-  constructor(node: NodeId, lives: () => Lives, clock: Pick<Env["clock"], "monotonicMs">) {
+  constructor(node: NodeId, expiryFilter: () => ExpiryFilter, clock: Pick<Env["clock"], "monotonicMs">) {
     this.#node = node;
-    this.#lives = lives;
+    this.#expiryFilter = expiryFilter;
     this.#clock = clock;
   }
 
@@ -94,7 +94,7 @@ export class Telling {
         local,
         isThinned: thinned.has(working),
         isKnown: this.#isKnown(working),
-        row: this.#lives().show(row).row,
+        row: this.#expiryFilter().show(row).row,
       });
     }
     for (const change of conflicts) this.emit({ kind: "conflict", change });
@@ -104,13 +104,21 @@ export class Telling {
    *  listener may have been told that it is. */
   over(key: RowKey, partition: number, row: Row): void {
     this.#forgetIfSet();
-    if ((firstEndOf(row) ?? Number.POSITIVE_INFINITY) <= this.#lives().nowMs()) this.#over.set(rowId(key), true, 1);
-    this.emit({ kind: "committed", key, partition, local: false, isThinned: false, row: this.#lives().show(row).row });
+    if ((firstEndOf(row) ?? Number.POSITIVE_INFINITY) <= this.#expiryFilter().nowMs())
+      this.#over.set(rowId(key), true, 1);
+    this.emit({
+      kind: "committed",
+      key,
+      partition,
+      local: false,
+      isThinned: false,
+      row: this.#expiryFilter().show(row).row,
+    });
   }
 
   /** A clock that was set back shows some of these records again, so their end will be news once more. */
   #forgetIfSet(): void {
-    const apartMs = this.#lives().nowMs() - this.#clock.monotonicMs();
+    const apartMs = this.#expiryFilter().nowMs() - this.#clock.monotonicMs();
     if (Math.abs(apartMs - this.#apartMs) > SET_MS) this.#over.clear();
     this.#apartMs = apartMs;
   }
@@ -121,9 +129,9 @@ export class Telling {
     this.#forgetIfSet();
     if (!this.#over.has(id)) return false;
     this.#over.delete(id);
-    const lives = this.#lives();
-    const { cells } = lives.show(before).row;
-    const left = lives.show(row).row.cells;
+    const expiryFilter = this.#expiryFilter();
+    const { cells } = expiryFilter.show(before).row;
+    const left = expiryFilter.show(row).row.cells;
     return cells.size === left.size && [...cells.keys()].every((cell) => left.has(cell));
   }
 }

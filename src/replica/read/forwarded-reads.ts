@@ -4,7 +4,7 @@ import type { RowKey } from "../../storage/store.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { PartitionSeen, WriteRequest } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
-import type { Waiting } from "../types/waiters.ts";
+import type { VectorWaiters } from "../types/waiters.ts";
 
 // Keeps writes causally after the reads that this node forwarded while it was catching up.
 
@@ -19,14 +19,14 @@ const RECORDS_MAX = 10_000;
 /** Records that another node showed to clients of this node, because this node had old data. A client who then writes to such a record
  *  means to replace, remove or reset what was shown. So the write waits until the data are here: without them it would leave them
  *  standing. */
-export class ShownElsewhere {
-  readonly #waiting: Pick<Waiting, "wait">;
+export class ForwardedReads {
+  readonly #waiting: Pick<VectorWaiters, "wait">;
   readonly #clock: Env["clock"];
   readonly #shown = new LruMap<string, { readonly seen: PartitionSeen; readonly untilMs: number }>(RECORDS_MAX);
   /** When the last of these records is forgotten (monotonic ms). */
   #untilMs = 0;
 
-  constructor(waiting: Pick<Waiting, "wait">, clock: Env["clock"]) {
+  constructor(waiting: Pick<VectorWaiters, "wait">, clock: Env["clock"]) {
     this.#waiting = waiting;
     this.#clock = clock;
   }

@@ -6,26 +6,26 @@ import type { Env } from "../../runtime/env/env.ts";
 import type { KeyRange, OpenedRead, OpeningPlace, OpeningRange, RowKey, RowRead, Store } from "../../storage/store.ts";
 import { OVER, withEnd } from "../expiry/expiry-filter.ts";
 import { checkKey } from "../limits/admission.ts";
-import type { Repair } from "../repair/merkle-repair.ts";
+import type { MerkleRepair } from "../repair/merkle-repair.ts";
 import { rowId } from "../rows/row-ids.ts";
 import { rowPages } from "../rows/row-pages.ts";
 import type { BulkSource } from "../sync/host.ts";
-import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { Deletion, Page, ReadResult } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
-import type { BatchContext } from "../write/transaction.ts";
+import type { TransactionContext } from "../write/transaction.ts";
 
 // The read path: point reads and scans of committed rows, with read repair of damaged ones.
 
-export interface ReadingOptions extends BatchContext {
+export interface RowReaderOptions extends TransactionContext {
   readonly env: Env;
   readonly store: Store;
   readonly pipeline: Pipeline;
-  readonly repair: Repair;
+  readonly repair: MerkleRepair;
   readonly owners: ReplicaSet;
-  readonly peers: () => readonly OutgoingPeer[];
+  readonly peers: () => readonly OutboundPeer[];
 }
 
 type Bounds = Pick<KeyRange, "limit" | "maxBytes">;
@@ -37,11 +37,11 @@ const SCAN_BYTES = 2 ** 20;
 const LOOKED_MAX = 5_000;
 
 /** Reads rows as of the last commit, with the vectors that belong to them. A damaged row is healed first. */
-export class Reading {
-  readonly #o: ReadingOptions;
+export class RowReader {
+  readonly #o: RowReaderOptions;
   readonly #asking = new Map<string, Promise<void>>();
 
-  constructor(options: ReadingOptions) {
+  constructor(options: RowReaderOptions) {
     this.#o = options;
   }
 
@@ -57,8 +57,8 @@ export class Reading {
     const { keyHash, partition, leaf } = cached.place;
     if (this.#isDamaged(partition, leaf)) return undefined;
     const vector = this.#o.pipeline.vectorOf(cached.place);
-    cached.showsAsItIs ??= this.#o.lives.showsAsItIs(cached.row);
-    const shown = cached.showsAsItIs ? cached : this.#o.lives.show(cached.row);
+    cached.showsAsItIs ??= this.#o.expiryFilter.showsAsItIs(cached.row);
+    const shown = cached.showsAsItIs ? cached : this.#o.expiryFilter.show(cached.row);
     const digest = shown.row === cached.row ? cached.digests?.digest : undefined;
     const { row } = shown;
     return withEnd({ row, keyHash, digest, partition, contextVector: vector, sessionVector: vector }, shown);
@@ -79,7 +79,7 @@ export class Reading {
         "damaged",
         "this record's storage is damaged and no peer could heal it yet; try another node",
       );
-    const shown = this.#o.lives.show(row);
+    const shown = this.#o.expiryFilter.show(row);
     const sessionVector = this.#o.pipeline.vectorOf(place);
     return withEnd({ row: shown.row, keyHash, digest: undefined, partition, contextVector, sessionVector }, shown);
   }
@@ -220,7 +220,7 @@ export class Reading {
       return { bucket, key, ...(await this.read({ bucket, key })) };
     await this.#o.pipeline.rows.settled(read);
     const vector = this.#o.pipeline.vectorOf({ partition, leaf });
-    const shown = this.#o.lives.show(decodeRow(read.body));
+    const shown = this.#o.expiryFilter.show(decodeRow(read.body));
     const found = {
       bucket,
       key,

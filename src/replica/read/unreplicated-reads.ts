@@ -6,7 +6,7 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 
 // For a change feed that resumes here after another node served it: that node may have been ahead of this one.
 
-export interface AheadOptions {
+export interface UnreplicatedReadsOptions {
   readonly partitions: readonly Pick<Partition, "state" | "shown">[];
   readonly owners: Pick<ReplicaSet, "others">;
   readonly clock: Pick<Env["clock"], "monotonicMs">;
@@ -17,14 +17,14 @@ export interface AheadOptions {
 const CLOCKS_MS = 5_000;
 
 /** What a reader was told at another node, and this node lacks. */
-export class Ahead {
-  readonly #o: AheadOptions;
+export class UnreplicatedReads {
+  readonly #o: UnreplicatedReadsOptions;
   #left: readonly PartitionSeen[];
   /** The reader had been told of these writes by this time (monotonic ms). */
   readonly #byMs: number;
 
   /** @param agoMs how long ago the reader was told of it */
-  constructor(options: AheadOptions, seen: readonly PartitionSeen[], agoMs: number) {
+  constructor(options: UnreplicatedReadsOptions, seen: readonly PartitionSeen[], agoMs: number) {
     this.#o = options;
     this.#byMs = options.clock.monotonicMs() - agoMs;
     const lacking = new Map<number, VersionVector>();

@@ -5,18 +5,18 @@ import { parseBody } from "../../runtime/transport/frames.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isDue } from "../expiry/expiry-index.ts";
 import { isReceipt } from "../idempotency/receipts.ts";
-import { recordBeside } from "../rows/aux-rows.ts";
+import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { BulkSource } from "../sync/host.ts";
 import { rowsReply, type WireRow } from "../sync/messages.ts";
 import { type Loss, totalLoss } from "../types/status.ts";
-import { isPassing } from "../types/transient-errors.ts";
+import { isTransient } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { Removals } from "../write/removals.ts";
-import type { Batch } from "../write/transaction.ts";
-import { type GarbledRow, takeBeside } from "./aux-row-sync.ts";
-import { type Repair, type RepairOptions, resum } from "./merkle-repair.ts";
+import type { Transaction } from "../write/transaction.ts";
+import { type GarbledRow, syncAuxRows } from "./aux-row-sync.ts";
+import { type MerkleRepair, type MerkleRepairOptions, resum } from "./merkle-repair.ts";
 
 // The last resort of repair: accepting the loss of data that no owner can restore.
 
@@ -33,11 +33,11 @@ interface Remains {
 
 /** Declares damaged leaves sound, as an operator has chosen (docs/internals/design.md, Damaged leaves). Peers then take what such a leaf lacks
  *  for removed (I5). So it first gets each value that any other owner can still read, and nothing is accepted while one can't be asked. */
-export class Accepting {
-  readonly #o: RepairOptions;
-  readonly #repair: Repair;
+export class LossAcceptance {
+  readonly #o: MerkleRepairOptions;
+  readonly #repair: MerkleRepair;
 
-  constructor(options: RepairOptions, repair: Repair) {
+  constructor(options: MerkleRepairOptions, repair: MerkleRepair) {
     this.#o = options;
     this.#repair = repair;
   }
@@ -61,7 +61,7 @@ export class Accepting {
         if (!isDryRun) await this.#repair.compareLeaves(peer, p.id, stillDamaged(p, leaves));
         remains.push(...(await this.#remainsAt(peer, p.id, stillDamaged(p, leaves))));
       } catch (error) {
-        if (!isPassing(error)) throw error;
+        if (!isTransient(error)) throw error;
         throw new Unavailable("damaged", `${peer.node} may have what is lost here (${error.message}): ${BRING_BACK}`);
       }
     return this.#o.pipeline.alone(() => this.#accept(p, stillDamaged(p, leaves), remains, isDryRun));
@@ -110,7 +110,7 @@ export class Accepting {
     for (const [id] of unreadable) batch.changeRow(batch.rowOf(id), openRow(EMPTY_ROW));
     const undo = p.sums.snapshot();
     for (const leaf of leaves) resum(p, leaf, batch.rows.values());
-    await takeBeside(this.#o, batch, beside, [
+    await syncAuxRows(this.#o, batch, beside, [
       ...garbled,
       ...unreadable.map(([, { key, slot }]) => ({ ...key, slot })),
     ]);
@@ -123,7 +123,7 @@ export class Accepting {
 
   /** Takes each value that the vector covers, unless the log says that it was removed. Unlike a repair, this also takes values of a peer
    *  that is behind the floor: they may have been removed, but nobody can tell that from lost any more (I4). */
-  async #take(p: Partition, batch: Batch, leaves: readonly number[], { vector, rows }: Remains): Promise<void> {
+  async #take(p: Partition, batch: Transaction, leaves: readonly number[], { vector, rows }: Remains): Promise<void> {
     const { store, pipeline } = this.#o;
     const removedAbove = await new Removals(store, p.id, vector).read(p.state);
     const uncut: PartitionState = { ...p.state, floor: new VersionVector() };
@@ -144,7 +144,7 @@ function stillDamaged(p: Partition, leaves: readonly number[]): number[] {
 }
 
 function refused(error: unknown): Loss {
-  if (!isPassing(error)) throw error;
+  if (!isTransient(error)) throw error;
   return { ...totalLoss([]), problems: [error.message] };
 }
 
@@ -158,7 +158,7 @@ function documentsOf(garbled: readonly GarbledRow[], atPeers: readonly WireRow[]
   const records = new Map<string, RowKey>();
   for (const row of garbled.filter((one) => !isDue(one) && !isReceipt(one) && !told.has(rowId(one))))
     try {
-      const { record } = recordBeside(row);
+      const { record } = recordOfAuxRow(row);
       records.set(rowId(record), record);
     } catch (error) {
       if (!(error instanceof InputError)) throw error;

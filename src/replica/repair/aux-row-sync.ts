@@ -4,12 +4,12 @@ import { isDue } from "../expiry/expiry-index.ts";
 import { joinReceipts, requestAt } from "../idempotency/deduplication.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import { isReceipt, keysBeside, readReceipt } from "../idempotency/receipts.ts";
-import { recordBeside } from "../rows/aux-rows.ts";
+import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import { documentOf } from "../rows/document-parts.ts";
-import { type Place, rowId } from "../rows/row-ids.ts";
+import { type KeyLocation, rowId } from "../rows/row-ids.ts";
 import type { WireRow } from "../sync/messages.ts";
 import type { Pipeline } from "../write/pipeline.ts";
-import type { Batch } from "../write/transaction.ts";
+import type { Transaction } from "../write/transaction.ts";
 
 // Repair of auxiliary rows (rows/aux-rows.ts) by set union. No digest covers them, so they travel with their leaves.
 
@@ -21,9 +21,9 @@ export type GarbledRow = RowKey & { readonly slot: number };
  *  @param beside the peer's rows, of some leaves
  *  @param garbled this node's rows there that have a bad checksum. If the peer doesn't have such a row, it is removed: it would damage
  *  its leaf for ever */
-export async function takeBeside(
+export async function syncAuxRows(
   { store, pipeline }: { readonly store: Store; readonly pipeline: Pipeline },
-  batch: Batch,
+  batch: Transaction,
   beside: readonly WireRow[],
   garbled: readonly GarbledRow[],
 ): Promise<void> {
@@ -36,21 +36,26 @@ export async function takeBeside(
   const held = await store.readRows(parts);
   for (const [i, row] of parts.entries()) {
     const mine = held[i]?.body;
-    const place = pipeline.place(recordBeside(row).record);
+    const place = pipeline.place(recordOfAuxRow(row).record);
     const { dot } = documentOf(row);
     const part = decodePart(dot, row.body);
     // One into which the peer folded others, which it has no more: it says what they say.
     if (!mine || part.edits > decodePart(dot, mine).edits) batch.edits.push({ place, part });
   }
   pipeline.planner.takeBackDoubled(batch);
-  await pipeline.planner.settleTangles(batch);
+  await pipeline.planner.resolveDuplicateCycles(batch);
 }
 
 /** Receipts of the same requests may lie under another day here: a clock was wrong, or it was midnight. */
-async function takeReceipts(store: Store, pipeline: Pipeline, batch: Batch, rows: readonly WireRow[]): Promise<void> {
+async function takeReceipts(
+  store: Store,
+  pipeline: Pipeline,
+  batch: Transaction,
+  rows: readonly WireRow[],
+): Promise<void> {
   const wanted = rows.map((row) => {
     const receipt = readReceipt(row.body);
-    const place = pipeline.place(recordBeside(row).record);
+    const place = pipeline.place(recordOfAuxRow(row).record);
     return { place, receipt, keys: [row, ...keysBeside(place, receipt)] };
   });
   const held = (await store.readRows(wanted.flatMap(({ keys }) => keys))).values();
@@ -67,7 +72,7 @@ async function takeReceipts(store: Store, pipeline: Pipeline, batch: Batch, rows
 }
 
 /** The batch has the record's row if anything in it is live. */
-function noteReceipt(batch: Batch, place: Place, receipt: Receipt): void {
+function noteReceipt(batch: Transaction, place: KeyLocation, receipt: Receipt): void {
   const working = batch.rows.get(rowId(place));
   const row = openRow(working?.row ?? EMPTY_ROW);
   if (batch.noteReceipt(place, row, receipt) && working) batch.changeRow(working, row);

@@ -6,8 +6,8 @@ import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
 import { type Commit, commitOf, DamagedError, DiskFullError, type StoreState } from "../../storage/store.ts";
 import { isDue } from "../expiry/expiry-index.ts";
-import { isBeside } from "../rows/aux-rows.ts";
-import { PartitionSums } from "../rows/merkle-digests.ts";
+import { isAuxRow } from "../rows/aux-rows.ts";
+import { MerkleDigests } from "../rows/merkle-digests.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { partitionsWithoutSums } from "../rows/partitions.ts";
 import { rowPages } from "../rows/row-pages.ts";
@@ -39,7 +39,7 @@ type Context = SumsOptions & { readonly layout: Layout };
  *  it is compared with a peer (docs/internals/design.md, Damaged leaves). A node that never had a peer has nobody to ask, and nobody to whom a
  *  wrong row could spread: there the rows are believed. Returns the marks that could not be saved: sums that are found on a disk without
  *  their marks would be believed. */
-export async function restoreSums(
+export async function recoverDigests(
   options: SumsOptions,
   layout: Layout,
   partitions: readonly Partition[],
@@ -82,7 +82,7 @@ async function addRows({ id, sums }: Partition, { config, env, store, layout }: 
         bad.add(leaf);
         continue;
       }
-      if (isBeside({ bucket })) continue;
+      if (isAuxRow({ bucket })) continue;
       const row = decodeRow(body);
       const keyHash = hashKey(env.sha256, salt, bucket, key);
       const digest = rowDigest(env.sha256, salt, keyHash, row);
@@ -92,8 +92,8 @@ async function addRows({ id, sums }: Partition, { config, env, store, layout }: 
 }
 
 /** The sums that the log adds up to; null if the log doesn't hold everything that the vector covers. */
-async function sumsOfLog({ id, state }: Partition, { store, layout }: Context): Promise<PartitionSums | null> {
-  const sums = new PartitionSums(2 ** layout.leafBits);
+async function sumsOfLog({ id, state }: Partition, { store, layout }: Context): Promise<MerkleDigests | null> {
+  const sums = new MerkleDigests(2 ** layout.leafBits);
   for (const [actor, seq] of state.vector.entries())
     for (let next = 1; next <= seq; ) {
       const records = await store.readLogOf(id, actor, next, LOG_RECORDS, LOG_BYTES).catch((error: unknown) => {
@@ -111,7 +111,7 @@ async function sumsOfLog({ id, state }: Partition, { store, layout }: Context): 
   return sums;
 }
 
-function agree(a: PartitionSums, b: PartitionSums, leaf: number): boolean {
+function agree(a: MerkleDigests, b: MerkleDigests, leaf: number): boolean {
   return (
     equalBytes(a.digestOf(leaf), b.digestOf(leaf)) &&
     equalBytes(a.inventoryOf(leaf), b.inventoryOf(leaf)) &&

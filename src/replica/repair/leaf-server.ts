@@ -6,7 +6,7 @@ import type { Store } from "../../storage/store.ts";
 import { isDue } from "../expiry/expiry-index.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { rowPages } from "../rows/row-pages.ts";
-import type { RowsAsked, RowsTold, WireRow } from "../sync/messages.ts";
+import type { RowsRequest, RowsResponse, WireRow } from "../sync/messages.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
 // The serving side of Merkle repair: it sends a peer the rows of the leaves that differ.
@@ -31,9 +31,9 @@ interface Options {
  *  @param scrub checks a leaf, and marks it if it is damaged */
 export async function answerRows(
   options: Options,
-  { partition, leaves, maxBytes = MAX_ANSWER_BYTES, evenDamaged }: RowsAsked,
+  { partition, leaves, maxBytes = MAX_ANSWER_BYTES, evenDamaged }: RowsRequest,
   scrub: (p: Partition, leaf: number) => Promise<unknown>,
-): Promise<RowsTold> {
+): Promise<RowsResponse> {
   const p = options.pipeline.partition(partition);
   const [sound, large, rows]: [number[], number[], WireRow[]] = [[], [], []];
   const most = Math.min(maxBytes, MAX_ANSWER_BYTES);

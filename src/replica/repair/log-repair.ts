@@ -11,7 +11,7 @@ import {
   type VectorEntry,
 } from "../../storage/store.ts";
 import { loadPartitions, type Partition, vectorsOf } from "../rows/partitions.ts";
-import { ignorePassing } from "../types/transient-errors.ts";
+import { ignoreTransient } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
@@ -51,7 +51,7 @@ export class LogRepair {
   /** This store, whose reads of the log begin the repair if they meet damage, and reject with Unavailable. */
   refusing(store: Store): Store {
     return this.#guarded(store, async () => {
-      this.#begin().catch(ignorePassing);
+      this.#begin().catch(ignoreTransient);
       return null;
     });
   }

@@ -22,20 +22,20 @@ import type { Env } from "../../runtime/env/env.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { isDue } from "../expiry/expiry-index.ts";
-import { isBeside } from "../rows/aux-rows.ts";
+import { isAuxRow } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { rowId } from "../rows/row-ids.ts";
 import { rowPages, slotRanges } from "../rows/row-pages.ts";
 import type { BulkSource } from "../sync/host.ts";
-import type { Answers } from "../sync/inbound-peers.ts";
+import type { PeerHandlers } from "../sync/inbound-peers.ts";
 import type { WireRow } from "../sync/messages.ts";
 import { rowsReply } from "../sync/messages.ts";
-import { CopyReader } from "../sync/snapshot-reader.ts";
-import type { CopySizes } from "../sync/snapshot-sizes.ts";
+import { SnapshotReader } from "../sync/snapshot-reader.ts";
+import type { SnapshotSizes } from "../sync/snapshot-sizes.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import { Removals } from "../write/removals.ts";
-import type { BatchContext, WorkingRow } from "../write/transaction.ts";
-import { type GarbledRow, takeBeside } from "./aux-row-sync.ts";
+import type { TransactionContext, WorkingRow } from "../write/transaction.ts";
+import { type GarbledRow, syncAuxRows } from "./aux-row-sync.ts";
 import { answerRows } from "./leaf-server.ts";
 
 // Scrubbing and Merkle repair. They find what version vectors can't: rows that a disk has lost or garbled.
@@ -51,11 +51,11 @@ const ROWS_BYTES = 2 ** 20;
  *  with more is refused, and asked for again; stubs go as their entries come. */
 const STUBS_AT_ONCE = 262_144;
 
-export interface RepairOptions extends BatchContext {
+export interface MerkleRepairOptions extends TransactionContext {
   readonly env: Env;
   readonly store: Store;
   readonly pipeline: Pipeline;
-  readonly sizes: CopySizes;
+  readonly sizes: SnapshotSizes;
   readonly onDamage: (partition: number, leaf: number, healed: boolean) => void;
   /** Resolves true once this node's vector reaches `vector`. */
   readonly reached: (partition: number, vector: VersionVector, timeoutMs: number) => Promise<boolean>;
@@ -63,13 +63,13 @@ export interface RepairOptions extends BatchContext {
 
 /** Finds damage and heals it: checks leaves, and compares rows with those of peers. Catch-up by copies uses this, too. Each change runs
  *  alone in the pipeline, so that rows and vectors belong together (I5). */
-export class Repair {
-  readonly #o: RepairOptions;
+export class MerkleRepair {
+  readonly #o: MerkleRepairOptions;
   repairedRows = 0;
   /** Changes when a leaf is found damaged or has healed. What was read while this changed may be what the damage left. */
   markChanges = 0;
 
-  constructor(options: RepairOptions) {
+  constructor(options: MerkleRepairOptions) {
     this.#o = options;
   }
 
@@ -118,7 +118,7 @@ export class Repair {
           if (isDue(read)) continue; // a garbled one is dropped when its time comes
           const leaf = leafOf(read.slot, layout);
           if (read.body === null) bad.add(leaf);
-          else if (!isBeside(read)) addDigest(sums, 4 * leaf, this.inventoryOf(read, decodeRow(read.body)));
+          else if (!isAuxRow(read)) addDigest(sums, 4 * leaf, this.inventoryOf(read, decodeRow(read.body)));
         }
     return { sumOf: (leaf) => readSum(sums, 4 * leaf), bad };
   }
@@ -152,7 +152,7 @@ export class Repair {
     this.#o.pipeline.noteDamage(p.id, leaf, vector);
   }
 
-  readonly answerRows: Answers["rows"] = (asked) =>
+  readonly answerRows: PeerHandlers["rows"] = (asked) =>
     this.#o.pipeline.alone(() => answerRows(this.#o, asked, (p, leaf) => this.scrubNow(p, [leaf])));
 
   // ---- rows from a peer
@@ -178,7 +178,7 @@ export class Repair {
       if (told.length + large.length === 0) break;
       healed += await this.#compare(partition, told, reply.rows, reply.vector);
       for (const leaf of large) {
-        const copy = await CopyReader.open(link, this.#o, { partition, leaves: [leaf] });
+        const copy = await SnapshotReader.open(link, this.#o, { partition, leaves: [leaf] });
         healed += await this.#compare(partition, [leaf], await copy.all(), copy.opened.vector);
       }
       left = left.filter((leaf) => !told.includes(leaf) && !large.includes(leaf));
@@ -220,7 +220,7 @@ export class Repair {
     for (const { bucket, key, body } of rows) {
       const place = this.#o.pipeline.place({ bucket, key });
       if (place.partition !== partition) throw new InputError("bad-frame", "a row of another partition");
-      if (isBeside({ bucket })) {
+      if (isAuxRow({ bucket })) {
         beside.push({ bucket, key, body });
         continue;
       }
@@ -278,7 +278,7 @@ export class Repair {
       }
     }
     for (const leaf of heals) resum(p, leaf, batch.rows.values());
-    await takeBeside(this.#o, batch, theirs.beside, garbled);
+    await syncAuxRows(this.#o, batch, theirs.beside, garbled);
     const damaged = heals.map((leaf) => ({ partition, leaf, vector: null }));
     await pipeline.adopt(batch, { sums: pipeline.sumsToSave([p]), damaged }, undo);
     this.noteHealed(p, heals);
@@ -306,7 +306,7 @@ export class Repair {
     for (const range of slotRanges(this.#o.layout, p.id, leaves))
       for await (const rows of rowPages(this.#o.store, range))
         for (const { bucket, key, slot, body } of rows) {
-          if (isBeside({ bucket })) {
+          if (isAuxRow({ bucket })) {
             if (!body) garbled.push({ bucket, key, slot });
             continue;
           }

@@ -2,21 +2,21 @@ import { toHex } from "../../core/kernel/bytes.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { OutgoingPeer } from "../sync/outbound-peer.ts";
+import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { RepairProgress } from "../types/status.ts";
-import { isPassing } from "../types/transient-errors.ts";
+import { isTransient } from "../types/transient-errors.ts";
 import type { LogRepair } from "./log-repair.ts";
-import type { Repair } from "./merkle-repair.ts";
+import type { MerkleRepair } from "./merkle-repair.ts";
 
 // A full repair on an operator's request, with its progress.
 
 export interface RepairRunOptions {
   readonly env: Env;
   readonly partitions: readonly Partition[];
-  readonly repair: Repair;
+  readonly repair: MerkleRepair;
   readonly logRepair: LogRepair;
   readonly store: Pick<Store, "checks">;
-  readonly peers: readonly OutgoingPeer[];
+  readonly peers: readonly OutboundPeer[];
   readonly heal: (partition: number, leaves: readonly number[]) => Promise<void>;
 }
 
@@ -57,7 +57,7 @@ export class RepairRun {
       }
       this.#state = this.#problems.length > 0 ? "failed" : "done";
     } catch (error) {
-      if (!isPassing(error)) throw error;
+      if (!isTransient(error)) throw error;
       this.#problem(error.message);
       this.#state = "failed";
     }

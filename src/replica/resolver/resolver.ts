@@ -15,7 +15,7 @@ import type { ConflictChange } from "../write/conflict-tracker.ts";
 
 // Automatic conflict resolution. A policy only chooses which sibling shows, so removing the others takes a write.
 
-export interface SettlerOptions {
+export interface ConflictResolverOptions {
   readonly replica: Pick<ReplicaApi, "node" | "owners" | "readiness" | "conflicts" | "read" | "writeAll" | "subscribe">;
   readonly policies: Policies;
   readonly env: Pick<Env, "clock" | "timers" | "log">;
@@ -59,8 +59,8 @@ interface Listed {
  *  that it saw, and writes what they show. Whatever else arrives stays, and is judged anew. Clashes of types, and fields that several
  *  writers had changed, are left to people. A new conflict is settled when it has lasted for a while. The list is for conflicts that are
  *  older than the policy, and for those that other owners leave. */
-export class Settler {
-  readonly #o: SettlerOptions;
+export class ConflictResolver {
+  readonly #o: ConflictResolverOptions;
   readonly #lists = new Map<string, Listed>();
   /** Conflicts that began, or changed, a short time ago: the oldest first. */
   readonly #new = new Map<string, { readonly key: RowKey; readonly sinceMs: number }>();
@@ -69,7 +69,7 @@ export class Settler {
   #tickMs = Number.NEGATIVE_INFINITY;
   #stopped = false;
 
-  constructor(options: SettlerOptions) {
+  constructor(options: ConflictResolverOptions) {
     this.#o = options;
     this.#unsubscribe = options.replica.subscribe((event) => {
       if (event.kind === "conflict") this.#changed(event.change);

@@ -1,7 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
 import { changesBetween, decodeRow, encodeRow, rowBytesMax, withChanges } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import { Turns } from "../../storage/mutex.ts";
+import { Mutex } from "../../storage/mutex.ts";
 import type {
   Commit,
   ConflictRange,
@@ -16,7 +16,7 @@ import type {
   StoredRow,
 } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
-import { besidePrefix, isBeside, recordBeside } from "./aux-rows.ts";
+import { auxPrefix, isAuxRow, recordOfAuxRow } from "./aux-rows.ts";
 import { LargeRow } from "./large-row.ts";
 import { rowId } from "./row-ids.ts";
 import { rowPages } from "./row-pages.ts";
@@ -54,14 +54,14 @@ const LATE_BYTES_MAX = 128 * 2 ** 20;
 const READS_MAX = 3;
 
 /** A store that writes a large row only now and then, and its changes in between. Its callers always see whole rows. */
-export class LateRows implements Store {
+export class DeltaRowStore implements Store {
   readonly #inner: Store;
   readonly #owners: { readonly featureLevel: number };
   /** The row that changed last comes last. */
   #late: ReadonlyMap<string, Late> = new Map();
   /** Counts the beginnings and ends of commits that change these rows: an odd number says that one is under way. */
   #moves = 0;
-  readonly #turns = new Turns();
+  readonly #turns = new Mutex();
 
   constructor(inner: Store, owners: { readonly featureLevel: number }) {
     this.#inner = inner;
@@ -89,7 +89,7 @@ export class LateRows implements Store {
       maxBytes: Number.MAX_SAFE_INTEGER,
     });
     const sound = changes.filter(({ body }) => body !== null);
-    const rows = await this.#inner.readRows(sound.map((read) => recordBeside(read).record));
+    const rows = await this.#inner.readRows(sound.map((read) => recordOfAuxRow(read).record));
     const late = new Map(sound.map((read, i) => lateFrom(read, rows[i])));
     for (const read of changes.filter(({ body }) => body === null))
       for (const { bucket, key, slot } of await this.#recordsOfDamaged(read)) {
@@ -108,7 +108,7 @@ export class LateRows implements Store {
     if (named?.slot === changes.slot) return [named];
     const inSlot: RowRead[] = [];
     for await (const rows of rowPages(this.#inner, { from: changes.slot, to: changes.slot + 1 }))
-      inSlot.push(...rows.filter((row) => !isBeside(row)));
+      inSlot.push(...rows.filter((row) => !isAuxRow(row)));
     return inSlot.length === 0 && named ? [named] : inSlot;
   }
 
@@ -304,19 +304,19 @@ function isLarge(row: RowKey): boolean {
 }
 
 function changesOf(row: RowKey & { readonly slot: number }): Omit<StoredRow, "body"> {
-  return { bucket: changesBucket, key: besidePrefix(row), slot: row.slot, conflict: false };
+  return { bucket: changesBucket, key: auxPrefix(row), slot: row.slot, conflict: false };
 }
 
 /** Has damage given the changes of another row the key that this row's changes need? Then this row must not be late: the healing of the
  *  other row removes that key. */
 function isKeyGarbled(row: RowKey, late: ReadonlyMap<string, Late>): boolean {
-  return [...late.values()].some(({ garbled }) => garbled?.includes(besidePrefix(row)));
+  return [...late.values()].some(({ garbled }) => garbled?.includes(auxPrefix(row)));
 }
 
 /** Null if the key is too garbled to name a record. */
 function recordNamedBy(changes: RowKey): RowKey | null {
   try {
-    return recordBeside(changes).record;
+    return recordOfAuxRow(changes).record;
   } catch (error) {
     if (error instanceof InputError) return null;
     throw error;
@@ -334,7 +334,7 @@ function wholeOf({ place, now }: Late): Commit["rows"] {
 }
 
 function lateFrom(read: RowRead, row: RowRead | undefined): [string, Late] {
-  const { record } = recordBeside(read);
+  const { record } = recordOfAuxRow(read);
   const stored = row?.body && read.body ? decodeRow(row.body) : null;
   const now = stored && read.body ? withChanges(stored, decodeRow(read.body)) : null;
   const sizeBytes = stored && now ? rowBytesMax(stored) + rowBytesMax(now) : 0;

@@ -1,7 +1,7 @@
 import type { Dot, Part } from "../../../crdt/index.ts";
 import { decodePart, dotKey, encodePart, parseDotKey } from "../../../crdt/index.ts";
 import type { RowKey, RowRead, StoredRow } from "../../storage/store.ts";
-import { besidePrefix, recordBeside } from "./aux-rows.ts";
+import { auxPrefix, recordOfAuxRow } from "./aux-rows.ts";
 
 // The keys and rows under which the edits of documents are stored. The bytes of documents are stored apart from their rows: in the row,
 // each edit would write all of them anew.
@@ -13,16 +13,16 @@ export function isPart({ bucket }: Pick<RowKey, "bucket">): boolean {
 }
 
 export function partsOfDocument(document: RowKey): { readonly bucket: string; readonly prefix: string } {
-  return { bucket: partsBucket, prefix: besidePrefix(document) };
+  return { bucket: partsBucket, prefix: auxPrefix(document) };
 }
 
 function partKey(document: RowKey, dot: Dot): RowKey {
-  return { bucket: partsBucket, key: besidePrefix(document) + dotKey(dot) };
+  return { bucket: partsBucket, key: auxPrefix(document) + dotKey(dot) };
 }
 
 /** The document that a part belongs to, and the part's dot. Throws InputError if the key is not that of a part. */
 export function documentOf(part: Pick<RowKey, "key">): { readonly document: RowKey; readonly dot: Dot } {
-  const { record, name } = recordBeside(part);
+  const { record, name } = recordOfAuxRow(part);
   return { document: record, dot: parseDotKey(name) };
 }
 

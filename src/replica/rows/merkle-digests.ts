@@ -8,7 +8,7 @@ import { Reader, Writer } from "../../core/kernel/bytes.ts";
 /** The digest sums of a partition's leaves. They are derived state: each commit changes them by a difference, and now and then they are
  *  saved, with the log position that they include. They are never rebuilt from rows without a comparison with a peer, because that would
  *  make a loss look right. */
-export class PartitionSums {
+export class MerkleDigests {
   /** What peers compare: sums over live dots. Four numbers (lanes) for each leaf. */
   readonly digests: Uint32Array;
   /** What the leaf check counts: sums that include stubs. */
@@ -85,9 +85,9 @@ export class PartitionSums {
     return out.finish();
   }
 
-  static decode(bytes: Uint8Array, leaves: number): PartitionSums {
+  static decode(bytes: Uint8Array, leaves: number): MerkleDigests {
     const input = new Reader(bytes);
-    const sums = new PartitionSums(leaves);
+    const sums = new MerkleDigests(leaves);
     assert(input.uint() === 4 * leaves, "saved sums have the layout of this cluster");
     const lanes = input.raw(36 * leaves);
     const view = new DataView(lanes.buffer, lanes.byteOffset);

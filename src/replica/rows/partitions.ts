@@ -3,8 +3,8 @@ import { decodeEntry, dotKey, emptyPartition, leafOf, VersionVector } from "../.
 import { present } from "../../core/kernel/assert.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { LogRecord, Store, StoreState, VectorEntry } from "../../storage/store.ts";
-import { PartitionSums } from "./merkle-digests.ts";
-import { readCopyMark } from "./snapshot-checkpoint.ts";
+import { MerkleDigests } from "./merkle-digests.ts";
+import { readSnapshotCheckpoint } from "./snapshot-checkpoint.ts";
 
 // The in-memory state of each partition (vectors, digests, damage), and its recovery from a checkpoint and the log.
 
@@ -12,7 +12,7 @@ import { readCopyMark } from "./snapshot-checkpoint.ts";
 export interface Partition {
   readonly id: number;
   state: PartitionState;
-  readonly sums: PartitionSums;
+  readonly sums: MerkleDigests;
   /** The damaged leaves, by their number. */
   readonly damaged: Map<number, Damage>;
   /** How often in a row leaves stayed damaged although all other owners could be asked. */
@@ -48,7 +48,7 @@ export async function loadPartitions(store: Store, saved: StoreState, layout: La
   const partitions: Partition[] = Array.from({ length: 2 ** layout.partitionBits }, (_, id) => ({
     id,
     state: emptyPartition(),
-    sums: new PartitionSums(leaves),
+    sums: new MerkleDigests(leaves),
     damaged: new Map(),
     failedHeals: 0,
     acks: new Map(),
@@ -61,12 +61,12 @@ export async function loadPartitions(store: Store, saved: StoreState, layout: La
   for (const { partition, peer, vector } of saved.acks) at(partition).acks.set(peer, VersionVector.decode(vector));
   for (const { partition, leaf, vector } of saved.damaged)
     at(partition).damaged.set(leaf, { vector: VersionVector.decode(vector), lack: null });
-  for (const { id, state } of partitions) Object.assign(state, readCopyMark(saved.settings, id));
+  for (const { id, state } of partitions) Object.assign(state, readSnapshotCheckpoint(saved.settings, id));
   for (const record of saved.awaiting) noteAwaited(at(record.partition).state, record);
   // What worked out anew is later needs none of the log's tail.
   for (const id of partitionsWithoutSums(saved)) at(id).sums.savedPos = saved.lastPos;
   for (const { partition, pos, body } of saved.sums) {
-    const sums = PartitionSums.decode(body, leaves);
+    const sums = MerkleDigests.decode(body, leaves);
     sums.savedPos = pos;
     partitions[partition] = { ...at(partition), sums };
   }

@@ -8,7 +8,7 @@ import type { Commit } from "../../storage/store.ts";
 const nameOf = (partition: number): string => `copy/${partition}`;
 
 /** What the next start must know of a copy that is being adopted: its vector, and the leaves that are done. */
-export function copyMark(partition: number, { ahead }: PartitionState): Commit["settings"][number] {
+export function snapshotCheckpoint(partition: number, { ahead }: PartitionState): Commit["settings"][number] {
   const [vector] = ahead?.values() ?? [];
   if (!ahead || !vector) return { name: nameOf(partition), value: "" };
   const out = new Writer();
@@ -18,7 +18,10 @@ export function copyMark(partition: number, { ahead }: PartitionState): Commit["
   return { name: nameOf(partition), value: toBase64Url(out.finish()) };
 }
 
-export function readCopyMark(settings: ReadonlyMap<string, string>, partition: number): Pick<PartitionState, "ahead"> {
+export function readSnapshotCheckpoint(
+  settings: ReadonlyMap<string, string>,
+  partition: number,
+): Pick<PartitionState, "ahead"> {
   const mark = settings.get(nameOf(partition));
   if (!mark) return {};
   const input = new Reader(fromBase64Url(mark));

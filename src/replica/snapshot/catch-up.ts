@@ -3,14 +3,14 @@ import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { AnsweredError, LinkError } from "../../runtime/transport/link.ts";
 import { DiskFullError, StoreFailedError } from "../../storage/store.ts";
-import type { Repair, RepairOptions } from "../repair/merkle-repair.ts";
+import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
 import type { BulkSource } from "../sync/host.ts";
-import { Pauses } from "../types/backoff.ts";
+import { Backoff } from "../types/backoff.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { CatchUpStatus } from "../types/status.ts";
-import { ignorePassing, isPassing } from "../types/transient-errors.ts";
-import { Fetching } from "./fetch.ts";
-import { Adopting } from "./install.ts";
+import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
+import { SnapshotFetcher } from "./fetch.ts";
+import { SnapshotInstaller } from "./install.ts";
 
 // Schedules snapshot transfers for partitions in which this node is behind its peers' truncated logs.
 
@@ -20,8 +20,8 @@ const PAUSE_MS = { firstMs: 500, maxMs: 30_000 };
 /** For this long, what an earlier run fetched is kept though nobody has asked for it again. */
 const FORGET_MS = 10 * 60_000;
 
-export interface CatchUpOptions extends RepairOptions {
-  readonly owners: RepairOptions["owners"] & Pick<ReplicaSet, "keys">;
+export interface CatchUpOptions extends MerkleRepairOptions {
+  readonly owners: MerkleRepairOptions["owners"] & Pick<ReplicaSet, "keys">;
   /** The peers, in the order in which to ask them. */
   readonly nearestFirst: () => readonly BulkSource[];
   /** Is this node near? Nodes further away are asked only for what no near node can give. */
@@ -40,12 +40,12 @@ interface Wanted {
  *  waits for another one that can't be had. */
 export class CatchUp {
   readonly #o: CatchUpOptions;
-  readonly #repair: Repair;
-  readonly #adopting: Adopting;
+  readonly #repair: MerkleRepair;
+  readonly #installer: SnapshotInstaller;
   readonly #wanted = new Map<number, Wanted>();
   readonly #busy = new Set<NodeId>();
   /** What pauses: a peer that can't be reached, one partition of a peer that can't give it, or a partition that this node can't take. */
-  readonly #pauses: Pauses<string>;
+  readonly #backoff: Backoff<string>;
   readonly #leaves: number;
   #timer: Timer | null = null;
   #tidying: Timer | null = null;
@@ -55,11 +55,11 @@ export class CatchUp {
   /** When something last came (monotonic ms). */
   copiedAtMs: number | null = null;
 
-  constructor(options: CatchUpOptions, repair: Repair) {
+  constructor(options: CatchUpOptions, repair: MerkleRepair) {
     this.#o = options;
     this.#repair = repair;
-    this.#adopting = new Adopting(options, repair);
-    this.#pauses = new Pauses(options.env, PAUSE_MS);
+    this.#installer = new SnapshotInstaller(options, repair);
+    this.#backoff = new Backoff(options.env, PAUSE_MS);
     this.#leaves = 2 ** options.layout.leafBits;
   }
 
@@ -67,7 +67,7 @@ export class CatchUp {
   start(): void {
     for (const { id, state } of this.#o.partitions) if (state.ahead) this.#want(id);
     this.#tidying = this.#o.env.timers.after(FORGET_MS, () => {
-      if (this.#wanted.size === 0) void this.#o.store.staging.clear().catch(ignorePassing);
+      if (this.#wanted.size === 0) void this.#o.store.staging.clear().catch(ignoreTransient);
     });
     this.#pump();
   }
@@ -81,14 +81,14 @@ export class CatchUp {
   /** To be called when a peer's log begins above what is here of a partition. The peer tells that again in each round. */
   offer(node: NodeId, partition: number, floor: VersionVector): void {
     this.#want(partition).floors.set(node, floor);
-    this.#pauses.succeeded(node); // it can be reached
+    this.#backoff.succeeded(node); // it can be reached
     this.#pump();
   }
 
   /** To be called when the node is no owner any more. */
   forget(node: NodeId): void {
     for (const { floors } of this.#wanted.values()) floors.delete(node);
-    this.#pauses.forget((what) => what === node || what.startsWith(`${node},`));
+    this.#backoff.forget((what) => what === node || what.startsWith(`${node},`));
   }
 
   #want(partition: number): Wanted {
@@ -132,8 +132,8 @@ export class CatchUp {
     const { partition, floors } = wanted;
     if (this.#o.owners.keys.areLacking) return null;
     const { state } = this.#o.pipeline.partition(partition);
-    if (this.#pauses.leftMs(named(partition)) > 0) return null;
-    if (state.ahead) return () => this.#adopting.resume(partition);
+    if (this.#backoff.leftMs(named(partition)) > 0) return null;
+    if (state.ahead) return () => this.#installer.resume(partition);
     for (const [node, floor] of floors) if (!wantsCopy(state, floor)) floors.delete(node);
     if (floors.size === 0) return () => this.#end(wanted);
     const peer = this.#peerFor(wanted, nearestFirst);
@@ -143,7 +143,7 @@ export class CatchUp {
   #peerFor({ partition, floors }: Wanted, nearestFirst: readonly BulkSource[]): BulkSource | null {
     const able = nearestFirst.filter(
       ({ node }) =>
-        floors.has(node) && this.#pauses.leftMs(node) === 0 && this.#pauses.leftMs(ofPeer(node, partition)) === 0,
+        floors.has(node) && this.#backoff.leftMs(node) === 0 && this.#backoff.leftMs(ofPeer(node, partition)) === 0,
     );
     const near = able.filter(({ node }) => this.#o.isNear(node));
     return (near.length > 0 ? near : able).find(({ node }) => !this.#busy.has(node)) ?? null;
@@ -153,7 +153,7 @@ export class CatchUp {
     wanted.isRunning = true;
     try {
       await work();
-      this.#pauses.succeeded(named(wanted.partition));
+      this.#backoff.succeeded(named(wanted.partition));
     } catch (error) {
       this.#waits(named(wanted.partition), error);
     } finally {
@@ -176,7 +176,7 @@ export class CatchUp {
         this.copiedAtMs = this.#o.env.clock.monotonicMs();
       },
     };
-    const fetched = await new Fetching(this.#o, this.#repair, peer, partition, progress)
+    const fetched = await new SnapshotFetcher(this.#o, this.#repair, peer, partition, progress)
       .run()
       .catch((error: unknown) => {
         // What is wrong here is no fault of the peer's.
@@ -191,9 +191,9 @@ export class CatchUp {
     // If that was not enough (its disk went back, say), the next round tells so.
     wanted.floors.delete(node);
     if (fetched === null) return;
-    this.#pauses.succeeded(node);
-    this.#pauses.succeeded(ofPeer(node, partition));
-    if (await this.#adopting.begin(partition, fetched))
+    this.#backoff.succeeded(node);
+    this.#backoff.succeeded(ofPeer(node, partition));
+    if (await this.#installer.begin(partition, fetched))
       this.#o.env.log.info("catch-up.adopted", { partition, from: node, unsentLeaves: fetched.unsent.length });
   }
 
@@ -201,14 +201,14 @@ export class CatchUp {
     await this.#o.store.staging.drop(partition);
     if (floors.size > 0) return; // asked for again meanwhile
     this.#wanted.delete(partition);
-    this.#pauses.forget((what) => what.endsWith(named(partition)));
+    this.#backoff.forget((what) => what.endsWith(named(partition)));
   }
 
   /** Logs why something failed, and tries again later. An error that nobody foresaw stops the node (I13). */
   #waits(what: string, error: unknown): void {
-    if (!isPassing(error)) throw error;
-    const isNew = this.#pauses.waiting(what)?.reason !== error.message;
-    const { reason, sinceMs } = this.#pauses.failed(what, error.message);
+    if (!isTransient(error)) throw error;
+    const isNew = this.#backoff.waiting(what)?.reason !== error.message;
+    const { reason, sinceMs } = this.#backoff.failed(what, error.message);
     this.#o.env.log[isNew ? "warn" : "debug"]("catch-up.waits", { for: what, reason, sinceMs });
   }
 
@@ -227,7 +227,9 @@ export class CatchUp {
       receivedBytes: bytes,
       sinceMs,
       leftMs: leavesCame > 0 ? Math.round((tookMs / leavesCame) * leavesLeft) : null,
-      waiting: this.#pauses.all().map(([what, pause]) => ({ for: what, reason: pause.reason, sinceMs: pause.sinceMs })),
+      waiting: this.#backoff
+        .all()
+        .map(([what, pause]) => ({ for: what, reason: pause.reason, sinceMs: pause.sinceMs })),
     };
   }
 }

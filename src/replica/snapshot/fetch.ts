@@ -2,11 +2,11 @@ import { addDigest, readSum, VersionVector, wantsCopy } from "../../../crdt/inde
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes, EMPTY_BYTES, equalBytes } from "../../core/kernel/bytes.ts";
 import type { StagedLeaf } from "../../storage/store.ts";
-import type { Repair, RepairOptions } from "../repair/merkle-repair.ts";
+import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { BulkSource } from "../sync/host.ts";
 import type { WireRow } from "../sync/messages.ts";
-import { CopyReader } from "../sync/snapshot-reader.ts";
+import { SnapshotReader } from "../sync/snapshot-reader.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { SUM_BYTES, sumAt, UNKNOWN_SUM } from "./server.ts";
 import { encodeRows } from "./staged-rows.ts";
@@ -16,7 +16,7 @@ import { encodeRows } from "./staged-rows.ts";
 const ROWS_TIMEOUT_MS = 30_000;
 
 /** A partition as a peer has it at one vector. Leaves that are not staged are here already. */
-export interface Fetched {
+export interface FetchedSnapshot {
   readonly vector: VersionVector;
   readonly floor: VersionVector;
   /** This node's vector when the peer was asked. `unsent` has the leaves that were alike then. */
@@ -27,7 +27,7 @@ export interface Fetched {
 }
 
 /** Called while a fetch goes on. */
-export interface Progress {
+export interface FetchProgress {
   /** This many leaves are here as the peer has them. */
   leaves(done: number): void;
   received(bytes: number): void;
@@ -35,15 +35,21 @@ export interface Progress {
 
 /** Brings to the disk what a peer has of a partition and this node lacks. What an earlier try left there needn't come again, whoever
  *  sent it: leaves are told apart by their inventories. */
-export class Fetching {
-  readonly #o: RepairOptions;
-  readonly #repair: Repair;
+export class SnapshotFetcher {
+  readonly #o: MerkleRepairOptions;
+  readonly #repair: MerkleRepair;
   readonly #peer: BulkSource;
   readonly #p: Partition;
-  readonly #progress: Progress;
+  readonly #progress: FetchProgress;
   readonly #leaves: readonly number[];
 
-  constructor(options: RepairOptions, repair: Repair, peer: BulkSource, partition: number, progress: Progress) {
+  constructor(
+    options: MerkleRepairOptions,
+    repair: MerkleRepair,
+    peer: BulkSource,
+    partition: number,
+    progress: FetchProgress,
+  ) {
     this.#o = options;
     this.#repair = repair;
     this.#peer = peer;
@@ -53,14 +59,14 @@ export class Fetching {
   }
 
   /** Returns null if the log of some peer was faster. Rejects with LinkError, InputError, Unavailable, DamagedError or DiskFullError. */
-  async run(): Promise<Fetched | null> {
+  async run(): Promise<FetchedSnapshot | null> {
     for (let sent = 0; ; ) {
       const link = await this.#peer.bulk();
       const { askedAt, mine } = await this.#o.pipeline.alone(async () => this.#mine());
       // Leaves that change faster than they come would be sent for ever: then all at one vector, however much it is.
       const whole = sent > 2 * this.#leaves.length;
       const asked = { known: await this.#withStaged(mine), vector: askedAt.encode(), whole };
-      const copy = await CopyReader.open(link, this.#o, { partition: this.#p.id, ...asked });
+      const copy = await SnapshotReader.open(link, this.#o, { partition: this.#p.id, ...asked });
       const { leaves = this.#leaves, staged = [], more = 0 } = copy.opened;
       const floor = VersionVector.decode(copy.opened.floor);
       if (!wantsCopy(this.#p.state, floor)) {
@@ -97,7 +103,7 @@ export class Fetching {
   }
 
   /** Rows come in the order of leaves. */
-  async #stage(copy: CopyReader, leaves: readonly number[], more: number): Promise<void> {
+  async #stage(copy: SnapshotReader, leaves: readonly number[], more: number): Promise<void> {
     const expected = new Map(leaves.map((leaf, i) => [leaf, copy.opened.sums && sumAt(copy.opened.sums, i)]));
     const toCome = [...leaves];
     let rows: WireRow[] = [];

@@ -23,9 +23,9 @@ interface Options {
 /** Knows in which leaves requests were taken that a peer doesn't know yet. The rows of such a leaf may be the same on both nodes,
  *  because what a request wrote may be gone again. This is worked out from the receipts when copies are served, and then kept up to date
  *  from the log. */
-export class TakenLeaves {
+export class IdempotentLeaves {
   readonly #o: Options;
-  #known: Promise<Known> | null = null;
+  #known: Promise<ReceiptLeaves> | null = null;
   #usedMs = 0;
 
   constructor(options: Options) {
@@ -33,7 +33,7 @@ export class TakenLeaves {
   }
 
   /** What is known as of now. To be asked again right before a copy begins, which is quick then. */
-  async refresh(): Promise<Known> {
+  async refresh(): Promise<ReceiptLeaves> {
     const nowMs = this.#o.env.clock.monotonicMs();
     if (nowMs - this.#usedMs > KEPT_MS) this.#known = null;
     this.#usedMs = nowMs;
@@ -43,9 +43,9 @@ export class TakenLeaves {
     return known;
   }
 
-  async #read(): Promise<Known> {
+  async #read(): Promise<ReceiptLeaves> {
     const { store, pipeline } = this.#o;
-    const known = new Known(pipeline.tail.lastPos);
+    const known = new ReceiptLeaves(pipeline.tail.lastPos);
     for (const bucket of receiptBuckets)
       for (let after: string | undefined; ; ) {
         const rows = await store.scanKeys({ bucket, prefix: "", ...PAGE, ...(after !== undefined && { after }) });
@@ -58,7 +58,7 @@ export class TakenLeaves {
     return known;
   }
 
-  async #follow(known: Known): Promise<void> {
+  async #follow(known: ReceiptLeaves): Promise<void> {
     const { store, pipeline } = this.#o;
     while (known.upToPos < pipeline.tail.lastPos) {
       const records = await store.readLog(known.upToPos, LOG_RECORDS, PAGE.maxBytes);
@@ -79,7 +79,7 @@ export class TakenLeaves {
   }
 }
 
-export class Known {
+export class ReceiptLeaves {
   upToPos: number;
   readonly #last = new Map<number, Map<ActorId, number>>();
 

@@ -13,14 +13,14 @@ import {
 } from "../../../crdt/index.ts";
 import { equalBytes } from "../../core/kernel/bytes.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type GarbledRow, takeBeside } from "../repair/aux-row-sync.ts";
-import type { Repair, RepairOptions, StoredState } from "../repair/merkle-repair.ts";
+import { type GarbledRow, syncAuxRows } from "../repair/aux-row-sync.ts";
+import type { MerkleRepair, MerkleRepairOptions, StoredState } from "../repair/merkle-repair.ts";
 import { resum } from "../repair/merkle-repair.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { copyMark } from "../rows/snapshot-checkpoint.ts";
+import { snapshotCheckpoint } from "../rows/snapshot-checkpoint.ts";
 import type { WireRow } from "../sync/messages.ts";
 import { Removals } from "../write/removals.ts";
-import type { Fetched } from "./fetch.ts";
+import type { FetchedSnapshot } from "./fetch.ts";
 import { decodeRows } from "./staged-rows.ts";
 
 // Installs a staged snapshot of a partition by merging it, without stopping the replica.
@@ -39,18 +39,18 @@ interface Plan {
 
 /** Makes a partition what its copy on the disk says, leaf by leaf, while reads and writes go on. Once begun, this node finishes it,
  *  whatever becomes of the peer. After a restart it goes on. */
-export class Adopting {
-  readonly #o: RepairOptions;
-  readonly #repair: Repair;
+export class SnapshotInstaller {
+  readonly #o: MerkleRepairOptions;
+  readonly #repair: MerkleRepair;
 
-  constructor(options: RepairOptions, repair: Repair) {
+  constructor(options: MerkleRepairOptions, repair: MerkleRepair) {
     this.#o = options;
     this.#repair = repair;
   }
 
   /** Returns false if the copy came too late (the log reaches far enough by now), or is no longer whole. Rejects with Unavailable if
    *  there is no room: `resume` goes on with what has begun. */
-  async begin(partition: number, fetched: Fetched): Promise<boolean> {
+  async begin(partition: number, fetched: FetchedSnapshot): Promise<boolean> {
     const { pipeline } = this.#o;
     const p = pipeline.partition(partition);
     const plan = this.#planOf(p, fetched.vector);
@@ -94,7 +94,7 @@ export class Adopting {
   }
 
   /** The leaves that the peer did not send. Nearly all are as they were. */
-  async #unsent(p: Partition, { unsent, askedAt, sums }: Fetched): Promise<Map<number, Copied>> {
+  async #unsent(p: Partition, { unsent, askedAt, sums }: FetchedSnapshot): Promise<Map<number, Copied>> {
     const chosen = new Map<number, Copied>(unsent.map((leaf) => [leaf, "alike"]));
     const changed = unsent.filter((leaf) => !equalBytes(p.sums.inventoryOf(leaf), sums(leaf)));
     for (const leaf of changed) {
@@ -154,7 +154,7 @@ export class Adopting {
       p.sums.add(place.leaf, digestChange, inventoryChange, Number(row.cells.size > 0) - Number(before.cells.size > 0));
     }
     for (const leaf of heals) resum(p, leaf, batch.rows.values());
-    await takeBeside(this.#o, batch, beside, garbled);
+    await syncAuxRows(this.#o, batch, beside, garbled);
     const lost = [...chosen].filter(([, copied]) => copied === "lost").map(([leaf]) => leaf);
     const floors = state.floor
       .missingFrom(p.state.floor)
@@ -164,7 +164,7 @@ export class Adopting {
       leaf,
       vector: lost.includes(leaf) ? stateOfLeaf(state, leaf).vector.encode() : null,
     }));
-    const settings = [copyMark(p.id, state)];
+    const settings = [snapshotCheckpoint(p.id, state)];
     await pipeline.adopt(batch, { floors, sums: pipeline.sumsToSave([p]), damaged, settings }, undo);
     beside.length = 0;
     for (const leaf of chosen.keys()) left.delete(leaf);

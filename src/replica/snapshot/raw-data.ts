@@ -2,9 +2,9 @@ import { addDigest, decodeRow, leafOf, partitionOf, slotsOf, type VersionVector 
 import { present } from "../../core/kernel/assert.ts";
 import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
 import { DamagedError, type Store, type StoreCopy, type StoredRow } from "../../storage/store.ts";
-import type { Repair, RepairOptions } from "../repair/merkle-repair.ts";
-import { isBeside } from "../rows/aux-rows.ts";
-import { PartitionSums } from "../rows/merkle-digests.ts";
+import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
+import { isAuxRow } from "../rows/aux-rows.ts";
+import { MerkleDigests } from "../rows/merkle-digests.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { Unavailable } from "../types/unavailable.ts";
 
@@ -18,7 +18,7 @@ const FREE_SHARE = 0.15;
 const FREE_BYTES = 1024 * MIB;
 
 /** A partition as of one commit. */
-export interface StoredMoment {
+export interface RawSnapshot {
   readonly vector: VersionVector;
   /** The log has all entries between this vector and the other one. */
   readonly floor: VersionVector;
@@ -27,8 +27,8 @@ export interface StoredMoment {
   readonly digest: string | null;
 }
 
-export interface StoredOptions extends Pick<RepairOptions, "pipeline" | "partitions" | "layout"> {
-  readonly repair: Pick<Repair, "scrub" | "inventoryOf">;
+export interface StoredOptions extends Pick<MerkleRepairOptions, "pipeline" | "partitions" | "layout"> {
+  readonly repair: Pick<MerkleRepair, "scrub" | "inventoryOf">;
   /** The store below the one that opens encrypted buckets. */
   readonly store: Store;
   /** Returns what can be read of a row's body without a key. */
@@ -36,7 +36,7 @@ export interface StoredOptions extends Pick<RepairOptions, "pipeline" | "partiti
 }
 
 /** The data of this node as it lies on disk, so that encrypted buckets stay encrypted. For backups. */
-export class StoredData {
+export class RawData {
   readonly #o: StoredOptions;
 
   constructor(options: StoredOptions) {
@@ -48,7 +48,7 @@ export class StoredData {
   }
 
   /** All partitions as of one commit. */
-  moment(): Promise<readonly StoredMoment[]> {
+  moment(): Promise<readonly RawSnapshot[]> {
     return this.#o.pipeline.alone(async () =>
       this.#o.partitions.map(({ state, sums }) => ({
         vector: state.vector.copy(),
@@ -61,7 +61,7 @@ export class StoredData {
 
   /** Copies the rows of these partitions, or of the first ones if that is enough for one copy. Rejects with Unavailable while a partition
    *  is damaged or incomplete, and if the disk has no room for a copy. */
-  async copy(partitions: readonly number[]): Promise<StoredRows> {
+  async copy(partitions: readonly number[]): Promise<RawRows> {
     const { pipeline, layout, store } = this.#o;
     const chosen = partitions.slice(0, await this.#fitting()).map((id) => pipeline.partition(id));
     // The copy is of the last commit, and no other may come between it and the vectors.
@@ -75,7 +75,7 @@ export class StoredData {
       return { opening, begun: chosen.map(momentOf) };
     });
     try {
-      return new StoredRows(this.#o, await opening, begun);
+      return new RawRows(this.#o, await opening, begun);
     } catch (error) {
       if (!(error instanceof DamagedError)) throw error;
       for (const { id } of chosen) await this.#o.repair.scrub(id);
@@ -102,16 +102,16 @@ interface CopiedPartition {
   readonly vector: VersionVector;
   /** What its rows must add up to. */
   readonly inventories: Uint8Array;
-  readonly found: PartitionSums;
+  readonly found: MerkleDigests;
 }
 
 function momentOf({ id, state, sums }: Partition): CopiedPartition {
-  const found = new PartitionSums(sums.recordCounts.length);
+  const found = new MerkleDigests(sums.recordCounts.length);
   return { id, vector: state.vector.copy(), inventories: sums.allInventories(), found };
 }
 
 /** Rows as they are stored, of several partitions as of one commit. */
-export class StoredRows {
+export class RawRows {
   readonly #o: StoredOptions;
   readonly #copy: StoreCopy;
   readonly #partitions: ReadonlyMap<number, CopiedPartition>;
@@ -137,7 +137,7 @@ export class StoredRows {
     }
     const rows = await this.#copy.read(this.#read, maxBytes);
     this.#read += rows.length;
-    for (const row of rows) if (!isBeside(row)) this.#count(row);
+    for (const row of rows) if (!isAuxRow(row)) this.#count(row);
     return rows;
   }
 

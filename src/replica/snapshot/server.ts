@@ -4,10 +4,10 @@ import { concatBytes, equalBytes } from "../../core/kernel/bytes.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
 import { DamagedError, type StoreCopy, type StoredRow } from "../../storage/store.ts";
-import type { Repair, RepairOptions } from "../repair/merkle-repair.ts";
+import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
 import type { CopiedRows, CopyOpen, CopyOpened, CopyRead } from "../sync/messages.ts";
 import { Unavailable } from "../types/unavailable.ts";
-import { TakenLeaves } from "./idempotent-leaves.ts";
+import { IdempotentLeaves } from "./idempotent-leaves.ts";
 
 // The serving side of snapshot transfer, for peers that the log can't bring up to date.
 
@@ -35,20 +35,20 @@ interface OpenCopy {
 
 /** Serves copies of partitions to peers, each at one vector (docs/internals/design.md, Rows). Leaves that both nodes have alike are left out,
  *  and rows that are too large for an answer are sent in pieces. Writes go on meanwhile. */
-export class CopyServer {
-  readonly #o: RepairOptions;
-  readonly #repair: Repair;
-  readonly #taken: TakenLeaves;
+export class SnapshotServer {
+  readonly #o: MerkleRepairOptions;
+  readonly #repair: MerkleRepair;
+  readonly #taken: IdempotentLeaves;
   readonly #copies = new Map<number, OpenCopy>();
   #opening = 0;
   #nextId = 1;
   /** How often a peer was sent to another owner, or away for a while. */
   refused = 0;
 
-  constructor(options: RepairOptions, repair: Repair) {
+  constructor(options: MerkleRepairOptions, repair: MerkleRepair) {
     this.#o = options;
     this.#repair = repair;
-    this.#taken = new TakenLeaves(options);
+    this.#taken = new IdempotentLeaves(options);
   }
 
   /** The number of copies that peers fetch now. */

@@ -8,7 +8,7 @@ const HAND_OVER_MS = 10_000;
 const POLL_MS = 100;
 
 /** Hands over what was being written when the node left, before the node stops. */
-export async function handOver(env: Env, replica: Replica, why: string): Promise<string> {
+export async function finalHandoff(env: Env, replica: Replica, why: string): Promise<string> {
   env.log.warn("node.gone", { why });
   replica.owners.notServing ??= `${why}: use another node`;
   const untilMs = env.clock.monotonicMs() + HAND_OVER_MS;

@@ -5,9 +5,9 @@ import { parseBody } from "../../runtime/transport/frames.ts";
 import { AnsweredError, LinkError } from "../../runtime/transport/link.ts";
 import type { Replica } from "../replica.ts";
 import { CHECK_CHARS, CHECKS_MAX, conditionBody } from "../sync/messages.ts";
-import type { OutgoingPeer } from "../sync/outbound-peer.ts";
-import type { Condition, Told } from "../types/status.ts";
-import { LastHour } from "./load-history.ts";
+import type { OutboundPeer } from "../sync/outbound-peer.ts";
+import type { HealthReport, ReceivedHealthReport } from "../types/status.ts";
+import { LoadHistory } from "./load-history.ts";
 
 // The periodic exchange of health reports, so that any node can show the state of the whole cluster.
 
@@ -25,27 +25,27 @@ export const FRESH_PEERS_MAX = 8;
 
 /** What the nodes report to each other about themselves, so that each can say what is wrong on any. Reports are small, limited, and say
  *  how old they are. Each question holds a report of the node that asks, so one question serves both. */
-export class Conditions {
+export class HealthReports {
   readonly #env: Env;
   readonly #replica: Replica;
-  readonly #ownNow: () => Condition;
-  readonly #told = new Map<string, Told>();
-  readonly lastHour: LastHour;
+  readonly #ownNow: () => HealthReport;
+  readonly #told = new Map<string, ReceivedHealthReport>();
+  readonly lastHour: LoadHistory;
   readonly #deafUntilMs = new Map<NodeId, number>();
   /** By peer: has it said that it is ready, since it was linked? The process before may have had more data. */
   readonly #saidReady = new Map<string, boolean>();
   /** Called with each report that comes, and the node that sent it. */
-  onTold: (node: string, condition: Condition) => void = () => {};
-  #made: { readonly condition: Condition; readonly isReady: boolean; readonly untilMs: number } | null = null;
+  onTold: (node: string, condition: HealthReport) => void = () => {};
+  #made: { readonly condition: HealthReport; readonly isReady: boolean; readonly untilMs: number } | null = null;
   #timer: Timer | null = null;
   #readyTimer: Timer | null = null;
 
-  constructor(env: Env, replica: Replica, ownNow: () => Condition) {
+  constructor(env: Env, replica: Replica, ownNow: () => HealthReport) {
     this.#env = env;
     this.#replica = replica;
     this.#ownNow = ownNow;
-    this.lastHour = new LastHour(env.clock);
-    replica.door.answerTo("condition", async (body, { node }) => {
+    this.lastHour = new LoadHistory(env.clock);
+    replica.peerListener.answerTo("condition", async (body, { node }) => {
       this.#keep(node, body);
       return this.#own();
     });
@@ -58,8 +58,8 @@ export class Conditions {
   }
 
   start(): void {
-    const { door, readiness } = this.#replica;
-    this.#timer = this.#env.timers.after(TELL_EVERY * door.heartbeatMs, () => {
+    const { peerListener, readiness } = this.#replica;
+    this.#timer = this.#env.timers.after(TELL_EVERY * peerListener.heartbeatMs, () => {
       this.lastHour.note(this.#replica.node, this.#ownNow());
       for (const peer of readiness.peers()) if (peer.isUp) void this.#exchange(peer);
       this.start();
@@ -68,8 +68,8 @@ export class Conditions {
 
   /** Others may wait until this node is ready, so they hear of it at once. */
   tellWhenReady(): void {
-    const { door, readiness } = this.#replica;
-    this.#readyTimer = this.#env.timers.after(door.heartbeatMs / 2, () => {
+    const { peerListener, readiness } = this.#replica;
+    this.#readyTimer = this.#env.timers.after(peerListener.heartbeatMs / 2, () => {
       if (!readiness.check().ready) this.tellWhenReady();
       else for (const peer of readiness.peers()) if (peer.isUp) void this.#exchange(peer);
     });
@@ -81,7 +81,7 @@ export class Conditions {
   }
 
   /** The last report of each node. */
-  get told(): ReadonlyMap<string, Told> {
+  get told(): ReadonlyMap<string, ReceivedHealthReport> {
     return this.#told;
   }
 
@@ -90,7 +90,7 @@ export class Conditions {
     return this.#saidReady.get(node) ?? this.#deafUntilMs.has(node);
   }
 
-  async #exchange(peer: OutgoingPeer): Promise<void> {
+  async #exchange(peer: OutboundPeer): Promise<void> {
     const { clock } = this.#env;
     if ((this.#deafUntilMs.get(peer.node) ?? 0) > clock.monotonicMs()) return;
     try {
@@ -102,17 +102,17 @@ export class Conditions {
     }
   }
 
-  #own(): Condition {
-    const { door, readiness, owners } = this.#replica;
+  #own(): HealthReport {
+    const { peerListener, readiness, owners } = this.#replica;
     if (owners.others.length <= FRESH_PEERS_MAX) return this.#make();
     // Others decide by `ready` whether their copies are whole, so a change of it is told at once.
     const [nowMs, isReady] = [this.#env.clock.monotonicMs(), readiness.check().ready];
     if (!this.#made || nowMs >= this.#made.untilMs || this.#made.isReady !== isReady)
-      this.#made = { condition: this.#make(), isReady, untilMs: nowMs + door.heartbeatMs };
+      this.#made = { condition: this.#make(), isReady, untilMs: nowMs + peerListener.heartbeatMs };
     return this.#made.condition;
   }
 
-  #make(): Condition {
+  #make(): HealthReport {
     const { checks, ...rest } = this.#ownNow();
     const cut = (text: string): string => text.slice(0, CHECK_CHARS);
     return { ...rest, checks: checks.slice(0, CHECKS_MAX).map(({ name, detail }) => ({ name, detail: cut(detail) })) };

@@ -1,5 +1,5 @@
 import type { Clock } from "../../runtime/env/env.ts";
-import type { Condition, HourView, Load, LoadFigure } from "../types/status.ts";
+import type { HealthReport, Load, LoadFigure, LoadHistoryView } from "../types/status.ts";
 
 // A short in-memory time series of each node's load, so that charts need no monitoring system.
 
@@ -22,7 +22,7 @@ const WORSE: Readonly<Record<LoadFigure, (a: number, b: number) => number>> = {
 const FIGURES = Object.keys(WORSE) as LoadFigure[];
 
 /** What nodes reported about their load during the last hour, in steps of STEP_MS. It is lost when this node stops. */
-export class LastHour {
+export class LoadHistory {
   readonly #clock: Clock;
   /** By node and number of the step. */
   readonly #points = new Map<string, Map<number, Point>>();
@@ -31,7 +31,7 @@ export class LastHour {
     this.#clock = clock;
   }
 
-  note(node: string, { load, behindEntries }: Pick<Condition, "load" | "behindEntries">): void {
+  note(node: string, { load, behindEntries }: Pick<HealthReport, "load" | "behindEntries">): void {
     const step = this.#step();
     const points = this.#points.get(node) ?? new Map<number, Point>();
     const point = { ...NOTHING, ...load, behindEntries };
@@ -43,7 +43,7 @@ export class LastHour {
     if (silent !== undefined && this.#points.size > NODES_MAX) this.#points.delete(silent);
   }
 
-  view(): HourView {
+  view(): LoadHistoryView {
     const step = this.#step();
     const untilMs = this.#clock.wallMs() + (step + 1) * STEP_MS - this.#clock.monotonicMs();
     const steps = Array.from({ length: STEPS }, (_, i) => step - STEPS + 1 + i);

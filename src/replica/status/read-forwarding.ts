@@ -15,7 +15,7 @@ const LEVEL_MS = 500;
 const TIMEOUT_MS = 5_000;
 
 /** Sends reads that this node can't answer to a node that is ready. A read goes one hop, never two. */
-export class Forwarding {
+export class ReadForwarder {
   readonly #replica: Replica;
   readonly #answerHere: (request: ReadRequest) => Promise<BufferedResponse>;
 
@@ -23,11 +23,11 @@ export class Forwarding {
   constructor(replica: Replica, answerHere: (request: ReadRequest) => Promise<BufferedResponse>) {
     this.#replica = replica;
     this.#answerHere = answerHere;
-    replica.door.answerTo("read-http", (body) => this.#answer(body));
+    replica.peerListener.answerTo("read-http", (body) => this.#answer(body));
   }
 
   /** Asks any ready node, or a certain one. */
-  asOthers(): { readonly read: Forwarding["ask"]; readonly askNode: Forwarding["askNode"] } {
+  asOthers(): { readonly read: ReadForwarder["ask"]; readonly askNode: ReadForwarder["askNode"] } {
     return { read: (request) => this.ask(request), askNode: (...asked) => this.askNode(...asked) };
   }
 

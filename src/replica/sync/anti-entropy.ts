@@ -12,7 +12,7 @@ import { rangeReply } from "./messages.ts";
 const REQUEST_TIMEOUT_MS = 15_000;
 
 /** Asks one peer for what its log has and this node lacks. */
-export class Pulling {
+export class AntiEntropy {
   readonly #host: PeerHost;
   readonly #peer: NodeId;
   readonly #link: () => Link | null;

@@ -1,7 +1,7 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
-import { Pauses, type Waiting } from "../types/backoff.ts";
+import { Backoff, type BackoffState } from "../types/backoff.ts";
 
 // A separate connection for bulk transfers, with exponential backoff, so that they don't delay pushes.
 
@@ -15,7 +15,7 @@ const STEADY_MS = 10_000;
 export class BulkLink {
   readonly #env: Env;
   readonly #open: () => Promise<Link>;
-  readonly #pauses: Pauses<"link">;
+  readonly #backoff: Backoff<"link">;
   #opening: Promise<Link> | null = null;
   #link: Link | null = null;
   #openedMs = 0;
@@ -24,20 +24,20 @@ export class BulkLink {
   constructor(env: Env, open: () => Promise<Link>) {
     this.#env = env;
     this.#open = open;
-    this.#pauses = new Pauses(env, PAUSE_MS);
+    this.#backoff = new Backoff(env, PAUSE_MS);
   }
 
   /** Null while no problem is known. */
-  get waiting(): Waiting | null {
-    return this.#link ? null : this.#pauses.waiting("link");
+  get waiting(): BackoffState | null {
+    return this.#link ? null : this.#backoff.waiting("link");
   }
 
   /** Rejects with LinkError, also during a pause. */
   get(): Promise<Link> {
     if (this.#opening) return this.#opening;
-    const leftMs = this.#pauses.leftMs("link");
+    const leftMs = this.#backoff.leftMs("link");
     if (leftMs > 0) {
-      const reason = this.#pauses.waiting("link")?.reason;
+      const reason = this.#backoff.waiting("link")?.reason;
       return Promise.reject(
         new LinkError(`the connection for copies broke (${reason}); it is opened again in ${Math.ceil(leftMs)} ms`),
       );
@@ -60,14 +60,14 @@ export class BulkLink {
   /** To be called when a link that `open` gave has closed. */
   onClose(closed: Link, reason: string): void {
     if (closed !== this.#link) return;
-    if (this.#env.clock.monotonicMs() - this.#openedMs >= STEADY_MS) this.#pauses.succeeded("link");
+    if (this.#env.clock.monotonicMs() - this.#openedMs >= STEADY_MS) this.#backoff.succeeded("link");
     this.#broke(reason);
   }
 
   #broke(reason: string): void {
     this.#opening = null;
     this.#link = null;
-    this.#pauses.failed("link", reason);
+    this.#backoff.failed("link", reason);
   }
 
   /** Closes the link. If the link were only forgotten, it would live on, because its heartbeats are answered. The next call of `get`
@@ -76,7 +76,7 @@ export class BulkLink {
     const link = this.#link;
     this.#opening = null;
     this.#link = null;
-    this.#pauses.succeeded("link");
+    this.#backoff.succeeded("link");
     link?.close(reason);
   }
 }

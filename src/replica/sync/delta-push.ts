@@ -38,7 +38,7 @@ interface Push {
 /** Pushes this node's own entries to one peer. It keeps a position in the log, not a queue of entries, so a slow or dead peer costs
  *  nothing more than that. Each actor's entries are sent in order: an entry that the peer could not apply next is not sent, and
  *  anti-entropy finds it. */
-export class Outbox {
+export class DeltaPush {
   readonly #host: PeerHost;
   readonly #peer: Receiver & { readonly node: NodeId };
   #link: Link | null = null;
@@ -148,12 +148,12 @@ export class Outbox {
         bytes += record.body.length;
       }
       if (chosen.length === 0 || !this.#link) continue;
-      const { otherRegions, traces } = this.#host;
+      const { wanCompression, traces } = this.#host;
       const traced = traces?.pushing(this.#peer.node, chosen);
       const entries = chosen.map((record) => record.body);
       const plain = traced ? { entries, traces: traced.traces } : { entries };
-      const body = otherRegions.concerns(this.#peer, bytes)
-        ? await otherRegions.prepare(plain, this.#peer, "push")
+      const body = wanCompression.concerns(this.#peer, bytes)
+        ? await wanCompression.prepare(plain, this.#peer, "push")
         : plain;
       if (generation !== this.#generation) return traced?.end();
       this.#send(this.#link, { records: chosen, bytes, body, traced });

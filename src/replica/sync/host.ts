@@ -10,7 +10,7 @@ import type { Partition } from "../rows/partitions.ts";
 import type { PeerSync } from "../types/status.ts";
 import type { Traces } from "../types/traces.ts";
 import type { Received } from "../write/jobs.ts";
-import type { OtherRegions } from "./wan-compression.ts";
+import type { WanCompression } from "./wan-compression.ts";
 
 // The interface from the peer links to their replica, so that they don't depend on its parts.
 
@@ -32,7 +32,7 @@ export interface PeerHost {
   readonly partitions: readonly Partition[];
   readonly syncIntervalMs: number;
   readonly heartbeatMs: number;
-  readonly otherRegions: OtherRegions;
+  readonly wanCompression: WanCompression;
   partition(id: number): Partition;
   maySendTo(node: string): boolean;
   hello(traffic: "delta" | "bulk"): Hello;
@@ -58,7 +58,7 @@ export interface PeerHost {
   takeEntries(bodies: readonly Uint8Array[]): Promise<Received>;
   syncHost(): SyncHost;
   /** Does this node's copy count for reads at a level? */
-  readonly isLevelled: boolean;
+  readonly isCaughtUp: boolean;
   /** Called when this peer's log begins above what is here. */
   needsCopy(node: NodeId, partition: number, floor: VersionVector): void;
   compareLeaves(peer: BulkSource, partition: number, leaves: readonly number[]): Promise<void>;

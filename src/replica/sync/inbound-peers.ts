@@ -5,7 +5,7 @@ import { type Hello, parseBody } from "../../runtime/transport/frames.ts";
 import type { PeerService } from "../../runtime/transport/listener.ts";
 import type { PeerHint } from "../types/records.ts";
 import type { PeerHost } from "./host.ts";
-import type { CopiedRows, CopyOpen, CopyOpened, CopyRead, RowsAsked, RowsTold } from "./messages.ts";
+import type { CopiedRows, CopyOpen, CopyOpened, CopyRead, RowsRequest, RowsResponse } from "./messages.ts";
 import {
   copyCloseBody,
   copyOpenBody,
@@ -21,9 +21,9 @@ import type { Urgency } from "./wan-throttle.ts";
 // The server side of the replication protocol.
 
 /** What a replica answers to peers, in addition to what `PeerHost` gives. */
-export interface Answers {
+export interface PeerHandlers {
   sync(message: SyncMessage): SyncMessage;
-  rows(asked: RowsAsked): Promise<RowsTold>;
+  rows(asked: RowsRequest): Promise<RowsResponse>;
   copyOpen(asked: CopyOpen): Promise<CopyOpened>;
   copyRead(asked: CopyRead): Promise<CopiedRows>;
   copyClose(id: number): Promise<void>;
@@ -38,11 +38,11 @@ const RANGE_BYTES = 512 * 2 ** 10;
 const LARGE: Readonly<Record<string, Urgency>> = { range: "push", rows: "copy", "copy-read": "copy" };
 
 /** Answers what peers ask about this node's data. They ask over links that they opened. */
-export class IncomingPeers implements PeerService {
+export class InboundPeers implements PeerService {
   readonly #host: PeerHost;
-  readonly #answers: Answers;
+  readonly #answers: PeerHandlers;
 
-  constructor(host: PeerHost, answers: Answers) {
+  constructor(host: PeerHost, answers: PeerHandlers) {
     this.#host = host;
     this.#answers = answers;
   }
@@ -63,8 +63,8 @@ export class IncomingPeers implements PeerService {
         `${caller.node} doesn't hold this shard, and is outside the regions of its home`,
       );
     const answer = await this.#answer(op, body, caller);
-    const { otherRegions } = this.#host;
-    return urgency && otherRegions.concerns(caller) ? otherRegions.prepare(answer, caller, urgency) : answer;
+    const { wanCompression } = this.#host;
+    return urgency && wanCompression.concerns(caller) ? wanCompression.prepare(answer, caller, urgency) : answer;
   }
 
   async #answer(op: string, body: unknown, caller: Hello): Promise<unknown> {
@@ -102,7 +102,7 @@ export class IncomingPeers implements PeerService {
 
   #sync(body: unknown): SyncMessage & { readonly levelled?: boolean } {
     const answer = this.#answers.sync(parseBody(syncMessage, body));
-    return answer.kind === "vectors" ? { ...answer, levelled: this.#host.isLevelled } : answer;
+    return answer.kind === "vectors" ? { ...answer, levelled: this.#host.isCaughtUp } : answer;
   }
 
   /** Entries of one actor from a seq on, as many as one answer holds. Only committed entries are in the log (I1). */

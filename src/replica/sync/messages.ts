@@ -46,7 +46,7 @@ export const rowsBody = z.object({
   /** Damaged leaves are sent like sound ones, as far as their rows can be read. Earlier releases ignore this, and leave them out. */
   evenDamaged: z.boolean().optional(),
 });
-export type RowsAsked = z.infer<typeof rowsBody>;
+export type RowsRequest = z.infer<typeof rowsBody>;
 export const rowsReply = z.object({
   vector: bytes,
   /** Leaves whose rows add up and are all sent. The others are damaged, or have to be asked for again. */
@@ -55,7 +55,7 @@ export const rowsReply = z.object({
   large: z.array(count).max(1024).optional(),
 });
 
-export type RowsTold = z.infer<typeof rowsReply>;
+export type RowsResponse = z.infer<typeof rowsReply>;
 
 const leafList = z.array(count).max(65_536);
 
@@ -138,7 +138,7 @@ export const bucketKeyReply = z.object({
   /** Fingerprints of the keys with which the node could wrap the bucket's key. */
   wrapping: z.array(z.string().max(64)).max(64),
 });
-export type KeyTold = z.infer<typeof bucketKeyReply>;
+export type KeyResponse = z.infer<typeof bucketKeyReply>;
 
 const amount = z.string().regex(/^\d{1,39}$/);
 /** Asks the node to give the share `to` of a counter with bounds at least `least`, if it has that much, and `wished`, if that isn't too

@@ -11,13 +11,13 @@ import { type ClockExchange, type Link, LinkError } from "../../runtime/transpor
 import type { PeerHint } from "../types/records.ts";
 import type { GrayReason, PeerSync } from "../types/status.ts";
 import { Unavailable } from "../types/unavailable.ts";
-import { Pulling } from "./anti-entropy.ts";
+import { AntiEntropy } from "./anti-entropy.ts";
 import { BulkLink } from "./bulk-link.ts";
-import { Outbox } from "./delta-push.ts";
+import { DeltaPush } from "./delta-push.ts";
 import type { BulkSource, PeerHost } from "./host.ts";
 import { syncMessage, vectorsReply } from "./messages.ts";
-import { Pulse } from "./phi-accrual.ts";
-import { StandingOf } from "./vector-probe.ts";
+import { PhiAccrual } from "./phi-accrual.ts";
+import { VectorProbe } from "./vector-probe.ts";
 
 // The client side of the replication protocol, for one peer.
 
@@ -33,15 +33,15 @@ const FETCHING: ReadonlySet<SyncEffect["kind"]> = new Set(["level", "catch-up", 
 
 /** Everything that this node does towards one peer: it dials the peer for ever, pushes its own entries, and asks in each round for what
  *  is lacking here (anti-entropy). What the peer wants from this node it asks over links of its own. */
-export class OutgoingPeer implements BulkSource {
+export class OutboundPeer implements BulkSource {
   readonly node: NodeId;
   readonly region: Region;
   readonly #host: PeerHost;
   readonly #env: Env;
-  readonly outbox: Outbox;
-  readonly pulling: Pulling;
-  readonly standing: StandingOf;
-  readonly #pulse: Pulse;
+  readonly deltaPush: DeltaPush;
+  readonly antiEntropy: AntiEntropy;
+  readonly standing: VectorProbe;
+  readonly #phiAccrual: PhiAccrual;
   #delta: Link | null = null;
   readonly #bulk: BulkLink;
   /** What the peer said in the handshake that it can do. */
@@ -70,10 +70,10 @@ export class OutgoingPeer implements BulkSource {
     this.#env = host.env;
     this.node = node;
     this.region = region;
-    this.outbox = new Outbox(host, this);
-    this.pulling = new Pulling(host, node, () => this.#delta);
-    this.standing = new StandingOf(host.env, this);
-    this.#pulse = new Pulse(host.heartbeatMs);
+    this.deltaPush = new DeltaPush(host, this);
+    this.antiEntropy = new AntiEntropy(host, node, () => this.#delta);
+    this.standing = new VectorProbe(host.env, this);
+    this.#phiAccrual = new PhiAccrual(host.heartbeatMs);
     this.#bulk = new BulkLink(host.env, () => this.#openBulk());
     this.#sinceMs = host.env.clock.wallMs();
   }
@@ -136,7 +136,7 @@ export class OutgoingPeer implements BulkSource {
           if (traffic === "delta") this.#beat(exchange);
         },
         onStall: (lateMs) => {
-          if (traffic === "delta") this.#pulse.slept(lateMs, this.#env.clock.monotonicMs());
+          if (traffic === "delta") this.#phiAccrual.slept(lateMs, this.#env.clock.monotonicMs());
         },
         onClose: (reason, closed) => {
           this.#sentBytes += closed.sentBytes;
@@ -163,21 +163,21 @@ export class OutgoingPeer implements BulkSource {
     }
     this.#delta = link;
     this.#retryMs = FIRST_RETRY_MS;
-    this.#pulse.opened(this.#env.clock.monotonicMs());
+    this.#phiAccrual.opened(this.#env.clock.monotonicMs());
     this.shownAtStart ??= vectors.map((vector) => vector.copy());
     // It may have less than it once had: while it was away, its disk was emptied or went back.
     this.#host.forgetAcknowledged(this.node);
     for (const [partition, vector] of vectors.entries()) this.#host.acknowledge(this.node, partition, vector);
     // Who hears of it may ask what is lacking here.
     this.#setState("up");
-    this.outbox.open(link, vectors);
+    this.deltaPush.open(link, vectors);
     this.#scheduleSync(this.#env.rng.below(1_000));
   }
 
   #down(reason: string, state: "down" | "refused"): void {
     this.#delta = null;
     this.#bulk.close(reason);
-    this.outbox.close();
+    this.deltaPush.close();
     this.#syncTimer?.cancel();
     if (this.#stopped) return;
     this.#setState(state, reason);
@@ -249,12 +249,12 @@ export class OutgoingPeer implements BulkSource {
     const link = this.#delta;
     if (!link) return;
     const beganMs = this.#env.clock.monotonicMs();
-    if (this.outbox.stalled) await this.#refreshOutbox(link);
+    if (this.deltaPush.stalled) await this.#refreshOutbox(link);
     const session = new SyncSession(this.#host.syncHost());
     const askedMs = this.#env.clock.monotonicMs();
     const snapshot = this.#host.partitions.map(({ state }) => state.vector.copy());
     const pulls: (() => Promise<void>)[] = [];
-    this.pulling.behindEntries = 0;
+    this.antiEntropy.behindEntries = 0;
     let effects: SyncEffect[] = session.step({ kind: "begin" });
     while (effects.length > 0) {
       let answer: SyncMessage | null = null;
@@ -266,7 +266,7 @@ export class OutgoingPeer implements BulkSource {
       effects = answer ? session.step({ kind: "message", message: answer }) : [];
     }
     this.shownSinceMs = beganMs;
-    await this.pulling.all(link, pulls);
+    await this.antiEntropy.all(link, pulls);
   }
 
   #onEffect(
@@ -285,7 +285,7 @@ export class OutgoingPeer implements BulkSource {
         this.#host.showed(this.node, effect.partition, VersionVector.decode(effect.vector), askedMs);
         return;
       case "level":
-        pulls.push(() => this.pulling.level(effect.partition, VersionVector.decode(effect.vector), eager));
+        pulls.push(() => this.antiEntropy.level(effect.partition, VersionVector.decode(effect.vector), eager));
         return;
       case "catch-up":
         this.#host.needsCopy(this.node, effect.partition, VersionVector.decode(effect.floor));
@@ -305,19 +305,19 @@ export class OutgoingPeer implements BulkSource {
   /** After entries could not be sent in order: asks where the peer stands now and starts over from there. */
   async #refreshOutbox(link: Link): Promise<void> {
     const { vectors } = parseBody(vectorsReply, await link.request("vectors", null, REQUEST_TIMEOUT_MS));
-    this.outbox.open(
+    this.deltaPush.open(
       link,
       vectors.map((bytes) => VersionVector.decode(bytes)),
     );
   }
 
   #beat({ asked, answered }: ClockExchange): void {
-    this.#pulse.heard(answered.monotonicMs, answered.monotonicMs - asked.monotonicMs);
+    this.#phiAccrual.heard(answered.monotonicMs, answered.monotonicMs - asked.monotonicMs);
   }
 
   /** Why other peers are asked before this one; empty while all is well. */
   grayReasons(): GrayReason[] {
-    return this.#pulse.grayReasons(this.#env.clock.monotonicMs(), this.#host.directLossOf(this.node));
+    return this.#phiAccrual.grayReasons(this.#env.clock.monotonicMs(), this.#host.directLossOf(this.node));
   }
 
   get rttMs(): number | null {
@@ -327,7 +327,7 @@ export class OutgoingPeer implements BulkSource {
   /** When it answered last, and whether that is long ago. */
   heard(): Pick<PeerSync, "heardMs" | "isSilent"> {
     const { clock } = this.#env;
-    const silence = this.#pulse.silence(clock.monotonicMs());
+    const silence = this.#phiAccrual.silence(clock.monotonicMs());
     if (!silence) return { heardMs: null, isSilent: true };
     return { heardMs: clock.wallMs() - silence.ms, isSilent: this.#delta === null || silence.isLong };
   }
@@ -347,11 +347,11 @@ export class OutgoingPeer implements BulkSource {
       differences: this.#lastSync?.differences ?? 0,
       sumDifferences: this.#lastSync?.sumDifferences ?? 0,
       lagEntries: this.#host.unacknowledged(this.node),
-      behindEntries: this.pulling.behindEntries,
+      behindEntries: this.antiEntropy.behindEntries,
       sentBytes: this.#sentBytes + (this.#delta?.sentBytes ?? 0),
       receivedBytes: this.#receivedBytes + (this.#delta?.receivedBytes ?? 0),
       rttMs: this.rttMs,
-      phi: this.#pulse.phi(this.#env.clock.monotonicMs()),
+      phi: this.#phiAccrual.phi(this.#env.clock.monotonicMs()),
       gray: this.grayReasons(),
       ...this.heard(),
     };

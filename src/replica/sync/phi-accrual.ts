@@ -26,7 +26,7 @@ const DEVIATION_PART_MIN = 1 / 4;
 /** The heartbeats of one peer, as it answers them: how overdue the next answer is, and how slow answers have become. This steers traffic
  *  away from a gray failure (slow, lossy) long before the peer counts as dead, and does nothing else (I11).
  *  Hayashibara, Défago, Yared, Katayama, "The φ accrual failure detector" (2004). */
-export class Pulse {
+export class PhiAccrual {
   readonly #everyMs: number;
   readonly #intervalsMs: number[] = [];
   readonly #rttsMs: number[] = [];

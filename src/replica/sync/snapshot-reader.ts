@@ -5,7 +5,7 @@ import { parseBody } from "../../runtime/transport/frames.ts";
 import type { Link } from "../../runtime/transport/link.ts";
 import type { CopiedRows, CopyOpen, CopyOpened, WireRow } from "./messages.ts";
 import { copyOpenReply, copyReadReply } from "./messages.ts";
-import type { CopySizes } from "./snapshot-sizes.ts";
+import type { SnapshotSizes } from "./snapshot-sizes.ts";
 
 // The client side of snapshot transfer: it reads the pages that snapshot/server.ts serves.
 
@@ -22,11 +22,11 @@ const MAX_ROW_BYTES = 2 ** 29;
 
 export interface ReadingOptions {
   readonly env: Pick<Env, "clock">;
-  readonly sizes: Pick<CopySizes, "answerBytes">;
+  readonly sizes: Pick<SnapshotSizes, "answerBytes">;
 }
 
 /** Reads a copy that a peer serves, from its beginning to its end. */
-export class CopyReader {
+export class SnapshotReader {
   readonly #link: Link;
   readonly #clock: Clock;
   readonly #maxBytes: number;
@@ -42,9 +42,9 @@ export class CopyReader {
   }
 
   /** Rejects with LinkError if the peer can't serve the copy. */
-  static async open(link: Link, options: ReadingOptions, asked: CopyOpen): Promise<CopyReader> {
+  static async open(link: Link, options: ReadingOptions, asked: CopyOpen): Promise<SnapshotReader> {
     const opened = parseBody(copyOpenReply, await link.request("copy-open", asked, OPEN_TIMEOUT_MS));
-    return new CopyReader(link, options, opened);
+    return new SnapshotReader(link, options, opened);
   }
 
   get opened(): CopyOpened {

@@ -3,7 +3,7 @@
 const MIB = 2 ** 20;
 
 /** How much of a copy is handled at a time. */
-export interface CopySizes {
+export interface SnapshotSizes {
   /** The size of one part on the sender's disk. More: the part stays there for longer; less: more snapshots. */
   readonly partBytes: number;
   /** The most bytes in one answer. A larger row comes in several answers. */
@@ -12,4 +12,4 @@ export interface CopySizes {
   readonly stepBytes: number;
 }
 
-export const COPY_SIZES: CopySizes = { partBytes: 64 * MIB, answerBytes: 8 * MIB, stepBytes: MIB / 4 };
+export const SNAPSHOT_SIZES: SnapshotSizes = { partBytes: 64 * MIB, answerBytes: 8 * MIB, stepBytes: MIB / 4 };

@@ -6,20 +6,20 @@ import { syncMessage } from "./messages.ts";
 // Probes a peer's version vectors with request coalescing (single flight), so that many readers cost one round trip.
 
 /** How to ask the peer. */
-export interface Asking {
+export interface ProbeTransport {
   ask(op: string, body: unknown, timeoutMs: number): Promise<unknown>;
 }
 
-export interface Standing {
+export interface PeerVectors {
   /** By partition, what the peer has. */
   readonly vectors: ReadonlyMap<number, VersionVector>;
   /** Does the peer's copy count for reads at a level? That of an older version always does. */
-  readonly isLevelled: boolean;
+  readonly isCaughtUp: boolean;
 }
 
 interface Question {
   readonly partitions: Set<number>;
-  readonly answer: Promise<Standing>;
+  readonly answer: Promise<PeerVectors>;
   readonly send: () => void;
 }
 
@@ -28,19 +28,19 @@ const IN_FLIGHT_MAX = 64;
 const TIMEOUT_MS = 5_000;
 
 /** Fetches a peer's version vectors. Concurrent callers share one request. */
-export class StandingOf {
+export class VectorProbe {
   readonly #env: Env;
-  readonly #peer: Asking;
+  readonly #peer: ProbeTransport;
   #next: Question | null = null;
   #inFlight = 0;
 
-  constructor(env: Env, peer: Asking) {
+  constructor(env: Env, peer: ProbeTransport) {
     this.#env = env;
     this.#peer = peer;
   }
 
   /** What the peer has now, or a little later. Rejects with LinkError, and with InputError if the answer is malformed. */
-  ask(partitions: readonly number[]): Promise<Standing> {
+  ask(partitions: readonly number[]): Promise<PeerVectors> {
     const question = this.#next ?? this.#begin();
     for (const partition of partitions) question.partitions.add(partition);
     return question.answer;
@@ -49,7 +49,7 @@ export class StandingOf {
   #begin(): Question {
     const partitions = new Set<number>();
     let send = (): void => {};
-    const answer = new Promise<Standing>((done, failed) => {
+    const answer = new Promise<PeerVectors>((done, failed) => {
       send = () => void this.#send(partitions).then(done, failed);
     });
     this.#next = { partitions, answer, send };
@@ -64,14 +64,14 @@ export class StandingOf {
     send();
   }
 
-  async #send(partitions: ReadonlySet<number>): Promise<Standing> {
+  async #send(partitions: ReadonlySet<number>): Promise<PeerVectors> {
     this.#inFlight += 1;
     try {
       const message = { kind: "want-vectors", partitions: [...partitions] };
       const told = parseBody(syncMessage, await this.#peer.ask("sync", message, TIMEOUT_MS));
       const { items, levelled = true } = told.kind === "vectors" ? told : { items: [] };
       const vectors = new Map(items.map(({ partition, vector }) => [partition, VersionVector.decode(vector)]));
-      return { vectors, isLevelled: levelled };
+      return { vectors, isCaughtUp: levelled };
     } finally {
       this.#inFlight -= 1;
       this.#pump();

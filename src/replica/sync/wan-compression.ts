@@ -2,7 +2,7 @@ import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { packed, READS_PACKED, WORTH_BYTES } from "../../runtime/transport/compression.ts";
 import { encodeBody } from "../../runtime/transport/frames.ts";
-import { RegionGate, type Urgency } from "./wan-throttle.ts";
+import { type Urgency, WanThrottle } from "./wan-throttle.ts";
 
 // Compression and throttling of replication traffic between regions.
 
@@ -14,15 +14,15 @@ export interface Receiver {
 
 /** Prepares what leaves for nodes of other regions, where bytes cost money and links are slow: it is compressed, and kept within
  *  `replication.region_bytes_per_second`. */
-export class OtherRegions {
+export class WanCompression {
   readonly #env: Env;
   readonly #config: Pick<Config, "node" | "settings">;
-  readonly #gate: RegionGate;
+  readonly #gate: WanThrottle;
 
   constructor(env: Env, config: Pick<Config, "node" | "settings">) {
     this.#env = env;
     this.#config = config;
-    this.#gate = new RegionGate(env, () => this.#limit);
+    this.#gate = new WanThrottle(env, () => this.#limit);
   }
 
   get #limit(): number | null {

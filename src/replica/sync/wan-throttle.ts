@@ -20,7 +20,7 @@ const SECOND_MS = 1_000;
 
 /** Keeps what this node sends to other regions within a limit of bytes a second: a token bucket that holds the bytes of one second. Each
  *  link has at most some frames under way, so few wait here. */
-export class RegionGate {
+export class WanThrottle {
   readonly #env: Pick<Env, "clock" | "timers">;
   /** Bytes per second; null: no limit. A reload may change it. */
   readonly #limit: () => number | null;

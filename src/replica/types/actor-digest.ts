@@ -4,7 +4,7 @@ import { type ActorId, nodeOfActor, startOfActor } from "../../core/kernel/ids.t
 // A digest of retired actors, by which a node checks that it has exactly the entries that the cluster agreed on.
 
 /** A sum of what some runs of one node wrote, in all partitions. */
-export interface RunsSum {
+export interface ActorDigest {
   /** 64 bits in hex, equal if the vectors are equal. The sum guards against chance, not against forgers: only members send such sums. */
   readonly sum: string;
   readonly entries: number;
@@ -19,7 +19,7 @@ interface Lanes {
 /** For each node the last sum that was asked for, by settled entries: these never change, and there are many. */
 const sums = new WeakMap<Settled, Map<string, Lanes & { readonly beforeMs: number }>>();
 
-export function sumOfRuns(vectors: readonly VersionVector[], node: string, beforeMs: number): RunsSum {
+export function actorDigestOf(vectors: readonly VersionVector[], node: string, beforeMs: number): ActorDigest {
   let [a, b, entries] = [0, 0, 0];
   for (const [partition, vector] of vectors.entries()) {
     const part = sumOfPart(vector, node, beforeMs);

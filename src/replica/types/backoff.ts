@@ -3,19 +3,19 @@ import type { Env } from "../../runtime/env/env.ts";
 // Exponential backoff by key, so that retries don't flood a peer that keeps failing.
 
 /** Why something waits, and since when (wall ms). */
-export interface Waiting {
+export interface BackoffState {
   readonly reason: string;
   readonly sinceMs: number;
 }
 
-interface Pause extends Waiting {
+interface Pause extends BackoffState {
   readonly lengthMs: number;
   /** On the monotonic clock. */
   readonly untilMs: number;
 }
 
 /** Pauses between attempts at something that failed. Each further failure doubles the pause, up to `maxMs`. */
-export class Pauses<Key> {
+export class Backoff<Key> {
   readonly #env: Env;
   readonly #bounds: { readonly firstMs: number; readonly maxMs: number };
   readonly #pauses = new Map<Key, Pause>();
@@ -25,7 +25,7 @@ export class Pauses<Key> {
     this.#bounds = bounds;
   }
 
-  failed(key: Key, reason: string): Waiting {
+  failed(key: Key, reason: string): BackoffState {
     const { clock, rng } = this.#env;
     const before = this.#pauses.get(key);
     const lengthMs = Math.min(this.#bounds.maxMs, before ? 2 * before.lengthMs : this.#bounds.firstMs);
@@ -49,11 +49,11 @@ export class Pauses<Key> {
   }
 
   /** Null if `key` is not known to fail. */
-  waiting(key: Key): Waiting | null {
+  waiting(key: Key): BackoffState | null {
     return this.#pauses.get(key) ?? null;
   }
 
-  all(): [Key, Waiting][] {
+  all(): [Key, BackoffState][] {
     return [...this.#pauses];
   }
 }

@@ -6,7 +6,7 @@ import { AwaitedHomes } from "./awaited-homes.ts";
 import { AwaitedKeys } from "./awaited-keys.ts";
 import { BucketRules } from "./bucket-rules.ts";
 import type { WriteRequest } from "./records.ts";
-import { EndedRuns } from "./retired-actors.ts";
+import { RetiredActors } from "./retired-actors.ts";
 import { Unavailable } from "./unavailable.ts";
 
 // The replica set: the committed membership that replication and quorums go by, never that of gossip (I11).
@@ -42,7 +42,7 @@ export class ReplicaSet {
   readonly keys: AwaitedKeys = new AwaitedKeys();
   readonly homes: AwaitedHomes = new AwaitedHomes();
   /** Runs whose entries all owners have. */
-  readonly endedRuns: EndedRuns = new EndedRuns();
+  readonly endedRuns: RetiredActors = new RetiredActors();
   /** Why this node's copy may not be read (the node is joining, or no longer a member). Null while it may be read. */
   notServing: string | null = null;
   /** True if this node has held the replica and no longer does. It hands over what it has, and fetches nothing more. */

@@ -1,7 +1,7 @@
 import { type Settled, VersionVector } from "../../../crdt/index.ts";
 import { type ActorId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
 import type { Commit } from "../../storage/store.ts";
-import { type RunsSum, sumOfRuns } from "./actor-digest.ts";
+import { type ActorDigest, actorDigestOf } from "./actor-digest.ts";
 
 // The set of retired actors, which keeps version vectors from growing with each restart.
 
@@ -14,7 +14,7 @@ export interface RunsBefore {
 }
 
 /** Ended runs of one node, as the cluster agreed on them, with a sum of what they wrote. */
-export type AgreedRuns = RunsBefore & RunsSum;
+export type AgreedRuns = RunsBefore & ActorDigest;
 
 type Entries = readonly (readonly [ActorId, number])[];
 
@@ -26,7 +26,7 @@ const REMEMBERED_MAX = 8;
  *  make everything that names versions longer, for ever. An agreed line counts here only while this node has exactly the agreed entries:
  *  a disk that went back to an older state has fewer, and if the clock went back with it, a new run may add entries to runs that were
  *  over. */
-export class EndedRuns {
+export class RetiredActors {
   /** One vector for each partition, as of the last commit. */
   vectors: () => readonly VersionVector[] = () => [];
   #agreed: ReadonlyMap<string, AgreedRuns> = new Map();
@@ -56,7 +56,7 @@ export class EndedRuns {
   look(): void {
     for (const [node, line] of this.#agreed) {
       if (this.#held.get(node) === line) continue;
-      const { sum, entries } = sumOfRuns(this.vectors(), node, line.beforeMs);
+      const { sum, entries } = actorDigestOf(this.vectors(), node, line.beforeMs);
       if (entries < line.entries) this.#lacking.add(node);
       else this.#lacking.delete(node);
       if (sum !== line.sum) continue;

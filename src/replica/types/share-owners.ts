@@ -8,7 +8,7 @@ import { type ActorId, parseActorId, startOfActor } from "../../core/kernel/ids.
 export const NOBODY: ActorId = parseActorId("nobody@0.00000000");
 
 /** The runs in whose shares one node may count, in one replica. */
-export interface Selling {
+export interface ShareOwnership {
   /** All of its runs that started at this time or later. */
   readonly sinceMs: number;
   /** The runs of its process, whenever they started. */
@@ -16,7 +16,7 @@ export interface Selling {
 }
 
 /** @param run a run of the node that told `selling` */
-export function maySell({ sinceMs, runs }: Selling, run: ActorId): boolean {
+export function maySell({ sinceMs, runs }: ShareOwnership, run: ActorId): boolean {
   return runs.includes(run) || startOfActor(run) >= sinceMs;
 }
 

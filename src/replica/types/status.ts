@@ -2,7 +2,7 @@ import type { VersionVector } from "../../../crdt/index.ts";
 import type { Histogram } from "../../core/kernel/histogram.ts";
 import type { ActorId, NodeId, Region } from "../../core/kernel/ids.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { Waiting } from "./backoff.ts";
+import type { BackoffState } from "./backoff.ts";
 
 // The types of the reports that a replica gives about itself and its peers.
 
@@ -32,7 +32,7 @@ export interface ReplicaStatus {
   readonly queueDepth: number;
   readonly earlyEntries: number;
   /** At level `full` the node only serves reads. `freeBytes` is what the file system said last, null before its first answer. */
-  readonly disk: { readonly level: RoomLevel; readonly freeBytes: number | null };
+  readonly disk: { readonly level: DiskSpaceLevel; readonly freeBytes: number | null };
   /** Size of the old values that the journal keeps, as last measured. */
   readonly journalBytes: number;
   readonly clock: ClockStatus;
@@ -77,7 +77,7 @@ export interface CatchUpStatus {
   /** The estimated time left at the pace so far; null before there is a pace. */
   readonly leftMs: number | null;
   /** What is tried again later: a peer, a partition, or a partition of a peer. */
-  readonly waiting: readonly (Waiting & { readonly for: string })[];
+  readonly waiting: readonly (BackoffState & { readonly for: string })[];
 }
 
 /** This node's wall clock beside those of its peers. */
@@ -95,7 +95,7 @@ export interface ClockStatus {
 
 /** How much room the disk has left. `low`: no imports. `scarce`: only writes that remove something or settle a conflict. `full`: reads
  *  only. */
-export type RoomLevel = "ample" | "low" | "scarce" | "full";
+export type DiskSpaceLevel = "ample" | "low" | "scarce" | "full";
 
 /** `warning` says why the node isn't ready, or what is wrong although it is ready. */
 export interface Ready {
@@ -115,12 +115,12 @@ export interface Load {
 }
 
 /** What a node reports about itself. */
-export interface Condition {
+export interface HealthReport {
   /** True if the node's copy may be read. */
   readonly ready: boolean;
   /** The health checks that failed. */
   readonly checks: readonly { readonly name: string; readonly detail: string }[];
-  readonly disk: RoomLevel;
+  readonly disk: DiskSpaceLevel;
   /** Entries that other nodes showed to this node and that it lacks. */
   readonly behindEntries: number | null;
   /** Older versions don't send it. */
@@ -134,7 +134,7 @@ export interface Condition {
 export type LoadFigure = keyof Load | "behindEntries";
 
 /** What nodes reported about their load during the last hour. */
-export interface HourView {
+export interface LoadHistoryView {
   /** The end of the last step (wall ms). */
   readonly untilMs: number;
   readonly stepMs: number;
@@ -143,7 +143,7 @@ export interface HourView {
 }
 
 /** A node's report, with the time at which this node heard it (wall ms). */
-export interface Told extends Condition {
+export interface ReceivedHealthReport extends HealthReport {
   readonly atMs: number;
 }
 
@@ -156,7 +156,7 @@ export interface PeerSync {
   /** Since when the link is up, or down (wall ms). */
   readonly sinceMs?: number;
   /** Set while this peer can't send anything large, with the reason. */
-  readonly copies?: Waiting;
+  readonly copies?: BackoffState;
   readonly address: string | null;
   /** When the last anti-entropy round with this peer was completed (wall ms). */
   readonly lastSyncMs: number | null;

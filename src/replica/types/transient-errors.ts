@@ -9,11 +9,11 @@ const KINDS = [LinkError, InputError, Unavailable, DamagedError, DiskFullError, 
 
 /** True for errors that background work may meet. They are reported where they happen, and then they either pass or end the node. Every
  *  other error is a failure (I13). */
-export function isPassing(error: unknown): error is Error {
+export function isTransient(error: unknown): error is Error {
   return KINDS.some((kind) => error instanceof kind);
 }
 
-export function ignorePassing(error: unknown): undefined {
-  if (!isPassing(error)) throw error;
+export function ignoreTransient(error: unknown): undefined {
+  if (!isTransient(error)) throw error;
   return undefined;
 }

@@ -62,7 +62,7 @@ export class Waiters {
 }
 
 /** Requests that wait until this node's vectors reach certain others. They are checked after each commit. */
-export class Waiting {
+export class VectorWaiters {
   readonly #vectorOf: (partition: number) => VersionVector;
   readonly #waiters: Waiters;
 

@@ -3,7 +3,7 @@ import { VersionVector } from "../../../crdt/index.ts";
 import type { PartitionSeen, WriteRequest } from "../types/records.ts";
 import { RefusedItem } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
-import type { Waiting } from "../types/waiters.ts";
+import type { VectorWaiters } from "../types/waiters.ts";
 import type { Accepted } from "./jobs.ts";
 
 // Waits for the causal dependencies of a write, so that a short replication lag doesn't become the client's error.
@@ -43,7 +43,7 @@ export function isLacking(results: readonly (Accepted | Error)[]): boolean {
 /** Waits a moment for what this node lacks, then writes the refused requests once more. */
 export async function writeAgain(
   write: (late: readonly WriteRequest[]) => Promise<(Accepted | Error)[]>,
-  waiting: Pick<Waiting, "wait">,
+  waiting: Pick<VectorWaiters, "wait">,
   { requests, isAtomic, results }: Refused,
 ): Promise<(Accepted | Error)[]> {
   await waiting.wait(

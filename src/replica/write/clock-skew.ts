@@ -65,7 +65,7 @@ function boundsOf({ offsetMs, rttMs, at }: ClockSample, now: Instant): Bounds {
 }
 
 /** What is known of the peers' clocks: the best recent sample of each. Pure; holds at most one sample for each peer. */
-export class ClockWatch {
+export class ClockSkewEstimator {
   readonly #samples = new Map<NodeId, ClockSample>();
 
   note(sample: ClockSample): void {

@@ -116,7 +116,7 @@ function rowOf(cells: readonly Cell[]): Row {
 export interface JournalEntry extends Omit<JournalBody, "lost" | "cells" | "ends" | "dropped" | "added"> {
   readonly seq: number;
   readonly atMs: number;
-  /** The removed values. Those of documents come without their bytes (part.ts). */
+  /** The removed values. Those of documents come without their bytes (/document-part.ts). */
   readonly lost: readonly Cell[];
   /** When each value would have ended (wall ms). Has only values with an end. */
   readonly endMs: ReadonlyMap<DotKey, number>;

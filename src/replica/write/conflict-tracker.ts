@@ -1,6 +1,6 @@
 import type { Entry, Row } from "../../../crdt/index.ts";
 import { lifeOf, onceOf, valuesOf } from "../../../crdt/index.ts";
-import { staysCalm } from "../../core/conflicts/conflict-free-cache.ts";
+import { staysConflictFree } from "../../core/conflicts/conflict-free-cache.ts";
 import { openingOf } from "../../core/conflicts/index-entry.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
@@ -32,7 +32,7 @@ interface Noted {
 
 /** What the changes of one transaction do to conflicts. Each entry is judged by itself, so that the journal says the same on all nodes,
  *  however entries were put together in transactions. */
-export class ConflictBook {
+export class ConflictTracker {
   readonly #sha256: Sha256;
   readonly #regionOf: (node: NodeId) => string | undefined;
   readonly #wallMs: number;
@@ -58,7 +58,7 @@ export class ConflictBook {
   ): void {
     if (old.cells.size < 2 && becomes.cells.size < 2) return; // most rows
     const known = this.#noted.get(id);
-    if (entry && !known?.is.id && staysCalm(old, becomes, entry.adds)) return;
+    if (entry && !known?.is.id && staysConflictFree(old, becomes, entry.adds)) return;
     const [before, row] = [valuesOf(onceOf(old)), valuesOf(onceOf(becomes))];
     const { bucket, key, keyHash } = place;
     const was = known?.is ?? conflictState(this.#sha256, keyHash, before);

@@ -3,18 +3,18 @@ import { DiskFullError } from "../../storage/store.ts";
 import { diskFull } from "../limits/disk-space.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { type BatchJob, isFull, type Job, takeBatch } from "./jobs.ts";
-import type { Batch } from "./transaction.ts";
+import type { Transaction } from "./transaction.ts";
 
 // Pipelined group commit: many writes share one fsync.
 
 /** What the loop calls for the jobs that it takes. */
 export interface JobWork {
   /** Makes an empty batch: on top of `under`, whose commit is under way, or else on top of what is published. */
-  begin(under: Batch | null): Batch;
+  begin(under: Transaction | null): Transaction;
   /** Applies jobs to a batch. Returns functions that answer them, to be called once the batch is durable. */
-  plan(batch: Batch, jobs: readonly BatchJob[]): Promise<(() => void)[]>;
+  plan(batch: Transaction, jobs: readonly BatchJob[]): Promise<(() => void)[]>;
   /** Commits a batch and publishes it. Rejects with DiskFullError if there was no room; then nothing was written. */
-  commit(batch: Batch): Promise<void>;
+  commit(batch: Transaction): Promise<void>;
   /** Makes a call at the end of this turn of the event loop. */
   soon(call: () => void): void;
   nowMs(): number;
@@ -24,13 +24,13 @@ export interface JobWork {
 
 /** A transaction as it forms. */
 interface Forming {
-  readonly batch: Batch;
+  readonly batch: Transaction;
   readonly jobs: BatchJob[];
   readonly answers: (() => void)[];
 }
 
 interface UnderWay {
-  readonly batch: Batch;
+  readonly batch: Transaction;
   readonly jobs: number;
   /** Why its jobs were refused; null when it is durable and published. Never rejects. */
   readonly ended: Promise<Refusal | null>;
@@ -52,7 +52,7 @@ const STORE_IS_LATE_MS = 0.1;
 /** Takes jobs in their order, one transaction at a time. While the store commits one, the next is planned on top of it. The next one
  *  goes to the store only when the first is durable and published; if the first fails, it is refused, too. Jobs that run alone wait
  *  until no transaction is under way. */
-export class JobLoop {
+export class GroupCommit {
   readonly #work: JobWork;
   readonly #queue: Job[] = [];
   #running = false;

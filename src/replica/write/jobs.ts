@@ -1,14 +1,14 @@
 import type { Digest, Entry, Row, VersionVector } from "../../../crdt/index.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
-import type { Place } from "../rows/row-ids.ts";
+import type { KeyLocation } from "../rows/row-ids.ts";
 import type { WriteRequest } from "../types/records.ts";
 
 // The queue items of the write pipeline, and the rule by which they are batched into transactions.
 
 /** The result of a write that was accepted. */
 export type Accepted = {
-  readonly place: Place;
+  readonly place: KeyLocation;
   /** Null if nothing changed; a receipt if the request had counted before. */
   readonly entry: Entry | Receipt | null;
   readonly row: Row;

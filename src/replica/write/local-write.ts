@@ -38,7 +38,7 @@ import type { Limits } from "../../runtime/config/types.ts";
 import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
 import type { LogRecord } from "../../storage/store.ts";
 import { mustLeaveHolds } from "../escrow/hold.ts";
-import { takingBack } from "../idempotency/compensation.ts";
+import { planCompensation } from "../idempotency/compensation.ts";
 import { alikeOf, checkSame, type Doubled } from "../idempotency/deduplication.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import { checkGrowth, checkRowSize } from "../limits/admission.ts";
@@ -46,7 +46,7 @@ import type { CarriedWrite, WriteRequest } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { checkBucketRule } from "./bucket-rules.ts";
 import { Lacking } from "./causal-wait.ts";
-import type { Batch, WorkingRow } from "./transaction.ts";
+import type { Transaction, WorkingRow } from "./transaction.ts";
 
 // Turns clients' requests, atomic batches and migrated values into log entries of this node.
 
@@ -71,14 +71,14 @@ export interface Author {
 /** Makes one local write. Returns its entry, null if it changes nothing, or its receipt if the request counts already. If it throws,
  *  nothing has changed. */
 export function write(
-  batch: Batch,
+  batch: Transaction,
   working: WorkingRow,
   request: WriteRequest,
   author: Author,
 ): Entry | Receipt | null {
   const { actor, stampOf, nowMs } = author;
   const { bucket, key, partition, leaf } = working.place;
-  const { partitions, maxDriftMs, lives, policies } = batch.context;
+  const { partitions, maxDriftMs, expiryFilter, policies } = batch.context;
   batch.context.owners.mustTake(request);
   if (partitions[partition]?.damaged.has(leaf))
     throw new Unavailable("damaged", "this record's storage is damaged and being healed from a peer; try again");
@@ -88,8 +88,11 @@ export function write(
     checkSame(known, request.mark);
     return known;
   }
-  const wish = lives.wishOf(request, nowMs);
-  request.guard?.(lives.show(working.row, wish.nowMs).row, lives.showBeforeCopies(working.row, wish.nowMs));
+  const wish = expiryFilter.wishOf(request, nowMs);
+  request.guard?.(
+    expiryFilter.show(working.row, wish.nowMs).row,
+    expiryFilter.showBeforeCopies(working.row, wish.nowMs),
+  );
   // After the receipt: a request that counts already must not be told that it was refused.
   const { rules } = batch.context.owners;
   const rule = rules.byBucket?.get(bucket);
@@ -147,7 +150,7 @@ type Plan = Pick<Entry, "adds" | "removes">;
 
 /** Another node may take the same request. So what the request gives to shares of counters with bounds can be used only later. */
 function sharedWith(
-  batch: Batch,
+  batch: Transaction,
   row: Row,
   plan: Plan,
   { ops, hasOwnValues = false }: WriteRequest,
@@ -158,20 +161,20 @@ function sharedWith(
 }
 
 function planOf(
-  batch: Batch,
+  batch: Transaction,
   { row, place }: WorkingRow,
   request: WriteRequest,
   { actor, mayCountFor, hasAllHeard }: Author,
   wish: LifeWish,
 ): ReturnType<typeof planRecord> {
-  const { owners, policies, lives } = batch.context;
+  const { owners, policies, expiryFilter } = batch.context;
   const ops = countingFor(row, request.ops, mayCountFor, (dot) => hasAllHeard(place.partition, dot));
-  const seen = request.seen === "blind" ? "blind" : dotsOf(lives.show(row, wish.nowMs).row, request.seen);
+  const seen = request.seen === "blind" ? "blind" : dotsOf(expiryFilter.show(row, wish.nowMs).row, request.seen);
   const plan = withRoomForLives(() => planRecord(withoutCopies(row), ops, seen, actor, owners.featureLevel, wish));
   const isMerged = owners.featureLevel >= 2 && policies.of(request.bucket, request.key).name === "json-merge";
   if (!isMerged) return plan;
   const device = writerOf(request, { actor, seq: batch.state(place.partition).vector.seq(actor) + 1 });
-  return { ...plan, adds: withTraces(lives.show(row, wish.nowMs).row, plan, device) };
+  return { ...plan, adds: withTraces(expiryFilter.show(row, wish.nowMs).row, plan, device) };
 }
 
 function withRoomForLives<T>(plan: () => T): T {
@@ -188,7 +191,7 @@ function withRoomForLives<T>(plan: () => T): T {
 
 /** Makes writes of which none counts without the others. They are tried on copies first: if one is refused, nothing is left of them, and
  *  each entry can say which others there are. `write` must do the same both times. */
-export function together<T>(batch: Batch, rows: readonly string[], write: (batch: Batch) => T): T {
+export function together<T>(batch: Transaction, rows: readonly string[], write: (batch: Transaction) => T): T {
   const trial = batch.trial(rows);
   const tried = write(trial);
   if (trial.places > MAX_GROUP)
@@ -220,10 +223,10 @@ function groupsOf(log: readonly LogRecord[]): ReadonlyMap<number, Group> {
 }
 
 /** Takes back what this node wrote for a request that counts at another node, too. */
-export function takeBack(batch: Batch, working: WorkingRow, { copy, after }: Doubled, author: Author): void {
+export function takeBack(batch: Transaction, working: WorkingRow, { copy, after }: Doubled, author: Author): void {
   const { actor, stampOf, mayCountFor } = author;
   const { bucket, key, partition } = working.place;
-  const plan = takingBack(working.row, copy, actor, mayCountFor);
+  const plan = planCompensation(working.row, copy, actor, mayCountFor);
   if (plan.adds.length === 0 && plan.removes.length === 0) return;
   const stamp = stampOf(batch.hlc);
   batch.hlc = stamp.hlc;
@@ -233,7 +236,7 @@ export function takeBack(batch: Batch, working: WorkingRow, { copy, after }: Dou
 
 /** An entry removes at most MAX_REMOVES dots: a larger removal becomes several entries of one transaction. Returns the last entry, which
  *  has everything that is added. */
-function applyInParts(batch: Batch, working: WorkingRow, entry: Entry, ops: WriteRequest["ops"]): Entry {
+function applyInParts(batch: Transaction, working: WorkingRow, entry: Entry, ops: WriteRequest["ops"]): Entry {
   let rest = entry;
   while (rest.removes.length > MAX_REMOVES) {
     const { request: _, ...bare } = rest;
@@ -246,7 +249,7 @@ function applyInParts(batch: Batch, working: WorkingRow, entry: Entry, ops: Writ
 
 /** Refuses a write that would grow a record above its limits. The write is tried, on a copy of all that it changes, only if the record
  *  comes near them. */
-function check(batch: Batch, working: WorkingRow, entry: Entry, request: WriteRequest): void {
+function check(batch: Transaction, working: WorkingRow, entry: Entry, request: WriteRequest): void {
   const { limits } = batch.context;
   const bytesMax = entry.adds.reduce((sum, add) => sum + roughSize(add), working.bytesMax);
   const mayBeTooLarge = bytesMax > limits.rowBytes;
@@ -302,10 +305,10 @@ function roughSize({ path, content }: Entry["adds"][number]): number {
   return bytes + (content.kind === "element" ? content.element.length : 192); // a document's bytes lie elsewhere
 }
 
-/** Writes values that come from another replica, or removes those that went there (carrying/). No limit of a record refuses them: they
+/** Writes values that come from another replica, or removes those that went there (migration/). No limit of a record refuses them: they
  *  were accepted once. Returns the last entry; null if nothing changes. */
 function writeCarried(
-  batch: Batch,
+  batch: Transaction,
   working: WorkingRow,
   { bucket, key, mark }: WriteRequest,
   { plan }: CarriedWrite,

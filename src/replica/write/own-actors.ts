@@ -2,12 +2,12 @@ import type { Dot, VersionVector } from "../../../crdt/index.ts";
 import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
 import type { Commit } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { NOBODY, type Selling } from "../types/share-owners.ts";
+import { NOBODY, type ShareOwnership } from "../types/share-owners.ts";
 
 // Fencing of the escrow shares of this node's earlier runs, so that a disk that was rolled back can't spend them twice.
 
 /** Another owner. `shownAtStart` is what it had when its link first came up in this run; null before that. */
-export interface Shower {
+export interface OwnerAtStart {
   readonly node: NodeId;
   readonly shownAtStart: readonly VersionVector[] | null;
 }
@@ -19,12 +19,12 @@ export function countsSince(settings: ReadonlyMap<string, string>): number {
   return Number(settings.get(SETTING) ?? 0);
 }
 
-/** Says in which runs' shares of counters with bounds this node may count (crdt/bounded.ts). This disk knows the writes that used up the
+/** Says in which runs' shares of counters with bounds this node may count (crdt/escrow-counter.ts). This disk knows the writes that used up the
  *  shares of earlier runs, unless it went back to an older state or was emptied. Then others may know of writes that it has forgotten,
  *  or nobody does. So these shares wait until each other owner has shown that it knows no more of the earlier runs than this disk. If
  *  one owner does know more, all earlier runs are over for good. No copy can give back what their shares held: a node sells all of its
  *  share without asking anyone, so it may have sold all of it after others last heard of it. */
-export class OwnRuns {
+export class OwnActors {
   readonly #node: NodeId;
   readonly #partitions: readonly Partition[];
   /** The runs of this process. */
@@ -34,7 +34,7 @@ export class OwnRuns {
   #savedSince: number;
   #isLevel = false;
   /** Returns null while the other owners aren't known yet. */
-  others: () => readonly Shower[] | null = () => null;
+  others: () => readonly OwnerAtStart[] | null = () => null;
   /** Could an owner that this node doesn't know of have more of its earlier runs? */
   mayBeMore: () => boolean = () => false;
 
@@ -55,7 +55,7 @@ export class OwnRuns {
   }
 
   /** What `mayCountFor` says, for other nodes. Null until it is known whether the earlier runs are over. */
-  selling(): Selling | null {
+  selling(): ShareOwnership | null {
     return this.isLevel() ? { sinceMs: this.#since, runs: [...this.#made] } : null;
   }
 

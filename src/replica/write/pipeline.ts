@@ -6,35 +6,35 @@ import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Commit, LogRecord, RowKey, Store, StoreState } from "../../storage/store.ts";
 import { commitOf, DiskFullError } from "../../storage/store.ts";
-import { type DiskRoom, diskFull } from "../limits/disk-space.ts";
+import { type DiskSpaceMonitor, diskFull } from "../limits/disk-space.ts";
 import { LogTail } from "../rows/log-tail.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { Place } from "../rows/row-ids.ts";
-import { Places, rowId } from "../rows/row-ids.ts";
+import type { KeyLocation } from "../rows/row-ids.ts";
+import { KeyLocator, rowId } from "../rows/row-ids.ts";
 import type { WriteRequest } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Traces } from "../types/traces.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { ConflictChange } from "./conflict-tracker.ts";
-import { JobLoop } from "./group-commit.ts";
+import { GroupCommit } from "./group-commit.ts";
 import type { Accepted, Received } from "./jobs.ts";
-import { OwnRuns } from "./own-actors.ts";
+import { OwnActors } from "./own-actors.ts";
 import { Planner } from "./planner.ts";
-import { CommittedRows } from "./row-cache.ts";
+import { CommittedRowCache } from "./row-cache.ts";
 import { RunActor } from "./run-actor.ts";
-import type { BatchContext, Edit, WorkingRow } from "./transaction.ts";
-import { Batch } from "./transaction.ts";
+import type { Edit, TransactionContext, WorkingRow } from "./transaction.ts";
+import { Transaction } from "./transaction.ts";
 
 // The single-writer commit pipeline, through which every local and remote change passes.
 
-export interface PipelineOptions extends BatchContext {
-  readonly owners: BatchContext["owners"] & Pick<ReplicaSet, "endedRuns" | "mustTakeEntries">;
+export interface PipelineOptions extends TransactionContext {
+  readonly owners: TransactionContext["owners"] & Pick<ReplicaSet, "endedRuns" | "mustTakeEntries">;
   readonly node: NodeId;
   readonly isReplaying?: boolean;
   readonly store: Store;
   readonly env: Env;
   readonly saved: StoreState;
-  readonly room: DiskRoom;
+  readonly room: DiskSpaceMonitor;
   /** Memory for the newest entries, until they are pushed. */
   readonly tailBytes: number;
   readonly nextStamp: (last: Hlc) => Pick<Stamp, "hlc" | "suspect">;
@@ -57,14 +57,14 @@ export interface Published {
 const SUMS_SAVE_CHANGES = 20_000;
 /** How many partitions' sums one commit saves. All at once would hold up the event loop for 100 ms. */
 const SUMS_TOGETHER = 8;
-/** The one writer of a node. It takes jobs in order (JobLoop), reads the rows that they touch, applies the jobs and commits everything
+/** The one writer of a node. It takes jobs in order (GroupCommit), reads the rows that they touch, applies the jobs and commits everything
  *  in one transaction. Only then does it show the changes to anyone (I1, I7). */
 export class Pipeline {
   readonly #options: PipelineOptions;
-  readonly rows: CommittedRows;
+  readonly rows: CommittedRowCache;
   readonly tail: LogTail;
   readonly planner: Planner;
-  readonly runs: OwnRuns;
+  readonly runs: OwnActors;
   /** Null unless this node sends traces. */
   readonly traces: Traces | null;
   #hlc: Hlc = HLC_ZERO;
@@ -74,22 +74,22 @@ export class Pipeline {
   /** Writes that this node accepted, and how long commits took. */
   writes = 0;
   readonly commitSeconds: Histogram = new Histogram();
-  readonly #loop: JobLoop;
-  readonly #places: Places;
+  readonly #loop: GroupCommit;
+  readonly #places: KeyLocator;
   readonly #unsavedDamage: Commit["damaged"][number][] = [];
 
   constructor(options: PipelineOptions) {
     this.#options = options;
-    this.#places = new Places(options);
+    this.#places = new KeyLocator(options);
     this.traces = options.env.spans ? new Traces(options.env.spans) : null;
-    this.rows = new CommittedRows(options.store, options.limits, (key) => this.place(key));
+    this.rows = new CommittedRowCache(options.store, options.limits, (key) => this.place(key));
     this.tail = new LogTail(options.tailBytes, options.saved.lastPos);
     const { settings } = options.saved;
-    this.runs = new OwnRuns(options.node, options.partitions, settings);
+    this.runs = new OwnActors(options.node, options.partitions, settings);
     this.#actor = new RunActor(options.env, options.node, settings, (run) => this.runs.made(run));
     this.#journalSeq = options.saved.lastJournalSeq;
     this.planner = new Planner(options, this);
-    this.#loop = new JobLoop({
+    this.#loop = new GroupCommit({
       begin: (under) => this.#begin(under),
       plan: (batch, jobs) => this.planner.plan(batch, jobs),
       commit: (batch) => this.commit(batch, this.#actor.toSave()),
@@ -197,12 +197,12 @@ export class Pipeline {
 
   // ---- shared with repair and catch-up, which run alone
 
-  place(key: RowKey): Place {
+  place(key: RowKey): KeyLocation {
     return this.#places.of(key);
   }
 
   /** The vector that the rows of a leaf have reached. */
-  vectorOf({ partition, leaf }: Pick<Place, "partition" | "leaf">): VersionVector {
+  vectorOf({ partition, leaf }: Pick<KeyLocation, "partition" | "leaf">): VersionVector {
     return stateOfLeaf(this.partition(partition).state, leaf).vector;
   }
 
@@ -210,21 +210,21 @@ export class Pipeline {
     return present(this.#options.partitions[id], "a partition of the layout");
   }
 
-  newBatch(): Batch {
+  newBatch(): Transaction {
     return this.#begin(null);
   }
 
   /** An empty batch, on top of `under` whose commit is under way. */
-  #begin(under: Batch | null): Batch {
+  #begin(under: Transaction | null): Transaction {
     const { lastPos, hlc } = under ?? { lastPos: this.tail.lastPos, hlc: this.#hlc };
-    return new Batch(this.#options, this.#options.env.clock.wallMs(), { lastPos, hlc, under });
+    return new Transaction(this.#options, this.#options.env.clock.wallMs(), { lastPos, hlc, under });
   }
 
   /** Reads rows into a batch: as the batch below left them, else from the cache, else from the store. A damaged row counts as empty, and
    *  its leaf is reported. Entries of peers are still applied to it, because the vector could not rise otherwise. What was lost comes
    *  back when the leaf heals. */
-  async readInto(batch: Batch, keys: readonly RowKey[]): Promise<void> {
-    const missing = new Map<string, Place>();
+  async readInto(batch: Transaction, keys: readonly RowKey[]): Promise<void> {
+    const missing = new Map<string, KeyLocation>();
     for (const key of keys) {
       const id = rowId(key);
       if (batch.rows.has(id) || batch.takeOver(id)) continue;
@@ -243,7 +243,7 @@ export class Pipeline {
   }
 
   /** Commits a batch together with `more`, then publishes it. May only run inside a job. */
-  async commit(batch: Batch, more: Partial<Commit>): Promise<void> {
+  async commit(batch: Transaction, more: Partial<Commit>): Promise<void> {
     const { partitions } = this.#options;
     const changed = batch.changedRows();
     const parts = batch.commit(changed, () => ++this.#journalSeq);
@@ -309,7 +309,7 @@ export class Pipeline {
 
   /** Commits rows that did not come as entries. Their sums were changed in memory before. If there is no room, `undo` takes that change
    *  back, and Unavailable is thrown. */
-  async adopt(batch: Batch, more: Partial<Commit>, undo: () => void): Promise<void> {
+  async adopt(batch: Transaction, more: Partial<Commit>, undo: () => void): Promise<void> {
     if (await this.#whereRoom(() => this.commit(batch, more))) return;
     undo();
     throw diskFull("full");

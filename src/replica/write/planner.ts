@@ -17,11 +17,11 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { joinReceipts, requestAt } from "../idempotency/deduplication.ts";
-import { RECEIPTS_MAX, settleTangles } from "../idempotency/duplicate-cycles.ts";
+import { RECEIPTS_MAX, resolveDuplicateCycles } from "../idempotency/duplicate-cycles.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import { keysOfCopies, keysOfRequest, oldBuckets, readReceipt, receiptBuckets } from "../idempotency/receipts.ts";
-import { besidePrefix } from "../rows/aux-rows.ts";
-import type { Place } from "../rows/row-ids.ts";
+import { auxPrefix } from "../rows/aux-rows.ts";
+import type { KeyLocation } from "../rows/row-ids.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { WriteRequest } from "../types/records.ts";
 import { RefusedItem } from "../types/records.ts";
@@ -29,8 +29,8 @@ import type { Traces } from "../types/traces.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Accepted, BatchJob, Job, Received } from "./jobs.ts";
 import { type Author, takeBack, together, write } from "./local-write.ts";
-import type { OwnRuns } from "./own-actors.ts";
-import type { Batch, WorkingRow } from "./transaction.ts";
+import type { OwnActors } from "./own-actors.ts";
+import type { Transaction, WorkingRow } from "./transaction.ts";
 
 // The planning stage of the write pipeline: it prefetches rows, and applies jobs to them in memory.
 
@@ -57,10 +57,10 @@ export interface PlannerOptions {
 export interface PlannedRows {
   /** The actor under which this node writes now. */
   readonly actor: ActorId;
-  readonly runs: OwnRuns;
+  readonly runs: OwnActors;
   readonly traces: Traces | null;
-  place(key: RowKey): Place;
-  readInto(batch: Batch, keys: readonly RowKey[]): Promise<void>;
+  place(key: RowKey): KeyLocation;
+  readInto(batch: Transaction, keys: readonly RowKey[]): Promise<void>;
 }
 
 /** A job with entries of a peer, and the partition of each entry. */
@@ -92,7 +92,7 @@ export class Planner {
   }
 
   /** Returns functions that answer the jobs, to be called once the batch is durable. */
-  async plan(batch: Batch, jobs: readonly BatchJob[]): Promise<(() => void)[]> {
+  async plan(batch: Transaction, jobs: readonly BatchJob[]): Promise<(() => void)[]> {
     const steps = jobs.map((job) => (job.kind === "write" ? job : this.#placed(job)));
     const entries = this.#ready(batch, steps);
     const requests: WriteRequest[] = [];
@@ -100,12 +100,12 @@ export class Planner {
     await this.#rows.readInto(batch, [...requests, ...entries]);
     await this.#readReceipts(batch, requests, entries);
     const answers = steps.map((job) => (job.kind === "write" ? this.#write(batch, job) : this.#receive(batch, job)));
-    await this.settleTangles(batch);
+    await this.resolveDuplicateCycles(batch);
     return answers;
   }
 
   /** Finds out what shows if requests that several nodes took have replaced each other. Few rows ever need this. */
-  async settleTangles(batch: Batch): Promise<void> {
+  async resolveDuplicateCycles(batch: Transaction): Promise<void> {
     for (const id of batch.returned) {
       const working = batch.rowOf(id);
       batch.noteAgain(working, (await this.#receiptsOf(batch, working)) ?? []);
@@ -114,15 +114,15 @@ export class Planner {
     for (const working of batch.rows.values()) {
       if (!working.row.copies || working.row === working.before || tanglesIn(working.row).length === 0) continue;
       const row = openRow(working.row);
-      settleTangles(row, await this.#receiptsOf(batch, working));
+      resolveDuplicateCycles(row, await this.#receiptsOf(batch, working));
       batch.changeRow(working, row);
     }
   }
 
-  async #receiptsOf(batch: Batch, { id, place }: WorkingRow): Promise<Receipt[] | null> {
+  async #receiptsOf(batch: Transaction, { id, place }: WorkingRow): Promise<Receipt[] | null> {
     const stored: Receipt[] = [];
     for (const bucket of receiptBuckets) {
-      const range = { bucket, prefix: besidePrefix(place), limit: RECEIPTS_MAX, maxBytes: RECEIPT_BYTES };
+      const range = { bucket, prefix: auxPrefix(place), limit: RECEIPTS_MAX, maxBytes: RECEIPT_BYTES };
       const rows = await this.#options.store.scanKeys(range);
       for (const { body } of rows) if (body) stored.push(readReceipt(body));
       if (stored.length >= RECEIPTS_MAX) return null;
@@ -136,7 +136,7 @@ export class Planner {
   }
 
   /** The entries that will be applied: those that peers bring, and what waited for them. Vectors alone decide. */
-  #ready(batch: Batch, jobs: readonly ((Job & { kind: "write" }) | Arrival)[]): readonly Entry[] {
+  #ready(batch: Transaction, jobs: readonly ((Job & { kind: "write" }) | Arrival)[]): readonly Entry[] {
     const ready: Entry[] = [];
     const states = new Map<number, PartitionState>();
     const stateNow = (partition: number): PartitionState => states.get(partition) ?? batch.stateNow(partition);
@@ -157,9 +157,9 @@ export class Planner {
   }
 
   /** Reads the receipts of requests that name themselves, which say whether a request counts already. */
-  async #readReceipts(batch: Batch, requests: readonly WriteRequest[], entries: readonly Entry[]): Promise<void> {
+  async #readReceipts(batch: Transaction, requests: readonly WriteRequest[], entries: readonly Entry[]): Promise<void> {
     if (!requests.some(({ mark }) => mark) && !entries.some(({ request }) => request)) return;
-    const nowMs = batch.context.lives.nowMs();
+    const nowMs = batch.context.expiryFilter.nowMs();
     const hasOld = await this.#hasOldReceipts(batch, nowMs);
     const wanted = new Map<string, readonly RowKey[]>();
     for (const request of requests) {
@@ -184,7 +184,7 @@ export class Planner {
   }
 
   /** Feature levels below 3 kept receipts in other buckets. Some may lie there for a day and a half after the cluster left those levels. */
-  async #hasOldReceipts({ context }: Batch, nowMs: number): Promise<boolean> {
+  async #hasOldReceipts({ context }: Transaction, nowMs: number): Promise<boolean> {
     if (!context.owners.mayNoteCopies) {
       this.#lookForOldMs = 0;
       return true;
@@ -199,7 +199,7 @@ export class Planner {
 
   /** Takes back requests that both this node and another one took, if this node's dot is the greater one. What counted together is taken
    *  back together. */
-  takeBackDoubled(batch: Batch): void {
+  takeBackDoubled(batch: Transaction): void {
     const own = batch.receipts
       .takeDoubled()
       .filter(({ place, copy }) => batch.rows.has(rowId(place)) && nodeOfActor(copy.actor) === this.#options.node);
@@ -210,8 +210,8 @@ export class Planner {
     }
     for (const all of byRequest.values()) {
       const rows = all.map(({ place }) => rowId(place));
-      const author = this.#author(TAKEN_BACK, batch.context.lives.nowMs());
-      const takeAllBack = (on: Batch): void => {
+      const author = this.#author(TAKEN_BACK, batch.context.expiryFilter.nowMs());
+      const takeAllBack = (on: Transaction): void => {
         for (const doubled of all) takeBack(on, on.rowOf(rowId(doubled.place)), doubled, author);
       };
       try {
@@ -223,17 +223,17 @@ export class Planner {
     }
   }
 
-  #write(batch: Batch, { requests, isAtomic, done }: Job & { kind: "write" }): () => void {
+  #write(batch: Transaction, { requests, isAtomic, done }: Job & { kind: "write" }): () => void {
     const results = isAtomic
       ? this.#writeTogether(batch, requests)
-      : requests.map((request) => orRefusal(() => this.#writeOne(batch, request, batch.context.lives.nowMs())));
+      : requests.map((request) => orRefusal(() => this.#writeOne(batch, request, batch.context.expiryFilter.nowMs())));
     return () => done(results);
   }
 
-  #writeTogether(batch: Batch, requests: readonly WriteRequest[]): (Accepted | Error)[] {
+  #writeTogether(batch: Transaction, requests: readonly WriteRequest[]): (Accepted | Error)[] {
     // What is tried and what is done must judge alike.
-    const nowMs = batch.context.lives.nowMs();
-    const writeAll = (on: Batch): Accepted[] => {
+    const nowMs = batch.context.expiryFilter.nowMs();
+    const writeAll = (on: Transaction): Accepted[] => {
       const results = requests.map((request, at) => {
         const result = orRefusal(() => this.#writeOne(on, request, nowMs));
         if (result instanceof Error) throw new RefusedItem(at, result);
@@ -249,7 +249,7 @@ export class Planner {
     }
   }
 
-  #writeOne(batch: Batch, request: WriteRequest, nowMs: number): Accepted {
+  #writeOne(batch: Transaction, request: WriteRequest, nowMs: number): Accepted {
     const working = batch.rowOf(rowId(request));
     const entry = write(batch, working, request, this.#author(request, nowMs));
     const { place, row, digests } = working;
@@ -267,7 +267,7 @@ export class Planner {
     return { actor: this.#rows.actor, stampOf, nowMs, mayCountFor, hasAllHeard, lastTaken };
   }
 
-  #receive(batch: Batch, { placed, done }: Arrival): () => void {
+  #receive(batch: Transaction, { placed, done }: Arrival): () => void {
     const partitions: Partitions = {
       stateNow: (partition) => batch.stateNow(partition),
       state: (partition) => batch.state(partition),

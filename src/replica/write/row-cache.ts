@@ -3,7 +3,7 @@ import { decodeRow, EMPTY_ROW } from "../../../crdt/index.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { Limits } from "../../runtime/config/types.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
-import type { Place } from "../rows/row-ids.ts";
+import type { KeyLocation } from "../rows/row-ids.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { RowDigests, WorkingRow } from "./transaction.ts";
 
@@ -16,15 +16,15 @@ const BULK_ROWS = 128;
 type CacheLimits = Pick<Limits, "cacheBytes">;
 
 /** Rows as of the last commit: from memory if they are there, else from the store. */
-export class CommittedRows {
+export class CommittedRowCache {
   readonly cache: RowCache;
   readonly #store: Store;
-  readonly #placeOf: (key: RowKey) => Place;
+  readonly #placeOf: (key: RowKey) => KeyLocation;
   readonly #publishing = new Publishing();
   /** Rows that are being read from the store. A row goes into the cache only if no commit touched it meanwhile. */
   readonly #reading = new Map<string, symbol>();
 
-  constructor(store: Store, limits: CacheLimits, placeOf: (key: RowKey) => Place) {
+  constructor(store: Store, limits: CacheLimits, placeOf: (key: RowKey) => KeyLocation) {
     this.#store = store;
     this.cache = new RowCache(limits);
     this.#placeOf = placeOf;
@@ -95,7 +95,7 @@ export interface CachedRow {
   readonly row: Row;
   /** Its stored size. */
   readonly bytes: number;
-  readonly place: Place;
+  readonly place: KeyLocation;
   /** Known once this process has written the row. */
   readonly digests: RowDigests | undefined;
   /** True if nothing in the row ends or counts twice. Undefined before somebody reads the row. */

@@ -5,7 +5,7 @@ import type { Env } from "../../runtime/env/env.ts";
 import type { ClockExchange, Instant } from "../../runtime/transport/link.ts";
 import type { ClockStatus } from "../types/status.ts";
 import type { ClockReading } from "./clock-skew.ts";
-import { ClockWatch, isOff, isSound, sampleOf, steppedMs } from "./clock-skew.ts";
+import { ClockSkewEstimator, isOff, isSound, sampleOf, steppedMs } from "./clock-skew.ts";
 
 // Hybrid logical timestamps for local writes, which are marked as suspect while this node's clock is off.
 
@@ -16,10 +16,10 @@ const QUIET_MS = 10_000;
 const BELIEVED_AFTER_MS = 3_600_000;
 
 /** Makes the stamps of this node's writes, and judges whether its clock can be trusted for them. */
-export class Stamping {
+export class Timestamper {
   readonly #env: Pick<Env, "clock" | "log">;
   readonly #maxDriftMs: number;
-  readonly #watch = new ClockWatch();
+  readonly #watch = new ClockSkewEstimator();
   #reading: ClockReading = { clocks: 1, bounds: null };
   #readAtWallMs: number | null = null;
   /** Since this moment the clock went as time did, or it was set and isn't believed yet. */
@@ -59,7 +59,7 @@ export class Stamping {
 
   /** The time that has certainly come (wall ms); -Infinity if nobody can tell.
    *  @param isAlone true if no other node has a say */
-  sureMs(isAlone: boolean): number {
+  earliestNowMs(isAlone: boolean): number {
     this.#read();
     const now = this.#instant();
     const aheadMs = isAlone ? steppedMs(this.#steady, now) : this.#watch.aheadAtMostMs(now);

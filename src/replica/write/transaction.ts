@@ -24,16 +24,16 @@ import { present } from "../../core/kernel/assert.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { Limits } from "../../runtime/config/types.ts";
 import type { Commit, LogRecord, RowKey } from "../../storage/store.ts";
-import type { Lives } from "../expiry/expiry-filter.ts";
+import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
 import { noteTaken, Receipts, receiptOf } from "../idempotency/deduplication.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import { partRow } from "../rows/document-parts.ts";
 import { LargeRow } from "../rows/large-row.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { Place } from "../rows/row-ids.ts";
+import type { KeyLocation } from "../rows/row-ids.ts";
 import type { WriteRequest } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
-import { ConflictBook } from "./conflict-tracker.ts";
+import { ConflictTracker } from "./conflict-tracker.ts";
 
 // The write set of a transaction, isolated from readers until it is durable (I1).
 
@@ -47,7 +47,7 @@ export interface RowDigests {
 export interface WorkingRow {
   /** Its rowId. */
   readonly id: string;
-  readonly place: Place;
+  readonly place: KeyLocation;
   readonly before: Row;
   readonly beforeBytes: number;
   /** Its size with all that this batch has added to it so far, or more. */
@@ -58,7 +58,7 @@ export interface WorkingRow {
   committedBytes: number;
 }
 
-export interface BatchContext {
+export interface TransactionContext {
   readonly partitions: readonly Partition[];
   readonly sha256: Sha256;
   readonly salt: Uint8Array;
@@ -66,29 +66,29 @@ export interface BatchContext {
   readonly limits: Limits;
   readonly maxDriftMs: number;
   readonly owners: Pick<ReplicaSet, "featureLevel" | "mayNoteCopies" | "regions" | "mustTake" | "rules">;
-  readonly lives: Lives;
+  readonly expiryFilter: ExpiryFilter;
   readonly policies: Pick<Policies, "of">;
 }
 
 /** An edit of a document: the part that holds its bytes. */
 export interface Edit {
-  readonly place: Place;
+  readonly place: KeyLocation;
   readonly part: Part;
   /** This node has written it for another replica, and not for an editor. */
   isCarried?: true;
 }
 
 /** The state on which a batch builds. */
-export interface BatchStart {
+export interface TransactionStart {
   readonly lastPos: number;
   readonly hlc: Hlc;
   /** A batch whose commit is under way, if this one is planned on top of it. This one may be committed only after that one. */
-  readonly under: Batch | null;
+  readonly under: Transaction | null;
 }
 
 /** The changes of one transaction while it forms: rows, vectors and log entries, on copies. Nothing is visible until the pipeline has
  *  committed the batch and publishes it. */
-export class Batch {
+export class Transaction {
   readonly states = new Map<number, PartitionState>();
   readonly rows = new Map<string, WorkingRow>();
   readonly log: LogRecord[] = [];
@@ -97,8 +97,8 @@ export class Batch {
   readonly receipts: Receipts;
   /** Rows that have a counter again after a delete had removed it. What is known about its requests lies in receipts alone. */
   readonly returned = new Set<string>();
-  readonly conflicts: ConflictBook;
-  readonly context: BatchContext;
+  readonly conflicts: ConflictTracker;
+  readonly context: TransactionContext;
   readonly wallMs: number;
   #pos: number;
   /** How much room the entries take on nodes where they have to wait. */
@@ -106,9 +106,9 @@ export class Batch {
   /** By partition: the group of new entries, while writes that belong together are applied. */
   #groups: ReadonlyMap<number, Group> | null = null;
   hlc: Hlc;
-  #under: Batch | null;
+  #under: Transaction | null;
 
-  constructor(context: BatchContext, wallMs: number, start: BatchStart) {
+  constructor(context: TransactionContext, wallMs: number, start: TransactionStart) {
     this.context = context;
     this.wallMs = wallMs;
     this.#pos = start.lastPos;
@@ -116,7 +116,7 @@ export class Batch {
     this.#under = start.under;
     this.receipts = new Receipts(start.under?.receipts ?? null);
     const { sha256, owners, maxDriftMs } = context;
-    this.conflicts = new ConflictBook(sha256, (node) => owners.regions.get(node), wallMs, maxDriftMs);
+    this.conflicts = new ConflictTracker(sha256, (node) => owners.regions.get(node), wallMs, maxDriftMs);
   }
 
   /** The log position of its last entry. */
@@ -131,8 +131,8 @@ export class Batch {
   }
 
   /** A batch on copies of these rows, to try something that may be refused. It is never committed. */
-  trial(ids: readonly string[]): Batch {
-    const trial = new Batch(this.context, this.wallMs, { lastPos: this.#pos, hlc: this.hlc, under: this });
+  trial(ids: readonly string[]): Transaction {
+    const trial = new Transaction(this.context, this.wallMs, { lastPos: this.#pos, hlc: this.hlc, under: this });
     for (const id of ids) trial.rows.set(id, { ...this.rowOf(id) });
     return trial;
   }
@@ -157,7 +157,7 @@ export class Batch {
   /** Adds a row as it was read.
    *  @param bytes its stored size
    *  @param known what an earlier batch found for exactly this row */
-  addRow(id: string, place: Place, row: Row, bytes: number, known?: RowDigests): WorkingRow {
+  addRow(id: string, place: KeyLocation, row: Row, bytes: number, known?: RowDigests): WorkingRow {
     const digests = known ?? this.#digestsOf(place.keyHash, row);
     const working = { id, place, before: row, beforeBytes: bytes, bytesMax: bytes, row, digests, committedBytes: 0 };
     this.rows.set(id, working);
@@ -228,7 +228,7 @@ export class Batch {
   }
 
   /** Notes a request, so that what it wrote counts once even if several nodes took it. Returns whether the row has copies of it now. */
-  noteReceipt(place: Place, row: OpenRow, receipt: Receipt): boolean {
+  noteReceipt(place: KeyLocation, row: OpenRow, receipt: Receipt): boolean {
     const { mayNoteCopies } = this.context.owners;
     const known = this.receipts.note(place, receipt, mayNoteCopies);
     if (known.copies.length < 2) return false;
@@ -280,7 +280,7 @@ export class Batch {
       const { place, row, before } = working;
       const { bucket, key } = place;
       rows.push(this.#toStore(working));
-      for (const due of this.context.lives.dueRows(place, before, row)) rows.push(due);
+      for (const due of this.context.expiryFilter.dueRows(place, before, row)) rows.push(due);
       if (row.cells.size === 0 && before.cells.size > 0)
         deletions.push({ bucket, key, atMs: this.wallMs, body: this.#deletionOf(working) });
     }

@@ -1,6 +1,6 @@
 import { GATEWAY_SETTINGS } from "./gateway-settings.ts";
 import { live, optional, type Setting, setting } from "./setting.ts";
-import type { Kind } from "./value-parsers.ts";
+import type { ValueParser } from "./value-parsers.ts";
 import {
   address,
   boolean,
@@ -29,7 +29,7 @@ import {
 
 // The table of all settings: the one source of their names, types, defaults and help texts.
 
-function ofProfile<T>(kind: Kind<T>, about: string): Setting<T | null> {
+function ofProfile<T>(kind: ValueParser<T>, about: string): Setting<T | null> {
   return optional(kind, about, "gossip.profile");
 }
 

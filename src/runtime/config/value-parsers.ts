@@ -15,7 +15,7 @@ import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "./u
 
 /** A type of setting. `parse` takes a TOML value, or the text of an environment variable or flag. It throws InputError with a
  *  sentence that says what was expected. `show` returns the text that people see, without secrets. */
-export interface Kind<T> {
+export interface ValueParser<T> {
   parse(raw: unknown): T;
   show(value: T): string;
 }
@@ -36,7 +36,7 @@ function asText(raw: unknown, what: string): string {
 }
 
 /** Any text without control characters, at most `maxBytes` of UTF-8. */
-export function text(maxBytes: number): Kind<string> {
+export function text(maxBytes: number): ValueParser<string> {
   return {
     parse(raw) {
       const value = asText(raw, "text");
@@ -51,18 +51,18 @@ export function text(maxBytes: number): Kind<string> {
   };
 }
 
-export const nodeId: Kind<NodeId> = {
+export const nodeId: ValueParser<NodeId> = {
   parse: (raw) => parseNodeId(asText(raw, "a node's name: a-z, 0-9 and -, at most 32")),
   show: (value) => value,
 };
 
-export const region: Kind<Region> = {
+export const region: ValueParser<Region> = {
   parse: (raw) => parseRegion(asText(raw, "a region's name: a-z, 0-9 and -, at most 32")),
   show: (value) => value,
 };
 
 /** `host:port` or `[v6]:port`. Port 0 means any free port. */
-export const address: Kind<Address> = {
+export const address: ValueParser<Address> = {
   parse: (raw) => parseAddress(asText(raw, "host:port, such as 127.0.0.1:7001")),
   show: formatAddress,
 };
@@ -77,7 +77,7 @@ function parseAddress(text: string): Address {
 const DURATION_MS_MAX = 2 ** 31 - 1;
 
 /** A duration in milliseconds, at least `minMs`. */
-export function duration(minMs: number, maxMs: number = DURATION_MS_MAX): Kind<number> {
+export function duration(minMs: number, maxMs: number = DURATION_MS_MAX): ValueParser<number> {
   return {
     parse(raw) {
       if (typeof raw === "number") throw expected(`a unit: "${raw}ms" or "${raw}s"?`);
@@ -90,7 +90,7 @@ export function duration(minMs: number, maxMs: number = DURATION_MS_MAX): Kind<n
   };
 }
 
-export function size(minBytes: number, maxBytes: number): Kind<number> {
+export function size(minBytes: number, maxBytes: number): ValueParser<number> {
   return {
     parse(raw) {
       if (typeof raw === "number") throw expected(`a unit: "${raw}B" or "${raw}KiB"?`);
@@ -103,7 +103,7 @@ export function size(minBytes: number, maxBytes: number): Kind<number> {
   };
 }
 
-export function integer(min: number, max: number): Kind<number> {
+export function integer(min: number, max: number): ValueParser<number> {
   return {
     parse(raw) {
       const value = typeof raw === "string" && /^\d+$/.test(raw) ? Number(raw) : raw;
@@ -116,7 +116,7 @@ export function integer(min: number, max: number): Kind<number> {
 }
 
 /** From 0 to 1. */
-export const share: Kind<number> = {
+export const share: ValueParser<number> = {
   parse(raw) {
     const value = typeof raw === "string" && /^\d*\.?\d+$/.test(raw) ? Number(raw) : raw;
     if (typeof value !== "number" || !(value >= 0 && value <= 1)) throw expected("a number from 0 to 1, such as 0.01");
@@ -126,7 +126,7 @@ export const share: Kind<number> = {
 };
 
 /** Empty: none. A URL with a name and password would show these in the log. */
-export const webAddress: Kind<string> = {
+export const webAddress: ValueParser<string> = {
   parse(raw) {
     const value = asText(raw, "a URL, such as http://127.0.0.1:4318");
     const url = URL.canParse(value) ? new URL(value) : null;
@@ -137,7 +137,7 @@ export const webAddress: Kind<string> = {
   show: (value) => value,
 };
 
-export const boolean: Kind<boolean> = {
+export const boolean: ValueParser<boolean> = {
   parse(raw) {
     if (raw === true || raw === "true") return true;
     if (raw === false || raw === "false") return false;
@@ -146,7 +146,7 @@ export const boolean: Kind<boolean> = {
   show: String,
 };
 
-export function oneOf<const T extends string>(...names: T[]): Kind<T> {
+export function oneOf<const T extends string>(...names: T[]): ValueParser<T> {
   return {
     parse(raw) {
       const found = names.find((name) => name === raw);
@@ -158,7 +158,7 @@ export function oneOf<const T extends string>(...names: T[]): Kind<T> {
 }
 
 /** The name of a consistency level, as requests give it in `w` or `r`. */
-export function level(parameter: "w" | "r"): Kind<string> {
+export function level(parameter: "w" | "r"): ValueParser<string> {
   return {
     parse(raw) {
       const name = levelName(asText(raw, "a level, such as quorum"));
@@ -172,7 +172,7 @@ export function level(parameter: "w" | "r"): Kind<string> {
 }
 
 /** At least 16 bytes, written in hex. */
-export const secret: Kind<Uint8Array> = {
+export const secret: ValueParser<Uint8Array> = {
   parse(raw) {
     const bytes = fromHex(asText(raw, "hex digits"));
     if (bytes.length < 16 || bytes.length > 64) throw expected("16 to 64 bytes, written as 32 to 128 hex digits");
@@ -182,19 +182,19 @@ export const secret: Kind<Uint8Array> = {
 };
 
 /** A list separated by commas, or an array in TOML. */
-export const gossipKeys: Kind<readonly Uint8Array[]> = {
+export const gossipKeys: ValueParser<readonly Uint8Array[]> = {
   parse: (raw) => asList(raw, "gossip keys").map((item) => parseAesKey(asText(item, "a gossip key"))),
   show: (value) => value.map(() => "(secret)").join(","),
 };
 
 /** A list separated by commas, or an array in TOML. */
-export const seeds: Kind<readonly string[]> = {
+export const seeds: ValueParser<readonly string[]> = {
   parse: (raw) => asList(raw, "seeds").map((item) => parseSeed(asText(item, "host:port")).text),
   show: (value) => value.join(","),
 };
 
 /** Names of machines, without ports. A list separated by commas, or an array in TOML. */
-export const hostNames: Kind<readonly string[]> = {
+export const hostNames: ValueParser<readonly string[]> = {
   parse: (raw) =>
     asList(raw, "names").map((item) => {
       const name = asText(item, "a name, such as db.example.com").toLowerCase();
@@ -205,7 +205,7 @@ export const hostNames: Kind<readonly string[]> = {
 };
 
 /** A list separated by commas, or an array in TOML. */
-export const networks: Kind<readonly Network[]> = {
+export const networks: ValueParser<readonly Network[]> = {
   parse: (raw) =>
     asList(raw, "addresses").map((item) => {
       const network = parseNetwork(asText(item, "an address, such as 10.0.0.1 or 10.0.0.0/8"));
@@ -216,7 +216,7 @@ export const networks: Kind<readonly Network[]> = {
 };
 
 /** Origins as browsers write them. A list separated by commas, or an array in TOML. */
-export const origins: Kind<readonly string[]> = {
+export const origins: ValueParser<readonly string[]> = {
   parse: (raw) =>
     asList(raw, "origins").map((item) => {
       const origin = asText(item, "an origin, such as https://app.example.com");
@@ -228,7 +228,7 @@ export const origins: Kind<readonly string[]> = {
 };
 
 /** An address with a literal IP, for servers that can't be found by name. */
-export const literalAddress: Kind<Address> = {
+export const literalAddress: ValueParser<Address> = {
   parse(raw) {
     const source = parseSeed(asText(raw, "an IP address and a port, such as 10.0.0.2:53"));
     if (source.kind !== "static") throw expected("an IP address and a port, such as 10.0.0.2:53");
@@ -238,7 +238,7 @@ export const literalAddress: Kind<Address> = {
 };
 
 /** A text that may stand in an HTTP header. */
-export const token: Kind<string> = {
+export const token: ValueParser<string> = {
   parse(raw) {
     const value = asText(raw, "a token");
     if (!/^[\x21-\x7e]{0,4096}$/.test(value))
@@ -249,12 +249,12 @@ export const token: Kind<string> = {
 };
 
 /** A list of `region=host:port`: the addresses that members of those regions are told. */
-export const regionAddresses: Kind<ReadonlyMap<Region, Address>> = addressesBy("region", region);
+export const regionAddresses: ValueParser<ReadonlyMap<Region, Address>> = addressesBy("region", region);
 
 /** A list of `node=host:port`, whose order counts. */
-export const nodeAddresses: Kind<ReadonlyMap<NodeId, Address>> = addressesBy("node", nodeId);
+export const nodeAddresses: ValueParser<ReadonlyMap<NodeId, Address>> = addressesBy("node", nodeId);
 
-function addressesBy<N extends string>(what: string, kind: Kind<N>): Kind<ReadonlyMap<N, Address>> {
+function addressesBy<N extends string>(what: string, kind: ValueParser<N>): ValueParser<ReadonlyMap<N, Address>> {
   return {
     parse(raw) {
       const found = asList(raw, `addresses by ${what}`).map((item): [N, Address] => {
@@ -271,7 +271,7 @@ function addressesBy<N extends string>(what: string, kind: Kind<N>): Kind<Readon
 }
 
 /** Tables `{ id, region, peer }` in TOML; elsewhere `id/region@host:port`, separated by commas. */
-export const owners: Kind<readonly Owner[]> = {
+export const owners: ValueParser<readonly Owner[]> = {
   parse(raw) {
     const found = asList(raw, "owners").map(parseOwner);
     const twice = found.find((owner, at) => found.findIndex(({ id }) => id === owner.id) !== at);

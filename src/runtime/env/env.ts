@@ -44,11 +44,11 @@ export interface Env {
   readonly process?: () => Promise<ProcessFigures>;
   readonly log: Log;
   /** Absent: nothing is compressed. */
-  readonly packing?: Packing;
+  readonly packing?: Compression;
 }
 
 /** Compresses what nodes send to other regions. */
-export interface Packing {
+export interface Compression {
   pack(bytes: Uint8Array): Promise<Uint8Array>;
   /** Rejects with InputError if the bytes are damaged, or would become more than `bytesMax`. */
   unpack(bytes: Uint8Array, bytesMax: number): Promise<Uint8Array>;

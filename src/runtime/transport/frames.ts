@@ -1,6 +1,6 @@
 import { addExtension, Packr } from "msgpackr";
 import { z } from "zod";
-import { STOP_EARLY } from "../../core/kernel/abort-early.ts";
+import { ABORT_EARLY } from "../../core/kernel/abort-early.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes } from "../../core/kernel/bytes.ts";
 
@@ -113,7 +113,7 @@ export function decodeBody(bytes: Uint8Array): unknown {
 
 /** Parses a peer's message into a precise type. The InputError says where it is malformed. */
 export function parseBody<T>(schema: z.ZodType<T>, body: unknown): T {
-  const result = schema.safeParse(body, STOP_EARLY);
+  const result = schema.safeParse(body, ABORT_EARLY);
   if (result.success) return result.data;
   const issue = result.error.issues[0];
   throw new InputError(

@@ -28,14 +28,14 @@ export interface LinkUser {
 
 /** A caller that was accepted, by this door or by that of a shard. */
 interface Caller {
-  readonly door: PeerDoor;
+  readonly peerListener: PeerListener;
   readonly hello: Hello;
   readonly service: PeerService;
 }
 
 const OF_SHARDS: Partial<Record<Traffic, Traffic>> = { "shard-delta": "delta", "shard-bulk": "bulk" };
 
-export interface DoorOptions {
+export interface PeerListenerOptions {
   readonly env: Env;
   /** How this node introduces itself. */
   readonly mine: Omit<Hello, "traffic">;
@@ -58,14 +58,14 @@ const MAX_LINKS = 1_024;
 
 /** The peer port. It accepts links of this cluster's members, refuses others at the first frame with a reason, and passes each
  *  link to the service for its kind of traffic. */
-export class PeerDoor {
-  readonly #o: DoorOptions;
+export class PeerListener {
+  readonly #o: PeerListenerOptions;
   readonly #strangers = new Set<Link>();
   readonly #links = new Map<Link, Hello>();
   readonly #services = new Map<Traffic, PeerService>();
   readonly #answers = new Map<string, PeerService["answer"]>();
   /** The doors of this node's shards, by number. Their links come through this port, too. */
-  readonly #shards = new Map<number, PeerDoor>();
+  readonly #shards = new Map<number, PeerListener>();
   refused = 0;
   /** Why a caller is refused although its hello matches this cluster; null if it is accepted. */
   judge: (caller: Hello) => string | null = () => null;
@@ -77,12 +77,12 @@ export class PeerDoor {
   agreedKeys: () => number = () => 0;
   hasHomes = false;
 
-  constructor(options: DoorOptions) {
+  constructor(options: PeerListenerOptions) {
     this.#o = options;
   }
 
   /** How this node introduces itself on links. */
-  get mine(): DoorOptions["mine"] {
+  get mine(): PeerListenerOptions["mine"] {
     return this.#o.mine;
   }
 
@@ -107,9 +107,9 @@ export class PeerDoor {
   }
 
   /** Passes the links for a shard to its door, until the returned function is called. */
-  passTo(shard: number, door: PeerDoor): () => void {
+  passTo(shard: number, peerListener: PeerListener): () => void {
     assert(!this.#shards.has(shard), "a node opens a shard once");
-    this.#shards.set(shard, door);
+    this.#shards.set(shard, peerListener);
     return () => void this.#shards.delete(shard);
   }
 
@@ -125,16 +125,16 @@ export class PeerDoor {
         caller = this.#onHello(link, stream, frame);
         if (caller === null) return false;
         this.#strangers.delete(link);
-        const { door, hello, service } = caller;
-        door.#links.set(link, hello);
+        const { peerListener, hello, service } = caller;
+        peerListener.#links.set(link, hello);
         user = service.linked?.(link, hello);
-        door.onCaller(hello);
+        peerListener.onCaller(hello);
         return true;
       },
       onRequest: (op, body) => {
-        const { door, service, hello } = present(caller, "requests come after the hello");
+        const { peerListener, service, hello } = present(caller, "requests come after the hello");
         // Who comes late with an old certificate gets a new one, and nothing else.
-        const answer = hello.traffic === "security" ? undefined : door.#answers.get(op);
+        const answer = hello.traffic === "security" ? undefined : peerListener.#answers.get(op);
         return answer ? answer(op, body, hello) : service.answer(op, body, hello);
       },
       onNote: (body) => {
@@ -150,7 +150,7 @@ export class PeerDoor {
       onClose: (reason) => {
         timer.cancel();
         this.#strangers.delete(link);
-        if (caller) caller.door.#links.delete(link);
+        if (caller) caller.peerListener.#links.delete(link);
         user?.closed(reason);
         env.log.debug("peer.link-closed", { reason });
       },
@@ -169,7 +169,7 @@ export class PeerDoor {
 
   /** Ends the links of callers that would be refused now. */
   review(): void {
-    for (const [link, hello] of [this, ...this.#shards.values()].flatMap((door) => [...door.#links])) {
+    for (const [link, hello] of [this, ...this.#shards.values()].flatMap((peerListener) => [...peerListener.#links])) {
       const reason = this.judge(hello);
       if (reason === null) continue;
       this.#o.env.log.warn("peer.refused", { peer: hello.node, reason });
@@ -189,14 +189,14 @@ export class PeerDoor {
       const hello = { ...said, traffic: OF_SHARDS[said.traffic] ?? said.traffic };
       const whyNot = stream.whyNot?.(hello.node, hello.traffic === "security") ?? null;
       if (whyNot !== null) throw new InputError(STRANGER, `the caller isn't ${hello.node}: ${whyNot}`);
-      const door = this.#doorOf(said);
-      const service = door.#serviceOf(hello, this.judge);
-      if (door.#links.size >= MAX_LINKS) throw new InputError("refused", "this node has too many links");
+      const peerListener = this.#peerListenerOf(said);
+      const service = peerListener.#serviceOf(hello, this.judge);
+      if (peerListener.#links.size >= MAX_LINKS) throw new InputError("refused", "this node has too many links");
       attribute(stream, hello.region);
       const { node, region, features } = mine;
       const vectors = service.vectors();
-      link.send(FRAME.welcome, { node, region, protocol: PROTOCOL.max, vectors, ...door.agreed(), features });
-      return { door, hello, service };
+      link.send(FRAME.welcome, { node, region, protocol: PROTOCOL.max, vectors, ...peerListener.agreed(), features });
+      return { peerListener, hello, service };
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
       // Holders hear of a new shard one after the other, so this refusal is no fault.
@@ -208,16 +208,16 @@ export class PeerDoor {
     }
   }
 
-  #doorOf({ traffic, shard }: Hello): PeerDoor {
+  #peerListenerOf({ traffic, shard }: Hello): PeerListener {
     if ((shard === undefined) !== (OF_SHARDS[traffic] === undefined))
       throw new InputError("bad-frame", "a link names a shard if it is of a shard's kind, and only then");
-    const door = shard === undefined ? this : this.#shards.get(shard);
-    if (!door) throw new InputError(NOT_OPEN, "this node has not opened that shard");
-    return door;
+    const peerListener = shard === undefined ? this : this.#shards.get(shard);
+    if (!peerListener) throw new InputError(NOT_OPEN, "this node has not opened that shard");
+    return peerListener;
   }
 
   /** Throws InputError with the reason if the caller is refused. */
-  #serviceOf(hello: Hello, judge: PeerDoor["judge"]): PeerService {
+  #serviceOf(hello: Hello, judge: PeerListener["judge"]): PeerService {
     const reason = this.#whyNot(hello) ?? judge(hello);
     if (reason !== null) throw new InputError("refused", reason);
     const service = this.#services.get(hello.traffic);

@@ -1,13 +1,13 @@
 import { z } from "zod";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { Feed, VersionEvent } from "../../core/metadata/watch-feed.ts";
-import type { Condition, ConflictChange, ReplicaApi } from "../../replica/api.ts";
+import type { VersionEvent, WatchFeed } from "../../core/metadata/watch-feed.ts";
+import type { ConflictChange, HealthReport, ReplicaApi } from "../../replica/api.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { type AuditEvent, type Head, timeText } from "./line.ts";
 import { type AuditLog, WITNESSED } from "./log.ts";
-import { Repeats } from "./repeat-limiter.ts";
+import { RepeatLimiter } from "./repeat-limiter.ts";
 import { LOST_END } from "./verify.ts";
 import { Witness } from "./witness.ts";
 
@@ -25,16 +25,16 @@ const headsBody = z.object({
   heads: z.array(z.object({ line: z.int().min(1), hash: z.string().length(64) })).max(64),
 });
 
-export interface Heard {
+export interface ClusterEventSources {
   /** The agreed configuration, and a call after each change. */
   readonly plane: {
-    readonly feed: Pick<Feed, "version" | "since" | "after">;
+    readonly feed: Pick<WatchFeed, "version" | "since" | "after">;
     onChange(listener: () => void): () => void;
   };
   /** What other nodes say about themselves. */
-  readonly conditions: { onTold: (node: string, condition: Condition) => void };
+  readonly healthReports: { onTold: (node: string, condition: HealthReport) => void };
   readonly replica: Pick<ReplicaApi, "node" | "subscribe"> & {
-    readonly door: {
+    readonly peerListener: {
       answerTo(op: string, answer: (body: unknown, caller: { node: string }) => Promise<unknown>): void;
     };
     readonly readiness: { peers(): readonly Asked[] };
@@ -52,16 +52,16 @@ interface Asked {
 
 /** Notes what every node writes down: all versions of the configuration, and the heads of the other nodes' logs. So the logs of
  *  other nodes reveal a log that has lost its end or was rewritten. Returns a function that ends this. */
-export function listen(log: AuditLog, heard: Heard): () => Promise<void> {
-  const { plane, conditions, replica, env, extras } = heard;
-  const settled = new Repeats((event) => log.note(event), env.timers);
+export function listen(log: AuditLog, heard: ClusterEventSources): () => Promise<void> {
+  const { plane, healthReports, replica, env, extras } = heard;
+  const settled = new RepeatLimiter((event) => log.note(event), env.timers);
   const witness = new Witness();
   for (const { node, ...head } of log.witnessed) witness.hear(node, head);
   witness.takeNews(); // these are written down
-  conditions.onTold = (node, { audit }) => {
+  healthReports.onTold = (node, { audit }) => {
     if (audit) witness.hear(node, audit);
   };
-  replica.door.answerTo(HEADS, async (_, { node }) => ({ heads: witness.headsOf(node) }));
+  replica.peerListener.answerTo(HEADS, async (_, { node }) => ({ heads: witness.headsOf(node) }));
   const write = (): void => {
     const heads = witness.takeNews();
     if (heads.length > 0) log.note({ what: WITNESSED, by: null, heads });
@@ -117,7 +117,11 @@ async function compare(log: AuditLog, peer: Asked, diary: Pick<Env["log"], "warn
 
 /** Notes a conflict that an ordinary write has ended. (A request to settle a conflict is noted with the request.) Applications
  *  may do this all the time, so such writes are counted for each author and bucket; the journal has every one. */
-function noteSettled(settled: Repeats, here: string, { bucket, key, before, id, by, isAsked }: ConflictChange): void {
+function noteSettled(
+  settled: RepeatLimiter,
+  here: string,
+  { bucket, key, before, id, by, isAsked }: ConflictChange,
+): void {
   if (id !== null || before === null || isAsked || by?.node !== here) return;
   const event = {
     what: "conflict.overwritten",
@@ -128,7 +132,7 @@ function noteSettled(settled: Repeats, here: string, { bucket, key, before, id, 
   settled.take(event, JSON.stringify([by.author, bucket]));
 }
 
-function noteVersions(log: AuditLog, feed: Heard["plane"]["feed"]): void {
+function noteVersions(log: AuditLog, feed: ClusterEventSources["plane"]["feed"]): void {
   const { version } = log;
   if (feed.version <= version) return;
   const news = feed.since(version);

@@ -1,7 +1,7 @@
 import { utf8 } from "../../core/kernel/bytes.ts";
 import type { Env, LineFiles, Timer } from "../../runtime/env/env.ts";
 import { type AuditEvent, type Head, NOTHING, readLine, timeText, writeLine } from "./line.ts";
-import { type Refusal, Repeats } from "./repeat-limiter.ts";
+import { type Refusal, RepeatLimiter } from "./repeat-limiter.ts";
 import { LOST_END, TURNED } from "./verify.ts";
 
 // A tamper-evident audit log: append-only, hash-chained and bounded.
@@ -46,7 +46,7 @@ export class AuditLog {
   readonly #node: string;
   readonly #env: AuditEnv;
   readonly #bounds: AuditBounds;
-  readonly #refusals: Repeats;
+  readonly #refusals: RepeatLimiter;
   /** File names, each made of the number of the file's first line, the oldest first. */
   #names: string[] = [];
   /** Size of the last file, including lines that are still to be written. */
@@ -94,7 +94,7 @@ export class AuditLog {
     this.#node = node;
     this.#env = env;
     this.#bounds = bounds;
-    this.#refusals = new Repeats((event) => this.note(event), env.timers);
+    this.#refusals = new RepeatLimiter((event) => this.note(event), env.timers);
   }
 
   async #goOn(): Promise<void> {

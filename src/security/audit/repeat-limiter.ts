@@ -20,7 +20,7 @@ const SPAN_MS = 5 * 60_000;
 const KINDS_MAX = 32;
 
 /** Keeps frequent events from filling the log: similar events are counted. */
-export class Repeats {
+export class RepeatLimiter {
   readonly #note: (event: AuditEvent) => void;
   readonly #timers: Timers;
   #counted = new Map<string, { last: AuditEvent; times: number }>();

@@ -4,13 +4,13 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
-import { fillIn } from "./key-rules.ts";
-import { Principal } from "./principal.ts";
 import type { Issuers, Verified } from "../oidc/issuers.ts";
-import type { IssuerKeys } from "../oidc/jwks.ts";
+import type { JwksCache } from "../oidc/jwks.ts";
 import { endOf, issuerOf, JwtRefused, readJwt } from "../oidc/jwt.ts";
 import { nameOf, rolesOf, whyNoRole } from "../oidc/person.ts";
+import { fillIn } from "./key-rules.ts";
 import type { Meters } from "./meters.ts";
+import { Principal } from "./principal.ts";
 
 /** The JWTs whose signatures needn't be checked again: some 20,000 usual tokens. The least used are forgotten. */
 const SIGNED_BYTES_MAX = 16 * 2 ** 20;
@@ -43,7 +43,7 @@ interface Signed {
 interface Person extends Signed {
   readonly issuer: string;
   readonly roles: readonly string[];
-  readonly keys: IssuerKeys;
+  readonly keys: JwksCache;
   readonly expiresAtMs: number;
   readonly principal: Principal;
   /** The issuer and the roles from which the rules were made, as texts. */

@@ -2,7 +2,7 @@ import type { PlaneApi } from "../../cluster/control-plane/api.ts";
 import type { Issuer } from "../../core/metadata/issuers.ts";
 import { type LocalState, Unavailable } from "../../replica/api.ts";
 import type { Jwk } from "../../runtime/env/cryptography.ts";
-import { IssuerKeys, sourceOf, type UsersEnv } from "./jwks.ts";
+import { JwksCache, sourceOf, type UsersEnv } from "./jwks.ts";
 import { FAULTS, issuerOf, type Jwt, type JwtClaims, JwtRefused, mustBeCurrent, readJwt } from "./jwt.ts";
 
 // Authentication by OpenID Connect. Tokens are verified locally, so a request doesn't depend on the issuer.
@@ -23,28 +23,28 @@ export class Issuers {
   readonly checks = Object.fromEntries(OUTCOMES.map((outcome) => [outcome, 0])) as Record<Outcome, number>;
   readonly #plane: Pick<PlaneApi, "state" | "onChange">;
   readonly #env: UsersEnv;
-  readonly #notebook: LocalState;
-  readonly #keys = new Map<string, IssuerKeys>();
+  readonly #localState: LocalState;
+  readonly #keys = new Map<string, JwksCache>();
   readonly #unfollow: () => void;
   #followed: ReadonlyMap<string, Issuer> | undefined;
   #isStopped = false;
 
-  constructor(plane: Pick<PlaneApi, "state" | "onChange">, env: UsersEnv, notebook: LocalState) {
+  constructor(plane: Pick<PlaneApi, "state" | "onChange">, env: UsersEnv, localState: LocalState) {
     this.#plane = plane;
     this.#env = env;
     // An issuer that is removed and named again must not get back keys that it has withdrawn since this node's start.
-    const remembered = new Map([...notebook.remembered].filter(([name]) => name.startsWith("issuer.")));
+    const remembered = new Map([...localState.remembered].filter(([name]) => name.startsWith("issuer.")));
     const remember: LocalState["remember"] = (name, value) => {
       remembered.set(name, value);
-      return notebook.remember(name, value);
+      return localState.remember(name, value);
     };
-    this.#notebook = { remembered, remember };
+    this.#localState = { remembered, remember };
     this.#unfollow = plane.onChange(() => this.#follow());
     this.#follow();
   }
 
   /** What this node knows of each issuer's keys, by the issuer's name. */
-  get keys(): ReadonlyMap<string, IssuerKeys> {
+  get keys(): ReadonlyMap<string, JwksCache> {
     this.#follow();
     return this.#keys;
   }
@@ -88,7 +88,7 @@ export class Issuers {
 
   /** The key that has signed the token. The issuer may have a key that this node doesn't know yet, so it is asked before the answer is
    *  null. Rejects with JwtRefused. */
-  async #signerAmong(known: IssuerKeys, token: string, { kid }: Jwt["header"]): Promise<Jwk | null> {
+  async #signerAmong(known: JwksCache, token: string, { kid }: Jwt["header"]): Promise<Jwk | null> {
     const tried = new Set<Jwk>();
     for (const wait of [() => {}, () => known.running, () => known.refresh()]) {
       await wait();
@@ -112,6 +112,6 @@ export class Issuers {
       this.#keys.delete(name);
     }
     for (const [name, issuer] of issuers)
-      if (!this.#keys.has(name)) this.#keys.set(name, new IssuerKeys(issuer, this.#env, this.#notebook));
+      if (!this.#keys.has(name)) this.#keys.set(name, new JwksCache(issuer, this.#env, this.#localState));
   }
 }

@@ -27,7 +27,7 @@ export function sourceOf({ url, keysUrl = "" }: Issuer): string {
 }
 
 /** The keys of one issuer, as this node knows them. It keeps them while it can't reach the issuer, also through a restart. */
-export class IssuerKeys {
+export class JwksCache {
   readonly source: string;
   /** A key stays the same object while the issuer publishes it. */
   keys: readonly Jwk[] = [];
@@ -39,7 +39,7 @@ export class IssuerKeys {
   running: Promise<void> = Promise.resolve();
   readonly #issuer: Issuer;
   readonly #env: UsersEnv;
-  readonly #notebook: LocalState;
+  readonly #localState: LocalState;
   readonly #ending = new AbortController();
   /** Callers that wait for the next fetch. A fetch that runs may have missed their key. */
   #waiting: (() => void)[] = [];
@@ -48,12 +48,12 @@ export class IssuerKeys {
   #endedMs = Number.NEGATIVE_INFINITY;
   #timer: Timer | null = null;
 
-  constructor(issuer: Issuer, env: UsersEnv, notebook: LocalState) {
+  constructor(issuer: Issuer, env: UsersEnv, localState: LocalState) {
     this.source = sourceOf(issuer);
     this.#issuer = issuer;
     this.#env = env;
-    this.#notebook = notebook;
-    const saved = savedSchema.safeParse(jsonIn(notebook.remembered.get(this.#name) ?? "")).data;
+    this.#localState = localState;
+    const saved = savedSchema.safeParse(jsonIn(localState.remembered.get(this.#name) ?? "")).data;
     if (saved?.from === this.source) {
       this.keys = usableKeys(saved.keys);
       this.fetchedAtMs = saved.atMs;
@@ -124,7 +124,7 @@ export class IssuerKeys {
       log.warn("issuer.keys-not-saved", { issuer, reason });
     };
     this.#isSaved = true;
-    this.#notebook.remember(this.#name, JSON.stringify({ from: this.source, atMs: this.fetchedAtMs, keys })).then(
+    this.#localState.remember(this.#name, JSON.stringify({ from: this.source, atMs: this.fetchedAtMs, keys })).then(
       (isKept) => isKept || unsaved("the disk is full"),
       (error: unknown) => unsaved(String(error)),
     );

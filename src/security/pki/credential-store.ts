@@ -4,15 +4,15 @@ import type { Security } from "../../core/metadata/schemas.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Authority, Subject } from "./authority.ts";
 import { certificatesIn, isFrom, keyOf, keyOfPrivate, lifetimeOf, pemOf, privateKeysIn } from "./certificates.ts";
-import type { Kept, Keychain } from "./keychain.ts";
-import type { Held } from "./reconcile.ts";
+import type { Keychain, StoredCredentials } from "./keychain.ts";
+import type { HeldCredentials } from "./reconcile.ts";
 import type { Secrets } from "./rpc.ts";
 
 // The credential store of a node, which rotation.ts keeps up to date.
 
 /** Most new keys that are remembered: other members use at most three, and pass on keys that they got. */
 const NEW_KEYS_MAX = 16;
-const NOTHING: Kept = {
+const NOTHING: StoredCredentials = {
   certificate: "",
   key: "",
   authorities: "",
@@ -21,25 +21,25 @@ const NOTHING: Kept = {
   takesPlain: false,
 };
 
-export interface HoldingsParts {
+export interface CredentialStoreParts {
   readonly env: Pick<Env, "sha256" | "secretBytes" | "certificates">;
   readonly keychain: Keychain;
   readonly gossip: () => Pick<GossipHost, "ownKeys" | "setOwnKeys"> | null;
 }
 
 /** The certificates and secrets that a node has, on its disk and in its gossip's keyring. */
-export class Holdings {
-  readonly #o: HoldingsParts;
-  #kept: Kept;
+export class CredentialStore {
+  readonly #o: CredentialStoreParts;
+  #kept: StoredCredentials;
   /** Gossip keys that arrived or were made here and aren't in a keyring yet: base64 by hash. */
   readonly #newGossipKeys = new Map<string, string>();
 
-  constructor(parts: HoldingsParts) {
+  constructor(parts: CredentialStoreParts) {
     this.#o = parts;
     this.#kept = parts.keychain.read() ?? NOTHING;
   }
 
-  get kept(): Kept {
+  get kept(): StoredCredentials {
     return this.#kept;
   }
 
@@ -53,7 +53,7 @@ export class Holdings {
   }
 
   /** The same by hashes, as the cluster names certificates and keys. */
-  held(agreed: Security): Held {
+  held(agreed: Security): HeldCredentials {
     const { certificate, authorities: trusted, authorityKeys } = this.#kept;
     return {
       certificate: certificate === "" ? null : factsOf(certificate, agreed),
@@ -148,7 +148,7 @@ export class Holdings {
     this.#keep({ certificate, key });
   }
 
-  #keep(changed: Partial<Kept>): void {
+  #keep(changed: Partial<StoredCredentials>): void {
     const next = { ...this.#kept, ...changed };
     this.#o.keychain.keep(next);
     this.#kept = next;
@@ -161,7 +161,7 @@ export class Holdings {
 }
 
 /** What the cluster knows of a node's certificate. Null if it is from an authority that the cluster doesn't know. */
-export function factsOf(certificate: string, { authorities }: Security): Held["certificate"] {
+export function factsOf(certificate: string, { authorities }: Security): HeldCredentials["certificate"] {
   const from = authorities.find((one) => isFrom(pemOf(one.certificate), certificate));
   return from ? { key: keyOf(certificate), authority: from.key, ...lifetimeOf(certificate) } : null;
 }

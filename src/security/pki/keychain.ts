@@ -1,7 +1,7 @@
 // The interface to a node's stored credentials, so that rotation doesn't depend on their files.
 
 /** What a node saves about its cluster's security, beside its data. All texts are PEM. */
-export interface Kept {
+export interface StoredCredentials {
   /** The node's own certificate, and those that lead from its authority to older ones. */
   readonly certificate: string;
   readonly key: string;
@@ -17,9 +17,9 @@ export interface Kept {
 
 export interface Keychain {
   /** Null if the node has no certificate. */
-  read(): Kept | null;
+  read(): StoredCredentials | null;
   /** Saves everything in one step, so that a crash leaves no half. Throws an Error if the disk doesn't accept it. */
-  keep(kept: Kept): void;
+  keep(kept: StoredCredentials): void;
 }
 
 interface Listener {

@@ -4,7 +4,7 @@ import type { Lifetime } from "./certificates.ts";
 // The pure half of credential rotation: it compares what a node holds with the agreed state.
 
 /** The certificates and keys that a node has, by the hashes that the cluster uses for them. */
-export interface Held {
+export interface HeldCredentials {
   /** Null: the node has none, or one from an authority that the cluster doesn't know. */
   readonly certificate: (Lifetime & { readonly key: string; readonly authority: string }) | null;
   readonly trusted: readonly string[];
@@ -15,7 +15,7 @@ export interface Held {
   readonly knownGossipKeys: readonly string[];
 }
 
-export interface Circumstances {
+export interface ReconcileInputs {
   /** What the cluster knows about the node's certificate. */
   readonly registered: MemberCertificate | undefined;
   readonly isVoter: boolean;
@@ -30,7 +30,7 @@ export interface Circumstances {
   readonly isEarly: boolean;
 }
 
-export interface Duties {
+export interface ReconcileActions {
   /** The authorities to trust from now on; null: no change. */
   readonly trust: readonly string[] | null;
   /** The new keyring, with those of its keys that the node has; null: no change. */
@@ -44,7 +44,7 @@ export interface Duties {
 }
 
 /** What a node has to do to match what its cluster has agreed on. */
-export function dutiesOf(agreed: Security, held: Held, around: Circumstances): Duties {
+export function reconcileActionsOf(agreed: Security, held: HeldCredentials, around: ReconcileInputs): ReconcileActions {
   const trusted = agreed.authorities.filter((one) => one.trusted).map(({ key }) => key);
   const { now, next, last } = agreed.gossipKeys;
   const ring = [now, next, last].filter((key) => key !== null);
@@ -66,10 +66,10 @@ export function dutiesOf(agreed: Security, held: Held, around: Circumstances): D
 
 function stateOf(
   { generation }: Security,
-  { certificate }: Held,
+  { certificate }: HeldCredentials,
   newest: string,
-  { registered, nowMs, lifeMs, authorityUntilMs, isRenamed, isEarly }: Circumstances,
-): Duties["certificate"] {
+  { registered, nowMs, lifeMs, authorityUntilMs, isRenamed, isEarly }: ReconcileInputs,
+): ReconcileActions["certificate"] {
   if (certificate === null) return "replace";
   if (registered?.key === certificate.key && registered.generation < generation) return "replace";
   const isLate = certificate.untilMs - nowMs < lifeMs / 2 && certificate.untilMs < authorityUntilMs;
@@ -80,8 +80,8 @@ function stateOf(
  *  the present generation. */
 function unregistered(
   { generation }: Security,
-  { certificate }: Held,
-  { registered }: Circumstances,
+  { certificate }: HeldCredentials,
+  { registered }: ReconcileInputs,
 ): MemberCertificate | null {
   if (certificate === null) return null;
   const { key, authority, fromMs, untilMs } = certificate;

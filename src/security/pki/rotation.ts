@@ -1,6 +1,6 @@
 import type { GossipHost } from "../../../gossip/drivers/gossip-host.ts";
-import { OutcomeUnknown, type PlaneApi, type Wish } from "../../cluster/control-plane/api.ts";
-import { Waits } from "../../cluster/control-plane/wait-log.ts";
+import { type CommandRequest, OutcomeUnknown, type PlaneApi } from "../../cluster/control-plane/api.ts";
+import { WaitLog } from "../../cluster/control-plane/wait-log.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES, fromBase64, toHex } from "../../core/kernel/bytes.ts";
 import { afterKeyrings, firstSecurity, type Keyrings } from "../../core/metadata/key-rotation.ts";
@@ -9,12 +9,12 @@ import { sorted } from "../../core/metadata/state.ts";
 import { type Address, type Env, parseAddress, type Timer } from "../../runtime/env/env.ts";
 import { Refused } from "../../runtime/transport/dial.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
-import type { PeerDoor } from "../../runtime/transport/listener.ts";
+import type { PeerListener } from "../../runtime/transport/listener.ts";
 import { derOf, fingerprintOf, isFor, isFrom, keyOf, lifetimeOf, pemOf, publicKeyOf } from "./certificates.ts";
-import { factsOf, Holdings, issueWith } from "./credential-store.ts";
+import { CredentialStore, factsOf, issueWith } from "./credential-store.ts";
 import type { Keychain } from "./keychain.ts";
-import { type Duties, dutiesOf } from "./reconcile.ts";
-import { type Answer, type Ask, answerMembers, askMember, seal, unseal } from "./rpc.ts";
+import { type ReconcileActions, reconcileActionsOf } from "./reconcile.ts";
+import { answerMembers, askMember, type CredentialRequest, type CredentialResponse, seal, unseal } from "./rpc.ts";
 
 // Automatic renewal of certificates and rotation of keys: the driver of the rules in reconcile.ts.
 
@@ -26,12 +26,12 @@ const PROPOSE_MS = 5_000;
 const GO_OVER_MS = 10_000;
 
 type Said =
-  | Pick<Wish & { kind: "certify" }, "kind" | "member" | "certificate">
-  | Pick<Wish & { kind: "set-security" }, "kind" | "security">;
+  | Pick<CommandRequest & { kind: "certify" }, "kind" | "member" | "certificate">
+  | Pick<CommandRequest & { kind: "set-security" }, "kind" | "security">;
 
-export interface KeeperParts {
+export interface CredentialRotationParts {
   readonly env: Env;
-  readonly door: PeerDoor;
+  readonly peerListener: PeerListener;
   readonly plane: Pick<PlaneApi, "state" | "propose" | "status">;
   readonly keychain: Keychain;
   /** The names and addresses by which clients call this node. */
@@ -48,11 +48,11 @@ export interface KeeperParts {
 
 /** Keeps this node's certificate, keys and trusted authorities as the cluster has agreed. It asks other members for what is
  *  missing, because neither the log nor the state contains secrets. */
-export class SecurityKeeper {
-  readonly #o: KeeperParts;
+export class CredentialRotation {
+  readonly #o: CredentialRotationParts;
   readonly #self: string;
-  readonly #holdings: Holdings;
-  readonly #waits: Waits;
+  readonly #credentials: CredentialStore;
+  readonly #waits: WaitLog;
   /** Settings that a member sent and that are newer than this node's state. */
   #told: AgreedSecurity | null = null;
   /** Private key of the certificate that this node asks for. */
@@ -72,17 +72,17 @@ export class SecurityKeeper {
   /** Called when this node may have got the authority's key. */
   onLearnt: () => void = () => {};
 
-  constructor(parts: KeeperParts) {
-    const { env, door, plane } = parts;
+  constructor(parts: CredentialRotationParts) {
+    const { env, peerListener, plane } = parts;
     this.#o = parts;
-    this.#self = door.mine.node;
-    this.#holdings = new Holdings(parts);
-    this.#waits = new Waits(env, "security.waiting");
-    const { certificate } = this.#holdings.kept;
+    this.#self = peerListener.mine.node;
+    this.#credentials = new CredentialStore(parts);
+    this.#waits = new WaitLog(env, "security.waiting");
+    const { certificate } = this.#credentials.kept;
     this.#isRenamed = certificate !== "" && !isFor(parts.hosts, certificate);
     if (env.certificates) env.certificates.known = (node) => plane.state?.members.get(node)?.certificate;
-    door.stateVersion = () => plane.state?.version ?? 0;
-    answerMembers(door, (ask, node) => this.#answer(ask, node));
+    peerListener.stateVersion = () => plane.state?.version ?? 0;
+    answerMembers(peerListener, (ask, node) => this.#answer(ask, node));
   }
 
   start(): void {
@@ -116,7 +116,7 @@ export class SecurityKeeper {
 
   /** The authorities that nodes and clients trust: PEM, the newest first. */
   get authorities(): string {
-    return this.#holdings.kept.authorities;
+    return this.#credentials.kept.authorities;
   }
 
   /** Fingerprint of the newest authority, in the form of join tokens; null if there is none. */
@@ -126,17 +126,17 @@ export class SecurityKeeper {
 
   /** Whether this node can let others in. */
   get mayIssue(): boolean {
-    return this.#holdings.issuer !== null;
+    return this.#credentials.issuer !== null;
   }
 
   /** Returns what a new member needs to talk to the others. */
   async admit(
     node: string,
-    { publicKey, hosts }: Pick<Ask, "publicKey" | "hosts">,
+    { publicKey, hosts }: Pick<CredentialRequest, "publicKey" | "hosts">,
   ): Promise<{ certificate: string; authority: string; gossipKeys: readonly string[] }> {
     const certificate = await this.#issue(node, { publicKey, hosts });
     if (certificate === null) throw new InputError("no-authority", "this node has no authority's key");
-    return { certificate, authority: this.authorities, gossipKeys: this.#holdings.gossipKeys };
+    return { certificate, authority: this.authorities, gossipKeys: this.#credentials.gossipKeys };
   }
 
   /** Tells the cluster the certificate of a new member. The member does so itself only some time after its start, and if it is off while
@@ -152,16 +152,16 @@ export class SecurityKeeper {
 
   /** @returns the hash of a key that no other member has yet */
   makeGossipKey(): string {
-    return this.#holdings.makeGossipKey();
+    return this.#credentials.makeGossipKey();
   }
 
   /** Makes another authority and keeps its key. Returns null if this node doesn't have the key of the authority before it. */
   async makeAuthority(cluster: string): Promise<Security["authorities"][number] | null> {
-    const { issuer } = this.#holdings;
+    const { issuer } = this.#credentials;
     if (issuer === null) return null;
     const { endorse, makeAuthority } = await import("./authority.ts");
     const { certificate, key } = makeAuthority(cluster);
-    this.#holdings.learn({ gossipKeys: [], authorityKeys: key });
+    this.#credentials.learn({ gossipKeys: [], authorityKeys: key });
     return {
       key: keyOf(certificate),
       certificate: derOf(certificate),
@@ -176,15 +176,15 @@ export class SecurityKeeper {
     const { makeAuthority } = await import("./authority.ts");
     const authority = makeAuthority(cluster);
     const { certificate } = authority;
-    const gossipKey = this.#holdings.makeGossipKey();
+    const gossipKey = this.#credentials.makeGossipKey();
     const first = { key: keyOf(certificate), certificate: derOf(certificate), bridge: null, trusted: true };
     await agree(firstSecurity(first, gossipKey, true));
-    this.#holdings.found(authority, gossipKey);
+    this.#credentials.found(authority, gossipKey);
   }
 
   // ---- for other members
 
-  async #answer(ask: Ask, node: string): Promise<Answer> {
+  async #answer(ask: CredentialRequest, node: string): Promise<CredentialResponse> {
     const { state } = this.#o.plane;
     const member = state?.members.get(node);
     if (!member) throw new InputError("refused", `${node} is no member of ${state?.cluster.name ?? "this cluster"}`);
@@ -193,12 +193,15 @@ export class SecurityKeeper {
     return {
       security: agreed,
       certificate: ask.certificate ? await this.#issue(node, ask) : null,
-      sealed: seal(ask.publicKey, this.#holdings.secretsFor(member.role === "voter", agreed)),
+      sealed: seal(ask.publicKey, this.#credentials.secretsFor(member.role === "voter", agreed)),
     };
   }
 
-  async #issue(node: string, { publicKey, hosts }: Pick<Ask, "publicKey" | "hosts">): Promise<string | null> {
-    const { issuer } = this.#holdings;
+  async #issue(
+    node: string,
+    { publicKey, hosts }: Pick<CredentialRequest, "publicKey" | "hosts">,
+  ): Promise<string | null> {
+    const { issuer } = this.#credentials;
     return issuer && issueWith(issuer, { node, publicKey, hosts, lifeMs: this.#o.lifeMs }, this.agreed);
   }
 
@@ -220,17 +223,17 @@ export class SecurityKeeper {
   }
 
   /** Updates the trusted authorities, and uses the keys that this node has. */
-  #follow(agreed: AgreedSecurity): Duties {
+  #follow(agreed: AgreedSecurity): ReconcileActions {
     const duties = this.#dutiesIn(agreed);
-    if (duties.trust) this.#holdings.trust(duties.trust, agreed);
-    if (duties.gossipKeys) this.#holdings.setGossipKeys(duties.gossipKeys);
+    if (duties.trust) this.#credentials.trust(duties.trust, agreed);
+    if (duties.gossipKeys) this.#credentials.setGossipKeys(duties.gossipKeys);
     return duties;
   }
 
   /** Stops sending and accepting plain text, once all members have certificates. */
   #goOver({ plain }: AgreedSecurity): void {
     const { env, gossip } = this.#o;
-    if (this.#holdings.kept.takesPlain !== plain) this.#holdings.setPlain(plain);
+    if (this.#credentials.kept.takesPlain !== plain) this.#credentials.setPlain(plain);
     if (plain || !env.certificates?.takesPlain || this.#isGoingOver) return;
     this.#isGoingOver = true;
     gossip()?.insist("sending");
@@ -242,13 +245,13 @@ export class SecurityKeeper {
     });
   }
 
-  #dutiesIn(agreed: AgreedSecurity): Duties {
+  #dutiesIn(agreed: AgreedSecurity): ReconcileActions {
     const { plane, env, lifeMs } = this.#o;
     const me = plane.state?.members.get(this.#self);
     const [newest] = agreed.authorities;
-    const held = this.#holdings.held(agreed);
+    const held = this.#credentials.held(agreed);
     const { fromMs = 0 } = held.certificate ?? {};
-    return dutiesOf(agreed, held, {
+    return reconcileActionsOf(agreed, held, {
       registered: me?.certificate,
       isVoter: me?.role === "voter",
       nowMs: env.clock.wallMs(),
@@ -262,7 +265,7 @@ export class SecurityKeeper {
   /** The first member that has the authority's key tells the cluster which authority and gossip key it has. */
   async #declare(): Promise<void> {
     const { state } = this.#o.plane;
-    const { issuer, gossipKeys } = this.#holdings;
+    const { issuer, gossipKeys } = this.#credentials;
     const [gossipKey] = gossipKeys;
     if (!state || state.featureLevel < 2 || !issuer || gossipKey === undefined) return;
     const { certificate } = issuer;
@@ -277,8 +280,8 @@ export class SecurityKeeper {
     this.#take(await this.#issue(this.#self, asked), key);
   }
 
-  async #keyFor(how: Duties["certificate"]): Promise<string> {
-    if (how !== "replace") return this.#holdings.kept.key;
+  async #keyFor(how: ReconcileActions["certificate"]): Promise<string> {
+    if (how !== "replace") return this.#credentials.kept.key;
     this.#nextKey ??= (await import("./authority.ts")).makeKeyPair().privateKey;
     return this.#nextKey;
   }
@@ -287,7 +290,7 @@ export class SecurityKeeper {
   #take(certificate: string | null, key: string): boolean {
     const newest = this.agreed?.authorities[0];
     if (certificate === null || !newest || !isFrom(pemOf(newest.certificate), certificate)) return false;
-    this.#holdings.showFromNow(certificate, key);
+    this.#credentials.showFromNow(certificate, key);
     this.#nextKey = null;
     this.#isRenamed = false;
     const { fromMs, untilMs } = lifetimeOf(certificate);
@@ -298,7 +301,7 @@ export class SecurityKeeper {
   }
 
   /** Asks a different member each time, until one has what is missing. */
-  async #askFor(how: Duties["certificate"]): Promise<void> {
+  async #askFor(how: ReconcileActions["certificate"]): Promise<void> {
     const others = this.#others().sort((a, b) => Number(b.isNear) - Number(a.isNear));
     const next = others.find(({ id }) => !this.#asked.has(id));
     if (!next) return this.#beginAnew();
@@ -347,19 +350,21 @@ export class SecurityKeeper {
   }
 
   /** @returns true if the member gave a certificate */
-  async #ask(node: string, how: Duties["certificate"]): Promise<boolean> {
-    const { env, door, hosts, plane, gossipedAddress } = this.#o;
+  async #ask(node: string, how: ReconcileActions["certificate"]): Promise<boolean> {
+    const { env, peerListener, hosts, plane, gossipedAddress } = this.#o;
     const agreedAddress = plane.state?.members.get(node)?.addresses.peer;
     const address = gossipedAddress(node) ?? (agreedAddress ? parseAddress(agreedAddress) : null);
     if (!address) throw new LinkError(`the peer address of ${node} is not known`);
     const key = await this.#keyFor(how);
     const ask = { publicKey: publicKeyOf(key), hosts: [...hosts], certificate: how !== "good" };
-    const { security, certificate, sealed } = await askMember(env, door, { node, address }, ask).catch((error) => {
-      this.#mayBeGone(node, error);
-      throw error;
-    });
+    const { security, certificate, sealed } = await askMember(env, peerListener, { node, address }, ask).catch(
+      (error) => {
+        this.#mayBeGone(node, error);
+        throw error;
+      },
+    );
     if (security.version > (this.agreed?.version ?? 0)) this.#told = security;
-    this.#holdings.learn(unseal(key, sealed));
+    this.#credentials.learn(unseal(key, sealed));
     this.onLearnt();
     // The certificate comes last: with it the next start uses all that is kept.
     this.#follow(this.agreed ?? security);
@@ -395,7 +400,7 @@ export class SecurityKeeper {
   }
 
   async #propose(ask: Said, ifVersion: number | null = null): Promise<void> {
-    const wish: Wish = { ...ask, by: this.#self, reason: null, ifVersion };
+    const wish: CommandRequest = { ...ask, by: this.#self, reason: null, ifVersion };
     const result = await this.#o.plane.propose(wish, PROPOSE_MS);
     if (!result.ok && result.slug !== "version-mismatch") throw new InputError(result.slug, result.message);
   }

@@ -4,7 +4,7 @@ import { agreedSecuritySchema } from "../../core/metadata/schemas.ts";
 import type { Address, Env } from "../../runtime/env/env.ts";
 import { dial } from "../../runtime/transport/dial.ts";
 import { bytes, parseBody } from "../../runtime/transport/frames.ts";
-import type { PeerDoor } from "../../runtime/transport/listener.ts";
+import type { PeerListener } from "../../runtime/transport/listener.ts";
 import { openSealed, sealFor } from "./key-exchange.ts";
 
 // The RPC by which members get certificates and keys from each other. They use separate links, which even a member may open that missed
@@ -18,7 +18,7 @@ const askBody = z.object({
   /** Whether the node wants a certificate for this key. */
   certificate: z.boolean(),
 });
-export type Ask = z.infer<typeof askBody>;
+export type CredentialRequest = z.infer<typeof askBody>;
 
 const answerBody = z.object({
   security: agreedSecuritySchema,
@@ -27,7 +27,7 @@ const answerBody = z.object({
   /** Encrypted for the asking node's key, because links may be unencrypted while a cluster gets its certificates. */
   sealed: bytes,
 });
-export type Answer = z.infer<typeof answerBody>;
+export type CredentialResponse = z.infer<typeof answerBody>;
 
 const secretsSchema = z.object({
   /** PEM; empty for members that may not let nodes in. */
@@ -42,15 +42,15 @@ const TIMEOUT_MS = 5_000;
 /** Rejects with LinkError if the member doesn't answer, and with InputError if it refuses. */
 export async function askMember(
   env: Env,
-  door: PeerDoor,
+  peerListener: PeerListener,
   to: { node: string; address: Address },
-  ask: Ask,
-): Promise<Answer> {
+  ask: CredentialRequest,
+): Promise<CredentialResponse> {
   const { link } = await dial({
     ...to,
     env,
-    hello: { ...door.mine, traffic: "security" },
-    heartbeatMs: door.heartbeatMs,
+    hello: { ...peerListener.mine, traffic: "security" },
+    heartbeatMs: peerListener.heartbeatMs,
     handlers: { onClose() {} },
   });
   try {
@@ -61,8 +61,14 @@ export async function askMember(
 }
 
 /** @param answer rejects with InputError if the caller gets no answer */
-export function answerMembers(door: PeerDoor, answer: (ask: Ask, node: string) => Promise<Answer>): void {
-  door.serve([OP], { vectors: () => [], answer: (_, body, { node }) => answer(parseBody(askBody, body), node) });
+export function answerMembers(
+  peerListener: PeerListener,
+  answer: (ask: CredentialRequest, node: string) => Promise<CredentialResponse>,
+): void {
+  peerListener.serve([OP], {
+    vectors: () => [],
+    answer: (_, body, { node }) => answer(parseBody(askBody, body), node),
+  });
 }
 
 export function seal(publicKey: string, secrets: Secrets): Uint8Array {

@@ -13,7 +13,7 @@ function compareAge(a: OpeningPlace, b: OpeningPlace): number {
 }
 
 /** The openings of a memory store, sorted by key and by age. */
-export class MemoryOpenings {
+export class MemoryConflictIndex {
   readonly #open = new Map<string, MemoryOpening>();
   readonly #byKey = new LazySorted<MemoryOpening>(compareRowKeys);
   readonly #byAge = new LazySorted<MemoryOpening>(compareAge);

@@ -5,13 +5,13 @@ import {
   afterCompact,
   afterGivingUp,
   afterSave,
+  encodeEntryRecord,
+  encodeSnapshotRecord,
+  encodeStateRecord,
   firstState,
   type RaftRecords,
   type RaftState,
   readRecords,
-  sealEntry,
-  sealSnapshot,
-  sealState,
 } from "../raft-records.ts";
 import { cannotCreate, type RaftIdentity, type RaftLoad, type RaftSave, type RaftStore } from "../raft-store.ts";
 
@@ -45,8 +45,11 @@ export class MemoryRaftStore implements RaftStore {
   }
 
   async replace(identity: RaftIdentity, saved: Saved): Promise<void> {
-    const entries = saved.entries.map((entry) => [entry.index, sealEntry(entry)] as const);
-    this.#keep(firstState(identity, saved, 0), { snapshot: saved.snapshot && sealSnapshot(saved.snapshot), entries });
+    const entries = saved.entries.map((entry) => [entry.index, encodeEntryRecord(entry)] as const);
+    this.#keep(firstState(identity, saved, 0), {
+      snapshot: saved.snapshot && encodeSnapshotRecord(saved.snapshot),
+      entries,
+    });
   }
 
   async giveUp(reason: string): Promise<void> {
@@ -58,21 +61,21 @@ export class MemoryRaftStore implements RaftStore {
     const state = afterSave(present(this.#state, "it was loaded"), change);
     const first = change.entries[0]?.index ?? Number.POSITIVE_INFINITY;
     const kept = change.snapshot ? [] : this.image.entries.filter(([index]) => index < first);
-    const entries = [...kept, ...change.entries.map((entry) => [entry.index, sealEntry(entry)] as const)];
-    const snapshot = change.snapshot ? sealSnapshot(change.snapshot) : this.image.snapshot;
+    const entries = [...kept, ...change.entries.map((entry) => [entry.index, encodeEntryRecord(entry)] as const)];
+    const snapshot = change.snapshot ? encodeSnapshotRecord(change.snapshot) : this.image.snapshot;
     this.#keep(state, { snapshot, entries });
   }
 
   async compact(snapshot: Snapshot): Promise<void> {
     const state = afterCompact(present(this.#state, "it was loaded"), snapshot);
     const entries = this.image.entries.filter(([index]) => index > snapshot.index);
-    this.#keep(state, { snapshot: sealSnapshot(snapshot), entries });
+    this.#keep(state, { snapshot: encodeSnapshotRecord(snapshot), entries });
   }
 
   async close(): Promise<void> {}
 
   #keep(state: RaftState, records: Omit<RaftRecords, "state"> = this.image): void {
     this.#state = state;
-    this.image = { ...records, state: sealState(state) };
+    this.image = { ...records, state: encodeStateRecord(state) };
   }
 }

@@ -4,7 +4,7 @@ import type { MemoryRow } from "./image.ts";
 // Range scans over the indexes of the in-memory store.
 
 /** A row's place in the indexes. It stays the same when the row changes. */
-export interface Place extends RowKey {
+export interface IndexedRow extends RowKey {
   readonly slot: number;
   /** A number that counts up with each new place. */
   readonly id: number;
@@ -13,15 +13,15 @@ export interface Place extends RowKey {
 
 /** Reads rows from index `start` on, while `isIn` holds and the limits allow. Returns at least one row if there is any. */
 export function readFrom(
-  places: readonly Place[],
+  places: readonly IndexedRow[],
   start: number,
-  isIn: (place: Place) => boolean,
+  isIn: (place: IndexedRow) => boolean,
   { limit, maxBytes }: { readonly limit: number; readonly maxBytes: number },
 ): RowRead[] {
   const rows: RowRead[] = [];
   let bytes = 0;
   for (let at = start; at < places.length && rows.length < limit; at++) {
-    const place = places[at] as Place;
+    const place = places[at] as IndexedRow;
     if (!isIn(place)) break;
     bytes += sizeOf(place.row);
     if (rows.length > 0 && bytes > maxBytes) break;
@@ -30,7 +30,7 @@ export function readFrom(
   return rows;
 }
 
-export function readOf({ row: { bucket, key, slot, conflict, body, isSound } }: Place): RowRead {
+export function readOf({ row: { bucket, key, slot, conflict, body, isSound } }: IndexedRow): RowRead {
   return { bucket, key, slot, conflict, body: isSound ? body : null };
 }
 

@@ -4,7 +4,7 @@ import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 import { checkCommit, type HighWater, nameOfKey } from "../check-commit.ts";
 import { compareRowKeys, compareSlots, compareUtf8 } from "../key-order.ts";
-import { Turns } from "../mutex.ts";
+import { Mutex } from "../mutex.ts";
 import type {
   Commit,
   ConflictRange,
@@ -26,11 +26,11 @@ import type {
 } from "../store.ts";
 import { DiskFullError } from "../store.ts";
 import { damagedCopy, storeClosed, unknownState } from "../store-errors.ts";
-import { MemoryOpenings } from "./conflict-index.ts";
+import { MemoryConflictIndex } from "./conflict-index.ts";
 import { EMPTY_IMAGE, type MemoryRow, type StoreImage } from "./image.ts";
 import { LazySorted } from "./lazy-sorted.ts";
 import { MemoryLog } from "./log.ts";
-import { type Place, readFrom, readOf, sizeOf } from "./row-scan.ts";
+import { type IndexedRow, readFrom, readOf, sizeOf } from "./row-scan.ts";
 import { MemoryStaging } from "./staging.ts";
 
 // The in-memory implementation of the store, for deterministic simulation. It passes the same contract tests as the SQLite store.
@@ -50,12 +50,12 @@ export function openMemoryStore(options: MemoryStoreOptions = {}): MemoryStore {
 
 export class MemoryStore implements Store {
   readonly #beforeDurable: () => Promise<void>;
-  readonly #places = new Map<string, Place>();
-  readonly #byKey = new LazySorted<Place>(compareRowKeys);
-  readonly #bySlot = new LazySorted<Place>((a, b) => a.slot - b.slot || a.id - b.id);
+  readonly #places = new Map<string, IndexedRow>();
+  readonly #byKey = new LazySorted<IndexedRow>(compareRowKeys);
+  readonly #bySlot = new LazySorted<IndexedRow>((a, b) => a.slot - b.slot || a.id - b.id);
   #lastId = 0;
-  readonly #inConflict = new LazySorted<Place>(compareRowKeys);
-  readonly #openings: MemoryOpenings;
+  readonly #inConflict = new LazySorted<IndexedRow>(compareRowKeys);
+  readonly #openings: MemoryConflictIndex;
   readonly #log = new MemoryLog();
   readonly #vectors: Map<string, StoreState["vectors"][number]>;
   readonly #floors: Map<string, StoreState["floors"][number]>;
@@ -70,7 +70,7 @@ export class MemoryStore implements Store {
   #journal: readonly JournalRecord[];
   #high: HighWater;
 
-  readonly #turns = new Turns();
+  readonly #turns = new Mutex();
   #committing = false;
   #failure: InternalError | undefined;
   /** Never resolves, because memory is never damaged. */
@@ -83,7 +83,7 @@ export class MemoryStore implements Store {
     this.#beforeDurable = beforeDurable ?? (() => Promise.resolve());
     for (const row of image.rows.values()) this.#putRow(row);
     for (const record of image.log) this.#log.add(record);
-    this.#openings = new MemoryOpenings(image.openings);
+    this.#openings = new MemoryConflictIndex(image.openings);
     this.#vectors = new Map(image.vectors);
     this.#floors = new Map(image.floors);
     this.#acks = new Map(image.acks);
@@ -192,7 +192,7 @@ export class MemoryStore implements Store {
       if (place) this.#removeRow(row);
       const { bucket, key, slot } = row;
       this.#lastId += 1;
-      const made: Place = { bucket, key, slot, id: this.#lastId, row };
+      const made: IndexedRow = { bucket, key, slot, id: this.#lastId, row };
       this.#places.set(name, made);
       this.#byKey.add(made);
       this.#bySlot.add(made);
@@ -229,14 +229,14 @@ export class MemoryStore implements Store {
       if (order !== 0) return order > 0;
       return compareUtf8(place.key, prefix) >= 0 && (after === undefined || compareUtf8(place.key, after) > 0);
     });
-    const isIn = (place: Place): boolean => place.bucket === bucket && place.key.startsWith(prefix);
+    const isIn = (place: IndexedRow): boolean => place.bucket === bucket && place.key.startsWith(prefix);
     return readFrom(this.#byKey.list(), start, isIn, { limit, maxBytes });
   }
 
   async pageSlots({ from, to }: SlotRange, after: SlotPlace | null, maxBytes: number): Promise<SlotPage> {
     this.#throwIfClosed();
     const begin = after ?? { slot: from, id: 0 };
-    const isPast = ({ slot, id }: Place): boolean => slot > begin.slot || (slot === begin.slot && id > begin.id);
+    const isPast = ({ slot, id }: IndexedRow): boolean => slot > begin.slot || (slot === begin.slot && id > begin.id);
     const start = this.#bySlot.firstIndex(isPast);
     const places = this.#bySlot.list();
     const bounds = { limit: Number.POSITIVE_INFINITY, maxBytes };
@@ -245,7 +245,7 @@ export class MemoryStore implements Store {
     return { rows, last: rows.length > 0 && last ? { slot: last.slot, id: last.id } : null };
   }
 
-  #placesInSlots(from: number, to: number): Place[] {
+  #placesInSlots(from: number, to: number): IndexedRow[] {
     const start = this.#bySlot.firstIndex(({ slot }) => slot >= from);
     const end = this.#bySlot.firstIndex(({ slot }) => slot >= to);
     return this.#bySlot.list().slice(start, end);
@@ -270,7 +270,7 @@ export class MemoryStore implements Store {
         (bucket === undefined || compareUtf8(place.bucket, bucket) >= 0) &&
         (after === undefined || compareRowKeys(place, after) > 0),
     );
-    const isIn = (place: Place): boolean => bucket === undefined || place.bucket === bucket;
+    const isIn = (place: IndexedRow): boolean => bucket === undefined || place.bucket === bucket;
     return readFrom(this.#inConflict.list(), start, isIn, { limit, maxBytes });
   }
 

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 // Cancellable sleeps, so that closing a store doesn't wait for its background work.
 
 /** The pauses of work that a file's owner does in the background. They keep no process alive, and end when the file closes. */
-export class Pauses {
+export class BackgroundSleep {
   readonly #stopping = new AbortController();
 
   /** Resolves to false if the work must end. */

@@ -1,8 +1,8 @@
 import { assert } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
-import { LAST_CHARACTER } from "../../core/kernel/max-character.ts";
+import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
 import { lastOfEach, nameOfKey } from "../check-commit.ts";
-import { SEAL_BYTES } from "../checksum.ts";
+import { CHECKSUM_BYTES } from "../checksum.ts";
 import { type Commit, OPENING_TAGS_MAX, type OpenedRead, type OpeningCount, type OpeningRange } from "../store.ts";
 import { Batch } from "./batch.ts";
 import type { Connection } from "./connection.ts";
@@ -41,7 +41,7 @@ export const OPENING_SQL = {
 function listSql(order: string, isAfter: string): string {
   return `SELECT b.ordinal, b.opened, r.bucket, r.key, r.slot, r.conflict, r.sealed FROM (
       SELECT id, opened, row_number() OVER so_far AS ordinal, sum(size) OVER so_far AS total FROM (
-        SELECT r.id, o.opened, o.bucket, o.key, length(r.key) + length(r.sealed) - ${SEAL_BYTES} AS size
+        SELECT r.id, o.opened, o.bucket, o.key, length(r.key) + length(r.sealed) - ${CHECKSUM_BYTES} AS size
           FROM openings o CROSS JOIN rows r ON r.bucket = o.bucket AND r.key = o.key
           WHERE r.conflict = 1 AND (o.bucket, o.key) >= (?3, ?4) AND (o.bucket, o.key) < (?5, ?6) AND ${isAfter}
             AND o.opened < ?7 AND instr(o.tags, ?8) AND instr(o.tags, ?9) AND instr(o.tags, ?10)
@@ -77,7 +77,7 @@ export async function writeOpenings(
 }
 
 /** Above every bucket, whose names are ASCII. */
-const BEHIND_ALL_BUCKETS = LAST_CHARACTER;
+const BEHIND_ALL_BUCKETS = MAX_CHARACTER;
 
 export async function scanOpenings(connection: Connection, range: OpeningRange): Promise<OpenedRead[]> {
   const { order, bucket, prefix = "", tags, openedBeforeMs, after, limit, maxBytes } = range;

@@ -10,7 +10,7 @@ const MAX_AGE_MS = 1000;
 type Measured = ReturnType<Store["usage"]>;
 
 /** The bytes that a store uses and the free bytes on its disk, as measured a moment ago. */
-export class Usage {
+export class DiskUsage {
   readonly #files: DataFiles;
   readonly #space: DiskSpace;
   readonly #nowMs: () => number;

@@ -1,6 +1,6 @@
 import type { ActorId } from "../../core/kernel/ids.ts";
 import { DELTA_BYTES } from "../check-commit.ts";
-import { checksum, SEAL_BYTES } from "../checksum.ts";
+import { CHECKSUM_BYTES, checksum } from "../checksum.ts";
 import type { LogRecord } from "../store.ts";
 import { damagedLog } from "../store-errors.ts";
 import type { Connection } from "./connection.ts";
@@ -45,8 +45,8 @@ export async function moveOldLog(connection: Connection): Promise<void> {
 }
 
 function recordOf({ pos, partition, first, last, awaits, sealed, name }: OldColumns): LogRecord {
-  const head = sealed.subarray(SEAL_BYTES, SEAL_BYTES + HEAD_BYTES);
-  const body = new Uint8Array(sealed.subarray(SEAL_BYTES + HEAD_BYTES));
+  const head = sealed.subarray(CHECKSUM_BYTES, CHECKSUM_BYTES + HEAD_BYTES);
+  const body = new Uint8Array(sealed.subarray(CHECKSUM_BYTES + HEAD_BYTES));
   const isSound =
     head.length === HEAD_BYTES &&
     checksum([pos, partition, first, last, awaits, name], head, body) === sealed.readUInt32LE(0);

@@ -1,11 +1,11 @@
 import { assert } from "../../core/kernel/assert.ts";
-import { checksum, SEAL_BYTES, unseal } from "../checksum.ts";
+import { CHECKSUM_BYTES, checksum, verifiedBody } from "../checksum.ts";
 import type { LogRecord, VectorEntry } from "../store.ts";
 import { damagedLog } from "../store-errors.ts";
 import { Batch } from "./batch.ts";
 import type { Connection } from "./connection.ts";
 import { type ActorNames, decodeRecords, nameOf, placeName, type RecordSpan, recordIn, spansOf } from "./log-codec.ts";
-import type { RecentPart } from "./memtable.ts";
+import type { MemtablePart } from "./memtable.ts";
 import type { WriterState } from "./writer-state.ts";
 
 // The replication log on disk, as sorted runs into which the memtable (memtable.ts) is flushed.
@@ -121,8 +121,8 @@ function addRun(batch: Batch, records: readonly RecordSpan[], block: number, nam
     awaits: Number(records.some(({ awaits }) => awaits)),
   };
   const body = joined(records);
-  const seal = checksum(fieldsOf(run, nameOf(actor, names)), body);
-  batch.add([seal, body], ...Object.values(run), SEAL_BYTES + body.length);
+  const crc = checksum(fieldsOf(run, nameOf(actor, names)), body);
+  batch.add([crc, body], ...Object.values(run), CHECKSUM_BYTES + body.length);
 }
 
 function bodyBytes({ bodyAt, end }: RecordSpan): number {
@@ -170,7 +170,7 @@ export async function cutLog(
 /** Null if the checksum does not hold. */
 export function soundBodyOf(run: RunColumns, names: ActorNames): Uint8Array | null {
   const actor = names.get(run.actor);
-  return actor === undefined ? null : unseal(run.sealed, fieldsOf(run, actor));
+  return actor === undefined ? null : verifiedBody(run.sealed, fieldsOf(run, actor));
 }
 
 /** Throws DamagedError when the checksum does not hold. */
@@ -187,7 +187,7 @@ function recordsOf(run: RunColumns, names: ActorNames): LogRecord[] {
 /** The log at one moment: the records that were recent then, and the file up to them. */
 export class LogView {
   readonly #names: ActorNames;
-  readonly #recent: readonly RecentPart[];
+  readonly #recent: readonly MemtablePart[];
   readonly #settledPos: number;
 
   constructor({ actorNames, recent }: WriterState) {

@@ -1,5 +1,5 @@
 import { lastOfEach, nameOfKey } from "../check-commit.ts";
-import { checksum, SEAL_BYTES, unseal, unsealOrThrow } from "../checksum.ts";
+import { CHECKSUM_BYTES, checksum, verifiedBody, verifiedBodyOrThrow } from "../checksum.ts";
 import type { Commit, RowKey, StoredRow, VectorEntry } from "../store.ts";
 import type { Connection } from "./connection.ts";
 import {
@@ -24,7 +24,7 @@ const RECORDS_MAX = 2_048;
 const BYTES_MAX = 4 << 20;
 
 /** What one commit added, as its row in the file has it. */
-export interface RecentPart {
+export interface MemtablePart {
   readonly id: number;
   /** The checksum, the length of the vectors (32 bits), the vectors, and the records. If rows wait for their place, these and their
    *  length follow. */
@@ -41,8 +41,8 @@ export interface RecentPart {
  *  commit. A thousand records at once share pages (O'Neil et al., The Log-Structured Merge-Tree, 1996).
  *  In memory, too, the records stay these bytes. Two thousand records as objects grow old until they are settled, and keeping them was
  *  half of the garbage collector's work. */
-export class Recent {
-  #parts: RecentPart[] = [];
+export class Memtable {
+  #parts: MemtablePart[] = [];
   #records = 0;
   #bytes = 0;
   #settledPos: number;
@@ -65,8 +65,8 @@ export class Recent {
     for (const { id, sealed } of await connection.all<{ id: number; sealed: Buffer }>(
       "SELECT id, sealed FROM recent ORDER BY id",
     )) {
-      const plain = unseal(sealed, [id]);
-      if (!plain) unsealOrThrow("the newest part of the log", sealed, [id, WITH_ROWS]);
+      const plain = verifiedBody(sealed, [id]);
+      if (!plain) verifiedBodyOrThrow("the newest part of the log", sealed, [id, WITH_ROWS]);
       const part = partIn(id, sealed, !plain, null);
       this.expect(decodeRows(part.rows));
       this.add(part);
@@ -74,7 +74,7 @@ export class Recent {
   }
 
   /** Makes the next part. The caller adds it once it is durable. */
-  partOf({ log, vectors }: Commit, waiting: readonly StoredRow[], numbers: ActorNumbers): RecentPart {
+  partOf({ log, vectors }: Commit, waiting: readonly StoredRow[], numbers: ActorNumbers): MemtablePart {
     const id = (this.#parts.at(-1)?.id ?? 0) + 1;
     const rows = waiting.length > 0 ? encodeRows(waiting) : null;
     const start = HEAD_BYTES + VECTOR_BYTES * vectors.length;
@@ -86,12 +86,12 @@ export class Recent {
       end = room.writeUInt32LE(rows.length, end + rows.length);
     }
     const sealed = room.subarray(0, end);
-    sealed.writeUInt32LE(start - HEAD_BYTES, SEAL_BYTES);
-    sealed.writeUInt32LE(checksum(rows ? [id, WITH_ROWS] : [id], sealed.subarray(SEAL_BYTES)));
+    sealed.writeUInt32LE(start - HEAD_BYTES, CHECKSUM_BYTES);
+    sealed.writeUInt32LE(checksum(rows ? [id, WITH_ROWS] : [id], sealed.subarray(CHECKSUM_BYTES)));
     return partIn(id, sealed, rows !== null, log.length);
   }
 
-  add(part: RecentPart): void {
+  add(part: MemtablePart): void {
     this.#parts.push(part);
     this.#records += part.records;
     this.#bytes += part.log.length + part.rows.length;
@@ -125,7 +125,7 @@ export class Recent {
   }
 
   /** The parts, sorted by their positions. The list grows with the next commit. */
-  get parts(): readonly RecentPart[] {
+  get parts(): readonly MemtablePart[] {
     return this.#parts;
   }
 
@@ -162,16 +162,16 @@ export class Recent {
 
 const LENGTH_BYTES = 4;
 /** The checksum and the length of the vectors. */
-const HEAD_BYTES = SEAL_BYTES + LENGTH_BYTES;
+const HEAD_BYTES = CHECKSUM_BYTES + LENGTH_BYTES;
 /** Under the checksum of a part with rows: versions that don't know of them refuse it, and lose none. */
 const WITH_ROWS = "with rows";
 
 /** @param count the number of records; null if they must be counted */
-function partIn(id: number, sealed: Buffer, hasRows: boolean, count: number | null): RecentPart {
+function partIn(id: number, sealed: Buffer, hasRows: boolean, count: number | null): MemtablePart {
   // Plain views: what is cut from them must not be a Buffer.
   const view = (from: number, to: number): Uint8Array =>
     new Uint8Array(sealed.buffer, sealed.byteOffset + from, to - from);
-  const start = HEAD_BYTES + sealed.readUInt32LE(SEAL_BYTES);
+  const start = HEAD_BYTES + sealed.readUInt32LE(CHECKSUM_BYTES);
   const rowsEnd = hasRows ? sealed.length - LENGTH_BYTES : sealed.length;
   const end = hasRows ? rowsEnd - sealed.readUInt32LE(rowsEnd) : rowsEnd;
   const log = view(start, end);

@@ -1,7 +1,7 @@
 import type { EventEmitter } from "node:events";
 import { NotPreparedError } from "./engine.ts";
-import type { Answer, Job } from "./node-sqlite.worker.ts";
-import type { Held } from "./node-sqlite-alone.worker.ts";
+import type { Job, WorkerReply } from "./node-sqlite.worker.ts";
+import type { MemoryReport } from "./node-sqlite-alone.worker.ts";
 
 // The RPC client of the worker that runs `node:sqlite`.
 
@@ -34,7 +34,7 @@ export class Runner {
   constructor(machine: Machine) {
     this.#machine = machine;
     machine.hold(false);
-    machine.events.on("message", (answer: Answer | Held) => this.#take(answer));
+    machine.events.on("message", (answer: WorkerReply | MemoryReport) => this.#take(answer));
     machine.events.on("error", (error) => this.#lose(error instanceof Error ? error : new Error(String(error))));
     machine.events.on("exit", () => this.#lose(new Error("what ran SQLite for this database file has ended")));
   }
@@ -63,7 +63,7 @@ export class Runner {
     await this.#machine.end();
   }
 
-  #take(answer: Answer | Held): void {
+  #take(answer: WorkerReply | MemoryReport): void {
     if ("heldBytes" in answer) {
       this.heldBytes = answer.heldBytes;
       this.onHeld();

@@ -22,7 +22,7 @@ export type Job =
   | { readonly do: "close" };
 
 /** `errno` is SQLite's extended result code; null if the error is not one of SQLite. */
-export type Answer =
+export type WorkerReply =
   | { readonly ok: true; readonly value: unknown }
   | { readonly ok: false; readonly message: string; readonly errno: number | null; readonly prepared: boolean };
 
@@ -80,9 +80,9 @@ port.on("message", (job: Job) => {
     return made;
   };
   try {
-    port.postMessage({ ok: true, value: answer(job, statementOf) } satisfies Answer);
+    port.postMessage({ ok: true, value: answer(job, statementOf) } satisfies WorkerReply);
   } catch (error) {
-    port.postMessage({ ok: false, ...describe(error), prepared } satisfies Answer);
+    port.postMessage({ ok: false, ...describe(error), prepared } satisfies WorkerReply);
   }
 });
 

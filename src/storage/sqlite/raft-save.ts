@@ -1,4 +1,4 @@
-import { type RaftState, sealEntry, sealSnapshot, sealState } from "../raft-records.ts";
+import { encodeEntryRecord, encodeSnapshotRecord, encodeStateRecord, type RaftState } from "../raft-records.ts";
 import type { RaftSave } from "../raft-store.ts";
 import type { Connection } from "./connection.ts";
 
@@ -19,9 +19,9 @@ export const PREPARE_SAVES = `
 /** Writes a save in one transaction. When this resolves, all of it is durable; there is never only a part of it.
  *  @returns how many bytes the snapshot and the entries took */
 export async function saveAtOnce(connection: Connection, state: RaftState, change: RaftSave): Promise<number> {
-  const sealed = change.entries.map(sealEntry);
+  const sealed = change.entries.map(encodeEntryRecord);
   const entries = Buffer.concat(sealed);
-  const snapshot = change.snapshot && sealSnapshot(change.snapshot);
+  const snapshot = change.snapshot && encodeSnapshotRecord(change.snapshot);
   let start = 1;
   const places = sealed.map(({ length }) => {
     start += length;
@@ -29,7 +29,7 @@ export async function saveAtOnce(connection: Connection, state: RaftState, chang
   });
   await connection.run(
     "INSERT INTO saves VALUES (?1, ?2, ?3, ?4, ?5)",
-    sealState(state),
+    encodeStateRecord(state),
     snapshot,
     change.entries[0]?.index ?? null,
     JSON.stringify(places),

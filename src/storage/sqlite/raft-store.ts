@@ -8,11 +8,11 @@ import {
   afterCompact,
   afterGivingUp,
   afterSave,
+  encodeSnapshotRecord,
+  encodeStateRecord,
   firstState,
   type RaftState,
   readRecords,
-  sealSnapshot,
-  sealState,
 } from "../raft-records.ts";
 import { cannotCreate, type RaftIdentity, type RaftLoad, type RaftSave, type RaftStore } from "../raft-store.ts";
 import { DiskFullError } from "../store.ts";
@@ -21,7 +21,7 @@ import { checkpoint, PAGE_BYTES } from "./checkpoints.ts";
 import { Connection, isFull, sqliteCode } from "./connection.ts";
 import { prepareDataDir, sizeOf, syncDirectory } from "./files.ts";
 import { PREPARE_SAVES, saveAtOnce } from "./raft-save.ts";
-import { Mark } from "./raft-write-counter.ts";
+import { RaftWriteCounter } from "./raft-write-counter.ts";
 
 // Raft's stable storage in a SQLite file of its own, apart from the data.
 
@@ -53,7 +53,7 @@ interface Row {
 export async function openSqliteRaft(dataDir: string): Promise<RaftStore> {
   await prepareDataDir(dataDir);
   const file = join(dataDir, "consensus.sqlite");
-  const mark = await Mark.open(join(dataDir, "consensus.mark"));
+  const mark = await RaftWriteCounter.open(join(dataDir, "consensus.mark"));
   try {
     const store = new SqliteRaftStore(file, mark);
     await store.open();
@@ -66,7 +66,7 @@ export async function openSqliteRaft(dataDir: string): Promise<RaftStore> {
 
 class SqliteRaftStore implements RaftStore {
   readonly #file: string;
-  readonly #mark: Mark;
+  readonly #mark: RaftWriteCounter;
   /** Null: there is no file. */
   #connection: Connection | null = null;
   #state: RaftState | null = null;
@@ -77,7 +77,7 @@ class SqliteRaftStore implements RaftStore {
   /** In the WAL since the last checkpoint. */
   #pages = 0;
 
-  constructor(file: string, mark: Mark) {
+  constructor(file: string, mark: RaftWriteCounter) {
     this.#file = file;
     this.#mark = mark;
   }
@@ -217,7 +217,7 @@ class SqliteRaftStore implements RaftStore {
     await this.#alone(() =>
       this.#inTransaction(afterCompact(present(this.#state, "it was loaded"), snapshot), async (connection) => {
         await connection.run("DELETE FROM entries WHERE id <= ?1", snapshot.index);
-        const sealed = sealSnapshot(snapshot);
+        const sealed = encodeSnapshotRecord(snapshot);
         await connection.run("INSERT OR REPLACE INTO snapshot VALUES (0, ?1)", sealed);
         return sealed.length;
       }),
@@ -228,7 +228,7 @@ class SqliteRaftStore implements RaftStore {
     return this.#write(state, async (connection) => {
       await connection.run("BEGIN IMMEDIATE");
       const bytes = await write(connection);
-      await connection.run("INSERT OR REPLACE INTO state VALUES (0, ?1)", sealState(state));
+      await connection.run("INSERT OR REPLACE INTO state VALUES (0, ?1)", encodeStateRecord(state));
       await connection.run("COMMIT");
       return bytes;
     });

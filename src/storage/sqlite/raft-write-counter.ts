@@ -11,18 +11,18 @@ const MARK_BYTES = 12;
 /** Counts the writes of the Raft log in a small file beside the database. If the end of a WAL is damaged, SQLite reads it as if it had
  *  never been written, and acknowledged transactions are silently gone. This number shows that they are missing. A write doesn't sync it:
  *  the kernel still has it, or has written it back since. After a loss of power it may be too low, but never too high. */
-export class Mark {
+export class RaftWriteCounter {
   readonly #file: FileHandle;
   /** The last number written; null if there is no sound one. */
   generation: number | null;
 
-  static async open(path: string): Promise<Mark> {
+  static async open(path: string): Promise<RaftWriteCounter> {
     const file = (await sizeOf(path)) !== null ? await open(path, "r+") : await open(path, "w+", 0o600);
     const bytes = Buffer.alloc(MARK_BYTES);
     const { bytesRead } = await file.read(bytes, 0, MARK_BYTES, 0);
     const generation = bytes.readDoubleLE(0);
     const isSound = bytesRead === MARK_BYTES && bytes.readUInt32LE(8) === checksum(["mark", generation]);
-    return new Mark(file, isSound ? generation : null);
+    return new RaftWriteCounter(file, isSound ? generation : null);
   }
 
   private constructor(file: FileHandle, generation: number | null) {

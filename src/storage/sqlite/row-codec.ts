@@ -1,5 +1,5 @@
 import { Reader, Writer } from "../../core/kernel/bytes.ts";
-import { unseal } from "../checksum.ts";
+import { verifiedBody } from "../checksum.ts";
 import type { RowRead, StoredRow } from "../store.ts";
 
 // Converts rows between the store's types, SQLite's columns and the memtable's bytes.
@@ -22,7 +22,7 @@ export function decodeRow(columns: RowColumns): RowRead {
     key: columns.key.toString("utf8"),
     slot: columns.slot,
     conflict: columns.conflict === 1,
-    body: unseal(columns.sealed, rowFields(columns), columns.key),
+    body: verifiedBody(columns.sealed, rowFields(columns), columns.key),
   };
 }
 

@@ -1,5 +1,5 @@
 import { type FileHandle, open } from "node:fs/promises";
-import { Pauses } from "./background-sleep.ts";
+import { BackgroundSleep } from "./background-sleep.ts";
 import { type Connection, isFull, sqliteCode } from "./connection.ts";
 import { sizeOf } from "./files.ts";
 import { PageFile } from "./page-file.ts";
@@ -17,7 +17,7 @@ const WIPE_PAGES = 256;
 /** Writes also wait while the eraser waits for readers of the WAL. */
 const READERS_TIMEOUT_MS = 100;
 
-export interface EraserOptions {
+export interface SecureDeleteOptions {
   /** A file in WAL mode with `auto_vacuum`. */
   readonly path: string;
   /** The connection that writes, with `secure_delete` on. */
@@ -31,9 +31,9 @@ export interface EraserOptions {
 
 /** Removes deleted data from a SQLite file where `secure_delete` leaves it: in the WAL, in unused parts of pages, and in whatever was freed
  *  while that setting was off. It rests while nothing is written. */
-export class Eraser {
-  readonly #o: EraserOptions;
-  readonly #pauses = new Pauses();
+export class SecureDelete {
+  readonly #o: SecureDeleteOptions;
+  readonly #pauses = new BackgroundSleep();
   readonly #running: Promise<void>;
   #file: FileHandle | undefined;
   #isWritten = true;
@@ -41,7 +41,7 @@ export class Eraser {
   /** The pages to look at until the whole file was seen since the last write. */
   #pagesLeft = 0;
 
-  constructor(options: EraserOptions) {
+  constructor(options: SecureDeleteOptions) {
     this.#o = options;
     this.#running = this.#keepErasing().catch(options.onFailure);
   }

@@ -1,7 +1,7 @@
 import { mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { checksum } from "../checksum.ts";
-import { Turns } from "../mutex.ts";
+import { Mutex } from "../mutex.ts";
 import { DiskFullError, type StagedLeaf, type Staging } from "../store.ts";
 import { DamagedError, storeClosed } from "../store-errors.ts";
 import { Connection, sqliteCode } from "./connection.ts";
@@ -82,7 +82,7 @@ export class SqliteStaging implements Staging {
 class StagedPartition {
   readonly #folder: string;
   readonly #file: string;
-  readonly #turns = new Turns();
+  readonly #turns = new Mutex();
   #connection: Connection | null = null;
 
   constructor(folder: string, partition: number) {

@@ -1,6 +1,6 @@
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { HighWater } from "../check-commit.ts";
-import type { Recent } from "./memtable.ts";
+import type { Memtable } from "./memtable.ts";
 
 // The writer's cached state, in a file of its own so that the modules that share it form no cycle.
 
@@ -8,7 +8,7 @@ import type { Recent } from "./memtable.ts";
 export interface WriterState {
   readonly actorNames: Map<number, ActorId>;
   readonly actorNumbers: Map<ActorId, number>;
-  readonly recent: Recent;
+  readonly recent: Memtable;
   /** The counters include the recent parts. */
   counters: Counters;
 }

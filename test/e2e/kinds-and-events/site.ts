@@ -38,7 +38,10 @@ export class Site {
     writeFileSync(keyFile, `${ENCRYPTED_BUCKET} ${Buffer.alloc(32, 7).toString("base64")}\n`, { mode: 0o600 });
     const node = await cluster.add(id, [
       ...binds.flatMap(([name, at]) => [`--${name}.bind`, at]),
-      ...["--security.key_file", keyFile, "--backup.to", join(cluster.dir, "backups")],
+      "--security.key_file",
+      keyFile,
+      "--backup.to",
+      join(cluster.dir, "backups"),
     ]);
     return new Site(cluster, node, Object.fromEntries(binds.map(([name, at]) => [name, `http://${at}`])));
   }

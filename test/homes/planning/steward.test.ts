@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import type { RaftStatus } from "../../../src/cluster/control-plane/api.ts";
-import { REST_MS, ShardSteward } from "../../../src/cluster/placement/balancer/balancer.ts";
+import { Balancer, REST_MS } from "../../../src/cluster/placement/balancer/balancer.ts";
 import type { NodeReport } from "../../../src/cluster/placement/load/reports.ts";
 import { parseNodeId, parseRegion } from "../../../src/core/kernel/ids.ts";
 import type { Kind } from "../../../src/core/metadata/commands.ts";
@@ -28,7 +28,7 @@ class Bench {
       return timers.after(ms, call);
     };
     const of = (node: string) => ({ ...t.facts.reports.of(node), atMs: silent.get(node) ?? 0 }) as NodeReport;
-    new ShardSteward({
+    new Balancer({
       env: { ...this.node.env, timers: { ...timers, after } },
       config: {
         node: { id: parseNodeId("eu4"), region: parseRegion("eu"), zone: "", dataDir: "" },

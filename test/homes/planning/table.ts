@@ -1,5 +1,10 @@
-import { firstHolders } from "../../../src/cluster/placement/balancer/initial-placement.ts";
-import { type Facts, PRESENT, type Told, type ToldShard } from "../../../src/cluster/placement/balancer/inputs.ts";
+import { initialPlacement } from "../../../src/cluster/placement/balancer/initial-placement.ts";
+import {
+  type PlannerInputs,
+  PRESENT,
+  type ReportedNode,
+  type ReportedShard,
+} from "../../../src/cluster/placement/balancer/inputs.ts";
 import { askedIn, type Plan, plan } from "../../../src/cluster/placement/balancer/planner.ts";
 import { schedule, stepsOf } from "../../../src/cluster/placement/balancer/schedule.ts";
 import { allShards, holdersOf, type Shard } from "../../../src/cluster/placement/shard-map.ts";
@@ -66,10 +71,13 @@ export class Table {
 
   home(home: string, regions: Readonly<Record<string, number | "all">>, shards = 16): this {
     const settings: HomeSettings = {
-      ...{ buckets: [home], shards, outside: "send-on", together: null },
+      buckets: [home],
+      shards,
+      outside: "send-on",
+      together: null,
       regions: Object.entries(regions).map(([region, copies]) => ({ region, copies })),
     };
-    const holders = this.state.homes.has(home) ? [] : firstHolders(this.state, settings);
+    const holders = this.state.homes.has(home) ? [] : initialPlacement(this.state, settings);
     return this.do("set-home", { home, settings, holders });
   }
 
@@ -96,16 +104,16 @@ export class Table {
     return this.shards.reduce((sum, [shard, { holds }]) => sum + (holds.includes(node) ? this.bytesOf(shard) : 0), 0);
   }
 
-  get facts(): Facts {
-    const held = new Map([...this.state.members.keys()].map((node) => [node, new Map<number, ToldShard>()]));
+  get facts(): PlannerInputs {
+    const held = new Map([...this.state.members.keys()].map((node) => [node, new Map<number, ReportedShard>()]));
     for (const [shard, holders] of this.shards)
       for (const node of nodesOf(holders)) {
         const isReady = holders.holds.includes(node);
         const bytes = isReady ? this.bytesOf(shard) : 0;
         held.get(node)?.set(shard.number, { bytes, reads: this.loadOf(shard), writes: 0, isReady, waits: null });
       }
-    const of = (node: string): Told => {
-      const [shards, disk] = [held.get(node) ?? new Map<number, ToldShard>(), this.disks.get(node)];
+    const of = (node: string): ReportedNode => {
+      const [shards, disk] = [held.get(node) ?? new Map<number, ReportedShard>(), this.disks.get(node)];
       if (!disk) return { shards, freeBytes: null, totalBytes: null };
       const used = [...shards.values()].reduce((sum, { bytes }) => sum + bytes, disk.otherBytes);
       return { shards, freeBytes: disk.totalBytes - used, totalBytes: disk.totalBytes };

@@ -2,7 +2,7 @@ import { type App, makeApp } from "../../../src/api/http/app.ts";
 import type { HttpDeps } from "../../../src/api/http/deps.ts";
 import type { Placement } from "../../../src/cluster/placement/placement.ts";
 import type { ChannelHandler } from "../../../src/cluster/placement/rpc/client-links.ts";
-import { SendingOn, type SendingOptions } from "../../../src/cluster/placement/rpc/shard-rpc.ts";
+import { ShardRpc, type ShardRpcOptions } from "../../../src/cluster/placement/rpc/shard-rpc.ts";
 import { shardAt, shardOfKey } from "../../../src/cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../../src/cluster/placement/shards/held-shard.ts";
 import { ShardLoad } from "../../../src/cluster/placement/shards/shard-load.ts";
@@ -53,7 +53,11 @@ export function outsideOf(deps: HttpDeps, plane: MemoryPlane, replicas: readonly
 /** Adds the home without a command, so that versions of the state stay as tests expect them. */
 function withHome({ config }: HttpDeps, shards: number): (state: ControlState) => ControlState {
   const home: Home = {
-    ...{ ...HOME, version: 1, shards, outside: "send-on", together: null },
+    ...HOME,
+    version: 1,
+    shards,
+    outside: "send-on",
+    together: null,
     buckets: [..."abcdefghijklmnopqrstuvwxyz0123456789._-"],
     regions: [...new Set(config.cluster.owners.map(({ region }) => region))].map((region) => ({ region, copies: 1 })),
     holders: Array.from({ length: shards }, () => ({ holds: config.cluster.owners.map(({ id }) => id) })),
@@ -70,8 +74,15 @@ function withHome({ config }: HttpDeps, shards: number): (state: ControlState) =
 function heldShard({ config, env, bucketKeys }: HttpDeps, replica: ReplicaApi, index: number): HeldShard {
   const documents = new Documents({ replica, timers: env.timers, limits: config.limits, mayEdit: () => {} });
   const held = {
-    ...{ shard: shardAt(HOME, index), replica, documents, bucketKeys, load: new ShardLoad(), busy: 0 },
-    ...{ hub: new Hub({ documents, replica, clock: env.clock }), role: "holds", isServing: true },
+    shard: shardAt(HOME, index),
+    replica,
+    documents,
+    bucketKeys,
+    load: new ShardLoad(),
+    busy: 0,
+    hub: new Hub({ documents, replica, clock: env.clock }),
+    role: "holds",
+    isServing: true,
     get isReady() {
       return replica.readiness.check().ready;
     },
@@ -90,10 +101,10 @@ function placementOf({ config, env, plane }: HttpDeps, all: readonly HeldShard[]
   const reports = { of: () => report, freshOf: () => report, everyMs: 5_000 };
   const buckets = { quotas: { bytesOf: async () => new Map() } };
   const self = all.length > 0 ? config.node.id : "outside";
-  const sending = new SendingOn({ env, self, plane, shards, links, order } as unknown as SendingOptions);
+  const shardRpc = new ShardRpc({ env, self, plane, shards, links, order } as unknown as ShardRpcOptions);
   const hashing = { sha256: env.sha256, salt: config.cluster.salt };
   const shardOf = (key: RowKey) => shardOfKey(present(plane.state, "it was founded"), hashing, key);
-  return { shards, order, reports, buckets, links, sending, shardOf } as unknown as Placement;
+  return { shards, order, reports, buckets, links, shardRpc, shardOf } as unknown as Placement;
 }
 
 /** The links for clients of both sides. Each note is encoded, and arrives in a later microtask. */

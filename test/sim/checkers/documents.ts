@@ -1,7 +1,7 @@
 import * as Y from "yjs";
 import type { DotKey } from "../../../crdt/index.ts";
 import { dotKey, editsDocument } from "../../../crdt/index.ts";
-import { KEEPER } from "../../../src/replica/documents/edits.ts";
+import { REVIVER } from "../../../src/replica/documents/edits.ts";
 import type { Written } from "./disk-state.ts";
 import type { FinalNode } from "./final.ts";
 import type { History, KeyId, Violations, WriteAttempt } from "./history.ts";
@@ -17,7 +17,7 @@ export function updateOf({ ops }: Pick<WriteAttempt, "ops">): Uint8Array | null 
 
 /** Written by the node itself: it keeps a document whole that was deleted under somebody's hands. */
 export function keepsDocument({ entry }: Written): boolean {
-  return editsDocument(entry) && entry.stamp.author === KEEPER.author && entry.stamp.reason === KEEPER.reason;
+  return editsDocument(entry) && entry.stamp.author === REVIVER.author && entry.stamp.reason === REVIVER.reason;
 }
 
 export function documentsOf(history: History): Set<KeyId> {

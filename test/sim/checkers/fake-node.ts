@@ -14,7 +14,7 @@ import {
 } from "../../../crdt/index.ts";
 import { toBase64Url, utf8 } from "../../../src/core/kernel/bytes.ts";
 import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
-import { copyMark } from "../../../src/replica/rows/snapshot-checkpoint.ts";
+import { snapshotCheckpoint } from "../../../src/replica/rows/snapshot-checkpoint.ts";
 import { type MemoryStore, openMemoryStore, type StoreImage } from "../../../src/storage/memory/store.ts";
 import type { Commit } from "../../../src/storage/store.ts";
 import { commitOf } from "../../../src/storage/store.ts";
@@ -163,7 +163,7 @@ export class FakeNode {
   /** The same in two steps: first the row, then the vector. */
   async adoptByLeaf(from: FakeNode, spoil: Spoil = {}): Promise<void> {
     const { vector } = from.state;
-    const mark = copyMark(PARTITION, { ...this.state, ahead: new Map([[0, vector.copy()]]) });
+    const mark = snapshotCheckpoint(PARTITION, { ...this.state, ahead: new Map([[0, vector.copy()]]) });
     const rows = [{ ...KEY, slot: 0, body: encodeRow(from.row), conflict: false }];
     const first = commitOf({ rows, settings: [mark] });
     await this.commit(spoil.commit?.(first) ?? first);

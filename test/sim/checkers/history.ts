@@ -1,6 +1,6 @@
 import type { DotKey, Op } from "../../../crdt/index.ts";
 import type { PartitionSeen } from "../../../src/replica/api.ts";
-import { isBeside, recordBeside } from "../../../src/replica/rows/aux-rows.ts";
+import { isAuxRow, recordOfAuxRow } from "../../../src/replica/rows/aux-rows.ts";
 import type { RowKey } from "../../../src/storage/store.ts";
 
 /** A promise that was not kept. */
@@ -32,7 +32,7 @@ export function keyId({ bucket, key }: RowKey): KeyId {
 
 /** The record that a stored row is, or belongs to. */
 export function recordId(row: RowKey): KeyId {
-  return keyId(isBeside(row) ? recordBeside(row).record : row);
+  return keyId(isAuxRow(row) ? recordOfAuxRow(row).record : row);
 }
 
 /** Stands for a node where an answer that was merged from shards doesn't say which holder gave each part. */

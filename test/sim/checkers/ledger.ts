@@ -3,8 +3,8 @@ import { addedCells, decodeEntry, dotKey, EMPTY_ROW, lastSeq, leafOf } from "../
 import { equalBytes } from "../../../src/core/kernel/bytes.ts";
 import { nodeOfActor } from "../../../src/core/kernel/ids.ts";
 import { LAYOUT } from "../../../src/replica/replica.ts";
-import { isBeside } from "../../../src/replica/rows/aux-rows.ts";
-import { readCopyMark } from "../../../src/replica/rows/snapshot-checkpoint.ts";
+import { isAuxRow } from "../../../src/replica/rows/aux-rows.ts";
+import { readSnapshotCheckpoint } from "../../../src/replica/rows/snapshot-checkpoint.ts";
 import { EMPTY_IMAGE } from "../../../src/storage/memory/image.ts";
 import type { StoreImage } from "../../../src/storage/memory/store.ts";
 import type { Commit, LogRecord, VectorEntry } from "../../../src/storage/store.ts";
@@ -85,7 +85,7 @@ export class Ledger implements DiskObserver {
     for (const partition of this.#noteCopies(disk, commit.settings)) copied.add(partition);
     for (const { partition, actor, seq } of commit.floors) setSeq(disk.floors, partition, actor, seq);
     for (const row of commit.rows) {
-      if (isBeside(row)) continue;
+      if (isAuxRow(row)) continue;
       const id = keyId(row);
       changed.add(id);
       const after = row.body === null ? EMPTY_ROW : this.#rows.of(row.body);
@@ -168,7 +168,7 @@ export class Ledger implements DiskObserver {
     for (const partition of from.lostSums) disk.doubted.add(partition);
     for (const row of from.rows.values()) {
       if (!row.isSound) disk.damaged.add(recordId(row));
-      if (!isBeside(row)) disk.rows.set(keyId(row), this.#rows.of(row.body));
+      if (!isAuxRow(row)) disk.rows.set(keyId(row), this.#rows.of(row.body));
     }
     for (const { partition, leaf } of from.damaged.values()) {
       disk.marked.add(`${partition} ${leaf}`);
@@ -286,7 +286,8 @@ export class Ledger implements DiskObserver {
   #noteCopies(disk: DiskState, settings: Commit["settings"]): number[] {
     const marks = new Map(settings.map(({ name, value }) => [name, value]));
     const told = [...marks.keys()].flatMap((name) => (name.startsWith("copy/") ? [Number(name.slice(5))] : []));
-    for (const partition of told) disk.ahead.set(partition, readCopyMark(marks, partition).ahead ?? new Map());
+    for (const partition of told)
+      disk.ahead.set(partition, readSnapshotCheckpoint(marks, partition).ahead ?? new Map());
     for (const write of this.written.values())
       if (told.includes(write.partition) && seqAt(disk, write, write.entry.actor) >= lastSeq(write.entry))
         this.#noteHeld(disk, write);

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { EVERYWHERE, shardAt } from "../../../src/cluster/placement/shard-map.ts";
 import { utf8 } from "../../../src/core/kernel/bytes.ts";
-import { besidePrefix } from "../../../src/replica/rows/aux-rows.ts";
+import { auxPrefix } from "../../../src/replica/rows/aux-rows.ts";
 import type { Commit } from "../../../src/storage/store.ts";
 import { Violations } from "./history.ts";
 import { Wall } from "./wall.ts";
@@ -34,7 +34,7 @@ it.each<[string, (wall: Wall) => void]>([
   ["a row among the data of all nodes", (wall) => wall.committed("eu", EVERYWHERE, commitOf("b", "k"))],
   [
     "a receipt there",
-    (wall) => wall.committed("eu", EVERYWHERE, commitOf("$receipts", besidePrefix({ bucket: "b", key: "k" }))),
+    (wall) => wall.committed("eu", EVERYWHERE, commitOf("$receipts", auxPrefix({ bucket: "b", key: "k" }))),
   ],
   ["a key in a log outside", (wall) => wall.logged(line("us"))],
   ["a value in a file outside", (wall) => wall.stored("us", "a file", utf8("\u00ffsecret"))],

@@ -1,6 +1,6 @@
 import type { Shard } from "../../../src/cluster/placement/shard-map.ts";
 import { fromUtf8 } from "../../../src/core/kernel/bytes.ts";
-import { isBeside, recordBeside } from "../../../src/replica/rows/aux-rows.ts";
+import { isAuxRow, recordOfAuxRow } from "../../../src/replica/rows/aux-rows.ts";
 import type { Message } from "../../../src/runtime/transport/channels.ts";
 import type { Commit, RowKey } from "../../../src/storage/store.ts";
 import type { LogLine } from "../observed.ts";
@@ -40,7 +40,7 @@ export class Wall {
 
   committed(node: string, shard: Shard, { rows }: Pick<Commit, "rows">): void {
     for (const row of rows) {
-      const record = isBeside(row) ? recordBeside(row).record : row;
+      const record = isAuxRow(row) ? recordOfAuxRow(row).record : row;
       const right = this.#o.shardOf(record, shard.home);
       if (right.number !== shard.number)
         this.#violations.add(

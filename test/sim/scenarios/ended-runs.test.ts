@@ -69,7 +69,7 @@ it("tokens are as short after many restarts as on the first day, and a reader th
     }
     for (let i = 0; i < MORE_RUNS; i++)
       for (const node of c.names) {
-        c.replica(node).endingRuns.beginAnother();
+        c.replica(node).actorRetirement.beginAnother();
         await wrote(c, node, `${node}-${i % KEYS}`, `run ${i}`);
       }
     await c.converged();

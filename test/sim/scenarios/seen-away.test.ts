@@ -27,7 +27,7 @@ async function restartOften(c: SimCluster, runs: number): Promise<void> {
       c.crash(EU);
       await c.startAll();
       await settled(c);
-    } else (heldAt(c, EU, shard)?.replica ?? c.replica(EU)).endingRuns.beginAnother();
+    } else (heldAt(c, EU, shard)?.replica ?? c.replica(EU)).actorRetirement.beginAnother();
     const items = puts("b", numbered(8, `other/${run % 20}-`));
     while ((await clientAt(c, EU)("POST /v1/batch?atomic", { items })).status !== 200) await c.kernel.sleep(100);
   }

@@ -70,7 +70,8 @@ export class Handheld {
   /** Sends a batch, and forgets its answer. */
   sendOnly(node: string, name: string, items: readonly Item[], more: object = {}): Promise<Reply> {
     const body = {
-      ...{ seen: this.token, mark: { device: this.#id, value: name, after: this.#after } },
+      seen: this.token,
+      mark: { device: this.#id, value: name, after: this.#after },
       items: items.map((item) => ({ bucket: "b", context: this.#own.get(item.key), ...item })),
       ...more,
     };

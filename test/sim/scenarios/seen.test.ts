@@ -43,14 +43,23 @@ describe("a batch with seen", () => {
       await c.kernel.sleep(5_000);
       const items = [
         ...["same", "changed", "new", "gone", "ended"].map((key) => set(key, "mine")),
-        ...[drop("dropped"), drop("kept"), edit("count", plus(4)), edit("set", { op: "clear" })],
+        drop("dropped"),
+        drop("kept"),
+        edit("count", plus(4)),
+        edit("set", { op: "clear" }),
       ];
       expect(await phone.send(US, "first", items)).toBe("200");
       // Somebody who read before the device came back doesn't replace its value either.
       await put(c, EU, "same", "later", "", { "starling-context": headers.get("starling-context") ?? "" });
       expect(await atAll(c)).toEqual({
-        ...{ same: ["later", "mine"], changed: ["mine", "theirs"], new: ["mine", "theirs"], kept: ["theirs"] },
-        ...{ gone: ["mine"], ended: ["mine"], count: [7], set: [["b", "c"]] },
+        same: ["later", "mine"],
+        changed: ["mine", "theirs"],
+        new: ["mine", "theirs"],
+        kept: ["theirs"],
+        gone: ["mine"],
+        ended: ["mine"],
+        count: [7],
+        set: [["b", "c"]],
       });
       await phone.hear(EU);
       expect(phone.marks).toEqual(["first"]);

@@ -1,5 +1,5 @@
 import type { Invitations } from "../../../cluster/bootstrap/invitations.ts";
-import type { Answer, Question } from "../../../cluster/bootstrap/messages.ts";
+import type { BootstrapRequest, BootstrapResponse } from "../../../cluster/bootstrap/messages.ts";
 import { QUESTION_BYTES_MAX } from "../../../cluster/bootstrap/shared-secret.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
@@ -14,7 +14,7 @@ export async function answerInvited(
   invitations: Invitations | undefined,
   call: HttpRequest,
   node: string,
-  tell: (question: Question) => Answer | Promise<Answer>,
+  tell: (question: BootstrapRequest) => BootstrapResponse | Promise<BootstrapResponse>,
 ): Promise<Uint8Array<ArrayBuffer>> {
   const question = invitations && (await questionIn(call));
   const sealed = question ? await invitations.answer(question, node, tell) : null;

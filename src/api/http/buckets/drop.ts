@@ -1,13 +1,13 @@
-import type { Survey } from "../../../cluster/placement/buckets/drops.ts";
+import type { DropSurvey } from "../../../cluster/placement/buckets/drops.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Drop, dropOf, type EndedDrop } from "../../../core/metadata/drops.ts";
 import { bucketName } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel, sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, stateOf, timeoutOf, wishOf } from "../handler/control.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { RULES_LEVEL } from "./settings.ts";
 
 /** `POST /v1/buckets/{bucket}/drop`. A repeated request answers with the drop that runs. */
@@ -59,13 +59,13 @@ export async function cancelDrop(api: Api, call: HttpRequest, name: string): Pro
 }
 
 /** The drop could not end without these members, and the bucket would take no writes until they are back. */
-function membersAway(away: Survey["away"]): ProblemError {
+function membersAway(away: DropSurvey["away"]): ProblemError {
   const why = [...away.values()].slice(0, 5).join("; ");
   const detail = `a drop needs every member, since each may have acknowledged writes that no other has (${why}): bring them back, or remove them from the cluster`;
   return new ProblemError("members-away", detail, { status: 409, members: { away: [...away.keys()] } });
 }
 
-function surveyOf({ placement }: Api, state: ControlState, bucket: string, since: number | null): Promise<Survey> {
+function surveyOf({ placement }: Api, state: ControlState, bucket: string, since: number | null): Promise<DropSurvey> {
   if (placement) return placement.buckets.drops.survey(state, bucket, since);
   throw new ProblemError("not-found", "this API serves one replica alone, and drops no buckets");
 }

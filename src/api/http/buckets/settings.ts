@@ -7,6 +7,7 @@ import { mayEnd, parseTtlMs, TTL_MS_MAX } from "../../../db/records/ttl.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "../../../runtime/config/units.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import {
   agree,
@@ -19,7 +20,6 @@ import {
   timeoutOf,
   versionTag,
 } from "../handler/control.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { settingsRequest } from "./schemas.ts";
 
 /** Nodes of earlier levels can read these settings, but would not keep to them. */

@@ -1,10 +1,10 @@
 import { decodeLog } from "../../../cluster/backup/archive/contents.ts";
 import { toBase64 } from "../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
-import { stateOf } from "../handler/control.ts";
 import { checkType, readBody } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
+import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
+import { stateOf } from "../handler/control.ts";
 
 export const OFFER_TYPE = "application/octet-stream";
 
@@ -21,9 +21,9 @@ export async function takeOffer(api: Api, call: HttpRequest): Promise<Response> 
   if (api.chunks && (chunk ?? after) !== undefined) {
     api.replica.owners.mustServe();
     api.chunks.begin();
-    const { returning } = api.chunks;
-    if (chunk === undefined) return jsonResponse(api, call, { gaps: [], wanted: await returning.wanted(after ?? "") });
-    return jsonResponse(api, call, { gaps: [], isHeld: await returning.take(chunk, await readBody(call, limit)) });
+    const { restore } = api.chunks;
+    if (chunk === undefined) return jsonResponse(api, call, { gaps: [], wanted: await restore.wanted(after ?? "") });
+    return jsonResponse(api, call, { gaps: [], isHeld: await restore.take(chunk, await readBody(call, limit)) });
   }
   const { id, name, saltProof } = stateOf(api).cluster;
   if (query.get("proof") !== saltProof)

@@ -1,14 +1,20 @@
-import { type RaftStatus, seatIn } from "../../../cluster/control-plane/api.ts";
+import { type RaftStatus, suffrageIn } from "../../../cluster/control-plane/api.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Member } from "../../../core/metadata/schemas.ts";
 import type { View } from "../../../db/values/json.ts";
-import type { CatchUpStatus, PeerSync, ReplicaStatus, Told, Waiting } from "../../../replica/api.ts";
+import type {
+  BackoffState,
+  CatchUpStatus,
+  PeerSync,
+  ReceivedHealthReport,
+  ReplicaStatus,
+} from "../../../replica/api.ts";
 import { checksOf, stateOf } from "../../health/checks.ts";
 import { agreementOf, agreementView } from "../../health/convergence.ts";
 import { ownShardsView, replicasOf, shardsSummary } from "../../health/shards.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import type { MemberView } from "../deps.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { departureOf } from "./decommission.ts";
 
 // The handlers that show the cluster and its members, as this node sees them.
@@ -72,7 +78,7 @@ export function nodeViews(api: Api, status: ReplicaStatus): { readonly [name: st
       state: member?.state ?? "unknown",
       self: isSelf ? true : undefined,
       owner: owning.has(id),
-      role: seatIn(raft, id),
+      role: suffrageIn(raft, id),
       leader: raft.leader === id ? true : undefined,
       memberState: committed?.get(id)?.state ?? null,
       afterDrain: committed?.get(id)?.afterDrain ?? null,
@@ -115,7 +121,7 @@ function addressViews(member: MemberView | undefined, peer: PeerSync | undefined
 }
 
 /** What a node last said about itself; null if it never did. */
-function toldView(told: Told | undefined): View {
+function toldView(told: ReceivedHealthReport | undefined): View {
   if (!told) return null;
   const { atMs, checks, load, ...rest } = told;
   return { asOf: rfc3339(atMs), ...rest, load: load && { ...load }, checks: checks.map((check) => ({ ...check })) };
@@ -213,6 +219,6 @@ function catchUpView({ sinceMs, waiting, ...figures }: CatchUpStatus): View {
   };
 }
 
-function waitingView({ reason, sinceMs }: Waiting): { readonly reason: string; readonly since: string } {
+function waitingView({ reason, sinceMs }: BackoffState): { readonly reason: string; readonly since: string } {
   return { reason, since: rfc3339(sinceMs) };
 }

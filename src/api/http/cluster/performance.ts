@@ -66,7 +66,11 @@ export function performance(api: Api, call: HttpRequest): Response {
       Math.max,
     ),
     nodes: reports.map(({ id, region, asOf, rttMs, behindEntries, ...load }) => ({
-      ...{ id, region, asOf, rttMs, behindEntries },
+      id,
+      region,
+      asOf,
+      rttMs,
+      behindEntries,
       requestsPerSecond: load.requestsPerSecond ?? null,
       writesPerSecond: load.writesPerSecond ?? null,
       answeredMs: load.answeredMs ?? null,
@@ -90,9 +94,14 @@ export function loadView(api: Api, call: HttpRequest): { readonly [name: string]
     node: api.replica.node,
     requestsPerSecond: all,
     nodes: reports.map(({ id, region, asOf, ready, disk, requestsPerSecond = null, diskFreeBytes = null }) => ({
-      ...{ id, region, asOf, ready, requestsPerSecond },
+      id,
+      region,
+      asOf,
+      ready,
+      requestsPerSecond,
       share: all && requestsPerSecond !== null ? requestsPerSecond / all : null,
-      ...{ disk, diskFreeBytes },
+      disk,
+      diskFreeBytes,
     })),
   };
 }

@@ -1,12 +1,16 @@
 import { type Plan, plan } from "../../../cluster/placement/balancer/planner.ts";
-import { type Moving, type Progress, progressOf } from "../../../cluster/placement/balancer/progress.ts";
+import {
+  progressOf,
+  type RebalanceProgress,
+  type TransferProgress,
+} from "../../../cluster/placement/balancer/progress.ts";
 import type { View } from "../../../db/values/json.ts";
 import type { Api } from "../handler/api.ts";
 import { stateOf } from "../handler/control.ts";
 
 // The shards that move between nodes, as rebalances and drains show them.
 
-export interface Outlook extends Progress {
+export interface Outlook extends RebalanceProgress {
   readonly plan: Plan;
 }
 
@@ -16,11 +20,11 @@ const NO_PLAN: Plan = { corrections: [], transfers: [], notes: [], served: [], o
 export function outlook(api: Api, isAsked: boolean): Outlook {
   const state = stateOf(api);
   if (state.homes.size === 0 || !api.placement) return { plan: NO_PLAN, moving: [], bytesLeft: 0, leftMs: 0 };
-  const facts = api.placement.steward.facts(state);
+  const facts = api.placement.balancer.facts(state);
   const planned = plan(facts, isAsked);
   return { plan: planned, ...progressOf(facts, planned, api.env.clock.wallMs()) };
 }
 
-export function transferView({ shard, from, to, state, cause, why, waits, bytes, bytesLeft }: Moving): View {
+export function transferView({ shard, from, to, state, cause, why, waits, bytes, bytesLeft }: TransferProgress): View {
   return { shard: shard.name, from, to, state, cause, why, waits, bytes, bytesLeft };
 }

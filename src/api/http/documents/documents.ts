@@ -1,17 +1,17 @@
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
-import { parseMomentMs, withPlusSign } from "../../../core/kernel/parse-time.ts";
+import { parseTimeMs, withPlusSign } from "../../../core/kernel/parse-time.ts";
 import { toJson } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { JSON_TYPE } from "../../../db/values/values.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
+import { type BodyLimit, checkType, readBody, readJson } from "../../listener/body.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 import { type Api, addSessionState, baseHeaders, type HeaderMap } from "../handler/api.ts";
 import { undoSchema } from "../handler/schemas.ts";
 import { addFacts, sendAbsence } from "../records/kv-read.ts";
 import { refuseClaim, sendAck, WRITE_PARAMETERS, writeOf } from "../records/writes.ts";
-import { type BodyLimit, checkType, readBody, readJson } from "../../listener/body.ts";
 import { contextOf, writeContextOf } from "../request/context.ts";
-import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 import {
   contentTypeOf,
   engineOfType,
@@ -74,7 +74,7 @@ export async function getHistory(api: Api, call: HttpRequest, key: RowKey, query
 
 function momentOf(query: Query, name: string): number | undefined {
   const text = query.get(name);
-  return text === undefined ? undefined : parseMomentMs(withPlusSign(text), "zone", name, "bad-parameter");
+  return text === undefined ? undefined : parseTimeMs(withPlusSign(text), "zone", name, "bad-parameter");
 }
 
 // ---- writing
@@ -118,8 +118,8 @@ export async function postUndo(api: Api, call: HttpRequest, key: RowKey, query: 
   refuseClaim(call);
   const { view, edited } = await api.db.documents.undoAt(api, writeContextOf(call, query), writeOf(call, key, query), {
     author,
-    fromMs: parseMomentMs(from, "zone", "from", "bad-undo"),
-    toMs: to === undefined ? undefined : parseMomentMs(to, "zone", "to", "bad-undo"),
+    fromMs: parseTimeMs(from, "zone", "from", "bad-undo"),
+    toMs: to === undefined ? undefined : parseTimeMs(to, "zone", "to", "bad-undo"),
     reason,
     isDryRun,
   });

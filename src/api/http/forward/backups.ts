@@ -1,9 +1,9 @@
-import { inTurns } from "../../../cluster/backup/archive/map-concurrently.ts";
+import { mapConcurrently } from "../../../cluster/backup/archive/map-concurrently.ts";
 import { EVERYWHERE, type Shard, shardNumbered, shardsOf } from "../../../cluster/placement/shard-map.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
-import { jsonResponse } from "../handler/api.ts";
 import { flagOf, parseQuery } from "../../listener/request.ts";
+import { jsonResponse } from "../handler/api.ts";
 import type { Rule } from "./rule.ts";
 import { type Rules } from "./rule.ts";
 import { type Answer, bufferResponse } from "./tunnel.ts";
@@ -23,7 +23,7 @@ const destroyKey: Rule = (proxy, asked, state) => {
   if (!home || !flagOf(parseQuery(call.search), "dryRun")) return null;
   const ask = async (shard: Shard) =>
     bufferResponse(await proxy.ask(shard, asked, { mayRepeat: true, isAboutShard: true }));
-  return inTurns(shardsOf(home), ask).then((answers): Answer => {
+  return mapConcurrently(shardsOf(home), ask).then((answers): Answer => {
     const refused = answers.find(({ status }) => status !== 200);
     if (refused) return refused;
     const textOf = (body: (typeof answers)[number]["body"]): string =>

@@ -6,9 +6,9 @@ import { EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
 import { asUnknownOutcome, type RouteOptions, type Router } from "../../../db/router/router.ts";
 import { KIND, sendStream } from "../../../db/router/wire.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
-import { type Api, apiOfShard, problemAnswer } from "../handler/api.ts";
 import { bodyIncomplete, readBody } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";
+import { type Api, apiOfShard, problemAnswer } from "../handler/api.ts";
 import { type Addressed, type Answer, answerOn, callOn, headOf, isStream, sendAnswer, untilEnd } from "./tunnel.ts";
 
 /** A body up to this size is read before it is sent on, so that the next holder can get it too. A larger one goes on as a stream. */
@@ -79,7 +79,7 @@ export class ShardProxy {
       node,
       isRead: asked.route === "kv" && isRead(method),
     };
-    const reached = await this.placement.sending.ask(shard, question);
+    const reached = await this.placement.shardRpc.ask(shard, question);
     if (reached.here) return this.#answerHere(reached.here, asked);
     const { channel, first } = reached;
     if (!stream) return answerOn(channel, first);

@@ -22,8 +22,19 @@ export type Answer = BufferedResponse | Response;
 
 /** The request headers on which an answer about data depends. Tokens and cookies stay at the node that admitted the client. */
 export const CARRIED_HEADERS: readonly string[] = [
-  ...["accept", "content-encoding", "content-length", "content-type", "idempotency-key", "if-match", "if-none-match"],
-  ...["last-event-id", "prefer", "starling-context", "starling-reason", "starling-seen", "starling-session"],
+  "accept",
+  "content-encoding",
+  "content-length",
+  "content-type",
+  "idempotency-key",
+  "if-match",
+  "if-none-match",
+  "last-event-id",
+  "prefer",
+  "starling-context",
+  "starling-reason",
+  "starling-seen",
+  "starling-session",
 ];
 
 /** A call and the handler that is to answer it. */
@@ -55,7 +66,9 @@ export function callOn(channel: Channel, first: Message): Addressed {
     // A copy: the value stays in memory with its row, and the rest of the frame must not stay with it.
     body: first.isLast ? new Uint8Array(first.bytes ?? EMPTY_BYTES) : undefined,
     source: first.isLast ? null : new Request("http://localhost/", stream),
-    ...{ authority: "localhost", isSecure: false, connection: null },
+    authority: "localhost",
+    isSecure: false,
+    connection: null,
     caller: callerFrom(caller, grants),
   };
   return { call, route, named };

@@ -4,13 +4,13 @@ import { type LocalShard } from "../../../db/local-shard.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
 import { type RecordSummary, type RecordView, summaryOf } from "../../../db/values/record-view.ts";
 import type { PartitionSeen } from "../../../replica/api.ts";
-import { Credentials } from "../../listener/credentials.ts";
-import { baseHeaders, type HeaderMap } from "../../listener/responses.ts";
-import { LoadWatch } from "../../metrics/load-sampler.ts";
-import { RequestFigures } from "../../metrics/request-stats.ts";
 import { Access } from "../../../security/auth/access.ts";
-import type { HttpDeps } from "../deps.ts";
+import { Credentials } from "../../listener/credentials.ts";
 import type { HttpRequest } from "../../listener/request.ts";
+import { baseHeaders, type HeaderMap } from "../../listener/responses.ts";
+import { LoadSampler } from "../../metrics/load-sampler.ts";
+import { RequestStats } from "../../metrics/request-stats.ts";
+import type { HttpDeps } from "../deps.ts";
 
 export { rfc3339 } from "../../../db/values/rfc3339.ts";
 export { baseHeaders, type HeaderMap, noteAct, problemAnswer, toResponse } from "../../listener/responses.ts";
@@ -20,15 +20,15 @@ export interface Api extends HttpDeps, Omit<LocalShard, keyof HttpDeps> {
   readonly db: Database;
   readonly access: Access;
   readonly credentials: Credentials;
-  readonly requests: RequestFigures;
-  readonly load: LoadWatch;
+  readonly requests: RequestStats;
+  readonly load: LoadSampler;
   /** When this node began to listen (wall ms). */
   readonly startedMs: number;
 }
 
 export function makeApi(deps: HttpDeps): Api {
   const { config, env } = deps;
-  const requests = new RequestFigures();
+  const requests = new RequestStats();
   const access = new Access(config, deps);
   const db = openDatabase({
     ...deps,
@@ -42,7 +42,7 @@ export function makeApi(deps: HttpDeps): Api {
     access,
     credentials: new Credentials(config.client),
     requests,
-    load: new LoadWatch(requests, deps.replica, env.clock, deps.placement?.shards),
+    load: new LoadSampler(requests, deps.replica, env.clock, deps.placement?.shards),
     startedMs: env.clock.wallMs(),
   };
 }

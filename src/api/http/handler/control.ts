@@ -1,4 +1,4 @@
-import type { Wish } from "../../../cluster/control-plane/api.ts";
+import type { CommandRequest } from "../../../cluster/control-plane/api.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { clientAddressOf, urlOf } from "../../../db/addresses.ts";
@@ -6,8 +6,8 @@ import { stateOf } from "../../../db/local-shard.ts";
 import { parseTags, whyTooWeak } from "../../../db/values/etag.ts";
 import { parseJson } from "../../../db/values/json.ts";
 import { checkType, mediaType, readBody } from "../../listener/body.ts";
-import { reasonOf } from "../request/reason.ts";
 import { checkParameters, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
+import { reasonOf } from "../request/reason.ts";
 import { type Api, baseHeaders } from "./api.ts";
 
 // Helpers that the calls about the cluster's configuration share.
@@ -23,16 +23,22 @@ type Said = "by" | "reason" | "ifVersion";
 type Without<W, K extends string> = W extends unknown ? Omit<W, K> : never;
 
 /** A change that a call proposes. The call's headers add who asks, why, and on what condition. */
-export type Ask = Without<Wish, Said>;
+export type Ask = Without<CommandRequest, Said>;
 
 export { stateOf };
 
 /** Completes a proposal with who asks, why, and on what condition.
  *  @param ifVersion the condition if the call names none */
-export function wishOf(api: Api, call: HttpRequest, ask: Ask, ifVersion: number | null = null): Wish {
+export function wishOf(api: Api, call: HttpRequest, ask: Ask, ifVersion: number | null = null): CommandRequest {
   const reason = reasonOf(call.headers.get("starling-reason")) ?? null;
   const request = (api.plane.state?.featureLevel ?? 1) >= 2 ? { request: call.id } : {};
-  return { ...ask, ...request, by: call.caller.name, reason, ifVersion: ifVersionOf(call) ?? ifVersion } as Wish;
+  return {
+    ...ask,
+    ...request,
+    by: call.caller.name,
+    reason,
+    ifVersion: ifVersionOf(call) ?? ifVersion,
+  } as CommandRequest;
 }
 
 /** Refuses a call that names another cluster. */

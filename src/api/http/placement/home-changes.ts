@@ -1,7 +1,7 @@
 import { z } from "@hono/zod-openapi";
-import { firstHolders } from "../../../cluster/placement/balancer/initial-placement.ts";
+import { initialPlacement } from "../../../cluster/placement/balancer/initial-placement.ts";
 import { regionChangesOfHomes, sharedBackupWarnings } from "../../../cluster/placement/balancer/residency.ts";
-import type { Counted } from "../../../cluster/placement/load/bucket-census.ts";
+import type { CensusResult } from "../../../cluster/placement/load/bucket-census.ts";
 import { compareText } from "../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Result } from "../../../core/metadata/apply.ts";
@@ -21,6 +21,7 @@ import {
 import { name } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import {
   type Ask,
@@ -32,7 +33,6 @@ import {
   versionTag,
   wishOf,
 } from "../handler/control.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { mustHaveKeysFor } from "../security/bucket-keys.ts";
 import { mustBeFreeOfGateways } from "./gateway-buckets.ts";
 import { homeIn, homeView } from "./homes.ts";
@@ -138,7 +138,7 @@ async function checked(
 ): Promise<{ readonly ask: Ask; readonly next: HomeMap }> {
   const old = state.homes.get(home);
   mustHaveNodes(state, settings, old);
-  const ask: Ask = { kind: "set-home", home, settings, holders: old ? [] : firstHolders(state, settings) };
+  const ask: Ask = { kind: "set-home", home, settings, holders: old ? [] : initialPlacement(state, settings) };
   mustBeTaken(api.plane.preview(wishOf(api, call, ask, old?.version ?? 0)));
   const after = { first: 0, holders: [], version: 0, ...old, home, ...settings };
   const next = { ...state, homes: new Map(state.homes).set(home, after) };
@@ -164,8 +164,8 @@ function mustHaveNodes(state: ControlState, { regions }: HomeSettings, old: Read
   }
 }
 
-type Buckets = NonNullable<Counted["buckets"]>;
-type Census = ReadonlyMap<string, Counted | null>;
+type Buckets = NonNullable<CensusResult["buckets"]>;
+type Census = ReadonlyMap<string, CensusResult | null>;
 
 function censusOf({ placement }: Api, state: ControlState, waitMs: number): Promise<Census> {
   if (!placement) throw new ProblemError("not-found", "this node holds no shards");

@@ -1,13 +1,13 @@
-import { type Standing, standingsOf } from "../../../cluster/placement/load/shard-health.ts";
+import { type ShardHealth, shardHealthOf } from "../../../cluster/placement/load/shard-health.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Home, homeName } from "../../../core/metadata/homes.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { adviceAt, reportsAt } from "../../health/shards.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { stateOf, versionTag } from "../handler/control.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers that show homes, with the holders of their shards.
 
@@ -38,22 +38,35 @@ export function homeIn({ homes }: ControlState, id: string): Readonly<Home> {
 
 export function homeView(api: Api, state: ControlState, home: Readonly<Home>): { readonly [name: string]: View } {
   const { buckets, shards, outside, together, version } = home;
-  const standings = standingsOf(state, home, reportsAt(api));
+  const standings = shardHealthOf(state, home, reportsAt(api));
   const sum = (of: "bytes" | "records" | "conflicts"): number => standings.reduce((all, one) => all + one[of], 0);
   return {
-    ...{ home: home.home, version, buckets, shards, outside, together },
+    home: home.home,
+    version,
+    buckets,
+    shards,
+    outside,
+    together,
     regions: new Map(home.regions.map(({ region, copies }) => [region, copies])),
     moved: sorted(state.pins).flatMap((pin) => (pin.home === home.home ? [pin.bucket] : [])),
-    ...{ bytes: sum("bytes"), records: sum("records"), conflicts: sum("conflicts") },
+    bytes: sum("bytes"),
+    records: sum("records"),
+    conflicts: sum("conflicts"),
     holders: standings.map((standing) => shardView(api, standing)),
   };
 }
 
-function shardView(api: Api, { shard, holders, ready, wanted, isSame, bytes, records }: Standing): View {
+function shardView(api: Api, { shard, holders, ready, wanted, isSame, bytes, records }: ShardHealth): View {
   const { holds, change } = holders;
   const waits = change && reportsAt(api)(change.node)?.shards.get(shard.number)?.waits;
   return {
-    ...{ shard: shard.name, holds, ready, wanted, converged: isSame, bytes, records },
+    shard: shard.name,
+    holds,
+    ready,
+    wanted,
+    converged: isSame,
+    bytes,
+    records,
     change: change && { kind: change.kind, node: change.node, waits: waits ?? null },
   };
 }

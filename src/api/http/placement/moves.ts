@@ -186,15 +186,25 @@ async function runningView(api: Api, move: Move): Promise<View> {
   const { isPaused, phase, coordinator } = move;
   return {
     ...begunView(move),
-    ...{ state: isPaused ? "paused" : "running", phase, finished: null, coordinator },
-    ...{ progress: { done, total, unit: "records" }, lastRoundMs, waitsFor: isPaused ? null : waitsFor },
+    state: isPaused ? "paused" : "running",
+    phase,
+    finished: null,
+    coordinator,
+    progress: { done, total, unit: "records" },
+    lastRoundMs,
+    waitsFor: isPaused ? null : waitsFor,
   };
 }
 
 function endedView(move: EndedMove): View {
   return {
     ...begunView(move),
-    ...{ state: move.outcome, phase: null, finished: rfc3339(move.endedAtMs), coordinator: null },
-    ...{ progress: null, lastRoundMs: null, waitsFor: null },
+    state: move.outcome,
+    phase: null,
+    finished: rfc3339(move.endedAtMs),
+    coordinator: null,
+    progress: null,
+    lastRoundMs: null,
+    waitsFor: null,
   };
 }

@@ -19,7 +19,11 @@ const shard = z.object({
 });
 const ofHome = {
   ...homeRequest.shape,
-  ...{ home: z.string(), version: count, bytes: count, records: count, conflicts: count },
+  home: z.string(),
+  version: count,
+  bytes: count,
+  records: count,
+  conflicts: count,
   moved: z.array(z.string()).openapi({ description: "Buckets that were moved here, whatever their names begin with." }),
   holders: z.array(shard),
 };

@@ -7,6 +7,7 @@ import { type Write } from "../../../db/records/write.ts";
 import type { PartitionSeen } from "../../../replica/api.ts";
 import { type BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
+import type { HttpRequest, Query } from "../../listener/request.ts";
 import {
   type Api,
   addContext,
@@ -17,7 +18,6 @@ import {
   problemAnswer,
 } from "../handler/api.ts";
 import { MINIMAL } from "../request/prefer.ts";
-import type { HttpRequest, Query } from "../../listener/request.ts";
 import { sendValue } from "./kv-read.ts";
 
 export const WRITE_PARAMETERS = ["key64", "w", "timeoutMs"];

@@ -1,5 +1,5 @@
 import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
-import { SavedText, withoutMark } from "../../../core/kernel/text-encoding.ts";
+import { TextTranscoder, withoutMark } from "../../../core/kernel/text-encoding.ts";
 import type { Line } from "../../../db/ranges/shard-import.ts";
 import { arrived } from "../../listener/body.ts";
 
@@ -7,7 +7,7 @@ export type { Line };
 
 const NEWLINE = 10;
 
-type Decoding = Pick<SavedText, "take" | "end">;
+type Decoding = Pick<TextTranscoder, "take" | "end">;
 
 /** For text that a node has written. The first bytes of a saved file are held back until they show its encoding, which would delay the
  *  first events of a stream. */
@@ -19,7 +19,7 @@ export const OF_NODE: Decoding = { take: (bytes) => bytes, end: () => EMPTY_BYTE
 export async function* linesOf(
   body: { getReader(): ReadableStreamDefaultReader<Uint8Array> },
   maxLineBytes: number,
-  text: Decoding = new SavedText(),
+  text: Decoding = new TextTranscoder(),
 ): AsyncGenerator<Line[]> {
   const reader = body.getReader();
   let held: Uint8Array[] = [];

@@ -1,8 +1,8 @@
 import { utf8 } from "../../../core/kernel/bytes.ts";
-import { parseMomentMs, withPlusSign } from "../../../core/kernel/parse-time.ts";
+import { parseTimeMs, withPlusSign } from "../../../core/kernel/parse-time.ts";
 import { type ReadLine, readLine } from "../../../security/audit/line.ts";
-import { type Api, baseHeaders } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, integerOf, parseQuery, type Query } from "../../listener/request.ts";
+import { type Api, baseHeaders } from "../handler/api.ts";
 
 /** The most lines in one answer. `since` reads further ones. */
 const LIMIT_MAX = 10_000;
@@ -36,7 +36,7 @@ type Filter = ((line: string) => boolean) | null;
 function filterOf({ env }: Api, query: Query): Filter {
   const [since, who, what] = ["since", "who", "what"].map((name) => query.get(name));
   if ((since ?? who ?? what) === undefined) return null;
-  const fromMs = since === undefined ? null : parseMomentMs(withPlusSign(since), "date", "since", "bad-parameter");
+  const fromMs = since === undefined ? null : parseTimeMs(withPlusSign(since), "date", "since", "bad-parameter");
   const from = fromMs === null ? "" : new Date(fromMs).toISOString();
   const isAsked = (line: ReadLine): boolean =>
     line.at >= from &&

@@ -1,11 +1,11 @@
-import type { Answer, Question } from "../../../cluster/bootstrap/messages.ts";
+import type { BootstrapRequest, BootstrapResponse } from "../../../cluster/bootstrap/messages.ts";
 import { OutcomeUnknown } from "../../../cluster/control-plane/api.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { Principal } from "../../../security/auth/principal.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { answerInvited } from "../auth/invitation.ts";
 import { heardAtMs } from "../cluster/join.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { makeJoinToken } from "./join-tokens.ts";
 
 /** The node joins at once, or asks again. */
@@ -23,7 +23,11 @@ export async function invite(api: Api, call: HttpRequest): Promise<Response> {
   return new Response(sealed, { headers });
 }
 
-async function tell(api: Api, call: HttpRequest, { node: asking, wants }: Question): Promise<Answer> {
+async function tell(
+  api: Api,
+  call: HttpRequest,
+  { node: asking, wants }: BootstrapRequest,
+): Promise<BootstrapResponse> {
   const { node } = api.replica;
   const { state } = api.plane;
   if (!state) return { node, state: "unable", why: "it has not heard yet what its cluster agreed on" };
@@ -39,7 +43,7 @@ async function tell(api: Api, call: HttpRequest, { node: asking, wants }: Questi
   };
 }
 
-async function letIn(api: Api, call: HttpRequest, asking: string): Promise<Answer> {
+async function letIn(api: Api, call: HttpRequest, asking: string): Promise<BootstrapResponse> {
   const { node } = api.replica;
   // The configuration, its events and the audit log of each node name whoever asked for the token.
   call.caller = new Principal(`${asking}, by the cluster's secret`, []);

@@ -131,7 +131,8 @@ export async function putRole(api: Api, call: HttpRequest, id: string): Promise<
   const ask = { kind: "set-role", role, grants } as const;
   const [before, after] = [(state.roles.get(role)?.grants ?? []).map(grantText), grants.map(grantText)];
   const view = {
-    ...{ role, grants: grants.map(grantView) },
+    role,
+    grants: grants.map(grantView),
     added: after.filter((right) => !before.includes(right)),
     removed: before.filter((right) => !after.includes(right)),
   };

@@ -3,7 +3,11 @@ import { z } from "@hono/zod-openapi";
 const status = z.enum(["passing", "warning", "critical"]);
 
 const instance = z.object({
-  ...{ service: z.string(), id: z.string(), datacenter: z.string(), address: z.string(), port: z.int() },
+  service: z.string(),
+  id: z.string(),
+  datacenter: z.string(),
+  address: z.string(),
+  port: z.int(),
   tags: z.array(z.string()),
   status: status.openapi({ description: "The worst status of the checks; critical also if the owner is down." }),
   node: z.string().openapi({ description: "The owner, which runs the checks." }),

@@ -1,4 +1,4 @@
-import type { Draft } from "./rewriter.ts";
+import type { Rewriter } from "./rewriter.ts";
 import { refused } from "./terms.ts";
 import type { Kind, Type, Typed, TypeName } from "./type-inference.ts";
 
@@ -77,7 +77,7 @@ export interface Target {
 }
 
 /** Reads the type of a cast. Lists exist only in system tables, as texts. */
-export function targetAt(draft: Draft, from: number, isCatalogue: boolean): Target {
+export function targetAt(draft: Rewriter, from: number, isCatalogue: boolean): Target {
   let at = draft.isMark(from + 1, ".") ? from + 2 : from;
   const token = draft.tokens[at++];
   let said = token?.value.toLowerCase() ?? "";

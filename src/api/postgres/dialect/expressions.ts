@@ -3,7 +3,7 @@ import { commonType, KINDS, type Target, targetAt, typeOfCall, typeOfNumber, UNK
 import { castTo } from "./casts.ts";
 import { elementOf, firstOf, signatureOf, type Written } from "./functions.ts";
 import { NOT, Operators, UNARY } from "./operators.ts";
-import type { Draft } from "./rewriter.ts";
+import type { Rewriter } from "./rewriter.ts";
 import type { Scope } from "./scope.ts";
 import { openIn, refused, type Term, term } from "./terms.ts";
 import type { Kind } from "./type-inference.ts";
@@ -32,7 +32,7 @@ export interface Facts {
 export abstract class Expressions extends Operators {
   readonly #facts: Facts;
 
-  constructor(draft: Draft, sent: readonly (Kind | null)[], facts: Facts) {
+  constructor(draft: Rewriter, sent: readonly (Kind | null)[], facts: Facts) {
     super(draft, sent);
     this.#facts = facts;
   }

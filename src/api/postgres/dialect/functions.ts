@@ -74,7 +74,7 @@ const YES = constant("1", "boolean");
 const NO = constant("0", "boolean");
 
 /** The answers of functions that only Postgres has. */
-export interface Answers {
+export interface SessionInfo {
   readonly version: string;
   readonly database: string;
   readonly settings: ReadonlyMap<string, string>;
@@ -100,7 +100,7 @@ const lengthOf = (list: string): Written =>
 /** Each table has one index, for its primary key. */
 const INDEX = "'CREATE UNIQUE INDEX pkey ON t USING btree (key)'";
 
-export function writersOf({ version, database, settings, types }: Answers): ReadonlyMap<string, Writer> {
+export function writersOf({ version, database, settings, types }: SessionInfo): ReadonlyMap<string, Writer> {
   const said = [...types].map(([oid, name]) => `WHEN ${oid} THEN ${quoted(name)}`).join(" ");
   const told = constant(quoted(database), "text");
   return new Map([

@@ -1,10 +1,10 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { typeOfArithmetic } from "./cast-types.ts";
-import type { Draft } from "./rewriter.ts";
+import type { Rewriter } from "./rewriter.ts";
 import type { Scope } from "./scope.ts";
 import { give, openIn, refused, relate, type Term, term } from "./terms.ts";
 import { quoted } from "./tokens.ts";
-import { type Kind, Places, type Typed } from "./type-inference.ts";
+import { type Kind, ParamConstraints, type Typed } from "./type-inference.ts";
 
 /** The precedence of operators in SQLite: a higher number binds more tightly. */
 const BINDS = { or: 1, and: 2, not: 3, equals: 4, compares: 5, bits: 6, adds: 7, times: 8, joins: 9, collates: 10 };
@@ -37,17 +37,17 @@ const DEPTH_MAX = 200;
 
 /** Reads operators and their operands. */
 export abstract class Operators {
-  protected readonly draft: Draft;
-  protected readonly places: Places;
+  protected readonly draft: Rewriter;
+  protected readonly places: ParamConstraints;
   /** The place of the token that is read next. */
   protected at = 0;
   /** True for a query of system tables. Such queries use things that are empty here, such as lists: these become NULL. */
   protected abstract readonly isCatalogue: boolean;
   #depth = 0;
 
-  constructor(draft: Draft, sent: readonly (Kind | null)[]) {
+  constructor(draft: Rewriter, sent: readonly (Kind | null)[]) {
     this.draft = draft;
-    this.places = new Places(sent);
+    this.places = new ParamConstraints(sent);
   }
 
   protected abstract first(end: number, scope: Scope): Term;

@@ -8,7 +8,7 @@ const CHARS_MAX = 65_536;
 const LOOKS_MAX = 2_000_000;
 
 /** A statement that is read from left to right while parts of it are rewritten. All other parts stay as they were. */
-export class Draft {
+export class Rewriter {
   readonly tokens: readonly Token[];
   /** The present text of each token; "" if an earlier token's text now includes it. */
   readonly #texts: string[];

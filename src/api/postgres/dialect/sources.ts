@@ -1,5 +1,5 @@
 import { Expressions, type Facts } from "./expressions.ts";
-import type { Draft } from "./rewriter.ts";
+import type { Rewriter } from "./rewriter.ts";
 import { Scope, type Source } from "./scope.ts";
 import { refused } from "./terms.ts";
 import type { Kind, Named } from "./type-inference.ts";
@@ -29,7 +29,7 @@ export abstract class Sources extends Expressions {
   /** True after a join with USING, which returns the common column only once. */
   protected hasUsing = false;
 
-  constructor(draft: Draft, sent: readonly (Kind | null)[], facts: Facts, tables: Tables) {
+  constructor(draft: Rewriter, sent: readonly (Kind | null)[], facts: Facts, tables: Tables) {
     super(draft, sent, facts);
     this.#tables = tables;
   }

@@ -1,6 +1,6 @@
 import { InputError } from "../../../core/kernel/assert.ts";
-import type { Draft } from "./rewriter.ts";
-import { type Asking, type Kind, type Places, type Typed, together } from "./type-inference.ts";
+import type { Rewriter } from "./rewriter.ts";
+import { type ConstraintStrength, type Kind, type ParamConstraints, type Typed, together } from "./type-inference.ts";
 
 /** A parameter or a text whose type is still open: as in Postgres, its place decides. */
 export type Leaf = { readonly param: number } | { readonly text: number };
@@ -38,7 +38,13 @@ export function isNumeral(text: string): boolean {
 }
 
 /** Gives open leaves the type that their place needs. False if a text can't have that type. */
-export function give(draft: Draft, places: Places, leaves: readonly Leaf[], kind: Kind, by: Asking): boolean {
+export function give(
+  draft: Rewriter,
+  places: ParamConstraints,
+  leaves: readonly Leaf[],
+  kind: Kind,
+  by: ConstraintStrength,
+): boolean {
   let fits = true;
   for (const leaf of leaves) {
     if ("param" in leaf) {
@@ -56,7 +62,7 @@ export function give(draft: Draft, places: Places, leaves: readonly Leaf[], kind
 }
 
 /** Gives terms their common type, also to their open leaves. Returns that type; null if there is none. */
-export function relate(draft: Draft, places: Places, terms: readonly Term[]): Term["kind"] {
+export function relate(draft: Rewriter, places: ParamConstraints, terms: readonly Term[]): Term["kind"] {
   const known = terms.filter(({ kind }) => kind !== null);
   const sent = openIn(terms).flatMap((leaf) => ("param" in leaf && places.sent(leaf.param)) || []);
   const said = together(known.flatMap((one) => one.kind ?? []));

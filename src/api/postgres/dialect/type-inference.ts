@@ -38,7 +38,7 @@ export function together(kinds: readonly Kind[]): Kind | null {
 }
 
 /** How strongly a place needs a type. A cast only proposes one. Beside a column's name, SQLite itself turns a text into a number. */
-export type Asking = "cast" | "column" | "value";
+export type ConstraintStrength = "cast" | "column" | "value";
 
 export interface Param {
   readonly kind: Kind;
@@ -49,8 +49,8 @@ export interface Param {
 }
 
 /** Collects the types that the places of a statement's parameters need. */
-export class Places {
-  readonly #asked = new Map<number, { readonly kind: Kind; readonly by: Asking }[]>();
+export class ParamConstraints {
+  readonly #asked = new Map<number, { readonly kind: Kind; readonly by: ConstraintStrength }[]>();
   readonly #casts = new Map<number, { readonly kind: Kind; readonly name: TypeName }>();
   readonly #lists = new Set<number>();
   readonly #sent: readonly (Kind | null)[];
@@ -69,7 +69,7 @@ export class Places {
     this.#count = Math.max(this.#count, param);
   }
 
-  ask(param: number, kind: Kind, by: Asking): void {
+  ask(param: number, kind: Kind, by: ConstraintStrength): void {
     const asked = this.#asked.get(param) ?? [];
     if (!asked.some((one) => one.kind === kind && one.by === by)) this.#asked.set(param, [...asked, { kind, by }]);
   }

@@ -1,12 +1,12 @@
 import { groupBy } from "../../../core/kernel/group-by.ts";
 import { problemOf } from "../../../db/problems.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import { Turns } from "../../../storage/mutex.ts";
+import { Mutex } from "../../../storage/mutex.ts";
 import { conditionsOf } from "../records/conditions.ts";
 import type { Outcome } from "../records/objects.ts";
 import { codeOf } from "../wire/errors.ts";
 import { type Element, malformed, type Xml, xmlAnswer } from "../wire/xml.ts";
-import type { Exchange } from "./request-context.ts";
+import type { RequestContext } from "./request-context.ts";
 import { change } from "./writes.ts";
 
 const DELETES_MAX = 1_000;
@@ -28,15 +28,15 @@ function itemOf(one: Element): Item {
   };
 }
 
-export async function deleteObjects(exchange: Exchange): Promise<BufferedResponse> {
-  const { pause } = exchange.holdings;
+export async function deleteObjects(exchange: RequestContext): Promise<BufferedResponse> {
+  const { pause } = exchange.storage;
   const asked = await exchange.payload().xml("Delete", pause);
   const all = asked.all("Object");
   if (all.length < 1 || all.length > DELETES_MAX) throw malformed(`name 1 to ${DELETES_MAX} objects`);
   const items = all.map(itemOf);
   const keys = groupBy(items, ({ named }) => named.Key).entries();
   // Each key begins in a turn of its own, because its record may be large.
-  const turns = new Turns();
+  const turns = new Mutex();
   const work = async (): Promise<void> => {
     for (const [key, ofKey] of keys) await turns.run(pause).then(() => deleteOfKey(exchange, key, ofKey));
   };
@@ -48,7 +48,7 @@ export async function deleteObjects(exchange: Exchange): Promise<BufferedRespons
 }
 
 /** The versions that are named without conditions share one write. */
-async function deleteOfKey(exchange: Exchange, key: string, items: readonly Item[]): Promise<void> {
+async function deleteOfKey(exchange: RequestContext, key: string, items: readonly Item[]): Promise<void> {
   const { objects, call, bucket } = exchange;
   const isShared = ({ named, conditions }: Item): boolean =>
     named.VersionId !== undefined && Object.values(conditions).every((value) => value === undefined);

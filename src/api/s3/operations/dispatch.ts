@@ -6,46 +6,50 @@ import { deleteObjects } from "./deletes.ts";
 import { findObject, getAttributes, getObject } from "./downloads.ts";
 import { listObjects, listUploads, listVersions } from "./listings.ts";
 import { abortUpload, completeUpload, copyPart, createUpload, listParts, putPart } from "./multipart.ts";
-import { type Exchange, emptyAnswer, type Handler, OWNER } from "./request-context.ts";
+import { emptyAnswer, type Handler, OWNER, type RequestContext } from "./request-context.ts";
 import { copyObject, deleteObject, putObject } from "./writes.ts";
 
 /** The parameters that say which call of S3 is meant. A call that isn't offered must not be taken for a plain PUT or DELETE. */
 const SUBJECTS: readonly string[] = [
-  ...[
-    "uploadId",
-    "uploads",
-    "delete",
-    "versions",
-    "versioning",
-    "location",
-    "attributes",
-    "acl",
-    "tagging",
-    "policy",
-    "cors",
-  ],
-  ...[
-    "lifecycle",
-    "encryption",
-    "object-lock",
-    "website",
-    "replication",
-    "publicAccessBlock",
-    "ownershipControls",
-    "abac",
-  ],
-  ...[
-    "accelerate",
-    "analytics",
-    "intelligent-tiering",
-    "inventory",
-    "legal-hold",
-    "logging",
-    "metrics",
-    "notification",
-  ],
-  ...["policyStatus", "requestPayment", "restore", "retention", "select", "session", "torrent", "renameObject"],
-  ...["metadataTable", "metadataConfiguration", "metadataInventoryTable", "metadataJournalTable"],
+  "uploadId",
+  "uploads",
+  "delete",
+  "versions",
+  "versioning",
+  "location",
+  "attributes",
+  "acl",
+  "tagging",
+  "policy",
+  "cors",
+  "lifecycle",
+  "encryption",
+  "object-lock",
+  "website",
+  "replication",
+  "publicAccessBlock",
+  "ownershipControls",
+  "abac",
+  "accelerate",
+  "analytics",
+  "intelligent-tiering",
+  "inventory",
+  "legal-hold",
+  "logging",
+  "metrics",
+  "notification",
+  "policyStatus",
+  "requestPayment",
+  "restore",
+  "retention",
+  "select",
+  "session",
+  "torrent",
+  "renameObject",
+  "metadataTable",
+  "metadataConfiguration",
+  "metadataInventoryTable",
+  "metadataJournalTable",
 ];
 
 const XSI = { "@xmlns:xsi": "http://www.w3.org/2001/XMLSchema-instance", "@xsi:type": "CanonicalUser" };
@@ -62,8 +66,8 @@ const notSet =
     throw s3Error(code, "buckets here have no such setting");
   };
 
-async function putVersioning(exchange: Exchange): Promise<BufferedResponse> {
-  const asked = await exchange.payload().xml("VersioningConfiguration", exchange.holdings.pause);
+async function putVersioning(exchange: RequestContext): Promise<BufferedResponse> {
+  const asked = await exchange.payload().xml("VersioningConfiguration", exchange.storage.pause);
   const status = asked.textOf("Status");
   if (asked.textOf("MfaDelete") === "Enabled") throw notImplemented("MFA delete");
   if (status !== "Enabled" && status !== "Suspended") throw malformed("Status is Enabled or Suspended");
@@ -72,12 +76,12 @@ async function putVersioning(exchange: Exchange): Promise<BufferedResponse> {
 }
 
 /** Access lists other than `private` were refused before. */
-function putAccessList({ headers }: Exchange): BufferedResponse {
+function putAccessList({ headers }: RequestContext): BufferedResponse {
   if (!headers.has("x-amz-acl")) throw notImplemented("an access list");
   return emptyAnswer(200);
 }
 
-const isCopy = ({ headers }: Exchange): boolean => headers.has("x-amz-copy-source");
+const isCopy = ({ headers }: RequestContext): boolean => headers.has("x-amz-copy-source");
 
 const OF_BUCKET: Readonly<Record<string, Handler>> = {
   GET: listObjects,

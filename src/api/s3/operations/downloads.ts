@@ -7,32 +7,32 @@ import { s3Error } from "../wire/errors.ts";
 import { asHeader, countOf } from "../wire/request.ts";
 import { xmlAnswer } from "../wire/xml.ts";
 import { checksumHeaders, checksumXml, STANDARD_HEADERS } from "./metadata.ts";
-import { type Exchange, emptyAnswer } from "./request-context.ts";
+import { emptyAnswer, type RequestContext } from "./request-context.ts";
 
 export const PARTS_MAX = 10_000;
 
 /** Objects are users' files. A browser shows them, but runs no script of theirs with this host's cookies. */
 const INERT = { "content-security-policy": "sandbox", "x-content-type-options": "nosniff" };
 
-export function partNumberOf({ query }: Exchange): number | undefined {
+export function partNumberOf({ query }: RequestContext): number | undefined {
   if (!query.has("partNumber")) return undefined;
   const number = countOf(query.get("partNumber"), "partNumber", PARTS_MAX + 1, 0);
   if (number < 1 || number > PARTS_MAX) throw s3Error("InvalidArgument", `partNumber lies between 1 and ${PARTS_MAX}`);
   return number;
 }
 
-export function findObject(exchange: Exchange): Promise<Version> {
+export function findObject(exchange: RequestContext): Promise<Version> {
   const { objects, query, headers } = exchange;
   return objects.find(exchange, query.get("versionId"), (version) => void isWanted(headers, version));
 }
 
-function versionHeaders({ found }: Exchange, { version, atMs }: Version): Record<string, string> {
+function versionHeaders({ found }: RequestContext, { version, atMs }: Version): Record<string, string> {
   const hasVersions = found.versioning !== undefined || version !== NULL_VERSION;
   return { "last-modified": new Date(atMs).toUTCString(), ...(hasVersions && { "x-amz-version-id": version }) };
 }
 
 /** The first byte and the one after the last; null for the whole object. A malformed range is ignored, as RFC 9110 says. */
-function rangeOf(exchange: Exchange, object: Version): readonly [number, number] | null {
+function rangeOf(exchange: RequestContext, object: Version): readonly [number, number] | null {
   const { headers } = exchange;
   const { size } = object.body;
   const part = partNumberOf(exchange);
@@ -57,7 +57,7 @@ function rangeOf(exchange: Exchange, object: Version): readonly [number, number]
 }
 
 /** GET and HEAD. */
-export async function getObject(exchange: Exchange): Promise<BufferedResponse | Response> {
+export async function getObject(exchange: RequestContext): Promise<BufferedResponse | Response> {
   const { query, call } = exchange;
   const object = await findObject(exchange);
   const { size } = object.body;
@@ -90,19 +90,19 @@ export async function getObject(exchange: Exchange): Promise<BufferedResponse | 
 /** The first chunk is read before the answer begins, so that most failures get a proper error. A later one cuts the connection: after a
  *  polite end, half a file would look whole. */
 async function bytesOf(
-  { holdings }: Exchange,
+  { storage }: RequestContext,
   { body }: Version,
   from: number,
   to: number,
 ): Promise<Uint8Array | ReadableStream<Uint8Array>> {
-  const { shelf, bodies } = holdings.chunks;
+  const { chunkStore, bodies } = storage.chunks;
   if (to - from <= CHUNK_BYTES)
-    return shelf.pinning(async (pins) => {
+    return chunkStore.pinning(async (pins) => {
       const parts: Uint8Array[] = [];
       for await (const part of bodies.read(pins, body, from, to)) parts.push(part);
       return parts.length === 1 ? (parts[0] as Uint8Array) : concatBytes(parts);
     });
-  const pins = shelf.pins();
+  const pins = chunkStore.pins();
   const parts = bodies.read(pins, body, from, to);
   const next = (): Promise<IteratorResult<Uint8Array>> =>
     parts.next().catch((error: unknown) => {
@@ -122,7 +122,7 @@ async function bytesOf(
   });
 }
 
-export async function getAttributes(exchange: Exchange): Promise<BufferedResponse> {
+export async function getAttributes(exchange: RequestContext): Promise<BufferedResponse> {
   const { headers } = exchange;
   const object = await findObject(exchange);
   const wanted = (headers.get("x-amz-object-attributes") ?? "").split(",").map((name) => name.trim());
@@ -134,8 +134,12 @@ export async function getAttributes(exchange: Exchange): Promise<BufferedRespons
     ETag: object.etag,
     Checksum: object.checksum && checksumXml(object.checksum),
     ObjectParts: object.parts && {
-      ...{ PartsCount: sizes.length, PartNumberMarker: after, NextPartNumberMarker: after + page.length },
-      ...{ MaxParts: most, IsTruncated: after + page.length < sizes.length, Part: page },
+      PartsCount: sizes.length,
+      PartNumberMarker: after,
+      NextPartNumberMarker: after + page.length,
+      MaxParts: most,
+      IsTruncated: after + page.length < sizes.length,
+      Part: page,
     },
     StorageClass: "STANDARD",
     ObjectSize: object.body.size,

@@ -10,7 +10,7 @@ import { xmlAnswer } from "../wire/xml.ts";
 import { admit } from "./authentication.ts";
 import { mustBeOffered, STANDARD_HEADERS } from "./metadata.ts";
 import { Payload, rawBody } from "./payload.ts";
-import { type Exchange, emptyAnswer, type Kit } from "./request-context.ts";
+import { emptyAnswer, type RequestContext, type S3Services } from "./request-context.ts";
 import { store } from "./writes.ts";
 
 /** The fields that stand for headers of a PUT. */
@@ -27,9 +27,9 @@ export function isForm({ call, bucket, key, query }: S3Request): boolean {
 }
 
 /** An upload from a browser's form. The form has a policy, which the owner of a token has signed. */
-export async function postForm(kit: Kit, request: S3Request): Promise<BufferedResponse> {
+export async function postForm(kit: S3Services, request: S3Request): Promise<BufferedResponse> {
   const { call, bucket } = request;
-  const { parts, nowMs } = kit.holdings;
+  const { parts, nowMs } = kit.storage;
   const { cryptography } = parts.env;
   const { fields, fileName, file } = await readForm(rawBody(request), request.headers.get("content-type") ?? "");
   const key = (fields.get("key") ?? "").replace(/\$\{filename\}/g, () => fileName.split(/[/\\]/).at(-1) ?? "");
@@ -45,10 +45,10 @@ export async function postForm(kit: Kit, request: S3Request): Promise<BufferedRe
     else if (HEADER.test(name) || STANDARD_HEADERS.includes(name)) headers.set(name, asHeader(value));
   }
   mustBeOffered(headers);
-  await kit.holdings.mustBeReady();
+  await kit.storage.mustBeReady();
   const asPut = { ...request, key, headers };
   const payload = (): Payload => new Payload(cryptography, { ...asPut, file: sized(file, sizes) }, null);
-  const exchange: Exchange = { ...kit, ...asPut, found: await kit.buckets.find(bucket), payload };
+  const exchange: RequestContext = { ...kit, ...asPut, found: await kit.buckets.find(bucket), payload };
   return answerOf(exchange, fields, await store(exchange, payload()));
 }
 
@@ -65,7 +65,7 @@ async function* sized(file: AsyncIterable<Uint8Array>, sizes: Sizes | null): Asy
 }
 
 function answerOf(
-  { call, bucket, key }: Exchange,
+  { call, bucket, key }: RequestContext,
   fields: ReadonlyMap<string, string>,
   stored: Record<string, string>,
 ): BufferedResponse {

@@ -4,7 +4,7 @@ import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { within } from "../../../runtime/env/timeout.ts";
 import { errorXml } from "../wire/errors.ts";
 import { DECLARATION, XML_HEADERS, xmlOf } from "../wire/xml.ts";
-import type { Exchange } from "./request-context.ts";
+import type { RequestContext } from "./request-context.ts";
 
 /** Well below the time for which clients and proxies wait for a byte. */
 const SILENCE_MS = 10_000;
@@ -12,10 +12,10 @@ const SILENCE_MS = 10_000;
 /** Answers with the XML that some work makes. If the work takes long, the answer begins with 200 and spaces, and may end in an error. S3
  *  does the same, so its clients look for that error. */
 export async function patiently(
-  { holdings, call }: Exchange,
+  { storage, call }: RequestContext,
   work: Promise<BufferedResponse>,
 ): Promise<BufferedResponse | Response> {
-  const { env } = holdings.parts;
+  const { env } = storage.parts;
   let isOver = false;
   const end = (): void => {
     isOver = true;

@@ -8,7 +8,7 @@ import type { Upload } from "../records/uploads.ts";
 import { s3Error } from "../wire/errors.ts";
 import { countOf, pathEncode } from "../wire/request.ts";
 import { type Xml, xmlAnswer } from "../wire/xml.ts";
-import { type Exchange, OWNER } from "./request-context.ts";
+import { OWNER, type RequestContext } from "./request-context.ts";
 
 const ENTRIES_MAX = 1_000;
 
@@ -23,7 +23,7 @@ class Listing<T> {
   last = "";
   isTruncated = false;
 
-  constructor({ bucket, query }: Exchange, after: string | undefined, mostName: string) {
+  constructor({ bucket, query }: RequestContext, after: string | undefined, mostName: string) {
     const encoding = query.get("encoding-type");
     if (encoding !== undefined && encoding !== "url") throw s3Error("InvalidArgument", "encoding-type is url");
     this.scope = {
@@ -65,7 +65,9 @@ class Listing<T> {
   answer(root: string, own: Xml): BufferedResponse {
     const { prefix, delimiter } = this.scope;
     return xmlAnswer(root, {
-      ...{ Prefix: this.text(prefix), Delimiter: this.text(delimiter) || undefined, IsTruncated: this.isTruncated },
+      Prefix: this.text(prefix),
+      Delimiter: this.text(delimiter) || undefined,
+      IsTruncated: this.isTruncated,
       EncodingType: this.#isEncoded ? "url" : undefined,
       ...own,
       CommonPrefixes: this.#folders.map((folder) => ({ Prefix: this.text(folder) })),
@@ -90,13 +92,13 @@ function placeIn(token: string): string {
 }
 
 /** Both versions of ListObjects. */
-export async function listObjects(exchange: Exchange): Promise<BufferedResponse> {
-  const { query, bucket, holdings } = exchange;
+export async function listObjects(exchange: RequestContext): Promise<BufferedResponse> {
+  const { query, bucket, storage } = exchange;
   const isSecond = query.get("list-type") === "2";
   const [token, from] = [query.get("continuation-token"), query.get(isSecond ? "start-after" : "marker")];
   const listing = new Listing<Xml>(exchange, isSecond && token ? placeIn(token) : from, "max-keys");
   const Owner = !isSecond || query.get("fetch-owner") === "true" ? OWNER : undefined;
-  for await (const entry of walk(holdings, listing.scope, listing.most + 1, ([current]) => !current?.isMarker)) {
+  for await (const entry of walk(storage, listing.scope, listing.most + 1, ([current]) => !current?.isMarker)) {
     const item = (key: string, current: Version): Xml => ({ Key: listing.text(key), ...factsOf(current), Owner });
     if (
       !("folder" in entry
@@ -107,19 +109,17 @@ export async function listObjects(exchange: Exchange): Promise<BufferedResponse>
   }
   const own: Xml = isSecond
     ? {
-        ...{
-          KeyCount: listing.count,
-          ContinuationToken: token,
-          StartAfter: from === undefined ? from : listing.text(from),
-        },
+        KeyCount: listing.count,
+        ContinuationToken: token,
+        StartAfter: from === undefined ? from : listing.text(from),
         NextContinuationToken: listing.isTruncated ? toBase64Url(utf8(listing.last)) : undefined,
       }
     : { Marker: listing.text(from ?? ""), NextMarker: listing.next };
   return listing.answer("ListBucketResult", { Name: bucket, MaxKeys: listing.most, ...own, Contents: listing.items });
 }
 
-export async function listVersions(exchange: Exchange): Promise<BufferedResponse> {
-  const { query, bucket, holdings, objects } = exchange;
+export async function listVersions(exchange: RequestContext): Promise<BufferedResponse> {
+  const { query, bucket, storage, objects } = exchange;
   const [keyMarker = "", versionMarker = ""] = [query.get("key-marker"), query.get("version-id-marker")];
   const listing = new Listing<{ key: string; version: Version; isLatest: boolean }>(exchange, keyMarker, "max-keys");
   const add = (key: string, versions: readonly Version[], from = 0): boolean =>
@@ -133,7 +133,7 @@ export async function listVersions(exchange: Exchange): Promise<BufferedResponse
   const rest = isInKey ? await objects.versions({ bucket, key: keyMarker }) : [];
   // If the marker's version was deleted, its key is listed from the beginning: a client may see a version twice, and misses none.
   if (add(keyMarker, rest, rest.findIndex(({ version }) => version === versionMarker) + 1))
-    for await (const entry of walk(holdings, scope, listing.most + 1, () => true))
+    for await (const entry of walk(storage, scope, listing.most + 1, () => true))
       if (!("folder" in entry ? listing.add(entry.folder) : add(entry.key, entry.versions))) break;
   const viewsOf = (isMarker: boolean): Xml[] =>
     listing.items
@@ -147,15 +147,19 @@ export async function listVersions(exchange: Exchange): Promise<BufferedResponse
       }));
   const last = listing.items.at(-1);
   return listing.answer("ListVersionsResult", {
-    ...{ Name: bucket, MaxKeys: listing.most, KeyMarker: listing.text(keyMarker), VersionIdMarker: versionMarker },
+    Name: bucket,
+    MaxKeys: listing.most,
+    KeyMarker: listing.text(keyMarker),
+    VersionIdMarker: versionMarker,
     NextKeyMarker: listing.next,
     NextVersionIdMarker: listing.isTruncated && last?.key === listing.last ? last.version.version : undefined,
-    ...{ Version: viewsOf(false), DeleteMarker: viewsOf(true) },
+    Version: viewsOf(false),
+    DeleteMarker: viewsOf(true),
   });
 }
 
 /** Uploads are stored by their ids, so all of a bucket's are read. */
-export async function listUploads(exchange: Exchange): Promise<BufferedResponse> {
+export async function listUploads(exchange: RequestContext): Promise<BufferedResponse> {
   const { query, bucket, uploads } = exchange;
   const [keyMarker = "", idMarker = ""] = [query.get("key-marker"), query.get("upload-id-marker")];
   const listing = new Listing<Upload>(exchange, keyMarker, "max-uploads");
@@ -173,14 +177,19 @@ export async function listUploads(exchange: Exchange): Promise<BufferedResponse>
   }
   const last = listing.items.at(-1);
   return listing.answer("ListMultipartUploadsResult", {
-    ...{ Bucket: bucket, MaxUploads: listing.most, KeyMarker: listing.text(keyMarker), UploadIdMarker: idMarker },
-    ...{
-      NextKeyMarker: listing.next,
-      NextUploadIdMarker: listing.isTruncated && last?.key === listing.last ? last.id : undefined,
-    },
+    Bucket: bucket,
+    MaxUploads: listing.most,
+    KeyMarker: listing.text(keyMarker),
+    UploadIdMarker: idMarker,
+    NextKeyMarker: listing.next,
+    NextUploadIdMarker: listing.isTruncated && last?.key === listing.last ? last.id : undefined,
     Upload: listing.items.map(({ key, id, atMs }) => ({
-      ...{ Key: listing.text(key), UploadId: id, Initiator: OWNER, Owner: OWNER },
-      ...{ StorageClass: "STANDARD", Initiated: isoTime(atMs) },
+      Key: listing.text(key),
+      UploadId: id,
+      Initiator: OWNER,
+      Owner: OWNER,
+      StorageClass: "STANDARD",
+      Initiated: isoTime(atMs),
     })),
   });
 }

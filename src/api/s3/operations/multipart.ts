@@ -1,5 +1,5 @@
 import { fromBase64, fromHex, toBase64, toHex } from "../../../core/kernel/bytes.ts";
-import { ignorePassing } from "../../../db/records/rows.ts";
+import { ignoreTransient } from "../../../db/records/rows.ts";
 import type { Pins } from "../../../replica/chunks/chunk-store.ts";
 import type { Piece } from "../../../replica/chunks/manifest.ts";
 import { hashOf } from "../../../runtime/env/cryptography.ts";
@@ -14,21 +14,21 @@ import { PARTS_MAX, partNumberOf } from "./downloads.ts";
 import { patiently } from "./keep-alive.ts";
 import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
 import { checksumNamed, Summed, UPLOAD_BYTES_MAX } from "./payload.ts";
-import { type Exchange, emptyAnswer, OWNER, outcomeHeaders } from "./request-context.ts";
+import { emptyAnswer, OWNER, outcomeHeaders, type RequestContext } from "./request-context.ts";
 import { change, sourceOf } from "./writes.ts";
 
 const PART_BYTES_MIN = 5 * 2 ** 20;
 /** A node has the list of an object's chunks in memory while it serves the object. */
 const OBJECT_BYTES_MAX = 2 ** 40;
 
-async function uploadOf(exchange: Exchange): Promise<Upload> {
+async function uploadOf(exchange: RequestContext): Promise<Upload> {
   const id = exchange.query.get("uploadId") ?? "";
   const upload = await exchange.uploads.find(exchange, id);
   if (!upload) throw noSuchUpload(id);
   return upload;
 }
 
-export async function createUpload(exchange: Exchange): Promise<BufferedResponse> {
+export async function createUpload(exchange: RequestContext): Promise<BufferedResponse> {
   const { uploads, call, headers, bucket, key } = exchange;
   const asked = checksumNamed(headers.get("x-amz-checksum-algorithm"));
   // The checksum of a whole object would need all its bytes read again. Its parts are checked all the same.
@@ -40,26 +40,26 @@ export async function createUpload(exchange: Exchange): Promise<BufferedResponse
   return xmlAnswer("InitiateMultipartUploadResult", { Bucket: bucket, Key: key, UploadId: id }, told);
 }
 
-async function storePart(exchange: Exchange, pins: Pins, upload: Upload, bytes: Summed): Promise<Manifest> {
-  const { holdings, uploads, call, bucket } = exchange;
+async function storePart(exchange: RequestContext, pins: Pins, upload: Upload, bytes: Summed): Promise<Manifest> {
+  const { storage, uploads, call, bucket } = exchange;
   const number = partNumberOf(exchange);
   if (number === undefined) throw s3Error("InvalidArgument", "a part needs a partNumber");
-  const body = await holdings.chunks.bodies.write(pins, bytes, { key: upload.sealedBy, mayInline: false });
-  const [id, atMs, { checksum }] = [holdings.newId(), holdings.nowMs, bytes];
+  const body = await storage.chunks.bodies.write(pins, bytes, { key: upload.sealedBy, mayInline: false });
+  const [id, atMs, { checksum }] = [storage.newId(), storage.nowMs, bytes];
   const part: Manifest = { layout: 1, id, atMs, order: 0, etag: toHex(bytes.md5), body, headers: {}, checksum };
   await uploads.putPart(call, bucket, upload, number, part);
   return part;
 }
 
-export async function putPart(exchange: Exchange): Promise<BufferedResponse> {
+export async function putPart(exchange: RequestContext): Promise<BufferedResponse> {
   const upload = await uploadOf(exchange);
   const bytes = exchange.payload(upload.checksum);
-  const part = await exchange.holdings.chunks.shelf.pinning((pins) => storePart(exchange, pins, upload, bytes));
+  const part = await exchange.storage.chunks.chunkStore.pinning((pins) => storePart(exchange, pins, upload, bytes));
   return emptyAnswer(200, { etag: quoted(part), ...checksumHeaders(part.checksum) });
 }
 
-export async function copyPart(exchange: Exchange): Promise<BufferedResponse | Response> {
-  const { chunks, parts } = exchange.holdings;
+export async function copyPart(exchange: RequestContext): Promise<BufferedResponse | Response> {
+  const { chunks, parts } = exchange.storage;
   const [upload, { object, headers }] = [await uploadOf(exchange), await sourceOf(exchange)];
   const range = exchange.headers.get("x-amz-copy-source-range");
   const [, first, last] = /^bytes=(\d+)-(\d+)$/.exec(range ?? "") ?? [];
@@ -68,7 +68,7 @@ export async function copyPart(exchange: Exchange): Promise<BufferedResponse | R
     throw s3Error("InvalidArgument", "x-amz-copy-source-range is bytes=first-last");
   if (to > object.body.size) throw s3Error("InvalidRange", `the source has ${object.body.size} bytes`);
   if (to - from > UPLOAD_BYTES_MAX) throw s3Error("EntityTooLarge", "a part has 5 GiB at most");
-  const copy = chunks.shelf.pinning(async (pins) => {
+  const copy = chunks.chunkStore.pinning(async (pins) => {
     const bytes = new Summed(parts.env.cryptography, chunks.bodies.read(pins, object.body, from, to), upload.checksum);
     const part = await storePart(exchange, pins, upload, bytes);
     const result = { LastModified: isoTime(part.atMs), ETag: quoted(part), ...checksumXml(part.checksum, false) };
@@ -77,12 +77,12 @@ export async function copyPart(exchange: Exchange): Promise<BufferedResponse | R
   return patiently(exchange, copy);
 }
 
-export async function listParts(exchange: Exchange): Promise<BufferedResponse> {
-  const { holdings, uploads, query, bucket, key } = exchange;
+export async function listParts(exchange: RequestContext): Promise<BufferedResponse> {
+  const { storage, uploads, query, bucket, key } = exchange;
   const upload = await uploadOf(exchange);
   const most = countOf(query.get("max-parts"), "max-parts", 1_000);
   const after = countOf(query.get("part-number-marker"), "part-number-marker", PARTS_MAX, 0);
-  await holdings.catchUp("everywhere", null);
+  await storage.catchUp("everywhere", null);
   const all = [...(await uploads.parts(bucket, upload, after, most + 1))].flatMap(([PartNumber, [part]]) =>
     part
       ? [
@@ -98,13 +98,22 @@ export async function listParts(exchange: Exchange): Promise<BufferedResponse> {
   );
   const page = all.slice(0, most);
   return xmlAnswer("ListPartsResult", {
-    ...{ Bucket: bucket, Key: key, UploadId: upload.id, Initiator: OWNER, Owner: OWNER, StorageClass: "STANDARD" },
-    ...{ PartNumberMarker: after, NextPartNumberMarker: page.at(-1)?.PartNumber ?? after, MaxParts: most },
-    ...{ IsTruncated: all.length > most, ChecksumAlgorithm: upload.checksum?.toUpperCase(), Part: page },
+    Bucket: bucket,
+    Key: key,
+    UploadId: upload.id,
+    Initiator: OWNER,
+    Owner: OWNER,
+    StorageClass: "STANDARD",
+    PartNumberMarker: after,
+    NextPartNumberMarker: page.at(-1)?.PartNumber ?? after,
+    MaxParts: most,
+    IsTruncated: all.length > most,
+    ChecksumAlgorithm: upload.checksum?.toUpperCase(),
+    Part: page,
   });
 }
 
-export async function abortUpload(exchange: Exchange): Promise<BufferedResponse> {
+export async function abortUpload(exchange: RequestContext): Promise<BufferedResponse> {
   await exchange.uploads.abort(exchange.call, exchange.bucket, await uploadOf(exchange));
   return emptyAnswer(204);
 }
@@ -112,15 +121,15 @@ export async function abortUpload(exchange: Exchange): Promise<BufferedResponse>
 type Named = readonly { readonly number: number; readonly etag: string }[];
 
 /** The object has its upload's id. So a repeated request finds it, also at another node, and writes no second version. */
-export async function completeUpload(exchange: Exchange): Promise<BufferedResponse | Response> {
-  const { holdings, uploads, objects, query } = exchange;
+export async function completeUpload(exchange: RequestContext): Promise<BufferedResponse | Response> {
+  const { storage, uploads, objects, query } = exchange;
   const id = query.get("uploadId") ?? "";
   const upload = await uploads.find(exchange, id);
   const done = async () => (await objects.versions(exchange)).find((version) => version.id === id);
-  const object = upload ? await done() : await holdings.find("everywhere", exchange, done);
+  const object = upload ? await done() : await storage.find("everywhere", exchange, done);
   if (object) return completed(exchange, object, object.version === NULL_VERSION ? undefined : object.version);
   if (!upload) throw noSuchUpload(id);
-  const asked = await exchange.payload(null).xml("CompleteMultipartUpload", holdings.pause);
+  const asked = await exchange.payload(null).xml("CompleteMultipartUpload", storage.pause);
   const named: Named = asked.all("Part").map((part) => ({
     number: Number(part.textOf("PartNumber")),
     etag: (part.textOf("ETag") ?? "").trim().replaceAll('"', ""),
@@ -128,7 +137,7 @@ export async function completeUpload(exchange: Exchange): Promise<BufferedRespon
   if (named.length === 0 || named.length > PARTS_MAX) throw malformed(`name 1 to ${PARTS_MAX} parts`);
   if (named.some(({ number }, at) => !(number > (named[at - 1]?.number ?? 0))))
     throw s3Error("InvalidPartOrder", "name the parts in the order of their numbers, each once");
-  const parts = await holdings.find("everywhere", null, () => chosen(exchange, upload, named));
+  const parts = await storage.find("everywhere", null, () => chosen(exchange, upload, named));
   if (!parts) throw s3Error("InvalidPart", "a part that is named was not uploaded, or has another ETag");
   if (parts.slice(0, -1).some(({ body }) => body.size < PART_BYTES_MIN))
     throw s3Error("EntityTooSmall", "each part but the last has 5 MiB at least");
@@ -136,26 +145,26 @@ export async function completeUpload(exchange: Exchange): Promise<BufferedRespon
     throw s3Error("EntityTooLarge", "an object has 1 TiB at most");
   return patiently(
     exchange,
-    holdings.chunks.shelf.pinning((pins) => join(exchange, pins, upload, parts)),
+    storage.chunks.chunkStore.pinning((pins) => join(exchange, pins, upload, parts)),
   );
 }
 
 /** Null if a part is missing. */
-async function chosen({ uploads, bucket }: Exchange, upload: Upload, named: Named): Promise<Manifest[] | null> {
+async function chosen({ uploads, bucket }: RequestContext, upload: Upload, named: Named): Promise<Manifest[] | null> {
   const all = await uploads.parts(bucket, upload);
   const parts = named.flatMap(({ number, etag }) => all.get(number)?.find((part) => part.etag === etag) ?? []);
   return parts.length === named.length ? parts : null;
 }
 
 async function join(
-  exchange: Exchange,
+  exchange: RequestContext,
   pins: Pins,
   upload: Upload,
   parts: readonly Manifest[],
 ): Promise<BufferedResponse> {
-  const { holdings, uploads, call, bucket, headers } = exchange;
-  const { supply, bodies } = holdings.chunks;
-  const { cryptography } = holdings.parts.env;
+  const { storage, uploads, call, bucket, headers } = exchange;
+  const { fetcher, bodies } = storage.chunks;
+  const { cryptography } = storage.parts.env;
   const conditions = writeConditions(headers);
   const sums = parts.flatMap(({ checksum }) => (checksum ? [fromBase64(checksum.value)] : []));
   const name = upload.checksum;
@@ -169,7 +178,7 @@ async function join(
   const pieces: Piece[][] = [];
   const runs: [number, number][] = [];
   for (const { body } of parts) {
-    pieces.push(await supply.piecesOf(pins, body));
+    pieces.push(await fetcher.piecesOf(pins, body));
     const last = runs.at(-1);
     if (last?.[0] === body.size) last[1] += 1;
     else runs.push([body.size, 1]);
@@ -178,12 +187,12 @@ async function join(
   const etag = `${toHex(hashOf(cryptography, "md5", ...parts.map((part) => fromHex(part.etag))))}-${parts.length}`;
   const put = { id: upload.id, etag, body, headers: upload.headers, checksum, parts: runs };
   const { version } = await change(exchange, { put, conditions, ends: UPLOADS + upload.id });
-  await uploads.removeParts(call, bucket, upload).catch(ignorePassing);
+  await uploads.removeParts(call, bucket, upload).catch(ignoreTransient);
   return completed(exchange, put, version);
 }
 
 function completed(
-  { bucket, key }: Exchange,
+  { bucket, key }: RequestContext,
   object: Pick<Manifest, "etag" | "checksum">,
   version: string | undefined,
 ): BufferedResponse {

@@ -2,15 +2,15 @@ import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Bucket, Buckets } from "../records/buckets.ts";
 import type { ConditionalWrites } from "../records/conditional-writes.ts";
 import type { ChecksumName } from "../records/layout.ts";
-import type { Holdings } from "../records/object-storage.ts";
+import type { ObjectStorage } from "../records/object-storage.ts";
 import type { Objects, Outcome } from "../records/objects.ts";
 import type { Uploads } from "../records/uploads.ts";
 import type { S3Request } from "../wire/request.ts";
 import type { Payload } from "./payload.ts";
 
 /** The parts of the gateway that calls use. */
-export interface Kit {
-  readonly holdings: Holdings;
+export interface S3Services {
+  readonly storage: ObjectStorage;
   readonly buckets: Buckets;
   readonly objects: Objects;
   readonly conditionalWrites: ConditionalWrites;
@@ -18,13 +18,13 @@ export interface Kit {
 }
 
 /** A request whose caller has the right to it, in a bucket that exists. */
-export interface Exchange extends Kit, S3Request {
+export interface RequestContext extends S3Services, S3Request {
   readonly found: Bucket;
   /** The request's body. @param checksum as in Payload */
   payload(checksum?: ChecksumName | null): Payload;
 }
 
-export type Handler = (exchange: Exchange) => Promise<BufferedResponse | Response> | BufferedResponse;
+export type Handler = (exchange: RequestContext) => Promise<BufferedResponse | Response> | BufferedResponse;
 
 export function emptyAnswer(status: number, headers: Readonly<Record<string, string>> = {}): BufferedResponse {
   return { status, headers, body: null };

@@ -10,30 +10,30 @@ import { xmlAnswer } from "../wire/xml.ts";
 import { patiently } from "./keep-alive.ts";
 import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
 import { checksumNamed, Summed } from "./payload.ts";
-import { type Exchange, emptyAnswer, outcomeHeaders } from "./request-context.ts";
+import { emptyAnswer, outcomeHeaders, type RequestContext } from "./request-context.ts";
 
 /** Begins the names of the conditions about a copy's source. */
 const SOURCE = "x-amz-copy-source-";
 
-export function change(exchange: Exchange, wanted: Partial<Order>): Promise<Outcome> {
+export function change(exchange: RequestContext, wanted: Partial<Order>): Promise<Outcome> {
   const { objects, conditionalWrites, call, bucket, key, found } = exchange;
   const order = { bucket, key, versioning: found.versioning, ...wanted };
   return order.conditions ? conditionalWrites.change(call, order) : objects.change(call, order);
 }
 
 /** Stores bytes as the exchange's object. Returns the headers that say what was stored. */
-export function store(exchange: Exchange, bytes: Summed): Promise<Record<string, string>> {
-  const { holdings, bucket } = exchange;
+export function store(exchange: RequestContext, bytes: Summed): Promise<Record<string, string>> {
+  const { storage, bucket } = exchange;
   const [headers, conditions] = [keptHeaders(exchange.headers), writeConditions(exchange.headers)];
-  return holdings.chunks.shelf.pinning(async (pins) => {
-    const body = await holdings.chunks.bodies.write(pins, bytes, { key: holdings.newKey(bucket), mayInline: true });
-    const put = { id: holdings.newId(), etag: toHex(bytes.md5), body, headers, checksum: bytes.checksum };
+  return storage.chunks.chunkStore.pinning(async (pins) => {
+    const body = await storage.chunks.bodies.write(pins, bytes, { key: storage.newKey(bucket), mayInline: true });
+    const put = { id: storage.newId(), etag: toHex(bytes.md5), body, headers, checksum: bytes.checksum };
     const outcome = await change(exchange, { put, conditions });
     return { etag: quoted(put), ...checksumHeaders(put.checksum), ...outcomeHeaders(outcome) };
   });
 }
 
-export async function putObject(exchange: Exchange): Promise<BufferedResponse> {
+export async function putObject(exchange: RequestContext): Promise<BufferedResponse> {
   return emptyAnswer(200, await store(exchange, exchange.payload()));
 }
 
@@ -47,14 +47,14 @@ export interface Source {
 }
 
 /** The object that `x-amz-copy-source` names. */
-export async function sourceOf(exchange: Exchange): Promise<Source> {
-  const { headers, call, buckets, objects, holdings } = exchange;
+export async function sourceOf(exchange: RequestContext): Promise<Source> {
+  const { headers, call, buckets, objects, storage } = exchange;
   const [path = "", version] = (headers.get("x-amz-copy-source") ?? "").split("?versionId=");
   const [, bucket, key] = /^\/?([^/]+)\/(.+)$/s.exec(percentDecode(path, "InvalidArgument")) ?? [];
   if (bucket === undefined || key === undefined) throw s3Error("InvalidArgument", "x-amz-copy-source is bucket/key");
   call.caller.must("read", bucket);
-  checkKey(key, holdings.parts.config.limits.keyBytes);
-  await holdings.records.meetReadLevel(bucket, [BUCKET_KEY, key]);
+  checkKey(key, storage.parts.config.limits.keyBytes);
+  await storage.records.meetReadLevel(bucket, [BUCKET_KEY, key]);
   await buckets.find(bucket);
   const object = await objects.find({ bucket, key }, version, (found) => {
     if (isWanted(headers, found, SOURCE)) return;
@@ -69,29 +69,29 @@ export async function sourceOf(exchange: Exchange): Promise<Source> {
   };
 }
 
-export async function copyObject(exchange: Exchange): Promise<BufferedResponse | Response> {
-  const { holdings, bucket } = exchange;
-  const { shelf, bodies, supply } = holdings.chunks;
+export async function copyObject(exchange: RequestContext): Promise<BufferedResponse | Response> {
+  const { storage, bucket } = exchange;
+  const { chunkStore, bodies, fetcher } = storage.chunks;
   const source = await sourceOf(exchange);
   const isReplaced = exchange.headers.get("x-amz-metadata-directive") === "REPLACE";
   if (source.isItself && !isReplaced)
     throw s3Error("InvalidRequest", "a copy of an object onto itself must replace its metadata");
   const headers = isReplaced ? keptHeaders(exchange.headers) : source.object.headers;
   const conditions = writeConditions(exchange.headers);
-  const copy = shelf.pinning(async (pins) => {
+  const copy = chunkStore.pinning(async (pins) => {
     let { body, etag, checksum, parts } = source.object;
-    const key = holdings.newKey(bucket);
+    const key = storage.newKey(bucket);
     const name = checksumNamed(exchange.headers.get("x-amz-checksum-algorithm")) ?? checksum?.name;
     // Chunks are shared unless a bucket's key says otherwise: a copy must outlive the key of its source, and end with its own.
     const isShared = body.key === undefined ? key === undefined : source.bucket === bucket;
-    if (isShared && name === checksum?.name) await supply.hold(pins, body);
+    if (isShared && name === checksum?.name) await fetcher.hold(pins, body);
     else {
-      const bytes = new Summed(holdings.parts.env.cryptography, bodies.read(pins, body), name);
+      const bytes = new Summed(storage.parts.env.cryptography, bodies.read(pins, body), name);
       body = await bodies.write(pins, bytes, { key, mayInline: true });
       [etag, checksum, parts] = [toHex(bytes.md5), bytes.checksum, undefined];
     }
     const outcome = await change(exchange, {
-      put: { id: holdings.newId(), etag, body, headers, checksum, parts },
+      put: { id: storage.newId(), etag, body, headers, checksum, parts },
       conditions,
     });
     const result = { LastModified: isoTime(outcome.atMs), ETag: quoted({ etag }), ...checksumXml(checksum) };
@@ -100,7 +100,7 @@ export async function copyObject(exchange: Exchange): Promise<BufferedResponse |
   return patiently(exchange, copy);
 }
 
-export async function deleteObject(exchange: Exchange): Promise<BufferedResponse> {
+export async function deleteObject(exchange: RequestContext): Promise<BufferedResponse> {
   const { headers, query } = exchange;
   const conditions = conditionsOf({
     ifMatch: headers.get("if-match"),

@@ -4,7 +4,7 @@ import type { HttpRequest } from "../../listener/request.ts";
 import { noteAct } from "../../listener/responses.ts";
 import { s3Error } from "../wire/errors.ts";
 import { assign, versionsIn } from "./layout.ts";
-import type { Holdings } from "./object-storage.ts";
+import type { ObjectStorage } from "./object-storage.ts";
 
 const NAME = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
 const NO_NAME = /\.\.|\.-|-\.|^\d+\.\d+\.\d+\.\d+$/;
@@ -21,14 +21,14 @@ export interface Bucket {
 
 /** A bucket of S3 is an ordinary bucket with one record about itself. So it can be made without the control plane, also in a cut. */
 export class Buckets {
-  readonly #holdings: Holdings;
+  readonly #storage: ObjectStorage;
 
-  constructor(holdings: Holdings) {
-    this.#holdings = holdings;
+  constructor(storage: ObjectStorage) {
+    this.#storage = storage;
   }
 
   async #here(name: string): Promise<Bucket | null> {
-    const { records } = this.#holdings;
+    const { records } = this.#storage;
     const values = storedIn(await records.read({ bucket: name, key: BUCKET_KEY }));
     if (values.length === 0) {
       // An object may have been written while another region deleted the bucket.
@@ -44,7 +44,7 @@ export class Buckets {
 
   async find(name: string): Promise<Bucket> {
     const key = { bucket: name, key: BUCKET_KEY };
-    const bucket = NAME.test(name) && (await this.#holdings.find("everywhere", key, () => this.#here(name)));
+    const bucket = NAME.test(name) && (await this.#storage.find("everywhere", key, () => this.#here(name)));
     if (!bucket)
       throw s3Error("NoSuchBucket", `there is no bucket ${JSON.stringify(name.slice(0, 80))}: create it first`, {
         BucketName: name,
@@ -54,7 +54,7 @@ export class Buckets {
 
   /** Those that the caller may read. */
   async list({ caller }: HttpRequest): Promise<Bucket[]> {
-    const { records, parts } = this.#holdings;
+    const { records, parts } = this.#storage;
     const found: Bucket[] = [];
     for (const bucket of await records.buckets()) {
       const isListed = NAME.test(bucket) && caller.may("read", bucket) && records.livesHere(bucket);
@@ -72,7 +72,7 @@ export class Buckets {
         "a bucket's name has 3 to 63 of a-z 0-9 . -, with a letter or digit at both ends and beside each dot, and is no IP address",
       );
     if (await this.#here(name)) return;
-    const [first] = (await this.#holdings.records.page(name, "", undefined, 1)).rows;
+    const [first] = (await this.#storage.records.page(name, "", undefined, 1)).rows;
     if (first && !first.key.startsWith(OWN_KEYS))
       throw s3Error("BucketAlreadyExists", `bucket ${name} has records that are no objects: choose another name`, {
         BucketName: name,
@@ -88,8 +88,8 @@ export class Buckets {
 
   /** Also ends the uploads that are under way. */
   async remove(call: HttpRequest, { name }: Bucket): Promise<void> {
-    const { records } = this.#holdings;
-    await Promise.all([records.meetReadLevel(name), this.#holdings.catchUp("everywhere", null)]);
+    const { records } = this.#storage;
+    await Promise.all([records.meetReadLevel(name), this.#storage.catchUp("everywhere", null)]);
     for await (const { key } of records.scan(name, "")) {
       if (!key.startsWith(OWN_KEYS))
         throw s3Error("BucketNotEmpty", "delete the objects of the bucket first, with all their versions", {
@@ -102,7 +102,7 @@ export class Buckets {
 
   async #change(call: HttpRequest, bucket: string, what: string, ops: Change["ops"]): Promise<void> {
     const life = ops === REMOVE_ALL ? {} : { life: null };
-    await this.#holdings.write(call, [{ bucket, key: BUCKET_KEY, ops, ...life }], { reach: "everywhere" });
-    noteAct(this.#holdings.parts, call, what, { bucket });
+    await this.#storage.write(call, [{ bucket, key: BUCKET_KEY, ops, ...life }], { reach: "everywhere" });
+    noteAct(this.#storage.parts, call, what, { bucket });
   }
 }

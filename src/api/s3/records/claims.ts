@@ -1,11 +1,11 @@
 import type { Cell, Op } from "../../../../crdt/index.ts";
 import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
-import { type Change, ignorePassing, REMOVE_ALL } from "../../../db/records/rows.ts";
+import { type Change, ignoreTransient, REMOVE_ALL } from "../../../db/records/rows.ts";
 import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import { Lanes } from "./keyed-semaphore.ts";
-import type { Holdings } from "./object-storage.ts";
-import { type Majority, tryAgain } from "./quorum.ts";
+import { KeyedSemaphore } from "./keyed-semaphore.ts";
+import type { ObjectStorage } from "./object-storage.ts";
+import { type Quorum, tryAgain } from "./quorum.ts";
 
 /** A claim that a node has watched for so long is taken for that of a dead node. Longer: a crash holds up its key for longer; shorter:
  *  a slow node and the next one write at the same time, and their clients get 409. */
@@ -23,34 +23,34 @@ const claimOf = (id: string): Op[] => [{ path: [id], slot: { op: "enable" } }];
  *
  *  A node that stalls may lose its claim without knowing. So turns only make collisions rare, and the caller must still detect them. */
 export class Claims {
-  readonly #holdings: Holdings;
-  readonly #majority: Majority;
+  readonly #storage: ObjectStorage;
+  readonly #majority: Quorum;
   /** The requests of this node, of which one at a time claims a key. */
-  readonly #queues = new Lanes(1);
+  readonly #queues = new KeyedSemaphore(1);
 
-  constructor(holdings: Holdings, majority: Majority) {
-    this.#holdings = holdings;
+  constructor(storage: ObjectStorage, majority: Quorum) {
+    this.#storage = storage;
     this.#majority = majority;
   }
 
   /** Runs the work in the key's turn, when a majority has all that this node had before. Throws 503.
    *  @param mustGoOn rejects if the turn isn't needed any more */
   async holding<T>(key: RowKey, mustGoOn: () => Promise<unknown>, work: () => Promise<T>): Promise<T> {
-    const { clock, sha256 } = this.#holdings.parts.env;
+    const { clock, sha256 } = this.#storage.parts.env;
     const place = { bucket: key.bucket, key: `${OWN_KEYS}s3/claims/${toHex(sha256(utf8(key.key)))}` };
-    const [id, untilMs] = [this.#holdings.newId(), clock.monotonicMs() + WAIT_MS];
+    const [id, untilMs] = [this.#storage.newId(), clock.monotonicMs() + WAIT_MS];
     return this.#queues.run(`${key.bucket}/${key.key}`, async () => {
       try {
         await this.#win({ key, place, id, untilMs }, mustGoOn);
         return await work();
       } finally {
-        await this.#withdraw(place, id).catch(ignorePassing);
+        await this.#withdraw(place, id).catch(ignoreTransient);
       }
     });
   }
 
   async #win({ key, place, id, untilMs }: Contender, mustGoOn: () => Promise<unknown>): Promise<void> {
-    const { clock, timers } = this.#holdings.parts.env;
+    const { clock, timers } = this.#storage.parts.env;
     const firstSeenMs = new Map<string, number>();
     for (;;) {
       await mustGoOn();
@@ -71,8 +71,8 @@ export class Claims {
 
   /** Removes the claims whose time is over. Only this node's monotonic clock counts, because the clocks of nodes differ. */
   async #liveClaims(place: RowKey, firstSeenMs: Map<string, number>): Promise<string[]> {
-    const cells = [...(await this.#holdings.records.read(place)).cells.values()];
-    const nowMs = this.#holdings.parts.env.clock.monotonicMs();
+    const cells = [...(await this.#storage.records.read(place)).cells.values()];
+    const nowMs = this.#storage.parts.env.clock.monotonicMs();
     const over = cells.filter(({ dot }) => {
       const name = `${dot.actor}:${dot.seq}`;
       const sinceMs = firstSeenMs.get(name) ?? nowMs;
@@ -89,7 +89,7 @@ export class Claims {
 
   /** A full bucket or disk takes a claim as it takes the settling of a conflict: the write in its turn may be a delete that makes room. */
   #write(change: Change): Promise<unknown> {
-    return this.#holdings.records.commit(null, [{ ...change, settles: true }]);
+    return this.#storage.records.commit(null, [{ ...change, settles: true }]);
   }
 }
 

@@ -1,13 +1,13 @@
 import { problemOf } from "../../../db/problems.ts";
 import type { Writer } from "../../../db/records/rows.ts";
 import { Principal } from "../../../security/auth/principal.ts";
-import { textAnswer } from "../../listener/gateway-port.ts";
 import type { Answerer } from "../../gateway/rpc.ts";
+import { textAnswer } from "../../listener/gateway-port.ts";
 import { s3Error } from "../wire/errors.ts";
 import { Claims } from "./claims.ts";
-import type { Holdings } from "./object-storage.ts";
+import type { ObjectStorage } from "./object-storage.ts";
 import { checkKey, type Objects, type Order, type Outcome } from "./objects.ts";
-import type { Majority } from "./quorum.ts";
+import type { Quorum } from "./quorum.ts";
 
 /** What a node of an earlier version sends to the node that it takes for the key's home. */
 interface Sent {
@@ -19,28 +19,28 @@ interface Sent {
 /** Clients use conditional writes as locks. So of two writes on one condition only one succeeds, and each of them orders the other
  *  objects as well: a majority has what this node had before the write, and this node has what a majority has after it. */
 export class ConditionalWrites {
-  readonly #holdings: Holdings;
+  readonly #storage: ObjectStorage;
   readonly #objects: Objects;
-  readonly #majority: Majority;
+  readonly #majority: Quorum;
   readonly #claims: Claims;
 
-  constructor(holdings: Holdings, objects: Objects, majority: Majority) {
-    this.#holdings = holdings;
+  constructor(storage: ObjectStorage, objects: Objects, majority: Quorum) {
+    this.#storage = storage;
     this.#objects = objects;
     this.#majority = majority;
-    this.#claims = new Claims(holdings, majority);
+    this.#claims = new Claims(storage, majority);
   }
 
   /** Carries out an order that has conditions. */
   async change(writer: Writer, order: Order): Promise<Outcome> {
-    checkKey(order.key, this.#holdings.parts.config.limits.keyBytes);
+    checkKey(order.key, this.#storage.parts.config.limits.keyBytes);
     // A node that is far behind refuses now. After the write, a refusal would leave a lock that nobody holds.
     await this.#majority.mustGather(order.bucket);
     const mustHold = (): Promise<void> => this.#objects.mustAllow(order);
     await mustHold();
     const outcome = await this.#claims.holding(order, mustHold, () => this.#decide(writer, order));
     // The client's next request may go to another node behind the same balancer.
-    await this.#holdings.shareInRegion();
+    await this.#storage.shareInRegion();
     return outcome;
   }
 
@@ -48,7 +48,7 @@ export class ConditionalWrites {
    *  not seen at its check, and doesn't tell its client that it has won. It asks the log, because a delete leaves no trace in a record. */
   async #decide(writer: Writer, order: Order): Promise<Outcome> {
     await this.#majority.mustJoin([order]);
-    const countWrites = await this.#holdings.records.countingWrites(order);
+    const countWrites = await this.#storage.records.countingWrites(order);
     const outcome = await this.#objects.change(writer, order);
     await this.#majority.mustJoin(null);
     if ((await countWrites()) > 1)
@@ -61,12 +61,12 @@ export class ConditionalWrites {
 
   readonly answerOthers: Answerer = async (question) => {
     const { order, author, id } = JSON.parse(question) as Sent;
-    const { shelf, supply } = this.#holdings.chunks;
+    const { chunkStore, fetcher } = this.#storage.chunks;
     try {
-      await this.#holdings.mustBeReady();
-      const outcome = await shelf.pinning(async (pins) => {
+      await this.#storage.mustBeReady();
+      const outcome = await chunkStore.pinning(async (pins) => {
         // Fetching a large object would outlast a claim.
-        if (order.put) await supply.hold(pins, order.put.body);
+        if (order.put) await fetcher.hold(pins, order.put.body);
         return this.change({ caller: new Principal(author, null), id }, order);
       });
       return textAnswer(200, JSON.stringify(outcome));

@@ -1,7 +1,7 @@
-import { LAST_CHARACTER } from "../../../core/kernel/max-character.ts";
+import { MAX_CHARACTER } from "../../../core/kernel/max-character.ts";
 import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
 import { unexpired, type Version } from "./layout.ts";
-import type { Holdings } from "./object-storage.ts";
+import type { ObjectStorage } from "./object-storage.ts";
 
 const PAGE_MAX = 1_001;
 
@@ -26,14 +26,14 @@ export type Entry = { readonly folder: string } | { readonly key: string; readon
  *  @param expected how many entries the caller is likely to take
  *  @param shows false for a record that the listing leaves out */
 export async function* walk(
-  holdings: Holdings,
+  storage: ObjectStorage,
   scope: Scope,
   expected: number,
   shows: (versions: readonly Version[]) => boolean,
 ): AsyncGenerator<Entry> {
-  const { records } = holdings;
+  const { records } = storage;
   let named = folderOf(scope.after, scope);
-  let after: string | null = named === null ? scope.after : named + LAST_CHARACTER;
+  let after: string | null = named === null ? scope.after : named + MAX_CHARACTER;
   for (let limit = Math.min(expected, scope.delimiter === "" ? PAGE_MAX : 16); after !== null; ) {
     const { rows, next } = await records.page(scope.bucket, scope.prefix, after || undefined, limit);
     [after, limit] = [next?.key ?? null, Math.min(2 * limit, PAGE_MAX)];
@@ -41,13 +41,13 @@ export async function* walk(
       if (key.startsWith(OWN_KEYS)) return;
       const folder = folderOf(key, scope);
       const versions =
-        folder !== null && folder === named ? [] : unexpired(await holdings.versions.in(row), records.clocks.nowMs());
+        folder !== null && folder === named ? [] : unexpired(await storage.versions.in(row), records.clocks.nowMs());
       if (versions.length === 0 || !shows(versions)) continue;
       named = folder ?? named;
       yield folder === null ? { key, versions } : { folder };
     }
     // The page has ended inside a folder, of which nothing more is needed.
-    if (named !== null && after?.startsWith(named) && !after.startsWith(named + LAST_CHARACTER))
-      [after, limit] = [named + LAST_CHARACTER, 2];
+    if (named !== null && after?.startsWith(named) && !after.startsWith(named + MAX_CHARACTER))
+      [after, limit] = [named + MAX_CHARACTER, 2];
   }
 }

@@ -1,13 +1,13 @@
-import { Turns } from "../../../storage/mutex.ts";
+import { Mutex } from "../../../storage/mutex.ts";
 
 interface Road {
-  readonly lanes: Turns[];
+  readonly lanes: Mutex[];
   users: number;
   entered: number;
 }
 
 /** Runs a few jobs of one name at a time, and lets further ones wait. */
-export class Lanes {
+export class KeyedSemaphore {
   readonly #width: number;
   readonly #roads = new Map<string, Road>();
 
@@ -19,7 +19,7 @@ export class Lanes {
     const road = this.#roads.get(name) ?? { lanes: [], users: 0, entered: 0 };
     this.#roads.set(name, road);
     const at = road.entered++ % this.#width;
-    road.lanes[at] ??= new Turns();
+    road.lanes[at] ??= new Mutex();
     road.users += 1;
     try {
       return await road.lanes[at].run(job);

@@ -28,7 +28,7 @@ export interface S3Parts extends GatewayParts {
 export type Reach = "region" | "everywhere";
 
 /** The gateway's records and chunks, with what S3's clients expect of them: they read their writes at any node. */
-export class Holdings {
+export class ObjectStorage {
   readonly parts: S3Parts;
   readonly records: Rows;
   readonly chunks: Chunks;
@@ -86,7 +86,7 @@ export class Holdings {
   /** Waits until enough nodes for a level have the chunks of this node's last uploads to a bucket, or until the time is over. */
   async spreadUploads(bucket: string, level: Level, timeoutMs: number): Promise<void> {
     const spread = async (upload: LastUpload): Promise<void> => {
-      if (await this.chunks.spreading.reach(upload.key, upload.wrote, { level, timeoutMs }, true))
+      if (await this.chunks.durability.reach(upload.key, upload.wrote, { level, timeoutMs }, true))
         this.#lastUploads.delete(upload);
     };
     await Promise.all([...this.#lastUploads].filter(({ key }) => key.bucket === bucket).map(spread));
@@ -136,7 +136,7 @@ export class Holdings {
     if (how.hasChunks) this.#noteUpload(first, ofFirst);
     const everywhere = how.reach === "everywhere" && this.#levelOf("everywhere");
     const reach = (level: typeof awaited.level): Promise<boolean> =>
-      this.chunks.spreading.reach(first, ofFirst, { ...awaited, level }, how.hasChunks ?? false);
+      this.chunks.durability.reach(first, ofFirst, { ...awaited, level }, how.hasChunks ?? false);
     const met = await Promise.all([
       reach(awaited.level),
       how.level === undefined || reach(how.level),

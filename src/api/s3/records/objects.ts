@@ -6,7 +6,7 @@ import type { RowKey } from "../../../storage/store.ts";
 import { s3Error } from "../wire/errors.ts";
 import type { Versioning } from "./buckets.ts";
 import { type Conditions, mustHold } from "./conditions.ts";
-import { Lanes } from "./keyed-semaphore.ts";
+import { KeyedSemaphore } from "./keyed-semaphore.ts";
 import {
   assign,
   finderIn,
@@ -17,8 +17,8 @@ import {
   type Version,
   versionsIn,
 } from "./layout.ts";
-import type { Holdings } from "./object-storage.ts";
-import { type Majority, QUORUM } from "./quorum.ts";
+import type { ObjectStorage } from "./object-storage.ts";
+import { QUORUM, type Quorum } from "./quorum.ts";
 
 /** All versions of a key stand in one record, which has a size. */
 export const VERSIONS_MAX = 1_000;
@@ -58,22 +58,22 @@ export function checkKey(key: string, bytesMax: number): void {
 
 /** The versions of objects. Every change of them takes this way. */
 export class Objects {
-  readonly #holdings: Holdings;
-  readonly #majority: Majority;
-  readonly #lanes = new Lanes(WRITES_AT_ONCE);
+  readonly #storage: ObjectStorage;
+  readonly #majority: Quorum;
+  readonly #lanes = new KeyedSemaphore(WRITES_AT_ONCE);
 
-  constructor(holdings: Holdings, majority: Majority) {
-    this.#holdings = holdings;
+  constructor(storage: ObjectStorage, majority: Quorum) {
+    this.#storage = storage;
     this.#majority = majority;
   }
 
   async versions(key: RowKey): Promise<Version[]> {
-    return unexpired(await this.#stored(key), this.#holdings.records.clocks.nowMs());
+    return unexpired(await this.#stored(key), this.#storage.records.clocks.nowMs());
   }
 
   async #stored(key: RowKey): Promise<readonly Version[]> {
-    checkKey(key.key, this.#holdings.parts.config.limits.keyBytes);
-    return this.#holdings.versions.in(await this.#holdings.records.read({ bucket: key.bucket, key: key.key }));
+    checkKey(key.key, this.#storage.parts.config.limits.keyBytes);
+    return this.#storage.versions.in(await this.#storage.records.read({ bucket: key.bucket, key: key.key }));
   }
 
   /** The current version, or the one named. A node asks the others of its region before it answers 404 or 412.
@@ -86,7 +86,7 @@ export class Objects {
     };
     return look().catch(async (error: unknown) => {
       const mayBeBehind = error instanceof Error && "status" in error && (error.status === 404 || error.status === 412);
-      if (!mayBeBehind || !(await this.#holdings.catchUp("region", key))) throw error;
+      if (!mayBeBehind || !(await this.#storage.catchUp("region", key))) throw error;
       return look();
     });
   }
@@ -99,7 +99,7 @@ export class Objects {
   /** Removes versions of a key for good, with one write. Returns an outcome for each name. */
   removeVersions(writer: Writer, { bucket, key }: RowKey, names: readonly string[]): Promise<Outcome[]> {
     return this.#write(writer, { bucket, key }, (stored) => {
-      const { nowMs: atMs, records } = this.#holdings;
+      const { nowMs: atMs, records } = this.#storage;
       const meant = names.map(finderIn(unexpired(stored, records.clocks.nowMs())));
       const outcomes = names.map((version, at) => ({ version, isMarker: meant[at]?.isMarker ?? false, atMs }));
       return [this.#removalOf(stored, meant), outcomes];
@@ -122,7 +122,7 @@ export class Objects {
       const stored = await this.#stored(order);
       if (!isHandedOver && mayBeLock(stored)) return null;
       const [change, outcome] = plan(stored);
-      const commit = async () => change && this.#holdings.commit(writer, [{ bucket, key, ...change }, ...ended], how);
+      const commit = async () => change && this.#storage.commit(writer, [{ bucket, key, ...change }, ...ended], how);
       return { outcome, confirm: await (stored.length < MANY_VERSIONS ? commit() : this.#lanes.run("", commit)) };
     });
     if (done) {
@@ -140,23 +140,23 @@ export class Objects {
     meant: readonly (Version | undefined)[],
   ): Omit<Change, "bucket" | "key"> | null {
     if (!meant.some(Boolean)) return null;
-    const staying = new Set<Version | undefined>(unexpired(stored, this.#holdings.records.clocks.sureMs()));
+    const staying = new Set<Version | undefined>(unexpired(stored, this.#storage.records.clocks.earliestNowMs()));
     for (const version of meant) staying.delete(version);
     return { ops: REMOVE_ALL, seen: dotsOf(stored.filter((one) => !staying.has(one))) };
   }
 
   /** Carries out an order. Its conditions are compared with what this node has, so they mean something only in the key's turn. */
   change(writer: Writer, order: Order): Promise<Outcome> {
-    const { chunks } = this.#holdings;
-    return chunks.shelf.pinning(async (pins) => {
-      if (order.put) await chunks.supply.hold(pins, order.put.body);
+    const { chunks } = this.#storage;
+    return chunks.chunkStore.pinning(async (pins) => {
+      if (order.put) await chunks.fetcher.hold(pins, order.put.body);
       return this.#write(writer, order, (stored) => this.#plan(order, stored));
     });
   }
 
   #plan(order: Order, stored: readonly Version[]): Planned<Outcome> {
     const { put, version, versioning, conditions } = order;
-    const { nowMs: atMs, records } = this.#holdings;
+    const { nowMs: atMs, records } = this.#storage;
     const versions = unexpired(stored, records.clocks.nowMs());
     const meant = version === undefined ? versions[0] : findVersion(versions, version);
     // A put takes a delete marker for no object. A delete compares its conditions with the marker, and does nothing if there is no version.
@@ -172,14 +172,14 @@ export class Objects {
         { ops: REMOVE_ALL, seen },
         { version, isMarker: false, atMs },
       ];
-    const made = put ?? { id: this.#holdings.newId(), etag: "", body: { size: 0 }, headers: {}, isMarker: true };
+    const made = put ?? { id: this.#storage.newId(), etag: "", body: { size: 0 }, headers: {}, isMarker: true };
     const field = versioning === "Enabled" ? made.id : NULL_VERSION;
     const ttlMs = records.ttlMsOf(order.bucket);
     const expiresMs = ttlMs === undefined ? undefined : Math.floor(records.clocks.nowMs()) + ttlMs;
     const next = Math.max(atMs, ...stored.map((one) => one.order + 1));
     const isConditional = put && conditions && true;
     const manifest: Manifest = { layout: 1, ...made, atMs, order: next, expiresMs, isConditional };
-    const removals = removalsOf(stored, unexpired(stored, records.clocks.sureMs()));
+    const removals = removalsOf(stored, unexpired(stored, records.clocks.earliestNowMs()));
     const change = {
       ops: [...removals, assign([field], manifest)],
       seen,

@@ -1,7 +1,7 @@
 import type { Level } from "../../../db/records/rows.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { s3Error } from "../wire/errors.ts";
-import type { Holdings } from "./object-storage.ts";
+import type { ObjectStorage } from "./object-storage.ts";
 
 export const QUORUM: Level = { among: "owners", amount: "majority" };
 const ASK_MS = 3_000;
@@ -11,29 +11,29 @@ export function tryAgain(why: string): Error {
 }
 
 /** What locks need from more than half of the nodes. Any two majorities share a node, whoever is thought to be up. */
-export class Majority {
-  readonly #holdings: Holdings;
+export class Quorum {
+  readonly #storage: ObjectStorage;
 
-  constructor(holdings: Holdings) {
-    this.#holdings = holdings;
+  constructor(storage: ObjectStorage) {
+    this.#storage = storage;
   }
 
   /** Fetches what a majority has of these records, or of all. Throws 503. */
   async mustJoin(keys: readonly RowKey[] | null): Promise<void> {
-    if ((await this.#holdings.records.join(QUORUM, keys, ASK_MS)).length > 0)
+    if ((await this.#storage.records.join(QUORUM, keys, ASK_MS)).length > 0)
       throw tryAgain("a majority of the nodes can't be reached");
   }
 
   /** Waits until a majority has all records that this node has now. Throws 503. */
   async mustHaveAll(): Promise<void> {
-    if (!(await this.#holdings.records.spreadAll(QUORUM, ASK_MS)))
+    if (!(await this.#storage.records.spreadAll(QUORUM, ASK_MS)))
       throw tryAgain("a majority of the nodes hasn't confirmed this node's earlier writes");
   }
 
   /** Gathers here what a majority has, and what a client may have written at other live nodes. Then it gives a majority the bytes of
    *  this node's last uploads. These are no must, because a reader who can't get them is told so. Throws 503. */
   async mustGather(bucket: string): Promise<void> {
-    await Promise.all([this.mustJoin(null), this.#holdings.catchUp("everywhere", null)]);
-    await this.#holdings.spreadUploads(bucket, QUORUM, ASK_MS);
+    await Promise.all([this.mustJoin(null), this.#storage.catchUp("everywhere", null)]);
+    await this.#storage.spreadUploads(bucket, QUORUM, ASK_MS);
   }
 }

@@ -18,7 +18,7 @@ import {
   type Version,
   versionsIn,
 } from "./layout.ts";
-import type { Holdings } from "./object-storage.ts";
+import type { ObjectStorage } from "./object-storage.ts";
 
 /** An upload that nobody completes ends by itself, with its parts. */
 const LIFE_MS = 7 * 86_400_000;
@@ -60,36 +60,36 @@ export function noSuchUpload(UploadId: string): Error {
 
 /** Multipart uploads that are under way. Each part is a record of its own, so parts can go to any node at the same time. */
 export class Uploads {
-  readonly #holdings: Holdings;
+  readonly #storage: ObjectStorage;
 
-  constructor(holdings: Holdings) {
-    this.#holdings = holdings;
+  constructor(storage: ObjectStorage) {
+    this.#storage = storage;
   }
 
   async create(writer: Writer, { bucket, key }: RowKey, more: Pick<Upload, "headers" | "checksum">): Promise<Upload> {
-    const holdings = this.#holdings;
+    const storage = this.#storage;
     const upload: Upload = {
       layout: 1,
-      id: holdings.newId(),
+      id: storage.newId(),
       key,
-      atMs: holdings.nowMs,
-      sealedBy: holdings.newKey(bucket),
+      atMs: storage.nowMs,
+      sealedBy: storage.newKey(bucket),
       ...more,
     };
     const ops = [assign([], upload, MANIFEST_TYPE)];
-    await holdings.write(writer, [{ bucket, key: UPLOADS + upload.id, ops, life: { ttlMs: LIFE_MS } }]);
+    await storage.write(writer, [{ bucket, key: UPLOADS + upload.id, ops, life: { ttlMs: LIFE_MS } }]);
     return upload;
   }
 
   async find({ bucket, key }: RowKey, id: string): Promise<Upload | null> {
     const place = { bucket, key: UPLOADS + id };
-    const look = async (): Promise<Upload | undefined> => uploadIn(await this.#holdings.records.read(place));
-    const upload = ID.test(id) ? await this.#holdings.find("everywhere", place, look) : null;
+    const look = async (): Promise<Upload | undefined> => uploadIn(await this.#storage.records.read(place));
+    const upload = ID.test(id) ? await this.#storage.find("everywhere", place, look) : null;
     return upload?.key === key ? upload : null;
   }
 
   async *all(bucket: string): AsyncGenerator<Upload> {
-    for await (const { row } of this.#holdings.records.scan(bucket, UPLOADS)) {
+    for await (const { row } of this.#storage.records.scan(bucket, UPLOADS)) {
       const upload = uploadIn(row);
       if (upload) yield upload;
     }
@@ -99,7 +99,7 @@ export class Uploads {
   putPart(writer: Writer, bucket: string, { id }: Upload, number: number, part: Manifest): Promise<void> {
     const key = keyOfPart(id, number);
     const change = { bucket, key, ops: [assign([], part)], life: { ttlMs: LIFE_MS } };
-    return this.#holdings.write(writer, [change], { hasChunks: part.body.pieces !== undefined });
+    return this.#storage.write(writer, [change], { hasChunks: part.body.pieces !== undefined });
   }
 
   /** By number, in their order. A part that was sent to two nodes has two forms, the later one first.
@@ -113,7 +113,7 @@ export class Uploads {
     const parts = new Map<number, Version[]>();
     for (let from: string | undefined = keyOfPart(id, after); from !== undefined && parts.size < most; ) {
       const limit = Math.min(most - parts.size, PARTS_AT_ONCE);
-      const { rows, next }: Page = await this.#holdings.records.page(bucket, partsOf(id), from, limit);
+      const { rows, next }: Page = await this.#storage.records.page(bucket, partsOf(id), from, limit);
       for (const { key, row } of rows) {
         const forms = versionsIn(row);
         if (forms.length > 0) parts.set(Number(key.slice(partsOf(id).length)), forms);
@@ -124,13 +124,13 @@ export class Uploads {
   }
 
   async abort(writer: Writer, bucket: string, upload: Upload): Promise<void> {
-    await this.#holdings.write(writer, [{ bucket, key: UPLOADS + upload.id, ops: REMOVE_ALL }]);
+    await this.#storage.write(writer, [{ bucket, key: UPLOADS + upload.id, ops: REMOVE_ALL }]);
     await this.removeParts(writer, bucket, upload);
   }
 
   /** Parts that this misses end by themselves. */
   async removeParts(writer: Writer, bucket: string, { id }: Upload): Promise<void> {
-    const { records } = this.#holdings;
+    const { records } = this.#storage;
     for (let after: string | undefined; ; ) {
       const { rows, next } = await records.page(bucket, partsOf(id), after);
       await Promise.all(rows.map(({ key }) => records.commit(writer, [{ bucket, key, ops: REMOVE_ALL }])));

@@ -1,13 +1,13 @@
 import type { Row } from "../../../../crdt/index.ts";
 import { MANY_CELLS } from "../../../replica/chunks/manifest.ts";
-import { finishInTurns, Turns } from "../../../storage/mutex.ts";
+import { finishInTurns, Mutex } from "../../../storage/mutex.ts";
 import { findingVersions, type Version, versionsIn } from "./layout.ts";
 
 /** Finds the versions in committed records. A record with many of them is worked out once for all requests, in turns of the event
  *  loop of its own. */
 export class Versions {
   readonly #pause: () => Promise<void>;
-  readonly #turns = new Turns();
+  readonly #turns = new Mutex();
   readonly #known = new WeakMap<Row, Promise<readonly Version[]>>();
 
   constructor(pause: () => Promise<void>) {

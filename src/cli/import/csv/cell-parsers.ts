@@ -4,18 +4,18 @@ import { isSafeNumber } from "lossless-json";
 
 /** The readings: for numbers, the decimal sign; for dates like 01/02/2024, whether the day or the month comes first. */
 export const READINGS = ["decimal-point", "decimal-comma", "day-first", "month-first", "boolean"] as const;
-export type Reading = (typeof READINGS)[number];
+export type CellFormat = (typeof READINGS)[number];
 
 export type ColumnType = "text" | "number" | "date" | "boolean";
 
-export const READINGS_OF: Readonly<Record<Exclude<ColumnType, "text">, readonly Reading[]>> = {
+export const READINGS_OF: Readonly<Record<Exclude<ColumnType, "text">, readonly CellFormat[]>> = {
   number: ["decimal-point", "decimal-comma"],
   date: ["day-first", "month-first"],
   boolean: ["boolean"],
 };
 
 /** @param yearsFrom years with two digits are in the hundred years that begin with this year */
-export function read(text: string, reading: Reading, yearsFrom: number): string | null {
+export function read(text: string, reading: CellFormat, yearsFrom: number): string | null {
   switch (reading) {
     case "decimal-point":
       return numberOf(text, POINT);

@@ -1,4 +1,4 @@
-import type { ColumnType, Reading } from "./cell-parsers.ts";
+import type { CellFormat, ColumnType } from "./cell-parsers.ts";
 import { hasShortYear, isCode, isShortened, READINGS, READINGS_OF, read } from "./cell-parsers.ts";
 import { type Cell, type Doubt, Lookalikes } from "./lookalikes.ts";
 import { type TableOptions, type TableQuestion, YEARS_FROM } from "./options.ts";
@@ -7,7 +7,7 @@ import { type TableOptions, type TableQuestion, YEARS_FROM } from "./options.ts"
 export interface Meaning {
   readonly type: ColumnType | "empty";
   /** How to read the cells; null for text. */
-  readonly reading: Reading | null;
+  readonly reading: CellFormat | null;
   readonly because: string;
 }
 
@@ -20,13 +20,13 @@ export class Column {
   readonly name: string;
   filled = 0;
   first: Cell | null = null;
-  readonly #taken = new Map<Reading, number>(READINGS.map((reading) => [reading, 0]));
+  readonly #taken = new Map<CellFormat, number>(READINGS.map((reading) => [reading, 0]));
   /** The first cell that doesn't fit this reading. */
-  readonly #against = new Map<Reading, Cell>();
+  readonly #against = new Map<CellFormat, Cell>();
   /** The first cell for which two readings give different values. */
   readonly #twofold = new Map<ColumnType, Cell>();
   /** The first cell that is written differently as a number, such as 1.10. */
-  readonly #changed = new Map<Reading, Cell>();
+  readonly #changed = new Map<CellFormat, Cell>();
   readonly #lookalikes: Lookalikes;
   #code: Cell | null = null;
   #shortened: Cell | null = null;
@@ -43,7 +43,7 @@ export class Column {
     if (this.#code || (this.filled > TEXT_AFTER && this.#most() * 2 < this.filled)) return;
     const { text } = cell;
     this.#lookalikes.add(cell);
-    const values = new Map<Reading, string>();
+    const values = new Map<CellFormat, string>();
     for (const reading of READINGS) {
       const value = read(text, reading, YEARS_FROM);
       if (value === null) {
@@ -64,17 +64,17 @@ export class Column {
   }
 
   #most(type?: ColumnType): number {
-    const readings: readonly Reading[] = type === undefined || type === "text" ? READINGS : READINGS_OF[type];
+    const readings: readonly CellFormat[] = type === undefined || type === "text" ? READINGS : READINGS_OF[type];
     return Math.max(...readings.map((reading) => this.#taken.get(reading) ?? 0));
   }
 
   /** Returns the readings that fit every cell. */
-  #whole(type: (typeof TYPES)[number]): Reading[] {
+  #whole(type: (typeof TYPES)[number]): CellFormat[] {
     return READINGS_OF[type].filter((reading) => this.#taken.get(reading) === this.filled);
   }
 
   /** Returns the only reading that fits, if the others don't. It then applies to the whole file. */
-  sign(type: "number" | "date", options: TableOptions): Reading | null {
+  sign(type: "number" | "date", options: TableOptions): CellFormat | null {
     const [reading, other] = this.filled === 0 ? [] : this.#whole(type);
     if (!reading || other) return null;
     // The points of an IP address say nothing about the decimal sign.
@@ -83,7 +83,7 @@ export class Column {
   }
 
   /** The first cell whose text doesn't come back from its number. */
-  changedBy(reading: Reading): Cell | null {
+  changedBy(reading: CellFormat): Cell | null {
     return this.#changed.get(reading) ?? null;
   }
 
@@ -92,7 +92,7 @@ export class Column {
   }
 
   /** Decides about a column whose cells all fit a type, if they may as well be names. */
-  #lookalike(type: ColumnType, reading: Reading): Meaning | TableQuestion | null {
+  #lookalike(type: ColumnType, reading: CellFormat): Meaning | TableQuestion | null {
     if (type === "date" && this.#lookalikes.isOfVersions)
       return { type: "text", reading: null, because: `it is named like a code, and ${this.first?.text} would change` };
     if (type !== "number") return null;
@@ -103,7 +103,7 @@ export class Column {
   }
 
   /** @param signs the readings that other columns have shown */
-  meaning(options: TableOptions, signs: ReadonlySet<Reading>): Meaning | TableQuestion {
+  meaning(options: TableOptions, signs: ReadonlySet<CellFormat>): Meaning | TableQuestion {
     const told = this.#told(options);
     if (this.filled === 0) return { type: "empty", reading: null, because: "no line has a value" };
     if (told === "text") return { type: "text", reading: null, because: "--column says so" };
@@ -149,7 +149,7 @@ export class Column {
     return { option: `--column '${this.name}:${type}'`, means, set: { types: { [this.name]: type } } };
   }
 
-  #askNumber({ cell: { line, text }, mayBe }: Doubt, reading: Reading): TableQuestion {
+  #askNumber({ cell: { line, text }, mayBe }: Doubt, reading: CellFormat): TableQuestion {
     return {
       asks: `column ${this.name}, line ${line}: is ${text} a number? It may be ${mayBe}`,
       choices: [

@@ -1,8 +1,8 @@
 import { CliError, EXIT } from "../../framework/exit.ts";
-import type { Ask } from "../../output/prompt.ts";
-import { RepeatedKeys } from "../duplicate-keys.ts";
+import type { Prompt } from "../../output/prompt.ts";
+import { DuplicateKeys } from "../duplicate-keys.ts";
 import { beforeWriting, settled } from "../prompts.ts";
-import type { ColumnType, Reading } from "./cell-parsers.ts";
+import type { CellFormat, ColumnType } from "./cell-parsers.ts";
 import { Column, type Meaning } from "./column.ts";
 import { delimiterOf, firstRows, type Header, headerOf, nameFrom } from "./dialect.ts";
 import { type TableOptions, type TableQuestion, withAnswer } from "./options.ts";
@@ -25,7 +25,7 @@ export interface Plan extends TableFile {
   readonly meanings: readonly Meaning[];
   readonly columns: readonly Column[];
   readonly rows: number;
-  readonly repeated: RepeatedKeys;
+  readonly repeated: DuplicateKeys;
   /** The first line with spaces around a cell. */
   readonly trimmedLine?: number | null;
 }
@@ -35,7 +35,7 @@ export function planOf(...asked: Parameters<typeof plan>): Promise<Plan> {
   return beforeWriting(() => plan(...asked));
 }
 
-async function plan(open: Reopened, name: string, given: TableOptions, ask: Ask | null): Promise<Plan> {
+async function plan(open: Reopened, name: string, given: TableOptions, ask: Prompt | null): Promise<Plan> {
   let options = await settled(given, ask, (known) => (known.encoding === undefined ? encodingQuestions(open) : []));
   const encoding = options.encoding ?? null;
   options = await settled(options, ask, async (known) => {
@@ -128,7 +128,7 @@ function keysIn({ names }: Header, { keyColumn = "", types = {} }: TableOptions)
 }
 
 function meaningsOf(columns: readonly Column[], options: TableOptions): (Meaning | TableQuestion)[] {
-  const signs = new Set<Reading>();
+  const signs = new Set<CellFormat>();
   for (const column of columns)
     for (const type of ["number", "date"] as const) {
       const sign = column.sign(type, options);
@@ -164,7 +164,7 @@ const TOTAL = /^(?:grand |sub)?totals?\b|^su(?:m|mme|mma|ma)\b|^(?:gesamt|insges
 
 async function surveyOf(file: TableFile, options: TableOptions, keys: readonly number[]) {
   const columns = file.header.names.map((name) => new Column(name));
-  const repeated = new RepeatedKeys();
+  const repeated = new DuplicateKeys();
   const questions: TableQuestion[] = [];
   let [rows, before] = [0, file.header.line];
   let last: Row | null = null;

@@ -12,7 +12,7 @@ const AHEAD_MS_MAX = 100 * YEAR_MS;
 const NAMES_MAX = 10_000;
 
 /** Finds out which attributes can be the key and the expiry time. The files of DynamoDB name neither. */
-export class Survey {
+export class KeyDetector {
   readonly #nowMs: number;
   /** The attributes that all items have, with one of the types that keys can have; null before the first item. */
   #keys: Map<string, string> | null = null;

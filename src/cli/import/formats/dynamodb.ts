@@ -1,13 +1,13 @@
 import { CliError, EXIT } from "../../framework/exit.ts";
 import { formatCount } from "../../output/format.ts";
 import { preview } from "../../output/output.ts";
-import { RepeatedKeys } from "../duplicate-keys.ts";
+import { DuplicateKeys } from "../duplicate-keys.ts";
 import { Findings } from "../findings.ts";
 import { type Choose, type Found, valuesIn } from "../json.ts";
 import type { TextLine } from "../lines.ts";
 import { isObject, keyIn, type Members, valueAt } from "../members.ts";
 import { settled } from "../prompts.ts";
-import { Survey } from "./dynamodb-keys.ts";
+import { KeyDetector } from "./dynamodb-keys.ts";
 import { converted, type Format, type Job, type Life, type NewRecord, Unfit } from "./format.ts";
 import { has, type Outline } from "./outline.ts";
 import { asRecord, Bytes, fieldsOf, fromBase64, lifeUntil, mapValues, numberFrom } from "./values.ts";
@@ -70,7 +70,7 @@ async function eachItem(job: Job, look: (item: Members, line: number) => void): 
 }
 
 async function read(job: Job): Promise<AsyncGenerator<TextLine>> {
-  const survey = new Survey(Date.now());
+  const survey = new KeyDetector(Date.now());
   await eachItem(job, (item) => survey.add(item));
   const given = await settled(job.options, job.ask, (known) => survey.questions(known));
   const { keyColumn = survey.certainKey() ?? "", ttlColumn = "none", type } = given;
@@ -94,7 +94,7 @@ function keyPart(attribute: unknown): unknown {
 
 /** No two items of a table have the same key. If two seem to, the options lack the sort key, and one item would replace the other. */
 async function mustBeUnique(job: Job, keyOf: (item: Members, line: number) => string): Promise<void> {
-  const repeated = new RepeatedKeys();
+  const repeated = new DuplicateKeys();
   await eachItem(job, (item, line) => repeated.add(keyOf(item, line), line));
   if (!repeated.first) return;
   const { key, line } = repeated.first;
@@ -104,7 +104,7 @@ async function mustBeUnique(job: Job, keyOf: (item: Members, line: number) => st
   );
 }
 
-function lifeOf(item: Members, ttlColumn: string, survey: Survey, findings: Findings): Life {
+function lifeOf(item: Members, ttlColumn: string, survey: KeyDetector, findings: Findings): Life {
   const attribute = valueAt(item, ttlColumn);
   const atMs = survey.expiryMs(attribute);
   if (attribute !== undefined && atMs === null)

@@ -1,5 +1,5 @@
 import { exactText } from "../../framework/exact-json.ts";
-import type { Ask } from "../../output/prompt.ts";
+import type { Prompt } from "../../output/prompt.ts";
 import type { Findings } from "../findings.ts";
 import type { Found } from "../json.ts";
 import type { TextLine } from "../lines.ts";
@@ -22,7 +22,7 @@ export interface Job {
   readonly options: FormatOptions;
   readonly bucket: string;
   readonly findings: Findings;
-  readonly ask: Ask | null;
+  readonly ask: Prompt | null;
 }
 
 export interface Format {

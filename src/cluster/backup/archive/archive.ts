@@ -1,9 +1,9 @@
 import { assert, InputError } from "../../../core/kernel/assert.ts";
 import { compareText, toHex } from "../../../core/kernel/bytes.ts";
 import type { Target, TargetFile } from "../../../runtime/env/backup-target.ts";
-import { type ArchiveEnv, KEY_BYTES, Sealing } from "./encryption.ts";
+import { ArchiveEncryption, type ArchiveEnv, KEY_BYTES } from "./encryption.ts";
 import { type BackupFile, decodeManifest, encodeManifest, type Manifest, type StoredManifest } from "./manifest.ts";
-import { inTurns } from "./map-concurrently.ts";
+import { mapConcurrently } from "./map-concurrently.ts";
 
 // A content-addressed backup repository. Files never change, so several nodes can write to it without a lock.
 
@@ -45,7 +45,7 @@ export class Archive {
   readonly #env: ArchiveEnv;
   readonly folder: string;
   readonly #key: Uint8Array | null;
-  readonly #sealing: Sealing | null;
+  readonly #sealing: ArchiveEncryption | null;
   #replica = EVERYWHERE;
 
   /** @param key 32 bytes, from `backup.key_file`; null: files are only compressed
@@ -55,7 +55,7 @@ export class Archive {
     this.target = target;
     this.#env = env;
     this.#key = key;
-    this.#sealing = key && new Sealing(env, key);
+    this.#sealing = key && new ArchiveEncryption(env, key);
     this.folder = folder ?? folderOf(clusterId, this.#sealing);
   }
 
@@ -67,7 +67,7 @@ export class Archive {
       const manifest = file.replace(/\.json\.gz$/, "");
       if (kind === "manifest" && MANIFEST.test(manifest)) names.set(folder, [...(names.get(folder) ?? []), manifest]);
     }
-    const found = await inTurns([...names], async ([folder, all]) => {
+    const found = await mapConcurrently([...names], async ([folder, all]) => {
       const newestFirst = all.sort(compareText).reverse();
       const [id, lastMs] = [decodeURIComponent(folder.replace(/\+.*/, "")), timeOfManifest(newestFirst[0] ?? "")];
       for (const name of newestFirst) {
@@ -145,7 +145,7 @@ export class Archive {
 
   /** Returns all manifests, the oldest first. Throws like `manifest`. */
   async manifests(): Promise<StoredManifest[]> {
-    return inTurns(await this.names(), (name) => this.manifest(name));
+    return mapConcurrently(await this.names(), (name) => this.manifest(name));
   }
 
   /** Compresses, seals and stores a file. The same content makes the same file, so nothing is changed that a backup has already.
@@ -185,7 +185,7 @@ export class Archive {
   }
 
   /** A list `held` has only names of files, which `backup verify` must read without the key. */
-  #sealingOf(kind: BackupFile["kind"]): Sealing | null {
+  #sealingOf(kind: BackupFile["kind"]): ArchiveEncryption | null {
     return kind === "held" ? null : this.#sealing;
   }
 
@@ -306,7 +306,7 @@ export function timeOfManifest(name: string): number {
 
 /** A cluster's id may be any text. Each key has a folder of its own: so a new key begins a new archive, and whoever can write to the place
  *  can't add backups that aren't sealed. */
-function folderOf(clusterId: string, sealing: Sealing | null): string {
+function folderOf(clusterId: string, sealing: ArchiveEncryption | null): string {
   const id = encodeURIComponent(clusterId).replace(/^\.+/, (dots) => "%2E".repeat(dots.length));
   return sealing ? `${id}+${sealing.name}` : id;
 }

@@ -1,7 +1,7 @@
 import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
 import type { Archive } from "./archive.ts";
 import type { BackupFile, Manifest } from "./manifest.ts";
-import { inTurns } from "./map-concurrently.ts";
+import { mapConcurrently } from "./map-concurrently.ts";
 
 // The lists of the object chunks that backups need (docs/reference/backup-format.md, Backup format).
 
@@ -29,7 +29,7 @@ export async function putLines(
     if ((texts.at(-1) as string).length >= LIST_CHARS) texts.push("");
     texts[texts.length - 1] += `${line}\n`;
   }
-  return inTurns(texts.filter(Boolean), (text) => archive.put(kind, utf8(text)));
+  return mapConcurrently(texts.filter(Boolean), (text) => archive.put(kind, utf8(text)));
 }
 
 /** Calls `take` with each line of the lists of one kind. Many backups name the same list, which is read once. */
@@ -40,7 +40,7 @@ export async function eachLine(
   take: (line: string) => void,
 ): Promise<void> {
   const lists = new Map(files.filter((file) => file.kind === kind).map((file) => [file.name, file]));
-  await inTurns([...lists.values()], async (file) => {
+  await mapConcurrently([...lists.values()], async (file) => {
     const lines = fromUtf8(await archive.get(file)).split("\n");
     for (const line of lines.slice(0, -1)) take(line);
   });

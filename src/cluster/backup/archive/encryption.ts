@@ -24,7 +24,7 @@ export function parseBackupKey(text: string): Uint8Array {
 }
 
 /** Seals the files of an archive with the key of `backup.key_file`. Equal contents make equal files. */
-export class Sealing {
+export class ArchiveEncryption {
   /** Tells keys apart. */
   readonly name: string;
   readonly #env: ArchiveEnv;

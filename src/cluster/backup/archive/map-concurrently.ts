@@ -4,7 +4,7 @@
 const READS = 8;
 
 /** Calls `run` for each item, for some of them at the same time. The results have the order of the items. */
-export async function inTurns<T, R>(items: readonly T[], run: (item: T) => Promise<R>): Promise<R[]> {
+export async function mapConcurrently<T, R>(items: readonly T[], run: (item: T) => Promise<R>): Promise<R[]> {
   const results: R[] = [];
   let next = 0;
   const work = async (): Promise<void> => {

@@ -4,7 +4,7 @@ import { type Target, TargetError } from "../../../runtime/env/backup-target.ts"
 
 /** Several places as one, for reading. Files are named by their content, so it doesn't matter from which place one comes, and backups from
  *  two places join like those of two nodes. */
-export function allOf(targets: readonly Target[]): Target {
+export function mergeTargets(targets: readonly Target[]): Target {
   const [only, ...others] = targets;
   if (only && others.length === 0) return only;
   const refuse = (): Promise<never> => Promise.reject(new TargetError("several places can only be read"));

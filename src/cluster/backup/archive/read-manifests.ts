@@ -1,7 +1,7 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { Archive } from "./archive.ts";
 import type { StoredManifest } from "./manifest.ts";
-import { inTurns } from "./map-concurrently.ts";
+import { mapConcurrently } from "./map-concurrently.ts";
 
 // Reads an archive's manifests and collects errors, so that one damaged manifest doesn't hide the others.
 
@@ -30,7 +30,7 @@ export async function readAll(
   archive: Archive,
 ): Promise<{ readonly manifests: readonly StoredManifest[]; readonly damaged: readonly Finding[] }> {
   const damaged: Finding[] = [];
-  const found = await inTurns(await archive.names(), async (name) => {
+  const found = await mapConcurrently(await archive.names(), async (name) => {
     try {
       return [await archive.manifest(name)];
     } catch (error) {

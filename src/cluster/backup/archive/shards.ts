@@ -1,7 +1,7 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { Archive, ShardBackups, ShardName } from "./archive.ts";
 import type { Manifest, StoredManifest } from "./manifest.ts";
-import { inTurns } from "./map-concurrently.ts";
+import { mapConcurrently } from "./map-concurrently.ts";
 import { newestConfigured } from "./newest-config.ts";
 
 // Finds which shards have backups in some targets, so that a missing shard is noticed.
@@ -22,7 +22,7 @@ export interface Coverage {
 
 /** Needs no key, because manifests name the homes. @param manifests those of `archive` itself, sorted by time */
 export async function coverageOf(archive: Archive, manifests: readonly StoredManifest[]): Promise<Coverage> {
-  const shards = await inTurns(await archive.shards(), async (shard) => {
+  const shards = await mapConcurrently(await archive.shards(), async (shard) => {
     const newest = await archive
       .ofShard(shard)
       .manifest(shard.names.at(-1) ?? "")

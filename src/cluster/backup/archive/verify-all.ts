@@ -1,6 +1,6 @@
 import type { Target } from "../../../runtime/env/backup-target.ts";
 import type { Archive } from "./archive.ts";
-import { allOf } from "./merged-targets.ts";
+import { mergeTargets } from "./merged-targets.ts";
 import { readAll } from "./read-manifests.ts";
 import { coverageOf, lackingText } from "./shards.ts";
 import { type DigestsOf, type Verified, verifyArchive } from "./verify.ts";
@@ -39,7 +39,7 @@ export async function verifyCluster(
     return joined(parts);
   };
   const everywhere = await inAll((root) => root);
-  const all = archive.in(allOf([...places.values()]));
+  const all = archive.in(mergeTargets([...places.values()]));
   const { found, lacking } = await coverageOf(all, (await readAll(all)).manifests);
   if (found.length + lacking.length === 0) return everywhere;
   const [parts, shards]: [Verified[], VerifiedShard[]] = [[everywhere], []];

@@ -6,7 +6,7 @@ import { filesOf, heldBy } from "./chunk-files.ts";
 import { decodeControl, decodeLog, decodeRows } from "./contents.ts";
 import { type Shortfall, shortfallOf } from "./coverage.ts";
 import type { BackupFile, StoredManifest } from "./manifest.ts";
-import { inTurns } from "./map-concurrently.ts";
+import { mapConcurrently } from "./map-concurrently.ts";
 import { type Finding, findingOf, readAll } from "./read-manifests.ts";
 
 // Verifies one archive, so that damage is found before a restore needs the files.
@@ -94,7 +94,7 @@ async function lookAtChunks(
     sizeBytes += spare.sizeBytes;
   }
   for (const file of missing) findings.push({ kind: "missing", file, detail: `${file} is missing` });
-  await inTurns(isDeep ? there : [], async (path) => {
+  await mapConcurrently(isDeep ? there : [], async (path) => {
     await archive
       .getChunk(path.slice(path.lastIndexOf("/") + 1))
       .catch((error) => findings.push(findingOf(error, path)));
@@ -145,7 +145,7 @@ async function damagedFiles(
   known: ReadonlySet<string | null>,
 ): Promise<Finding[]> {
   const left = [...files].filter(([path]) => !known.has(path));
-  const found = await inTurns(left, async ([path, file]) => {
+  const found = await mapConcurrently(left, async ([path, file]) => {
     try {
       DECODERS[file.kind](await archive.get(file));
       return [];

@@ -17,15 +17,15 @@ export interface LocalState {
  *  restart, so the store remembers the archive. */
 export class ArchiveWatch {
   readonly #env: Pick<Env, "clock" | "log">;
-  readonly #notebook: LocalState;
+  readonly #localState: LocalState;
   #known: string | undefined;
   #loss: { readonly archive: string; readonly to: string; readonly atMs: number } | null = null;
   #isEmpty = false;
 
-  constructor(env: Pick<Env, "clock" | "log">, notebook: LocalState) {
+  constructor(env: Pick<Env, "clock" | "log">, localState: LocalState) {
     this.#env = env;
-    this.#notebook = notebook;
-    this.#known = notebook.remembered.get(NOTE);
+    this.#localState = localState;
+    this.#known = localState.remembered.get(NOTE);
   }
 
   /** What the operator must know of the place where backups go on schedule; null if all is well. */
@@ -49,6 +49,6 @@ export class ArchiveWatch {
     if (oldestMs === null) return;
     if (this.#loss?.archive === archive && oldestMs < this.#loss.atMs) this.#loss = null;
     // A full disk keeps no note. The next listing tries again.
-    if (archive !== this.#known && (await this.#notebook.remember(NOTE, archive))) this.#known = archive;
+    if (archive !== this.#known && (await this.#localState.remember(NOTE, archive))) this.#known = archive;
   }
 }

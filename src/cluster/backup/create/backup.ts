@@ -5,7 +5,7 @@ import type { ActorId } from "../../../core/kernel/ids.ts";
 import { EVERYWHERE_NAME } from "../../../core/metadata/homes.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { writtenMsOf } from "../../../replica/encryption/envelope.ts";
-import type { StoredData, StoredMoment, StoredRows } from "../../../replica/snapshot/raw-data.ts";
+import type { RawData, RawRows, RawSnapshot } from "../../../replica/snapshot/raw-data.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { Archive } from "../archive/archive.ts";
 import { type Control, encodeControl } from "../archive/contents.ts";
@@ -13,7 +13,7 @@ import type { BackedUpPartition, BackupFile, Manifest, StoredManifest } from "..
 import { isFullDue } from "../archive/retention.ts";
 import { FileWriter } from "./file-writer.ts";
 import { type ObjectParts, ObjectWriter } from "./objects.ts";
-import { Pace } from "./throttle.ts";
+import { BackupThrottle } from "./throttle.ts";
 
 // Takes one full or incremental backup of a running replica.
 
@@ -24,7 +24,7 @@ const READ_ENTRIES = 512;
 const TRIES = 3;
 
 /** How far a backup has come. */
-export interface Progress {
+export interface BackupProgress {
   readonly startedMs: number;
   rows: number;
   entries: number;
@@ -36,7 +36,7 @@ export interface Progress {
 }
 
 /** What a manifest says beside the data. */
-export type Circumstances = Pick<Manifest, "cluster" | "node" | "featureLevel" | "owners" | "bucketKeys">;
+export type BackupMetadata = Pick<Manifest, "cluster" | "node" | "featureLevel" | "owners" | "bucketKeys">;
 
 /** The configuration, and what a manifest says about it. */
 export interface NamedControl extends Control, Pick<Manifest, "configuration" | "homes"> {
@@ -45,17 +45,17 @@ export interface NamedControl extends Control, Pick<Manifest, "configuration" | 
 }
 
 export interface BackupOptions {
-  readonly data: StoredData;
+  readonly data: RawData;
   readonly layout: Layout;
   readonly archive: Archive;
   readonly env: Pick<Env, "clock" | "timers" | "log">;
   /** The newest backup, with which this one goes on; null if there is none. */
   readonly before: StoredManifest | null;
-  readonly circumstances: () => Circumstances;
+  readonly circumstances: () => BackupMetadata;
   readonly control: () => NamedControl;
   /** Absent for a shard, which has no objects. */
   readonly objects?: ObjectParts;
-  readonly progress: Progress;
+  readonly progress: BackupProgress;
   /** True once the node stops. */
   readonly isOver: () => boolean;
 }
@@ -90,14 +90,14 @@ export async function makeBackup(options: BackupOptions): Promise<StoredManifest
 
 class Backup {
   readonly #o: BackupOptions;
-  readonly #pace: Pace;
+  readonly #pace: BackupThrottle;
   readonly #files: FileWriter;
   readonly #objects: ObjectWriter | undefined;
   #chunkBytes = 0;
 
   constructor(options: BackupOptions) {
     this.#o = options;
-    this.#pace = new Pace(options.env);
+    this.#pace = new BackupThrottle(options.env);
     this.#files = new FileWriter(options.archive, options.layout);
     this.#objects = options.objects && new ObjectWriter(options.objects, options.archive, options.before?.chunks);
     Object.assign(options.progress, { rows: 0, entries: 0, partitionsDone: 0, storedBytes: 0 });
@@ -155,13 +155,13 @@ class Backup {
   }
 
   /** Decides where each partition goes on from, and stores the rows of those that begin anew. */
-  async #begin(now: readonly StoredMoment[]): Promise<Part[]> {
+  async #begin(now: readonly RawSnapshot[]): Promise<Part[]> {
     const { before, env } = this.#o;
     const parts = now.map((_, id): Part => {
       const last = before?.partitions[id];
       return { id, rowsAt: null, from: last ? VersionVector.decode(fromBase64(last.to)) : new VersionVector() };
     });
-    const momentOf = ({ id }: Part): StoredMoment => present(now[id], "all partitions are there");
+    const momentOf = ({ id }: Part): RawSnapshot => present(now[id], "all partitions are there");
     const cut = parts.filter((part) => !before || !isInLog(momentOf(part), part.from));
     await this.#addRows(parts, cut);
     for (const part of cut) {
@@ -195,7 +195,7 @@ class Backup {
     }
   }
 
-  async #readCopy(copy: StoredRows): Promise<void> {
+  async #readCopy(copy: RawRows): Promise<void> {
     const vectors = new Map([...copy.vectors].map(([id, vector]) => [id, vector.encode()]));
     const vectorOf = (id: number): Uint8Array => present(vectors.get(id), "a copy has rows of its partitions only");
     const empty = new Set(vectors.keys());
@@ -210,7 +210,7 @@ class Backup {
     for (const id of empty) this.#files.sectionOf(id, vectorOf);
   }
 
-  async #addLog({ id, from }: Part, now: StoredMoment): Promise<void> {
+  async #addLog({ id, from }: Part, now: RawSnapshot): Promise<void> {
     if (!isInLog(now, from)) throw new LogCut();
     for (const missing of now.vector.missingFrom(from)) await this.#addLogOf(id, missing);
   }
@@ -240,13 +240,13 @@ class Backup {
 }
 
 /** Does the log have all that a partition has got since a vector? */
-function isInLog({ vector, floor }: StoredMoment, from: VersionVector): boolean {
+function isInLog({ vector, floor }: RawSnapshot, from: VersionVector): boolean {
   return vector.missingFrom(from).every((missing) => missing.from >= floor.seq(missing.actor));
 }
 
 /** Where the log of this backup begins if it was cut since the last one. It still has changes of some nodes from before the rows: with them,
  *  more moments between the two backups can be restored. */
-function whereLogBegins(from: VersionVector, rowsAt: VersionVector, { floor }: StoredMoment): VersionVector {
+function whereLogBegins(from: VersionVector, rowsAt: VersionVector, { floor }: RawSnapshot): VersionVector {
   const begin = from.copy();
   for (const [actor, seq] of rowsAt.entries())
     if (from.seq(actor) < Math.min(seq, floor.seq(actor))) begin.rise(actor, seq);
@@ -261,7 +261,7 @@ function commonOf(from: VersionVector, rowsAt: VersionVector): VersionVector {
 
 /** This node may lack entries that the backup before this one has: then the archive has more than this node, and nobody knows the digest
  *  of all that. */
-function told({ rowsAt, from }: Part, { vector, digest, records }: StoredMoment): BackedUpPartition {
+function told({ rowsAt, from }: Part, { vector, digest, records }: RawSnapshot): BackedUpPartition {
   const to = from.copy();
   to.join(vector);
   const isSame = vector.reaches(from);

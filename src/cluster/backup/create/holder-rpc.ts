@@ -1,13 +1,13 @@
 import { z } from "zod";
 import type { ControlState } from "../../../core/metadata/state.ts";
-import { isPassing } from "../../../replica/types/transient-errors.ts";
+import { isTransient } from "../../../replica/types/transient-errors.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { count, parseBody } from "../../../runtime/transport/frames.ts";
 import type { PlaneApi } from "../../control-plane/api.ts";
-import { Moved, type SendingOn } from "../../placement/rpc/shard-rpc.ts";
+import { Moved, type ShardRpc } from "../../placement/rpc/shard-rpc.ts";
 import { allShards, holdersOf, type Shard } from "../../placement/shard-map.ts";
 import type { HeldShard } from "../../placement/shards/held-shard.ts";
-import { inTurns } from "../archive/map-concurrently.ts";
+import { mapConcurrently } from "../archive/map-concurrently.ts";
 import type { ShardMade, ShardsRun } from "./runner.ts";
 
 // Fans a request for a backup out to the shards, because only their holders have the data.
@@ -25,7 +25,7 @@ const answerBody = z.union([
 export interface AskingParts {
   readonly env: Pick<Env, "clock">;
   readonly plane: Pick<PlaneApi, "state">;
-  readonly sending: Pick<SendingOn, "ask">;
+  readonly shardRpc: Pick<ShardRpc, "ask">;
   readonly here: { make(held: HeldShard): Promise<HolderAnswer> };
 }
 
@@ -33,7 +33,7 @@ export interface AskingParts {
 export function askHolders(parts: AskingParts, state: ControlState): ShardsRun {
   const shards = allShards(state);
   const run: ShardsRun = { count: shards.length, made: [], failed: [], endedMs: null };
-  void inTurns(shards, async (shard) => {
+  void mapConcurrently(shards, async (shard) => {
     const answer = await backUp(parts, shard);
     if ("made" in answer) run.made.push(answer.made);
     else run.failed.push({ shard: shard.name, reason: answer.reason });
@@ -56,21 +56,21 @@ async function backUp(parts: AskingParts, shard: Shard): Promise<HolderAnswer> {
 }
 
 async function ask(
-  { sending, here }: AskingParts,
+  { shardRpc, here }: AskingParts,
   shard: Shard,
   node?: string,
 ): Promise<{ readonly node: string | null; readonly answer: HolderAnswer }> {
   const question = { kind: BACKUP_QUESTION, head: null, isLast: true, mayRepeat: true, node };
   try {
     // The shard is the same, wherever buckets have moved.
-    const reached = await sending.ask(shard, question).catch((error: unknown) => {
+    const reached = await shardRpc.ask(shard, question).catch((error: unknown) => {
       if (!(error instanceof Moved)) throw error;
-      return sending.ask(shard, question);
+      return shardRpc.ask(shard, question);
     });
     if (reached.here) return { node: reached.here.replica.node, answer: await here.make(reached.here) };
     return { node: reached.node, answer: parseBody(answerBody, reached.first.head) };
   } catch (error) {
-    if (!isPassing(error)) throw error;
+    if (!isTransient(error)) throw error;
     return { node: null, answer: { reason: error.message } };
   }
 }

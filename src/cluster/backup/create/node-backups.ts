@@ -7,7 +7,7 @@ import { askHolders } from "./holder-rpc.ts";
 import type { ObjectParts } from "./objects.ts";
 import { onChangeThat, onOtherText, optionsOf, type ReplicaParts } from "./replica-source.ts";
 import type { BackupRun } from "./runner.ts";
-import { Backups, type BackupsView } from "./scheduler.ts";
+import { BackupScheduler, type BackupsView } from "./scheduler.ts";
 import { ShardBackups } from "./shard-backups.ts";
 
 // The composition root of backups in a node.
@@ -28,14 +28,14 @@ export function openBackups(given: NodeParts, closers: Closer[]): NodeBackups | 
 /** A node's part in backups: of the data that every node holds, and of shards. */
 export class NodeBackups {
   readonly #parts: ReplicaParts & NodeParts;
-  readonly #everywhere: Backups;
+  readonly #everywhere: BackupScheduler;
   readonly #shards: ShardBackups;
   /** The last backup with shards that somebody asked this node for. */
   #asked: { readonly run: BackupRun; readonly shards: NonNullable<BackupRun["shards"]> } | null = null;
 
   constructor(parts: ReplicaParts & NodeParts, closers: Closer[]) {
     this.#parts = parts;
-    this.#everywhere = new Backups({ ...optionsOf(parts), objects: parts });
+    this.#everywhere = new BackupScheduler({ ...optionsOf(parts), objects: parts });
     closers.push(() => this.#everywhere.stop());
     this.#everywhere.start();
     // Moments between two backups that differ in this can't be restored, so the second one comes at once.
@@ -63,7 +63,7 @@ export class NodeBackups {
     const run = this.#everywhere.begin(to);
     if (!plane.state?.homes.size) return run;
     const { shards: running } = this.#asked ?? {};
-    const parts = { env, plane, sending: placement.sending, here: this.#shards };
+    const parts = { env, plane, shardRpc: placement.shardRpc, here: this.#shards };
     const shards = running?.endedMs === null ? running : askHolders(parts, plane.state);
     this.#asked = { run, shards };
     return { ...run, shards };

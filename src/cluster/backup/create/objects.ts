@@ -5,17 +5,17 @@ import type { Chunks } from "../../../replica/chunks/chunks.ts";
 import { ChunkMissing } from "../../../replica/chunks/fetch.ts";
 import { type Body, bodiesIn } from "../../../replica/chunks/manifest.ts";
 import type { BucketKeys } from "../../../replica/encryption/bucket-keys.ts";
-import { isBeside } from "../../../replica/rows/aux-rows.ts";
+import { isAuxRow } from "../../../replica/rows/aux-rows.ts";
 import type { StoredRow } from "../../../storage/store.ts";
 import { type Archive, CHUNK_FOLDER_DIGITS } from "../archive/archive.ts";
 import { CHUNK_YOUNG_MS, eachLine, putLines } from "../archive/chunk-files.ts";
 import type { BackedUpChunks } from "../archive/manifest.ts";
-import { inTurns } from "../archive/map-concurrently.ts";
+import { mapConcurrently } from "../archive/map-concurrently.ts";
 
 // Backs up the chunks of objects, which lie outside the rows and the log.
 
 export interface ObjectParts {
-  readonly chunks: Pick<Chunks, "figures" | "shelf" | "supply">;
+  readonly chunks: Pick<Chunks, "figures" | "chunkStore" | "fetcher">;
   readonly bucketKeys: Pick<BucketKeys, "openEntry" | "openRow">;
 }
 
@@ -50,7 +50,7 @@ export class ObjectWriter {
 
   addRows(rows: readonly StoredRow[]): void {
     if (!this.#hasObjects) return;
-    for (const row of rows) if (!isBeside(row)) this.#add(bodiesIn(decodeRow(this.#parts.bucketKeys.openRow(row))));
+    for (const row of rows) if (!isAuxRow(row)) this.#add(bodiesIn(decodeRow(this.#parts.bucketKeys.openRow(row))));
   }
 
   addEntry(body: Uint8Array): void {
@@ -67,15 +67,15 @@ export class ObjectWriter {
     const [archive, before] = [this.#archive, this.#before?.files ?? []];
     const all = new Set(this.#bodies);
     await eachLine(archive, "wanted", before, (line) => all.add(line)).catch(unlessDamaged);
-    const named = await inTurns([...all], async (line) => ({ line, hashes: await this.#hashesOf(line) }));
+    const named = await mapConcurrently([...all], async (line) => ({ line, hashes: await this.#hashesOf(line) }));
     const byName = new Map(named.flatMap(({ hashes }) => hashes ?? []).map((hash) => [archive.chunkName(hash), hash]));
     const lost = new Set<string>();
     let sizeBytes = 0;
     const { lacking, old } = await this.#lacking(byName, run);
-    await inTurns(lacking, async (name) => {
-      const { shelf, supply } = this.#parts.chunks;
+    await mapConcurrently(lacking, async (name) => {
+      const { chunkStore, fetcher } = this.#parts.chunks;
       const hash = byName.get(name) as string;
-      const bytes = await shelf.pinning((pins) => supply.read(pins, hash)).catch(unlessMissing);
+      const bytes = await chunkStore.pinning((pins) => fetcher.read(pins, hash)).catch(unlessMissing);
       if (!bytes) return void [lost.add(hash), byName.delete(name)];
       // Another node may have found this chunk old and unlisted, and remove it after it is stored again.
       if (old.has(name)) await archive.putSpare(name, bytes, run.nowMs);
@@ -96,9 +96,9 @@ export class ObjectWriter {
 
   /** Null if the body's list of chunks can't be had. */
   #hashesOf(line: string): Promise<string[] | null> {
-    const { shelf, supply } = this.#parts.chunks;
+    const { chunkStore, fetcher } = this.#parts.chunks;
     const body = { size: 0, pieces: line.replace(LISTED, ""), isListed: line.endsWith(LISTED) };
-    return shelf.pinning((pins) => supply.namesOf(pins, body)).catch(unlessMissing);
+    return chunkStore.pinning((pins) => fetcher.namesOf(pins, body)).catch(unlessMissing);
   }
 
   /** The names that must be stored, and those of old chunks. An old chunk counts only if the backup before lists it: another node may
@@ -110,7 +110,7 @@ export class ObjectWriter {
     const [lacking, old] = [new Set(names.keys()), new Set<string>()];
     if (names.size === 0) return { lacking: [], old };
     const folders = isFull ? [""] : [...groupBy([...lacking], (name) => name.slice(0, CHUNK_FOLDER_DIGITS)).keys()];
-    await inTurns(folders, async (folder) => {
+    await mapConcurrently(folders, async (folder) => {
       for await (const { name: path, changedMs } of this.#archive.chunks(folder)) {
         const name = path.slice(path.lastIndexOf("/") + 1);
         if (changedMs > nowMs - CHUNK_YOUNG_MS) lacking.delete(name);

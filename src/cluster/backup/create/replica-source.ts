@@ -7,13 +7,13 @@ import type { Replica } from "../../../replica/replica.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Store } from "../../../storage/store.ts";
 import type { PlaneApi } from "../../control-plane/api.ts";
-import type { Circumstances, NamedControl } from "./backup.ts";
+import type { BackupMetadata, NamedControl } from "./backup.ts";
 import { configurationOf } from "./configuration.ts";
-import type { BackupsOptions } from "./scheduler.ts";
+import type { BackupSchedulerOptions } from "./scheduler.ts";
 
 // Adapts a replica and the control plane to what the backup scheduler needs.
 
-export interface ReplicaParts extends Pick<BackupsOptions, "env"> {
+export interface ReplicaParts extends Pick<BackupSchedulerOptions, "env"> {
   /** With this replica's portion of the room for logs. */
   readonly config: Config;
   readonly replica: Replica;
@@ -24,13 +24,13 @@ export interface ReplicaParts extends Pick<BackupsOptions, "env"> {
 }
 
 /** What backups need to know of one replica. */
-export function optionsOf(parts: ReplicaParts): BackupsOptions {
+export function optionsOf(parts: ReplicaParts): BackupSchedulerOptions {
   const { config, env, replica, store } = parts;
   return {
     config,
     env,
     layout: replica.layout,
-    notebook: replica,
+    localState: replica,
     data: replica.stored({ store, readable: readableOf }),
     logBytes: async () => (await store.logSize()).bytes,
     logMaxBytes: () => replica.logMaxBytes,
@@ -65,7 +65,7 @@ export function onOtherText(
   return onChangeThat(plane, (before, now) => textOf(before) !== textOf(now), listener);
 }
 
-function circumstancesOf({ config, replica, plane }: ReplicaParts): Circumstances {
+function circumstancesOf({ config, replica, plane }: ReplicaParts): BackupMetadata {
   const peers = new Map(replica.status().peers.map((peer) => [peer.node, peer]));
   const { id, name } = config.cluster;
   return {

@@ -1,6 +1,6 @@
 import type { Layout } from "../../../../crdt/index.ts";
 import { InputError, InternalError } from "../../../core/kernel/assert.ts";
-import type { StoredData } from "../../../replica/snapshot/raw-data.ts";
+import type { RawData } from "../../../replica/snapshot/raw-data.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Archives } from "../../../runtime/env/backup-target.ts";
 import type { Env } from "../../../runtime/env/env.ts";
@@ -8,7 +8,7 @@ import { Archive, type ShardName, timeOfManifest } from "../archive/archive.ts";
 import { parseBackupKey } from "../archive/encryption.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
 import { ArchiveWatch, type LocalState } from "./archive-watch.ts";
-import { type Circumstances, makeBackup, type NamedControl, type Progress } from "./backup.ts";
+import { type BackupMetadata, type BackupProgress, makeBackup, type NamedControl } from "./backup.ts";
 import type { ObjectParts } from "./objects.ts";
 import { lastOf } from "./schedule.ts";
 
@@ -20,9 +20,9 @@ const KEY_FILE_BYTES_MAX = 1_024;
 export interface BackupRun {
   readonly id: string;
   readonly to: string;
-  readonly progress: Progress;
+  readonly progress: BackupProgress;
   /** Null while it runs. */
-  ended: Ended | null;
+  ended: BackupOutcome | null;
   /** Absent unless somebody asked for this backup in a cluster with homes. */
   readonly shards?: ShardsRun;
 }
@@ -45,7 +45,7 @@ export interface ShardMade {
   readonly without: readonly string[];
 }
 
-export type Ended =
+export type BackupOutcome =
   | { readonly atMs: number; readonly made: StoredManifest }
   | { readonly atMs: number; readonly made: null; readonly reason: string };
 
@@ -60,15 +60,15 @@ export interface RunOptions {
   /** Absent for the data that every node holds. */
   readonly shard?: ShardName;
   readonly layout: Layout;
-  readonly data: StoredData;
-  readonly circumstances: () => Circumstances;
+  readonly data: RawData;
+  readonly circumstances: () => BackupMetadata;
   readonly control: () => NamedControl;
   readonly objects?: ObjectParts;
-  readonly notebook: LocalState;
+  readonly localState: LocalState;
 }
 
 /** Makes backups of one replica of this node, one at a time. */
-export class BackupRuns {
+export class BackupRunner {
   readonly #o: RunOptions;
   readonly watch: ArchiveWatch;
   #isStopped = false;
@@ -77,11 +77,11 @@ export class BackupRuns {
   /** Resolves when no backup runs. */
   idle: Promise<void> = Promise.resolve();
   /** Called when a backup has ended, unless this node stops. */
-  onEnd: (run: BackupRun, ended: Ended, archive: Archive | null) => Promise<void> = async () => {};
+  onEnd: (run: BackupRun, ended: BackupOutcome, archive: Archive | null) => Promise<void> = async () => {};
 
   constructor(options: RunOptions) {
     this.#o = options;
-    this.watch = new ArchiveWatch(options.env, options.notebook);
+    this.watch = new ArchiveWatch(options.env, options.localState);
   }
 
   get isRunning(): boolean {
@@ -112,7 +112,7 @@ export class BackupRuns {
   async #make(run: BackupRun, newest: NewestBackup | null | undefined): Promise<void> {
     const { env } = this.#o;
     let archive: Archive | null = null;
-    let ended: Ended;
+    let ended: BackupOutcome;
     try {
       archive = await this.open(run.to);
       const made = await makeBackup({

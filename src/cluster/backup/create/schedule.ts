@@ -1,7 +1,7 @@
 // The backup schedule, staggered among the nodes. Nodes agree on it without a leader and without a lock: all of them look at the newest
 // backup, and each has a time of its own at which it acts. Two backups at once do no harm.
 
-export interface Turn {
+export interface ScheduleSlot {
   readonly node: string;
   /** The nodes that make backups, this one included. */
   readonly nodes: readonly string[];
@@ -18,9 +18,9 @@ export interface Turn {
   readonly hurriedMs?: number | null;
 }
 
-export type Queued = Pick<Turn, "node" | "nodes" | "skipped" | "isLast">;
+export type SchedulePosition = Pick<ScheduleSlot, "node" | "nodes" | "skipped" | "isLast">;
 
-function nodesBefore({ node, nodes, skipped = 0, isLast }: Queued): number {
+function nodesBefore({ node, nodes, skipped = 0, isLast }: SchedulePosition): number {
   if (isLast) return nodes.length;
   const smaller = nodes.filter((other) => other < node).length;
   return skipped === 0 || nodes.length === 0 ? smaller : (smaller + (nodes.length - 1) * skipped) % nodes.length;
@@ -33,7 +33,7 @@ const HURRIED_LATER_MS = 10_000;
 
 /** Returns the time at which this node makes the next backup, unless another one has made it by then. The node with the smallest id acts
  *  as soon as a backup is due, the next one when it is late by a tenth of the interval, and so on. */
-export function turnOf({ everyMs, lastMs, sinceMs, hurriedMs = null, ...queued }: Turn): number {
+export function turnOf({ everyMs, lastMs, sinceMs, hurriedMs = null, ...queued }: ScheduleSlot): number {
   const dueMs = lastMs === null ? sinceMs : lastMs + everyMs;
   const [before, laterMs] = [nodesBefore(queued), everyMs * LATER_PART];
   const usualMs = dueMs + before * laterMs;
@@ -56,7 +56,7 @@ const LATER_NODES_MAX = 5;
 
 /** Returns by how many bytes this node's log may grow after a backup until this node makes the next one. The rest of the log is room for
  *  the writes that come until the backup has read it. Nodes take turns as in `turnOf`. */
-export function growthOfTurn(queued: Queued, logMaxBytes: number): number {
+export function growthOfTurn(queued: SchedulePosition, logMaxBytes: number): number {
   const before = Math.min(LATER_NODES_MAX, nodesBefore(queued));
   return (logMaxBytes / BACKUPS_OF_LOG) * (1 + before * LATER_PART);
 }

@@ -6,8 +6,15 @@ import { type Archive, timeOfManifest } from "../archive/archive.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
 import { removeOld } from "../archive/retention.ts";
 import { LogGrowth } from "./log-growth.ts";
-import { type BackupRun, BackupRuns, type Ended, type NewestBackup, type RunOptions, reasonOf } from "./runner.ts";
-import { growthOfTurn, intervalOf, lateAfterMs, type Queued, turnOf } from "./schedule.ts";
+import {
+  type BackupOutcome,
+  type BackupRun,
+  BackupRunner,
+  type NewestBackup,
+  type RunOptions,
+  reasonOf,
+} from "./runner.ts";
+import { growthOfTurn, intervalOf, lateAfterMs, type SchedulePosition, turnOf } from "./schedule.ts";
 
 // The backup scheduler: the driver of the pure rules in schedule.ts.
 
@@ -67,7 +74,7 @@ export interface AsShard {
   readonly onNewest: (atMs: number | null) => void;
 }
 
-export interface BackupsOptions extends RunOptions {
+export interface BackupSchedulerOptions extends RunOptions {
   readonly config: Config;
   /** True if this node may make backups on schedule. */
   readonly isFit: () => boolean;
@@ -81,10 +88,10 @@ export interface BackupsOptions extends RunOptions {
 }
 
 /** Makes backups of one replica on a schedule, and on request. */
-export class Backups {
-  readonly #o: BackupsOptions;
+export class BackupScheduler {
+  readonly #o: BackupSchedulerOptions;
   readonly #env: RunOptions["env"];
-  readonly #runs: BackupRuns;
+  readonly #runs: BackupRunner;
   readonly #growth = new LogGrowth();
   /** Null during a turn. */
   #timer: Timer | null = null;
@@ -97,10 +104,10 @@ export class Backups {
   #trouble: string | null = null;
   #failures = 0;
 
-  constructor(options: BackupsOptions) {
+  constructor(options: BackupSchedulerOptions) {
     this.#o = options;
     this.#env = options.env;
-    this.#runs = new BackupRuns(options);
+    this.#runs = new BackupRunner(options);
     this.#runs.onEnd = (run, ended, archive) => this.#ended(run, ended, archive);
   }
 
@@ -212,7 +219,7 @@ export class Backups {
     return this.#growth.bytesSince(this.#newest.atMs) >= mostBytes;
   }
 
-  get #queue(): Queued {
+  get #queue(): SchedulePosition {
     const { config, nodes, shard, asShard } = this.#o;
     const isLast = this.#newest !== null && asShard?.isLast(this.#newest.atMs) === true;
     return { node: config.node.id, nodes: nodes(), skipped: shard?.number ?? 0, isLast };
@@ -280,7 +287,7 @@ export class Backups {
     return null;
   }
 
-  async #ended({ to, progress }: BackupRun, ended: Ended, archive: Archive | null): Promise<void> {
+  async #ended({ to, progress }: BackupRun, ended: BackupOutcome, archive: Archive | null): Promise<void> {
     if (ended.made === null) return this.#failed(to, ended.reason);
     const { name, atMs, files } = ended.made;
     this.#trouble = null;

@@ -1,14 +1,14 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import type { Closer } from "../../../storage/close-all.ts";
-import { Slots } from "../../../storage/mutex.ts";
+import { Semaphore } from "../../../storage/mutex.ts";
 import type { Placement } from "../../placement/placement.ts";
 import { allShards, holdersOf, type Shard } from "../../placement/shard-map.ts";
 import type { HeldShard } from "../../placement/shards/held-shard.ts";
 import { BACKUP_QUESTION, type HolderAnswer } from "./holder-rpc.ts";
 import { onOtherText, optionsOf, type ReplicaParts } from "./replica-source.ts";
 import { intervalOf, lateAfterMs } from "./schedule.ts";
-import { Backups, type BackupsView } from "./scheduler.ts";
+import { BackupScheduler, type BackupsView } from "./scheduler.ts";
 
 // Backups of homes: one scheduler for each shard that this node holds.
 
@@ -21,17 +21,17 @@ type Parts = Pick<ReplicaParts, "config" | "env" | "plane"> & { readonly placeme
  *  are. */
 export class ShardBackups {
   readonly #parts: Parts;
-  readonly #open = new Map<HeldShard, Backups>();
-  readonly #slots = new Slots(SHARDS_AT_ONCE);
+  readonly #open = new Map<HeldShard, BackupScheduler>();
+  readonly #slots = new Semaphore(SHARDS_AT_ONCE);
   /** When this node first heard of each home, by the number of the home's first shard. */
   #heardMs = new Map<number, number>();
   #failuresOfClosed = 0;
 
   constructor(parts: Parts, closers: Closer[]) {
     this.#parts = parts;
-    const { shards, sending } = parts.placement;
+    const { shards, shardRpc } = parts.placement;
     shards.onOpen((held) => this.#begin(held));
-    sending.serve(BACKUP_QUESTION, async (held, channel) => {
+    shardRpc.serve(BACKUP_QUESTION, async (held, channel) => {
       channel.send({ head: await this.make(held), isLast: true });
     });
     closers.push(parts.plane.onChange(() => this.#noteHomes()));
@@ -43,7 +43,7 @@ export class ShardBackups {
     const { shard, config, replica, store, bucketKeys } = held;
     const env = { ...this.#parts.env, log: this.#parts.env.log.child({ shard: shard.name }) };
     let copiedMs = held.isWhole ? 0 : null;
-    const backups = new Backups({
+    const backups = new BackupScheduler({
       ...optionsOf({ config, env, plane, replica, store, bucketKeys }),
       shard,
       isFit: () => {

@@ -11,7 +11,7 @@ const REST_MS_MAX = 250;
 const IDLE_MS = 1;
 
 /** Slows a backup down while the node serves clients. The longer one turn of the event loop takes, the more is going on. */
-export class Pace {
+export class BackupThrottle {
   readonly #env: Pick<Env, "clock" | "timers">;
   #bytes = 0;
 

@@ -6,9 +6,9 @@ import { allShards, EVERYWHERE, type Shard } from "../../placement/shard-map.ts"
 import type { Archive } from "../archive/archive.ts";
 import { decodeLog, encodeLog, type LoggedEntry } from "../archive/contents.ts";
 import { lackingText } from "../archive/shards.ts";
-import { Survey } from "./bucket-locations.ts";
+import { BucketLocations } from "./bucket-locations.ts";
 import { type Receiver, replay } from "./log-replay.ts";
-import { type Ask, type ObjectRecord, offerChunks } from "./objects.ts";
+import { type ObjectRecord, offerChunks, type SendRequest } from "./objects.ts";
 
 // Backfills a running cluster from the backed-up log, to recover writes that only a lost node had.
 
@@ -24,8 +24,8 @@ export interface Offered {
 }
 
 /** Gives a living cluster all changes that it lacks and that the log in the backups has. A shard that takes none holds up no other. */
-export async function offer(archive: Archive, ask: Ask): Promise<Offered> {
-  const survey = await Survey.of(archive, Number.POSITIVE_INFINITY);
+export async function offer(archive: Archive, ask: SendRequest): Promise<Offered> {
+  const survey = await BucketLocations.of(archive, Number.POSITIVE_INFINITY);
   const offerTo = (shard: Shard): Promise<Offered> =>
     offerOne(survey.archiveOf(shard), receiverOf(shard, survey.newest.cluster.saltProof, ask));
   let { taken, waiting } = await offerTo(EVERYWHERE);
@@ -46,7 +46,7 @@ export async function offer(archive: Archive, ask: Ask): Promise<Offered> {
   return { taken, waiting, leftOut, ...objects };
 }
 
-function receiverOf({ number }: Shard, proof: string, ask: Ask): Receiver {
+function receiverOf({ number }: Shard, proof: string, ask: SendRequest): Receiver {
   const isShard = number !== EVERYWHERE.number;
   const receive = async (entries: readonly LoggedEntry[]): Promise<OfferAnswer> => {
     const path = `/cluster/offer?proof=${proof}${isShard ? `&shard=${number}` : ""}`;

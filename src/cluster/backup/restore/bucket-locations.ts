@@ -9,12 +9,12 @@ import { chainFor } from "../archive/chain.ts";
 import { decodeControl } from "../archive/contents.ts";
 import { type Shortfall, shortfallOf } from "../archive/coverage.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
-import { inTurns } from "../archive/map-concurrently.ts";
+import { mapConcurrently } from "../archive/map-concurrently.ts";
 import { newestConfigured } from "../archive/newest-config.ts";
 import { isNewer, lackingText } from "../archive/shards.ts";
-import { type DatedPlan, planRestore, type Source, stateIn } from "./plan.ts";
+import { type DatedPlan, planRestore, type RestoreSource, stateIn } from "./plan.ts";
 import { chainBefore, firstReturn } from "./returned-buckets.ts";
-import { type Around, type UnsureSettings, unsureSettings } from "./uncertain-config.ts";
+import { type ConfigInterval, type UncertainSettings, unsureSettings } from "./uncertain-config.ts";
 
 // Reconstructs the placement of buckets at a point in time, so that a restore reads each from the right shards.
 
@@ -27,7 +27,7 @@ export interface ShardPlan extends DatedPlan {
   /** Nodes whose writes from before that time the backups may lack. */
   readonly unheard: Shortfall["without"];
   /** Only in the plans for one bucket. */
-  readonly unsureSettings?: UnsureSettings | null;
+  readonly unsureSettings?: UncertainSettings | null;
 }
 
 /** A replica whose backups may lack writes from before the time of a restore. */
@@ -49,7 +49,7 @@ interface Known {
 
 /** Where buckets lived at one time, by the backups of all replicas. Each replica is backed up at times of its own, so the backups of any
  *  of them may be the only ones that know of a new home, or of a move. */
-export class Survey {
+export class BucketLocations {
   readonly atMs: number;
   /** The newest configuration up to that time. */
   readonly state: ControlState;
@@ -63,9 +63,9 @@ export class Survey {
   readonly #found: readonly ShardBackups[];
 
   /** Throws InputError `before-first-backup`, and for a manifest that is damaged. @param atMs Infinity: the newest data */
-  static async of(archive: Archive, atMs: number): Promise<Survey> {
+  static async of(archive: Archive, atMs: number): Promise<BucketLocations> {
     const [manifests, found] = [await archive.manifests(), await archive.shards()];
-    const ofShards = await inTurns(found, (shard) => around(archive.ofShard(shard), shard.names, atMs));
+    const ofShards = await mapConcurrently(found, (shard) => around(archive.ofShard(shard), shard.names, atMs));
     const own = (manifest: StoredManifest | undefined): Seen[] => (manifest ? [{ archive, manifest }] : []);
     const ownNewest = own(manifests[newestConfigured(manifests)]);
     const ownBefore = Number.isFinite(atMs) ? own(manifests.findLast((one) => one.atMs <= atMs)) : ownNewest;
@@ -77,7 +77,7 @@ export class Survey {
       .filter(({ manifest }) => manifest.atMs >= atMs && !isNewer(then.manifest, manifest))
       .sort((a, b) => a.manifest.atMs - b.manifest.atMs);
     const isBetween = next && next.manifest.atMs > atMs && (next.manifest.homes ?? then.manifest.homes) !== undefined;
-    return new Survey(
+    return new BucketLocations(
       { archive, atMs, manifests, found },
       await known(then),
       isBetween ? await known(next) : null,
@@ -107,7 +107,7 @@ export class Survey {
     return shards.filter(({ number }) => !there.has(number));
   }
 
-  archiveOf(shard: Shard): Source & Pick<Archive, "manifests"> {
+  archiveOf(shard: Shard): RestoreSource & Pick<Archive, "manifests"> {
     if (shard.number !== EVERYWHERE.number) return this.#archive.ofShard(shard);
     const archive = this.#archive;
     return {
@@ -129,7 +129,7 @@ export class Survey {
   }
 
   /** The configurations before and after that time; null if a backup was made at that very time, or none later. */
-  async configurationsAround(): Promise<Around | null> {
+  async configurationsAround(): Promise<ConfigInterval | null> {
     const manifest = this.#manifests.find(({ atMs }) => atMs >= this.atMs);
     if (!manifest || manifest.atMs === this.atMs) return null;
     const { state: after, atMs: toMs } = await known({ archive: this.#archive, manifest });
@@ -138,7 +138,7 @@ export class Survey {
 
   /** Those replicas of the bucket whose backups may lack writes from before that time. */
   async shortfalls(bucket: string): Promise<ReplicaShortfall[]> {
-    const found = await inTurns(shardsOfBucket(this.state, bucket), async (shard) => {
+    const found = await mapConcurrently(shardsOfBucket(this.state, bucket), async (shard) => {
       const shortfall = shortfallOf(await this.archiveOf(shard).manifests(), this.atMs);
       return shortfall ? [{ ...shortfall, replica: shard.name, isShard: shard.number !== EVERYWHERE.number }] : [];
     });

@@ -5,7 +5,7 @@ import { type NodeId, nodeOfActor, type Region, startOfActor } from "../../../co
 import { BUCKET_KEY } from "../../../replica/chunks/manifest.ts";
 import { BucketKeys } from "../../../replica/encryption/bucket-keys.ts";
 import { Replica } from "../../../replica/replica.ts";
-import { isBeside, recordBeside } from "../../../replica/rows/aux-rows.ts";
+import { isAuxRow, recordOfAuxRow } from "../../../replica/rows/aux-rows.ts";
 import { ReplicaSet } from "../../../replica/types/replica-set.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
@@ -14,14 +14,14 @@ import { type Commit, commitOf, type RowKey } from "../../../storage/store.ts";
 import { decodeLog, decodeRows, type LoggedEntry } from "../archive/contents.ts";
 import { replay } from "./log-replay.ts";
 import type { Plan } from "./plan.ts";
-import { Moment } from "./point-in-time.ts";
+import { PointInTime } from "./point-in-time.ts";
 
 // Point-in-time recovery of one replica: it loads a snapshot of the rows, then replays the log.
 
 /** Rows that one transaction writes. */
 const ROWS_AT_ONCE = 2_000;
 
-export interface Place {
+export interface RestoreTarget {
   /** The node to which the data will belong. Its data directory must be empty, and its cluster must have the salt of the plan. */
   readonly config: Config;
   readonly env: Env;
@@ -29,7 +29,7 @@ export interface Place {
   readonly use?: "shard";
 }
 
-export interface Wishes<T> {
+export interface RestoreDataOptions<T> {
   /** Only records of this bucket are needed, and only if their keys begin with the prefix. The record that makes the bucket one
    *  of objects is always needed. */
   readonly only?: { readonly bucket: string; readonly prefix: string };
@@ -55,7 +55,11 @@ export interface MadeData<T> {
 
 /** Makes a node's data from backups: first the rows, then all later log entries up to the time of the plan. The entries take the same way
  *  as those of other nodes. */
-export async function makeData<T = null>(plan: Plan, place: Place, wishes: Wishes<T> = {}): Promise<MadeData<T>> {
+export async function makeData<T = null>(
+  plan: Plan,
+  place: RestoreTarget,
+  wishes: RestoreDataOptions<T> = {},
+): Promise<MadeData<T>> {
   await fillRows(plan, place, wishes);
   const { config, env } = place;
   const { id, region, dataDir } = config.node;
@@ -117,7 +121,7 @@ async function* entriesOf(
 }
 
 function wantedBy({ chain: { upTo }, atMs }: Plan): (entry: LoggedEntry) => boolean {
-  const moment = new Moment(atMs);
+  const moment = new PointInTime(atMs);
   if (upTo === null) return (entry) => moment.has(entry);
   const vectors = upTo.map((text) => VersionVector.decode(fromBase64(text)));
   return ({ partition, body }) => {
@@ -129,14 +133,14 @@ function wantedBy({ chain: { upTo }, atMs }: Plan): (entry: LoggedEntry) => bool
 /** Writes the rows as they are in the backup: those of encrypted buckets stay sealed. */
 async function fillRows<T>(
   plan: Plan,
-  { config, env, use }: Place,
-  { only, withoutSecrets, onRow }: Wishes<T>,
+  { config, env, use }: RestoreTarget,
+  { only, withoutSecrets, onRow }: RestoreDataOptions<T>,
 ): Promise<void> {
   const { chain } = plan;
   const isWanted = (row: RowKey): boolean => {
     onRow?.(row);
     if (only === undefined) return true;
-    const record = isBeside(row) ? recordBeside(row).record : row;
+    const record = isAuxRow(row) ? recordOfAuxRow(row).record : row;
     return record.bucket === only.bucket && (record.key.startsWith(only.prefix) || record.key === BUCKET_KEY);
   };
   const store = await env.disk.openStore(config.node.dataDir, use);

@@ -6,7 +6,7 @@ import { folderOf, markOf, SHARD_NOTE, WHOLE_NOTE } from "../../placement/shards
 import type { ShardPlan } from "./bucket-locations.ts";
 import { restoredState } from "./configuration.ts";
 import { type BoundedCounter, countersWithBounds, reopen } from "./counters.ts";
-import { type MadeData, makeData, type Place, type Wishes } from "./data.ts";
+import { type MadeData, makeData, type RestoreDataOptions, type RestoreTarget } from "./data.ts";
 import { type ClusterPlan, withHomesOf } from "./homes.ts";
 import { foundedState, foundWith } from "./init-cluster.ts";
 import { type ObjectRecord, objectsIn } from "./objects.ts";
@@ -14,7 +14,7 @@ import type { Plan } from "./plan.ts";
 
 // Restores a whole cluster into a new data directory, with the folders of its shards.
 
-export interface DirectoryOptions extends Pick<Wishes<unknown>, "only" | "onRow" | "onEntry"> {
+export interface DirectoryOptions extends Pick<RestoreDataOptions<unknown>, "only" | "onRow" | "onEntry"> {
   /** Takes over the tokens of clients. */
   readonly withTokens?: boolean;
   /** Begins counters with bounds anew at the values that they show. */
@@ -40,7 +40,7 @@ export interface RestoredDirectory extends Omit<MadeData<unknown>, "result"> {
  *  @param plan if it is that of one replica, the new cluster has no homes, and every node holds that replica's data */
 export async function makeDirectory(
   plan: Plan | ClusterPlan,
-  place: Place,
+  place: RestoreTarget,
   { withTokens = false, reopens = false, ...wishes }: DirectoryOptions = {},
 ): Promise<RestoredDirectory> {
   let vectors: readonly VersionVector[] = [];
@@ -70,7 +70,11 @@ export async function makeDirectory(
 }
 
 /** Makes the folder of one shard in a data directory. */
-export async function makeShard(plan: ShardPlan, { config, env }: Place, reopens: boolean): Promise<RestoredShard> {
+export async function makeShard(
+  plan: ShardPlan,
+  { config, env }: RestoreTarget,
+  reopens: boolean,
+): Promise<RestoredShard> {
   const { shard } = plan;
   const inFolder = { ...config, node: { ...config.node, dataDir: folderOf(config, shard.name) } };
   const finish = async (replica: Replica): Promise<BoundedCounter[]> => {
@@ -90,7 +94,7 @@ async function removeCopies(replica: Replica, { copies }: ShardPlan): Promise<vo
   for (const { bucket } of await replica.buckets()) {
     if (!copies.has(bucket)) continue;
     let after: string | null = null;
-    do ({ next: after } = await replica.carrying.clear(bucket, after, { attempt: 0, upTo: null }));
+    do ({ next: after } = await replica.bucketTransfer.clear(bucket, after, { attempt: 0, upTo: null }));
     while (after !== null);
   }
 }

@@ -4,7 +4,7 @@ import { type Holders, homeOf, isInside, SHARDS_OF_NODE_MAX } from "../../../cor
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { allShards, EVERYWHERE, type Shard, shardsOf } from "../../placement/shard-map.ts";
 import { shardsText } from "../archive/shards.ts";
-import type { ShardPlan, Survey } from "./bucket-locations.ts";
+import type { BucketLocations, ShardPlan } from "./bucket-locations.ts";
 import { changedEntries, type Interval } from "./uncertain-config.ts";
 
 // Pure, but for the plans: which shards a restore brings to a node, and the homes of the new cluster.
@@ -30,7 +30,7 @@ export interface ClusterPlan extends ShardPlan {
 }
 
 /** Throws InputError unless the new cluster gets all data, but for the shards that the choice names. */
-export async function planCluster(survey: Survey, choice: Choice): Promise<ClusterPlan> {
+export async function planCluster(survey: BucketLocations, choice: Choice): Promise<ClusterPlan> {
   const { state } = survey;
   const without = shardsNamed(state, choice.without ?? "");
   const isIn = (some: readonly Shard[], { number }: Shard): boolean => some.some((one) => one.number === number);
@@ -54,7 +54,7 @@ export async function planCluster(survey: Survey, choice: Choice): Promise<Clust
 }
 
 /** The plans of the shards that `planCluster` has left for later. */
-export function planShards(survey: Survey, names: string, region: string): Promise<ShardPlan[]> {
+export function planShards(survey: BucketLocations, names: string, region: string): Promise<ShardPlan[]> {
   const shards = shardsNamed(survey.state, names);
   if (shards.length === 0) throw new InputError("bad-shards", "name a home or shards, such as eu, eu.3 or eu.0-7");
   mustFit(survey.state, shards, region, (some) => `bring ${some} to another node`);

@@ -7,20 +7,20 @@ import { encodeControl, encodeState } from "../../../core/metadata/codec.ts";
 import { MAX } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { ControlMachine } from "../../../core/metadata/state-machine.ts";
-import { encodeTold } from "../../../core/metadata/state-transfer.ts";
+import { encodeStateTransfer } from "../../../core/metadata/state-transfer.ts";
 import { goesOnAlone } from "../../../core/raft/core.ts";
-import { sumOfRuns } from "../../../replica/types/actor-digest.ts";
+import { actorDigestOf } from "../../../replica/types/actor-digest.ts";
 import { commitOf } from "../../../storage/store.ts";
 import { foundingOf } from "../../control-plane/init-cluster.ts";
 import { keptEntry } from "../../control-plane/state-cache.ts";
-import type { Place } from "./data.ts";
+import type { RestoreTarget } from "./data.ts";
 
 // Bootstraps the Raft log of a restored cluster, so that its first node starts with the restored metadata.
 
 const INSTANCE_BYTES = 16;
 
 /** The state with which a node would found a cluster at its first start. */
-export function foundedState({ config, env }: Place, partitionBits: number): ControlState {
+export function foundedState({ config, env }: RestoreTarget, partitionBits: number): ControlState {
   const { cluster, node } = config;
   const instance = toHex(env.secretBytes(INSTANCE_BYTES));
   const atMs = Math.max(0, Math.floor(env.clock.wallMs()));
@@ -33,14 +33,14 @@ export function foundedState({ config, env }: Place, partitionBits: number): Con
 /** Writes the Raft log of a cluster with one node, which has agreed on this state, into that node's data directory.
  *  @param vectors one for each partition of the restored data */
 export async function foundWith(
-  { config, env }: Place,
+  { config, env }: RestoreTarget,
   restored: ControlState,
   vectors: readonly VersionVector[],
 ): Promise<void> {
   const { cluster, node } = config;
   const state = withEndedRuns(restored, vectors);
   const { founding: instance, version: index } = state;
-  const snapshot = encodeTold(encodeControl({ ...UNFOUNDED, state }), []);
+  const snapshot = encodeStateTransfer(encodeControl({ ...UNFOUNDED, state }), []);
   const raft = await env.disk.openRaftStore(node.dataDir);
   try {
     const last = { index: index - 1, term: 0 };
@@ -51,7 +51,7 @@ export async function foundWith(
   const store = await env.disk.openStore(node.dataDir);
   try {
     await store.load();
-    await store.commit(commitOf({ settings: [keptEntry(encodeTold(encodeState(state), []))] }));
+    await store.commit(commitOf({ settings: [keptEntry(encodeStateTransfer(encodeState(state), []))] }));
   } finally {
     await store.close();
   }
@@ -69,7 +69,7 @@ function withEndedRuns(state: ControlState, vectors: readonly VersionVector[]): 
   const newest = [...latest].sort(([, a], [, b]) => b - a).slice(0, MAX.endedRuns);
   const lines = newest.map(([node, startMs]) => {
     const beforeMs = startMs + 1;
-    return { node, beforeMs, ...sumOfRuns(vectors, node, beforeMs), edition: state.version };
+    return { node, beforeMs, ...actorDigestOf(vectors, node, beforeMs), edition: state.version };
   });
   return { ...state, endedRuns: new Map(lines.map((line) => [line.node, line])) };
 }

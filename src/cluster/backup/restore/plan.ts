@@ -10,11 +10,11 @@ import { decodeControl } from "../archive/contents.ts";
 
 // Plans a restore, so that backups that can't give the wanted time are refused before anything is written.
 
-export type Source = Pick<Archive, "get" | "getChunk" | "chunkName">;
+export type RestoreSource = Pick<Archive, "get" | "getChunk" | "chunkName">;
 
 /** What a restore reads, found before anything is written. */
 export interface Plan {
-  readonly archive: Source;
+  readonly archive: RestoreSource;
   /** True if some backup has chunks of objects. */
   readonly hasChunks?: boolean;
   readonly chain: Chain;
@@ -35,7 +35,10 @@ export interface Plan {
 export type DatedPlan = Plan & { readonly newestMs: number };
 
 /** Throws InputError if these backups can't be restored as of that time. @param atMs Infinity: with everything that is in the backups */
-export async function planRestore(archive: Source & Pick<Archive, "manifests">, atMs: number): Promise<DatedPlan> {
+export async function planRestore(
+  archive: RestoreSource & Pick<Archive, "manifests">,
+  atMs: number,
+): Promise<DatedPlan> {
   const manifests = await archive.manifests();
   const plan = await planOf(archive, chainFor(manifests, atMs), atMs);
   const hasChunks = manifests.some(({ chunks }) => chunks);
@@ -43,7 +46,7 @@ export async function planRestore(archive: Source & Pick<Archive, "manifests">, 
 }
 
 /** Like `planRestore`, for files that are known already. */
-export async function planOf(archive: Source, chain: Chain, atMs = Number.POSITIVE_INFINITY): Promise<Plan> {
+export async function planOf(archive: RestoreSource, chain: Chain, atMs = Number.POSITIVE_INFINITY): Promise<Plan> {
   const then = decodeControl(await archive.get(chain.control));
   const now = decodeControl(await archive.get(chain.newestControl));
   const [state, newest] = [stateIn(then.state), stateIn(now.state)];

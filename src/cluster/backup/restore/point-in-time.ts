@@ -5,7 +5,7 @@ import type { LoggedEntry } from "../archive/contents.ts";
 
 /** Tells the log entries of one moment from later ones. An entry's time doesn't always say that: a move writes values again with their old
  *  times. But an actor's entries in a partition are written in order, so whatever follows a later entry is later, too. */
-export class Moment {
+export class PointInTime {
   readonly #atMs: number;
   /** By partition and actor: the first entry that is known to be later. */
   readonly #laterFrom = new Map<string, number>();

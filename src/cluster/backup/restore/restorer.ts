@@ -1,7 +1,7 @@
 import { decodeEntry } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { nodeOfActor } from "../../../core/kernel/ids.ts";
-import { decodeTold } from "../../../core/metadata/state-transfer.ts";
+import { decodeStateTransfer } from "../../../core/metadata/state-transfer.ts";
 import { BUCKET_KEY } from "../../../replica/chunks/manifest.ts";
 import { LAYOUT } from "../../../replica/replica.ts";
 import { makeConfig } from "../../../runtime/config/config.ts";
@@ -13,7 +13,7 @@ import { allShards, EVERYWHERE } from "../../placement/shard-map.ts";
 import type { Archive } from "../archive/archive.ts";
 import type { Chain } from "../archive/chain.ts";
 import { type Offered, offer } from "./backfill.ts";
-import { misplacedBuckets, type ReplicaShortfall, type ShardPlan, Survey } from "./bucket-locations.ts";
+import { BucketLocations, misplacedBuckets, type ReplicaShortfall, type ShardPlan } from "./bucket-locations.ts";
 import { makeData } from "./data.ts";
 import {
   type DirectoryOptions,
@@ -23,7 +23,7 @@ import {
   type RestoredShard,
 } from "./directory.ts";
 import { type Choice, type ClusterPlan, planCluster, planShards } from "./homes.ts";
-import { type Ask, bringChunks, nodeAt, type ObjectRecord } from "./objects.ts";
+import { bringChunks, nodeAt, type ObjectRecord, type SendRequest } from "./objects.ts";
 import { type Plan, planOf, stateIn } from "./plan.ts";
 import { type PrivateNode, type StartNode, startPrivately } from "./private-node.ts";
 import { scratchEnv } from "./scratch-env.ts";
@@ -60,7 +60,7 @@ export interface Past {
 }
 
 /** What `starling restore` does with the files of backups. */
-export class Restoring {
+export class BackupRestorer {
   readonly #env: Env;
   readonly #start: StartNode;
 
@@ -71,13 +71,13 @@ export class Restoring {
 
   /** The plan for a whole cluster. */
   async plan(archive: Archive, atMs: number, choice: Choice = { region: "" }): Promise<ClusterPlan> {
-    return planCluster(await Survey.of(archive, atMs), choice);
+    return planCluster(await BucketLocations.of(archive, atMs), choice);
   }
 
   /** Why the newest data can't be restored, though all files are whole; null if it can. */
   async whyNotRestorable(archive: Archive): Promise<string | null> {
     try {
-      const survey = await Survey.of(archive, Number.POSITIVE_INFINITY);
+      const survey = await BucketLocations.of(archive, Number.POSITIVE_INFINITY);
       await survey.plans([EVERYWHERE, ...allShards(survey.state)]);
       return null;
     } catch (error) {
@@ -88,24 +88,24 @@ export class Restoring {
 
   /** One plan for each replica in which the bucket lived at that time. */
   async planBucket(archive: Archive, atMs: number, bucket: string): Promise<ShardPlan[]> {
-    return (await Survey.of(archive, atMs)).plansOfBucket(bucket);
+    return (await BucketLocations.of(archive, atMs)).plansOfBucket(bucket);
   }
 
   /** The replicas of the bucket whose backups may lack writes from before that time. */
   async shortfalls(archive: Archive, atMs: number, bucket: string): Promise<ReplicaShortfall[]> {
-    return (await Survey.of(archive, atMs)).shortfalls(bucket);
+    return (await BucketLocations.of(archive, atMs)).shortfalls(bucket);
   }
 
   /** @param region that of the node which gets these shards */
   async planShards(archive: Archive, atMs: number, names: string, region: string): Promise<ShardPlan[]> {
-    return planShards(await Survey.of(archive, atMs), names, region);
+    return planShards(await BucketLocations.of(archive, atMs), names, region);
   }
 
   /** The buckets for which these shards don't fit the new cluster; null if the node has not saved that cluster's state yet. */
   async misplaced(plans: readonly ShardPlan[], dataDir: string): Promise<string[] | null> {
     const kept = keptIn((await this.#env.disk.peekSettings?.(dataDir)) ?? new Map());
     if (kept === null) return null;
-    const restored = stateIn(decodeTold(kept).state);
+    const restored = stateIn(decodeStateTransfer(kept).state);
     return [...new Set(plans.flatMap((plan) => misplacedBuckets(plan, restored)))].sort();
   }
 
@@ -125,11 +125,11 @@ export class Restoring {
   }
 
   /** Gives the living cluster the chunks of these records, before they are written. Returns those that would lack some. */
-  chunks(archive: Archive, objects: readonly ObjectRecord[], ask: Ask): Promise<ObjectRecord[]> {
+  chunks(archive: Archive, objects: readonly ObjectRecord[], ask: SendRequest): Promise<ObjectRecord[]> {
     return bringChunks(archive, objects, nodeAt(ask));
   }
 
-  offer(archive: Archive, ask: Ask): Promise<Offered> {
+  offer(archive: Archive, ask: SendRequest): Promise<Offered> {
     return offer(archive, ask);
   }
 

@@ -10,7 +10,7 @@ import type { Manifest } from "../archive/manifest.ts";
 // the old times of its values. In the log these entries look like late writes from before the restored moment.
 // So the log must end before them.
 
-export interface Return {
+export interface BucketReturn {
   /** Null: the configuration has forgotten so many moves that any bucket may have returned. */
   readonly bucket: string | null;
   readonly startedAtMs: number;
@@ -21,7 +21,7 @@ export function firstReturn(
   { state, newest, atMs }: { readonly state: ControlState; readonly newest: ControlState; readonly atMs: number },
   home: string,
   only: string | null,
-): Return | undefined {
+): BucketReturn | undefined {
   const { endedMoves = [] } = newest;
   const later = [...endedMoves, ...newest.moves.values()].filter(({ startedAtMs }) => startedAtMs > atMs);
   const [first] = later
@@ -36,7 +36,7 @@ export function firstReturn(
 /** The chain without the log after the first backup that has all writes up to that time. Throws InputError `backup-gap` if the bucket
  *  had begun to return by then.
  *  @param manifests sorted by time */
-export function chainBefore(back: Return, chain: Chain, manifests: readonly Manifest[], atMs: number): Chain {
+export function chainBefore(back: BucketReturn, chain: Chain, manifests: readonly Manifest[], atMs: number): Chain {
   const before = manifests.filter((manifest) => manifest.atMs < back.startedAtMs);
   const whole = before.findIndex((one, at) => one.atMs >= atMs && shortfallOf(before.slice(0, at + 1), atMs) === null);
   const last = whole >= 0 ? whole : before.findLastIndex((manifest) => manifest.atMs === atMs);

@@ -9,13 +9,13 @@ export interface Interval {
   readonly toMs: number;
 }
 
-export interface Around extends Interval {
+export interface ConfigInterval extends Interval {
   readonly before: ControlState;
   readonly after: ControlState;
 }
 
 /** A bucket whose settings changed at an unknown time between two backups. */
-export interface UnsureSettings extends Interval {
+export interface UncertainSettings extends Interval {
   /** Which of the two backups has the settings that the restore knows. `none`: a drop may have removed some. */
   readonly knownBy: "earlier" | "later" | "none";
 }
@@ -24,7 +24,7 @@ export interface UnsureSettings extends Interval {
 const NOT_COMPARED: ReadonlySet<string> = new Set(["endedMoves", "endedDrops", "homes", "sharding", "pins"]);
 
 /** Names the entries that differ, as in `buckets: shop`. */
-export function changedEntries({ before, after }: Around): string[] {
+export function changedEntries({ before, after }: ConfigInterval): string[] {
   const differ = (a: unknown, b: unknown): boolean => JSON.stringify(a) !== JSON.stringify(b);
   return RESTORED_FIELDS.filter((field) => !NOT_COMPARED.has(field)).flatMap((field) => {
     const [then, later]: unknown[] = [before[field], after[field]];
@@ -35,7 +35,10 @@ export function changedEntries({ before, after }: Around): string[] {
 }
 
 /** Null if the bucket had the same settings all the time. */
-export function unsureSettings({ before, after, fromMs, toMs }: Around, bucket: string): UnsureSettings | null {
+export function unsureSettings(
+  { before, after, fromMs, toMs }: ConfigInterval,
+  bucket: string,
+): UncertainSettings | null {
   const [then, later] = [before.buckets.get(bucket), after.buckets.get(bucket)];
   if (then?.version !== later?.version) return { fromMs, toMs, knownBy: then ? "earlier" : "later" };
   const wasDropped = after.endedDrops?.some((drop) => drop.bucket === bucket && drop.since > before.version);

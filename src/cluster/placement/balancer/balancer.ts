@@ -3,10 +3,10 @@ import type { Order } from "../../../core/metadata/rebalancing.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
-import { OutcomeUnknown, type PlaneApi, type Wish } from "../../control-plane/api.ts";
-import { Looks } from "../../control-plane/periodic-task.ts";
+import { type CommandRequest, OutcomeUnknown, type PlaneApi } from "../../control-plane/api.ts";
+import { PeriodicTask } from "../../control-plane/periodic-task.ts";
 import type { Reports } from "../load/reports.ts";
-import { type Facts, PRESENT, type Presence } from "./inputs.ts";
+import { type PlannerInputs, PRESENT, type Presence } from "./inputs.ts";
 import { listed } from "./plan-warnings.ts";
 import { type Plan, plan } from "./planner.ts";
 import { type Scheduled, schedule, stepsOf } from "./schedule.ts";
@@ -16,14 +16,14 @@ import { type Scheduled, schedule, stepsOf } from "./schedule.ts";
 /** Delay after a change of the state. Changes that come together are planned for once. */
 const SOON_MS = 100;
 const AGREE_TIMEOUT_MS = 3_000;
-/** After a cancel the steward begins nothing for this long, so that the operator can remove the cause, or pause. */
+/** After a cancel the balancer begins nothing for this long, so that the operator can remove the cause, or pause. */
 export const REST_MS = 10 * 60_000;
 /** If this many looks are missed, the process was stopped, and it has heard nobody for that reason. */
 const LOOKS_MISSED_MAX = 6;
 /** Longest reason of a command (core/metadata/schemas.ts). */
 const REASON_CHARS_MAX = 256;
 
-export interface StewardOptions {
+export interface BalancerOptions {
   readonly env: Env;
   readonly config: Pick<Config, "node" | "settings">;
   readonly plane: Pick<PlaneApi, "state" | "status" | "onChange" | "propose" | "heardAtMs">;
@@ -35,7 +35,7 @@ export interface StewardOptions {
 
 /** One time as the leader of a cluster with homes. */
 interface Watch {
-  readonly looks: Looks;
+  readonly looks: PeriodicTask;
   /** Since when this node has listened without a break (monotonic ms). */
   sinceMs: number;
   lookedMs: number;
@@ -45,13 +45,13 @@ interface Watch {
 
 /** Carries out the planner's steps on the leader. All that the next leader needs is in the agreed state; only waiting times begin anew.
  *  Other nodes, and all nodes of a cluster without homes, have no timer. */
-export class ShardSteward {
-  readonly #o: StewardOptions;
+export class Balancer {
+  readonly #o: BalancerOptions;
   readonly #openedMs: number;
   readonly #stopFollowing: () => void;
   #watch: Watch | null = null;
 
-  constructor(options: StewardOptions) {
+  constructor(options: BalancerOptions) {
     this.#o = options;
     this.#openedMs = options.env.clock.monotonicMs();
     this.#stopFollowing = options.plane.onChange(() => this.#follow());
@@ -59,7 +59,7 @@ export class ShardSteward {
   }
 
   /** What this node would plan from. Any node can ask, to show a plan. */
-  facts(state: ControlState): Facts {
+  facts(state: ControlState): PlannerInputs {
     const { reports, config } = this.#o;
     const presences = new Map([...state.members.keys()].map((node) => [node, this.#presenceOf(node)]));
     const presenceOf = (node: string): Presence => presences.get(node) ?? PRESENT;
@@ -92,7 +92,12 @@ export class ShardSteward {
       return;
     }
     const nowMs = env.clock.monotonicMs();
-    this.#watch ??= { looks: new Looks(env, () => this.#lookOrFail()), sinceMs: nowMs, lookedMs: nowMs, rest: null };
+    this.#watch ??= {
+      looks: new PeriodicTask(env, () => this.#lookOrFail()),
+      sinceMs: nowMs,
+      lookedMs: nowMs,
+      rest: null,
+    };
     this.#watch.looks.within(SOON_MS);
   }
 
@@ -128,7 +133,7 @@ export class ShardSteward {
     if (!halt) await this.#act(this.facts(state));
   }
 
-  async #act(facts: Facts): Promise<void> {
+  async #act(facts: PlannerInputs): Promise<void> {
     const { state } = facts;
     const planned = plan(facts);
     const scheduled = schedule(facts, planned);
@@ -148,7 +153,7 @@ export class ShardSteward {
     return this.#propose({ kind: "rebalance", order, ...said(state, reason) });
   }
 
-  async #propose(wish: Wish): Promise<void> {
+  async #propose(wish: CommandRequest): Promise<void> {
     const { env, plane } = this.#o;
     const result = await plane.propose(wish, AGREE_TIMEOUT_MS);
     if (result.ok) env.log.info("steward", { kind: wish.kind, why: wish.reason });
@@ -157,7 +162,7 @@ export class ShardSteward {
 }
 
 /** Steps apply only to the state that they were planned from. So none begins after a pause or a cancel. */
-function said({ version }: ControlState, reason: string): Pick<Wish, "by" | "reason" | "ifVersion"> {
+function said({ version }: ControlState, reason: string): Pick<CommandRequest, "by" | "reason" | "ifVersion"> {
   return { by: "steward", reason: reason.slice(0, REASON_CHARS_MAX), ifVersion: version };
 }
 

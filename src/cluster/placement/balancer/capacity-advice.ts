@@ -2,7 +2,7 @@ import type { Home } from "../../../core/metadata/homes.ts";
 import type { Member } from "../../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { byZone, fairShares, sum } from "./fair-shares.ts";
-import { TAKES_ABOVE, type Tellings } from "./inputs.ts";
+import { type NodeReports, TAKES_ABOVE } from "./inputs.ts";
 import { staysMember } from "./planned-layout.ts";
 
 // Pure: capacity planning. It says in advance when a home needs another node.
@@ -26,7 +26,7 @@ type Found = Pick<Advice, "zone" | "kind" | "message">;
 type Wish = Home["regions"][number];
 
 /** Empty if every home has the nodes that it needs. */
-export function adviceFor(state: ControlState, reports: Tellings): Advice[] {
+export function adviceFor(state: ControlState, reports: NodeReports): Advice[] {
   const members = sorted(state.members).filter(staysMember);
   return sorted(state.homes).flatMap(({ home, regions }) =>
     regions.flatMap((wish) => {
@@ -44,7 +44,7 @@ function tooFew(home: string, { region, copies }: Wish, nodes: Nodes): Found[] {
   return [{ zone: null, kind: "too-few-nodes", message }];
 }
 
-function tooFull(home: string, { region, copies }: Wish, nodes: Nodes, reports: Tellings): Found[] {
+function tooFull(home: string, { region, copies }: Wish, nodes: Nodes, reports: NodeReports): Found[] {
   // Where each node holds everything, the fullest disk is the limit, and no other node can relieve it.
   const holdsAll = copies === "all" || nodes.length <= copies;
   const free = holdsAll ? Math.min(...nodes.map((node) => freeShare([node], reports))) : freeShare(nodes, reports);
@@ -70,7 +70,7 @@ function tooFull(home: string, { region, copies }: Wish, nodes: Nodes, reports: 
 }
 
 /** 1 if no node has told the size of its disk. */
-function freeShare(nodes: Nodes, reports: Tellings): number {
+function freeShare(nodes: Nodes, reports: NodeReports): number {
   const disks = nodes.flatMap(({ id }) => {
     const { freeBytes = null, totalBytes = null } = reports.of(id) ?? {};
     return freeBytes === null || !totalBytes ? [] : [{ freeBytes, totalBytes }];

@@ -1,6 +1,6 @@
 // Pure: weighted fair shares, which say how much of a home each node of a region should hold.
 
-export interface Sharer {
+export interface WeightedNode {
   readonly id: string;
   readonly zone: string;
   readonly weight: number;
@@ -17,7 +17,7 @@ const HALVINGS = 60;
 
 /** Each node's share, where 1 is a copy of every shard. Shares follow the weights, but copies are spread over the zones as evenly as
  *  possible, and a node holds a shard once. */
-export function fairShares(nodes: readonly Sharer[], copies: number): Map<string, number> {
+export function fairShares(nodes: readonly WeightedNode[], copies: number): Map<string, number> {
   const zones = [...byZone(nodes).values()];
   const wanted = Math.min(copies, nodes.length);
   const room = (each: number): number => sum(zones.map(({ length }) => Math.min(length, each)));
@@ -40,7 +40,7 @@ export function fairShares(nodes: readonly Sharer[], copies: number): Map<string
   return shares;
 }
 
-export function byZone<T extends Pick<Sharer, "zone">>(nodes: readonly T[]): Map<string, T[]> {
+export function byZone<T extends Pick<WeightedNode, "zone">>(nodes: readonly T[]): Map<string, T[]> {
   const zones = new Map<string, T[]>();
   for (const node of nodes) zones.set(node.zone, [...(zones.get(node.zone) ?? []), node]);
   return zones;

@@ -1,7 +1,7 @@
 import type { Home, HomeSettings } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { withAllPresent } from "./inputs.ts";
-import { Board } from "./planned-layout.ts";
+import { PlannedLayout } from "./planned-layout.ts";
 import { addMissing, addToAll } from "./required-transfers.ts";
 
 // The initial placement of a new home's shards, by the balancer's own rules.
@@ -10,17 +10,17 @@ import { addMissing, addToAll } from "./required-transfers.ts";
 const NEW_HOME = "";
 
 /** The holders of each shard of a new home: in different zones where there are several, and as even as the nodes' weights ask for. */
-export function firstHolders(state: ControlState, settings: HomeSettings): string[][] {
+export function initialPlacement(state: ControlState, settings: HomeSettings): string[][] {
   const holders = Array.from({ length: settings.shards }, () => ({ holds: [] }));
   const home: Home = { ...settings, home: NEW_HOME, version: 0, first: (state.sharding?.made ?? 0) + 1, holders };
   const facts = withAllPresent({ ...state, homes: new Map(state.homes).set(NEW_HOME, home) }, { of: () => undefined });
   // The command refuses a node with too many shards and says why. A limit here would silently leave copies out.
-  const board = new Board(facts, { countsLoad: false, shardsOfNodeMax: Number.POSITIVE_INFINITY });
-  return board.pieces
+  const layout = new PlannedLayout(facts, { countsLoad: false, shardsOfNodeMax: Number.POSITIVE_INFINITY });
+  return layout.pieces
     .filter((piece) => piece.home === home)
     .map((piece) => {
-      addMissing(board, piece);
-      addToAll(board, piece);
+      addMissing(layout, piece);
+      addToAll(layout, piece);
       return [...piece.sites].map(({ id }) => id);
     });
 }

@@ -11,15 +11,15 @@ export const SHEDS_BELOW = 0.08;
 /** A node that is away for longer than this is not restarting: no copy waits for it any more. */
 const RESTART_MS_MAX = 5 * 60_000;
 
-export type ToldShard = Pick<ShardReport, "bytes" | "reads" | "writes" | "isReady" | "waits">;
+export type ReportedShard = Pick<ShardReport, "bytes" | "reads" | "writes" | "isReady" | "waits">;
 
-export interface Told extends Pick<NodeReport, "freeBytes" | "totalBytes"> {
-  readonly shards: ReadonlyMap<number, ToldShard>;
+export interface ReportedNode extends Pick<NodeReport, "freeBytes" | "totalBytes"> {
+  readonly shards: ReadonlyMap<number, ReportedShard>;
 }
 
 /** The last report of each node. */
-export interface Tellings {
-  of(node: string): Told | undefined;
+export interface NodeReports {
+  of(node: string): ReportedNode | undefined;
 }
 
 export interface Presence {
@@ -29,9 +29,9 @@ export interface Presence {
   readonly silentMs: number;
 }
 
-export interface Facts {
+export interface PlannerInputs {
   readonly state: ControlState;
-  readonly reports: Tellings;
+  readonly reports: NodeReports;
   readonly presenceOf: (node: string) => Presence;
   readonly giveUpAfterMs: number;
 }
@@ -39,25 +39,25 @@ export interface Facts {
 export const PRESENT: Presence = { absentMs: 0, silentMs: 0 };
 
 /** The facts of a cluster in which all nodes live. */
-export function withAllPresent(state: ControlState, reports: Tellings): Facts {
+export function withAllPresent(state: ControlState, reports: NodeReports): PlannerInputs {
   return { state, reports, presenceOf: () => PRESENT, giveUpAfterMs: Number.POSITIVE_INFINITY };
 }
 
-export function isLiving({ presenceOf }: Facts, node: string): boolean {
+export function isLiving({ presenceOf }: PlannerInputs, node: string): boolean {
   return presenceOf(node).absentMs === 0;
 }
 
-export function isAway({ presenceOf, giveUpAfterMs }: Facts, node: string): boolean {
+export function isAway({ presenceOf, giveUpAfterMs }: PlannerInputs, node: string): boolean {
   return presenceOf(node).absentMs >= Math.min(RESTART_MS_MAX, giveUpAfterMs);
 }
 
 /** A member in maintenance is never lost, because its silence was announced. */
-export function isLost({ state, presenceOf, giveUpAfterMs }: Facts, node: string): boolean {
+export function isLost({ state, presenceOf, giveUpAfterMs }: PlannerInputs, node: string): boolean {
   return presenceOf(node).silentMs >= giveUpAfterMs && state.members.get(node)?.state !== "maintenance";
 }
 
 /** The size of the shard's largest copy; null if no node has told one. */
-export function bytesOf(reports: Tellings, shard: number, holders: Holders): number | null {
+export function bytesOf(reports: NodeReports, shard: number, holders: Holders): number | null {
   const told = nodesOf(holders).flatMap((node) => reports.of(node)?.shards.get(shard)?.bytes ?? []);
   return told.length === 0 ? null : Math.max(...told);
 }

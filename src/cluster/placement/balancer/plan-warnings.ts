@@ -1,7 +1,7 @@
 import { isInside } from "../../../core/metadata/homes.ts";
 import { lostHolders, whyNotToGiveUp } from "./dead-holders.ts";
 import { SHEDS_BELOW } from "./inputs.ts";
-import { type Board, crowd, type Piece, staysMember } from "./planned-layout.ts";
+import { crowd, type PlannedLayout, type PlannedShard, staysMember } from "./planned-layout.ts";
 import { copiesIn, sitesOf } from "./required-transfers.ts";
 
 // What a plan leaves undone, in sentences for operators.
@@ -14,12 +14,12 @@ export function listed(names: readonly string[]): string {
   return names.slice(0, NAMED_MAX).join(", ") + (more > 0 ? ` and ${more} more` : "");
 }
 
-export function notesOn(board: Board): string[] {
+export function notesOn(layout: PlannedLayout): string[] {
   const shards = new Map<string, string[]>();
-  for (const piece of board.pieces)
-    for (const note of new Set([...lacking(board, piece), ...staying(board, piece), ...crowded(piece)]))
+  for (const piece of layout.pieces)
+    for (const note of new Set([...lacking(layout, piece), ...staying(layout, piece), ...crowded(piece)]))
       shards.set(note, [...(shards.get(note) ?? []), piece.shard.name]);
-  const full = [...board.sites.values()].filter(
+  const full = [...layout.sites.values()].filter(
     ({ freeBytes, totalBytes, shards }) => shards > 0 && freeBytes < SHEDS_BELOW * totalBytes,
   );
   return [
@@ -28,15 +28,15 @@ export function notesOn(board: Board): string[] {
   ];
 }
 
-function lacking(board: Board, piece: Piece): string[] {
+function lacking(layout: PlannedLayout, piece: PlannedShard): string[] {
   return piece.home.regions
-    .filter(({ region }) => sitesOf(board, piece, region).length < copiesIn(piece, region))
+    .filter(({ region }) => sitesOf(layout, piece, region).length < copiesIn(piece, region))
     .map(({ region }) => `a copy stays missing, because no other node of region ${region} lives and has room`);
 }
 
-function staying(board: Board, piece: Piece): string[] {
-  const lost = lostHolders(board, piece).flatMap((site) => {
-    const why = piece.sites.has(site) ? whyNotToGiveUp(board, piece, site) : null;
+function staying(layout: PlannedLayout, piece: PlannedShard): string[] {
+  const lost = lostHolders(layout, piece).flatMap((site) => {
+    const why = piece.sites.has(site) ? whyNotToGiveUp(layout, piece, site) : null;
     return why === null ? [] : [`${site.id} is silent, but is not given up, because ${why}`];
   });
   const leaving = [...piece.sites].flatMap((site) => {
@@ -49,7 +49,7 @@ function staying(board: Board, piece: Piece): string[] {
 }
 
 /** Nodes without a zone have not said that they fail together. */
-function crowded(piece: Piece): string[] {
+function crowded(piece: PlannedShard): string[] {
   const { home, sites } = piece;
   const counts = (region: string): boolean => home.regions.some((one) => one.region === region && one.copies !== "all");
   return [...sites]

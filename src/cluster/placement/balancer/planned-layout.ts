@@ -4,7 +4,7 @@ import type { Member } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import { type Shard, shardAt } from "../shard-map.ts";
 import { fairShares, sum } from "./fair-shares.ts";
-import { bytesOf, type Facts, isAway, isLiving, isLost, TAKES_ABOVE } from "./inputs.ts";
+import { bytesOf, isAway, isLiving, isLost, type PlannerInputs, TAKES_ABOVE } from "./inputs.ts";
 
 // The planner's working model of the shard layout, in which each planned transfer counts for the next decision.
 
@@ -34,7 +34,7 @@ interface Measures {
 }
 
 /** A member in the layout. */
-export interface Site extends Pick<Member, "id" | "region" | "zone" | "weight" | "state"> {
+export interface PlannedNode extends Pick<Member, "id" | "region" | "zone" | "weight" | "state"> {
   readonly isLiving: boolean;
   /** The member is active, and lives or may be restarting. */
   readonly mayTake: boolean;
@@ -55,7 +55,7 @@ export interface Site extends Pick<Member, "id" | "region" | "zone" | "weight" |
 }
 
 /** A shard in the layout. */
-export interface Piece extends Readonly<Measures> {
+export interface PlannedShard extends Readonly<Measures> {
   readonly shard: Shard;
   readonly home: Readonly<Home>;
   readonly homeIndex: number;
@@ -64,25 +64,25 @@ export interface Piece extends Readonly<Measures> {
   /** As the table has them now. */
   readonly holders: Holders;
   /** The holders once all changes have ended, the planned ones included. */
-  readonly sites: Set<Site>;
+  readonly sites: Set<PlannedNode>;
 }
 
-export interface BoardOptions {
+export interface PlannedLayoutOptions {
   readonly countsLoad: boolean;
   readonly shardsOfNodeMax: number;
 }
 
 /** The cluster as it will be when the changes under way, and those planned so far, have ended. */
-export class Board {
-  readonly facts: Facts;
+export class PlannedLayout {
+  readonly facts: PlannerInputs;
   /** By name. */
-  readonly sites: ReadonlyMap<string, Site>;
-  readonly pieces: readonly Piece[];
+  readonly sites: ReadonlyMap<string, PlannedNode>;
+  readonly pieces: readonly PlannedShard[];
   readonly transfers: Transfer[] = [];
-  readonly #regions = new Map<string, Site[]>();
+  readonly #regions = new Map<string, PlannedNode[]>();
   readonly #shardsOfNodeMax: number;
 
-  constructor(facts: Facts, { countsLoad, shardsOfNodeMax }: BoardOptions) {
+  constructor(facts: PlannerInputs, { countsLoad, shardsOfNodeMax }: PlannedLayoutOptions) {
     const { state } = facts;
     const counts = shardsByNode(state);
     this.facts = facts;
@@ -96,7 +96,7 @@ export class Board {
   }
 
   /** By name. */
-  sitesIn(region: string): readonly Site[] {
+  sitesIn(region: string): readonly PlannedNode[] {
     return this.#regions.get(region) ?? [];
   }
 
@@ -117,7 +117,7 @@ export class Board {
     }
   }
 
-  #lay(piece: Piece): void {
+  #lay(piece: PlannedShard): void {
     const { change } = piece.holders;
     const leaving = change?.kind === "coming" ? change.instead : change?.node;
     for (const node of nodesOf(piece.holders)) {
@@ -138,16 +138,16 @@ export class Board {
         if (!named.get(shard)?.includes(site.id)) site.freeBytes += bytes;
   }
 
-  #bytesAt({ id }: Site, { shard }: Piece): number {
+  #bytesAt({ id }: PlannedNode, { shard }: PlannedShard): number {
     return this.facts.reports.of(id)?.shards.get(shard.number)?.bytes ?? 0;
   }
 
-  #fill(site: Site, bytes: number): void {
+  #fill(site: PlannedNode, bytes: number): void {
     site.freeBytes -= bytes;
     site.leastFreeBytes -= bytes;
   }
 
-  #weigh(piece: Piece, site: Site, sign: 1 | -1): void {
+  #weigh(piece: PlannedShard, site: PlannedNode, sign: 1 | -1): void {
     if (sign > 0) piece.sites.add(site);
     else piece.sites.delete(site);
     const { over } = site;
@@ -156,15 +156,15 @@ export class Board {
     over.inHome[piece.homeIndex] = (over.inHome[piece.homeIndex] ?? 0) + sign * piece.inHome;
   }
 
-  /** Takes a holder off the board without planning a transfer. */
-  drop(piece: Piece, site: Site): void {
+  /** Takes a holder off the layout without planning a transfer. */
+  drop(piece: PlannedShard, site: PlannedNode): void {
     if (!piece.sites.has(site)) return;
     this.#weigh(piece, site, -1);
     site.freeBytes += this.#bytesAt(site, piece);
   }
 
-  /** Takes the change under way off the board. */
-  takeBack(piece: Piece): void {
+  /** Takes the change under way off the layout. */
+  takeBack(piece: PlannedShard): void {
     const { change, holds } = piece.holders;
     const coming = change?.kind === "coming" && this.sites.get(change.node);
     if (coming) this.drop(piece, coming);
@@ -175,7 +175,7 @@ export class Board {
     site.freeBytes -= this.#bytesAt(site, piece);
   }
 
-  transfer(piece: Piece, from: Site | null, to: Site | null, cause: Cause): void {
+  transfer(piece: PlannedShard, from: PlannedNode | null, to: PlannedNode | null, cause: Cause): void {
     if (from) this.drop(piece, from);
     if (to) {
       this.#weigh(piece, to, 1);
@@ -187,7 +187,7 @@ export class Board {
   }
 
   /** May the shard come to this member? A member that is leaving the shard must have left before it can come again. */
-  fits(piece: Piece, site: Site): boolean {
+  fits(piece: PlannedShard, site: PlannedNode): boolean {
     if (!site.mayTake || piece.sites.has(site) || piece.holders.holds.includes(site.id)) return false;
     const hasRoom =
       !Number.isFinite(site.totalBytes) || site.leastFreeBytes - piece.bytes >= TAKES_ABOVE * site.totalBytes;
@@ -196,14 +196,14 @@ export class Board {
 }
 
 /** How far the member is above its shares, in shards like this one. */
-export function pressure(piece: Piece, { over }: Site): number {
+export function pressure(piece: PlannedShard, { over }: PlannedNode): number {
   const { size, load, inHome, homeIndex } = piece;
   const along = size * over.size + load * over.load + inHome * (over.inHome[homeIndex] ?? 0);
   return along / (size * size + load * load + inHome * inHome);
 }
 
 /** How many other holders of the shard are in the member's zone. */
-export function crowd({ sites }: Piece, site: Site, without: Site | null = null): number {
+export function crowd({ sites }: PlannedShard, site: PlannedNode, without: PlannedNode | null = null): number {
   let others = 0;
   for (const one of sites)
     if (one !== site && one !== without && one.zone === site.zone && one.region === site.region) others++;
@@ -228,7 +228,11 @@ function isLower(a: readonly number[], b: readonly number[]): boolean {
   return false;
 }
 
-function siteOf(facts: Facts, { id, region, zone, weight, state }: Readonly<Member>, shards: number): Site {
+function siteOf(
+  facts: PlannerInputs,
+  { id, region, zone, weight, state }: Readonly<Member>,
+  shards: number,
+): PlannedNode {
   const { freeBytes = null, totalBytes = null } = facts.reports.of(id) ?? {};
   const isKnown = freeBytes !== null && totalBytes !== null;
   const [free, total] = isKnown ? [freeBytes, totalBytes] : [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];
@@ -255,7 +259,7 @@ export function staysMember({ state }: Pick<Member, "state">): boolean {
   return state === "active" || state === "maintenance";
 }
 
-function piecesOf({ state, reports }: Facts, countsLoad: boolean): Piece[] {
+function piecesOf({ state, reports }: PlannerInputs, countsLoad: boolean): PlannedShard[] {
   const homes = sorted(state.homes).map((home, homeIndex) => {
     const told = home.holders.map((holders, i) => bytesOf(reports, home.first + i, holders));
     const known = told.filter((bytes) => bytes !== null);
@@ -276,7 +280,7 @@ function piecesOf({ state, reports }: Facts, countsLoad: boolean): Piece[] {
       size: piece.size / allSize,
       load: countsLoad && allLoad >= LOAD_MIN ? piece.load / allLoad : 0,
       inHome: piece.size / homeSize / homes.length,
-      sites: new Set<Site>(),
+      sites: new Set<PlannedNode>(),
     }));
   });
 }

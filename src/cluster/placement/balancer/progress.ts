@@ -2,16 +2,16 @@ import type { Holders } from "../../../core/metadata/homes.ts";
 import type { Cause } from "../../../core/metadata/rebalancing.ts";
 import { allShards, holdersOf, type Shard } from "../shard-map.ts";
 import { sum } from "./fair-shares.ts";
-import { bytesOf, type Facts, isLiving, SHEDS_BELOW } from "./inputs.ts";
+import { bytesOf, isLiving, type PlannerInputs, SHEDS_BELOW } from "./inputs.ts";
 import type { Transfer } from "./planned-layout.ts";
 import type { Plan } from "./planner.ts";
 import { schedule } from "./schedule.ts";
 
 // Pure: the progress of running and planned shard transfers, with an estimate of the time left, for operators.
 
-export interface Moving extends Omit<Transfer, "cause"> {
+export interface TransferProgress extends Omit<Transfer, "cause"> {
   readonly state: "copying" | "handing-over" | "planned";
-  /** Null for a change that the steward did not begin. */
+  /** Null for a change that the balancer did not begin. */
   readonly cause: Cause | null;
   readonly why: string;
   readonly waits: string | null;
@@ -20,9 +20,9 @@ export interface Moving extends Omit<Transfer, "cause"> {
   readonly bytesPerMs: number | null;
 }
 
-export interface Progress {
+export interface RebalanceProgress {
   /** The changes under way, then the planned ones in their order. */
-  readonly moving: readonly Moving[];
+  readonly moving: readonly TransferProgress[];
   readonly bytesLeft: number;
   /** Null while no copy shows how fast it is. */
   readonly leftMs: number | null;
@@ -30,7 +30,7 @@ export interface Progress {
 
 const HALTS = { paused: "an operator has to resume", cancelled: "the steward rests after a cancel" } as const;
 
-export function progressOf(facts: Facts, plan: Plan, wallMs: number): Progress {
+export function progressOf(facts: PlannerInputs, plan: Plan, wallMs: number): RebalanceProgress {
   const { state } = facts;
   const halt = state.sharding?.halt && HALTS[state.sharding.halt.kind];
   const underWay = allShards(state).flatMap((shard) => {
@@ -38,7 +38,7 @@ export function progressOf(facts: Facts, plan: Plan, wallMs: number): Progress {
     return holders ? changeOf(facts, shard, holders, wallMs) : [];
   });
   const planned = schedule(facts, plan).map(
-    (one): Moving => ({
+    (one): TransferProgress => ({
       ...one,
       state: "planned",
       why: whyOf(one),
@@ -51,7 +51,7 @@ export function progressOf(facts: Facts, plan: Plan, wallMs: number): Progress {
   return { moving, bytesLeft: sum(moving.map(({ bytesLeft }) => bytesLeft)), leftMs: leftMsOf(moving) };
 }
 
-function changeOf(facts: Facts, shard: Shard, holders: Holders, wallMs: number): Moving[] {
+function changeOf(facts: PlannerInputs, shard: Shard, holders: Holders, wallMs: number): TransferProgress[] {
   const { change, holds } = holders;
   if (!change) return [];
   const { node, cause = null } = change;
@@ -68,7 +68,7 @@ function changeOf(facts: Facts, shard: Shard, holders: Holders, wallMs: number):
 }
 
 /** Nodes copy side by side, so the slowest one decides. A node that hasn't begun is taken to be as fast as the others. */
-function leftMsOf(moving: readonly Moving[]): number | null {
+function leftMsOf(moving: readonly TransferProgress[]): number | null {
   const takers = new Set(moving.flatMap(({ to, bytesLeft }) => (to !== null && bytesLeft > 0 ? [to] : [])));
   const nodes = [...takers].map((node) => {
     const its = moving.filter(({ to }) => to === node);
@@ -80,7 +80,7 @@ function leftMsOf(moving: readonly Moving[]): number | null {
   return Math.ceil(Math.max(...nodes.map(({ left, rate }) => left / (rate || sum(rates) / rates.length))));
 }
 
-function whyOf({ from, to, cause }: Pick<Moving, "from" | "to" | "cause">): string {
+function whyOf({ from, to, cause }: Pick<TransferProgress, "from" | "to" | "cause">): string {
   switch (cause) {
     case "missing":
       return "the shard lacks a copy";

@@ -2,7 +2,7 @@ import { present } from "../../../core/kernel/assert.ts";
 import type { Step } from "../../../core/metadata/holder-commands.ts";
 import { SHARDS_MAX } from "../../../core/metadata/homes.ts";
 import { holdersOf } from "../shard-map.ts";
-import { type Facts, isLiving } from "./inputs.ts";
+import { isLiving, type PlannerInputs } from "./inputs.ts";
 import type { Transfer } from "./planned-layout.ts";
 import type { Plan } from "./planner.ts";
 
@@ -18,7 +18,7 @@ export interface Scheduled extends Transfer {
   readonly waits: string | null;
 }
 
-export function schedule(facts: Facts, { corrections, transfers }: Plan): Scheduled[] {
+export function schedule(facts: PlannerInputs, { corrections, transfers }: Plan): Scheduled[] {
   const { state } = facts;
   const coming = new Map<string, number>();
   // A copy that waits for silent holders may wait for ever, and must not keep other shards from its node.
@@ -45,13 +45,13 @@ export function schedule(facts: Facts, { corrections, transfers }: Plan): Schedu
   return transfers.map((transfer) => ({ ...transfer, waits: waitsOf(transfer) }));
 }
 
-function lacksMajority(facts: Facts, holds: readonly string[]): boolean {
+function lacksMajority(facts: PlannerInputs, holds: readonly string[]): boolean {
   const silent = holds.filter((node) => !isLiving(facts, node)).length;
   return silent > 0 && 2 * silent >= holds.length;
 }
 
 /** A transfer doesn't begin if it couldn't end: it would keep the shard from a more urgent one. */
-function whoIsMissed(facts: Facts, { shard, from, to, cause }: Transfer): string | null {
+function whoIsMissed(facts: PlannerInputs, { shard, from, to, cause }: Transfer): string | null {
   const { holds, awaitsRestore } = present(holdersOf(facts.state, shard), "a plan is about the shards of its state");
   if (awaitsRestore) return "`starling restore --shards` has to bring this shard to a node";
   if (to !== null && !isLiving(facts, to)) return `${to} has to answer`;
@@ -64,7 +64,7 @@ function whoIsMissed(facts: Facts, { shard, from, to, cause }: Transfer): string
   return lacksMajority(facts, holds) ? `${names} must answer: a new holder copies from more than half` : null;
 }
 
-/** The steps that the steward proposes now. */
+/** The steps that the balancer proposes now. */
 export function stepsOf({ corrections }: Plan, scheduled: readonly Scheduled[]): Step[] {
   const begun = scheduled.flatMap(({ shard: { number: shard }, from, to, cause, waits }): Step[] => {
     if (waits !== null) return [];

@@ -2,17 +2,17 @@ import { dropOf } from "../../../core/metadata/drops.ts";
 import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { BucketRule } from "../../../replica/types/bucket-rules.ts";
-import { isPassing } from "../../../replica/types/transient-errors.ts";
+import { isTransient } from "../../../replica/types/transient-errors.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { ControlPlane } from "../../control-plane/control-plane.ts";
 import type { Replicas } from "../migration/replicas.ts";
 import type { ClientLinks } from "../rpc/client-links.ts";
-import type { HolderOrder } from "../rpc/replica-selector.ts";
+import type { ReplicaSelector } from "../rpc/replica-selector.ts";
 import type { Shards } from "../shards/shards.ts";
 import { Drops } from "./drops.ts";
-import { Emptying } from "./purge.ts";
+import { BucketPurge } from "./purge.ts";
 import { Quotas } from "./quotas.ts";
-import { type Handlers, Questions } from "./rpc.ts";
+import { BucketRpc, type BucketRpcHandlers } from "./rpc.ts";
 
 // Applies the agreed settings of buckets to the local replicas, and connects quotas and drops.
 
@@ -23,7 +23,7 @@ export interface BucketsOptions {
   readonly replicas: Replicas;
   readonly shards: Pick<Shards, "onOpen">;
   readonly links: ClientLinks;
-  readonly order: HolderOrder;
+  readonly order: ReplicaSelector;
   readonly onFailure: (reason: string) => void;
 }
 
@@ -40,15 +40,15 @@ export class Buckets {
   constructor(options: BucketsOptions) {
     this.#o = options;
     const onFailure = (error: unknown): void => {
-      if (!this.#isStopped && !isPassing(error)) options.onFailure(String(error));
+      if (!this.#isStopped && !isTransient(error)) options.onFailure(String(error));
     };
-    const emptying = new Emptying({ ...options, applyRules: () => this.#applyRules() });
-    const handlers: Handlers = {
+    const purge = new BucketPurge({ ...options, applyRules: () => this.#applyRules() });
+    const handlers: BucketRpcHandlers = {
       bytes: (ask) => this.quotas.answer(ask),
-      left: (ask, from) => emptying.left(ask, from),
-      clear: (ask) => emptying.clear(ask),
+      left: (ask, from) => purge.left(ask, from),
+      clear: (ask) => purge.clear(ask),
     };
-    const questions = new Questions({ ...options, handlers });
+    const questions = new BucketRpc({ ...options, handlers });
     this.quotas = new Quotas({ ...options, questions, onFailure });
     this.drops = new Drops({ ...options, questions, onFailure });
     const follow = (): void => {

@@ -3,10 +3,10 @@ import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { OutcomeUnknown, RaftRefusal } from "../../control-plane/api.ts";
 import type { ControlPlane } from "../../control-plane/control-plane.ts";
-import { Looks } from "../../control-plane/periodic-task.ts";
+import { PeriodicTask } from "../../control-plane/periodic-task.ts";
 import { shardNumbered } from "../shard-map.ts";
 import { CLEAR_MS } from "./purge.ts";
-import type { Questions } from "./rpc.ts";
+import type { BucketRpc } from "./rpc.ts";
 
 // Coordinates the drop of a bucket, which is over only when no member has a record of it.
 
@@ -19,12 +19,12 @@ const IDLE_MS = 3_600_000;
 export interface DropsOptions {
   readonly env: Env;
   readonly plane: Pick<ControlPlane, "state" | "status" | "propose">;
-  readonly questions: Questions;
+  readonly questions: BucketRpc;
   readonly onFailure: (error: unknown) => void;
 }
 
 /** What all members have of one bucket. */
-export interface Survey {
+export interface DropSurvey {
   /** Each shard counts with the holder that has the most. */
   readonly records: number;
   /** Why each of these members gave no answer. */
@@ -38,11 +38,11 @@ export interface Survey {
 /** The leader takes each drop to its end. It keeps nothing between two rounds, so the next leader goes on where this one has stopped. */
 export class Drops {
   readonly #o: DropsOptions;
-  readonly #looks: Looks;
+  readonly #looks: PeriodicTask;
 
   constructor(options: DropsOptions) {
     this.#o = options;
-    this.#looks = new Looks(options.env, async () => {
+    this.#looks = new PeriodicTask(options.env, async () => {
       await Promise.all(this.#mine().map((drop) => this.#round(drop))).catch(options.onFailure);
       return this.#mine().length > 0 ? ROUND_MS : IDLE_MS;
     });
@@ -58,7 +58,7 @@ export class Drops {
   }
 
   /** @param since names a drop: each member that answers has stopped writing to the bucket */
-  async survey(state: ControlState, bucket: string, since: number | null): Promise<Survey> {
+  async survey(state: ControlState, bucket: string, since: number | null): Promise<DropSurvey> {
     const members = [...state.members.keys()].sort();
     const ask = async (node: string) =>
       [node, await this.#o.questions.ask(node, "left", { bucket, since }, LEFT_MS)] as const;

@@ -4,12 +4,12 @@ import { fnv1a } from "../../../core/kernel/hashing.ts";
 // Aggregates usage over shards, because a quota applies to the whole bucket.
 
 /** The bytes of buckets in one shard, as a holder tells them. */
-export type Told = readonly (readonly [string, number])[];
+export type ReportedBytes = readonly (readonly [string, number])[];
 
-const marks = new WeakMap<Told, number>();
+const marks = new WeakMap<ReportedBytes, number>();
 
 /** A number for what was told. Other bytes very likely have another number. */
-export function markOf(told: Told): number {
+export function markOf(told: ReportedBytes): number {
   const mark = marks.get(told) ?? fnv1a(utf8(JSON.stringify(told)));
   marks.set(told, mark);
   return mark;
@@ -18,7 +18,7 @@ export function markOf(told: Told): number {
 /** Sums the bytes of one home's buckets over its shards. Nothing is done for a shard that tells the same again. */
 export class HomeBytes {
   readonly #sums = new Map<string, number>();
-  readonly #shards = new Map<number, { told: Told; readonly bytes: Map<string, number> }>();
+  readonly #shards = new Map<number, { told: ReportedBytes; readonly bytes: Map<string, number> }>();
   #buckets: ReadonlySet<string> = new Set();
 
   /** Names the buckets that have a quota. */
@@ -34,12 +34,12 @@ export class HomeBytes {
     }
   }
 
-  lastOf(shard: number): Told | undefined {
+  lastOf(shard: number): ReportedBytes | undefined {
     return this.#shards.get(shard)?.told;
   }
 
   /** A bucket that isn't named keeps its last number: a holder that has just started has not counted yet. */
-  take(shard: number, told: Told): void {
+  take(shard: number, told: ReportedBytes): void {
     const known = this.#shards.get(shard) ?? { told: [], bytes: new Map<string, number>() };
     if (told === known.told || told.length === 0) return;
     this.#shards.set(shard, known);

@@ -8,9 +8,9 @@ import type { Env } from "../../../runtime/env/env.ts";
 import { within } from "../../../runtime/env/timeout.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { ControlPlane } from "../../control-plane/control-plane.ts";
-import type { Here, Replicas } from "../migration/replicas.ts";
+import type { LocalReplica, Replicas } from "../migration/replicas.ts";
 import { shardsOfBucket } from "../shard-map.ts";
-import type { Answer, Ask } from "./rpc.ts";
+import type { BucketRequest, BucketResponse } from "./rpc.ts";
 
 // Purges a dropped bucket from this node's replicas; drops.ts coordinates the nodes.
 
@@ -20,7 +20,7 @@ const LEARN_MS = 2_000;
 /** How long a node deletes before it answers. The leader then looks again at all members. */
 export const CLEAR_MS = 5_000;
 
-export interface EmptyingOptions {
+export interface BucketPurgeOptions {
   readonly env: Env;
   readonly plane: Pick<ControlPlane, "state" | "learnFrom" | "read">;
   readonly replicas: Replicas;
@@ -31,25 +31,26 @@ export interface EmptyingOptions {
 type Found = RowKey & ReadResult;
 
 /** What this node does for the drop of a bucket. */
-export class Emptying {
-  readonly #o: EmptyingOptions;
+export class BucketPurge {
+  readonly #o: BucketPurgeOptions;
 
-  constructor(options: EmptyingOptions) {
+  constructor(options: BucketPurgeOptions) {
     this.#o = options;
   }
 
   /** Looks at all replicas, not only at those of the bucket's home: stray records would be carried there after the drop. */
-  async left({ bucket, since }: Ask<"left">, from: string): Promise<Answer<"left">> {
+  async left({ bucket, since }: BucketRequest<"left">, from: string): Promise<BucketResponse<"left">> {
     const { replicas } = this.#o;
     if (since !== null) await this.#stopWriting(bucket, since, from);
     const { state } = replicas;
     await replicas.among(shardsOfBucket(state, bucket));
     const home = homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
-    const leftIn = async ({ shard, replica }: Here): Promise<Answer<"left">> => {
+    const leftIn = async ({ shard, replica }: LocalReplica): Promise<BucketResponse<"left">> => {
       // Writes that were planned before the rule came are committed after this.
       if (since !== null) await replica.alone(async () => {});
       const isServing = replica.owners.notServing === null;
-      if (!(await replica.carrying.source.has(bucket)) || (isServing && !(await showsAny(replica, bucket)))) return [];
+      if (!(await replica.bucketTransfer.source.has(bucket)) || (isServing && !(await showsAny(replica, bucket))))
+        return [];
       const records = (await replica.buckets()).find((one) => one.bucket === bucket)?.rows ?? 0;
       return [{ shard: shard.number, records, mayClear: isServing && shard.home === home }];
     };
@@ -68,10 +69,10 @@ export class Emptying {
 
   /** Deletes only values that were here before the leader confirmed that the drop still runs. So a question that comes late deletes
    *  nothing that a client has written after the drop. */
-  async clear({ bucket, since, shard }: Ask<"clear">): Promise<null> {
+  async clear({ bucket, since, shard }: BucketRequest<"clear">): Promise<null> {
     const { env, plane, replicas } = this.#o;
     const { replica } = replicas.open(shard);
-    const vectors = await replica.carrying.source.vectors();
+    const vectors = await replica.bucketTransfer.source.vectors();
     const drop = dropOf(await plane.read(LEARN_MS), bucket);
     if (drop?.since !== since) return null;
     const untilMs = env.clock.monotonicMs() + CLEAR_MS;

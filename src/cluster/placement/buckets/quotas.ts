@@ -1,12 +1,12 @@
 import { groupBy } from "../../../core/kernel/group-by.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Env } from "../../../runtime/env/env.ts";
-import { Looks } from "../../control-plane/periodic-task.ts";
-import type { Here, Replicas } from "../migration/replicas.ts";
-import type { HolderOrder } from "../rpc/replica-selector.ts";
+import { PeriodicTask } from "../../control-plane/periodic-task.ts";
+import type { LocalReplica, Replicas } from "../migration/replicas.ts";
+import type { ReplicaSelector } from "../rpc/replica-selector.ts";
 import { EVERYWHERE, holdersOf, type Shard, shardsOf, shardsOfBucket } from "../shard-map.ts";
-import { HomeBytes, markOf, type Told } from "./home-bytes.ts";
-import type { Answer, Ask, Questions } from "./rpc.ts";
+import { HomeBytes, markOf, type ReportedBytes } from "./home-bytes.ts";
+import type { BucketRequest, BucketResponse, BucketRpc } from "./rpc.ts";
 
 // Distributed quotas that need no coordination on the write path: shards go by each other's reported usage.
 
@@ -21,8 +21,8 @@ export interface QuotasOptions {
   readonly env: Env;
   readonly self: string;
   readonly replicas: Replicas;
-  readonly order: HolderOrder;
-  readonly questions: Questions;
+  readonly order: ReplicaSelector;
+  readonly questions: BucketRpc;
   readonly onFailure: (error: unknown) => void;
 }
 
@@ -31,13 +31,13 @@ type Bytes = ReadonlyMap<string, number>;
 /** Lets each replica count its buckets with a quota, and tells each shard how much the other shards of its home have. */
 export class Quotas {
   readonly #o: QuotasOptions;
-  readonly #looks: Looks;
+  readonly #looks: PeriodicTask;
   /** By the number of the home's first shard. The last answer counts while no holder of a shard answers. */
   #homes = new Map<number, HomeBytes>();
 
   constructor(options: QuotasOptions) {
     this.#o = options;
-    this.#looks = new Looks(options.env, async () => {
+    this.#looks = new PeriodicTask(options.env, async () => {
       await this.#round().catch(options.onFailure);
       return this.#withQuotas().length > 0 ? SUM_EVERY_MS : IDLE_MS;
     });
@@ -52,7 +52,7 @@ export class Quotas {
     this.#looks.stop();
   }
 
-  answer({ shards, count, marks }: Ask<"bytes">): Promise<Answer<"bytes">> {
+  answer({ shards, count, marks }: BucketRequest<"bytes">): Promise<BucketResponse<"bytes">> {
     const bytesIn = async (number: number, at: number): Promise<[string, number][] | null> => {
       const replica = this.#o.replicas.all.find(({ shard }) => shard.number === number)?.replica;
       if (replica?.owners.notServing !== null) return null;
@@ -83,7 +83,7 @@ export class Quotas {
     return sums;
   }
 
-  #withQuotas(): Here[] {
+  #withQuotas(): LocalReplica[] {
     return this.#o.replicas.all.filter(({ replica }) => replica.owners.rules.withQuota.size > 0);
   }
 
@@ -114,9 +114,9 @@ export class Quotas {
     state: ControlState,
     shards: readonly Shard[],
     count: readonly string[],
-    last?: ReadonlyMap<number, Told | undefined>,
-  ): Promise<Map<number, Told>> {
-    const told = new Map<number, Told>();
+    last?: ReadonlyMap<number, ReportedBytes | undefined>,
+  ): Promise<Map<number, ReportedBytes>> {
+    const told = new Map<number, ReportedBytes>();
     const holders = new Map(shards.map((shard) => [shard.number, this.#holdersOf(state, shard)]));
     const askNode = async ([node, numbers]: [string | undefined, number[]]): Promise<void> => {
       if (node === undefined) return;

@@ -3,7 +3,7 @@ import { copyBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
 import { SHARDS_MAX } from "../../../core/metadata/homes.ts";
 import { bucketName, MANY_MAX } from "../../../core/metadata/schemas.ts";
 import { Unavailable } from "../../../replica/api.ts";
-import { isPassing } from "../../../replica/types/transient-errors.ts";
+import { isTransient } from "../../../replica/types/transient-errors.ts";
 import type { Env, Timer } from "../../../runtime/env/env.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { count, decodeBody, encodeBody, parseBody, text } from "../../../runtime/transport/frames.ts";
@@ -36,48 +36,55 @@ const QUESTIONS = {
 } as const;
 
 type Kind = keyof typeof QUESTIONS;
-export type Ask<K extends Kind> = z.infer<(typeof QUESTIONS)[K]["ask"]>;
-export type Answer<K extends Kind> = z.infer<(typeof QUESTIONS)[K]["answer"]>;
-export type Handlers = { readonly [K in Kind]: (ask: Ask<K>, from: string) => Promise<Answer<K>> };
+export type BucketRequest<K extends Kind> = z.infer<(typeof QUESTIONS)[K]["ask"]>;
+export type BucketResponse<K extends Kind> = z.infer<(typeof QUESTIONS)[K]["answer"]>;
+export type BucketRpcHandlers = {
+  readonly [K in Kind]: (ask: BucketRequest<K>, from: string) => Promise<BucketResponse<K>>;
+};
 
 const questionHead = z.enum(Object.keys(QUESTIONS) as [Kind, ...Kind[]]);
 const refusalHead = z.object({ refusal: text.nullable() });
 
-export interface QuestionsOptions {
+export interface BucketRpcOptions {
   readonly env: Env;
   readonly self: string;
   readonly links: ClientLinks;
-  readonly handlers: Handlers;
+  readonly handlers: BucketRpcHandlers;
 }
 
 /** Asks any member, this node included. */
-export class Questions {
-  readonly #o: QuestionsOptions;
+export class BucketRpc {
+  readonly #o: BucketRpcOptions;
 
-  constructor(options: QuestionsOptions) {
+  constructor(options: BucketRpcOptions) {
     this.#o = options;
     options.links.serve(CHANNEL, (channel, first, from) => this.#take(channel, first, from));
   }
 
   /** Resolves with the answer, or with an error whose message names the node and says why there is none. */
-  async ask<K extends Kind>(node: string, kind: K, ask: Ask<K>, timeoutMs: number): Promise<Answer<K> | Error> {
+  async ask<K extends Kind>(
+    node: string,
+    kind: K,
+    ask: BucketRequest<K>,
+    timeoutMs: number,
+  ): Promise<BucketResponse<K> | Error> {
     const { env, self, handlers, links } = this.#o;
     let timer: Timer | undefined;
     const late = new Promise<never>((_, reject) => {
       timer = env.timers.after(timeoutMs, () => reject(new LinkError("no answer in time")));
     });
-    const send = async (): Promise<Answer<K>> => {
+    const send = async (): Promise<BucketResponse<K>> => {
       const channel = await links.open(node, CHANNEL, { head: kind, bytes: copyBytes(encodeBody(ask)), isLast: true });
       late.catch(() => channel.close("no answer in time"));
       const { head, bytes = EMPTY_BYTES } = await channel.next();
       const { refusal } = parseBody(refusalHead, head);
       if (refusal !== null) throw new Unavailable("refused", refusal);
-      return parseBody<unknown>(QUESTIONS[kind].answer, decodeBody(bytes)) as Answer<K>;
+      return parseBody<unknown>(QUESTIONS[kind].answer, decodeBody(bytes)) as BucketResponse<K>;
     };
     try {
       return await Promise.race([node === self ? handlers[kind](ask, self) : send(), late]);
     } catch (error) {
-      if (!isPassing(error)) throw error;
+      if (!isTransient(error)) throw error;
       return new Error(error instanceof LinkError ? `${node} doesn't answer` : `${node}: ${error.message}`);
     } finally {
       timer?.cancel();
@@ -91,7 +98,7 @@ export class Questions {
       const answer = await this.#o.handlers[kind](ask as never, from);
       channel.send({ head: { refusal: null }, bytes: copyBytes(encodeBody(answer)), isLast: true });
     } catch (error) {
-      if (!isPassing(error)) throw error;
+      if (!isTransient(error)) throw error;
       channel.send({ head: { refusal: error.message.slice(0, 1_000) }, isLast: true });
     }
   }

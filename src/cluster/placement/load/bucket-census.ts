@@ -2,7 +2,7 @@ import { z } from "zod";
 import { GATEWAY_PORTS } from "../../../core/metadata/gateway-buckets.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Replica } from "../../../replica/replica.ts";
-import { ignorePassing } from "../../../replica/types/transient-errors.ts";
+import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { within } from "../../../runtime/env/timeout.ts";
@@ -32,9 +32,9 @@ const answerHead = z.object({
   /** Those of GATEWAY_PORTS that the member has set. Earlier versions don't tell them. */
   ports: z.array(text).max(64).exactOptional(),
 });
-export type Counted = z.infer<typeof answerHead>;
+export type CensusResult = z.infer<typeof answerHead>;
 
-export interface CensusOptions {
+export interface BucketCensusOptions {
   readonly env: Env;
   readonly config: Pick<Config, "settings">;
   readonly everywhere: Replica;
@@ -46,10 +46,10 @@ export interface CensusOptions {
 
 /** Asks each member which buckets it has. A member that was cut off may have the only records of a bucket, so no other node can answer
  *  for it. Members learn the asking node's state first: from then on they write by that state. */
-export class Census {
-  readonly #o: CensusOptions;
+export class BucketCensus {
+  readonly #o: BucketCensusOptions;
 
-  constructor(options: CensusOptions) {
+  constructor(options: BucketCensusOptions) {
     this.#o = options;
     options.links.serve(KIND, async (channel, first, from) => {
       const { version, waitMs } = parseBody(questionHead, first.head);
@@ -61,14 +61,14 @@ export class Census {
 
   /** By member; null for one that can't be reached.
    *  @param waitMs how long each member waits for its shards to be ready */
-  async take({ members, version }: ControlState, waitMs = 0): Promise<Map<string, Counted | null>> {
+  async take({ members, version }: ControlState, waitMs = 0): Promise<Map<string, CensusResult | null>> {
     const answers = [...members.keys()]
       .sort()
       .map(async (node) => [node, await this.#ask(node, version, waitMs)] as const);
     return new Map(await Promise.all(answers));
   }
 
-  async #ask(node: string, version: number, waitMs: number): Promise<Counted | null> {
+  async #ask(node: string, version: number, waitMs: number): Promise<CensusResult | null> {
     if (node === this.#o.everywhere.node) return this.#count(waitMs);
     try {
       const channel = await this.#o.links.open(node, KIND, { head: { version, waitMs }, isLast: true });
@@ -79,7 +79,7 @@ export class Census {
     }
   }
 
-  async #count(waitMs: number): Promise<Counted> {
+  async #count(waitMs: number): Promise<CensusResult> {
     const { env, config, everywhere, shards, plane } = this.#o;
     const untilMs = env.clock.monotonicMs() + waitMs;
     while (shards.notReady().length > 0 && env.clock.monotonicMs() < untilMs)
@@ -93,7 +93,7 @@ export class Census {
       const own = (await replica.buckets()).filter(({ bucket }) => !bucket.startsWith("$"));
       return own.map(({ bucket }) => `${shard.home} ${bucket}`);
     });
-    const found = await Promise.all(replicas).catch(ignorePassing);
+    const found = await Promise.all(replicas).catch(ignoreTransient);
     const buckets = [...new Set(found?.flat())]
       .map((both) => both.split(" "))
       .map(([home = "", bucket = ""]) => ({ home, bucket }));

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { SHARDS_MAX } from "../../../core/metadata/homes.ts";
 import type { Replica } from "../../../replica/replica.ts";
-import { ignorePassing } from "../../../replica/types/transient-errors.ts";
+import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 import type { Env, Timer } from "../../../runtime/env/env.ts";
 import { count, parseBody } from "../../../runtime/transport/frames.ts";
 import type { PlaneApi } from "../../control-plane/api.ts";
@@ -11,7 +11,7 @@ import type { Shards } from "../shards/shards.ts";
 // The exchange of load reports, which are the input of the balancer and of the shards' health.
 
 const QUESTION = "shards";
-/** How many heartbeats lie between two reports. Longer: the steward and operators see changes later; shorter: more small messages. */
+/** How many heartbeats lie between two reports. Longer: the balancer and operators see changes later; shorter: more small messages. */
 const TELL_EVERY = 5;
 const TIMEOUT_MS = 5_000;
 /** Counting many conflicts takes the store some time, so it is done for one report in this many. */
@@ -84,7 +84,7 @@ export class Reports {
   constructor(options: ReportsOptions) {
     this.#o = options;
     const { everywhere, plane } = options;
-    everywhere.door.answerTo(QUESTION, async (body, { node }) => {
+    everywhere.peerListener.answerTo(QUESTION, async (body, { node }) => {
       this.#keep(node, parseBody(reportBody, body));
       return this.#own;
     });
@@ -99,7 +99,7 @@ export class Reports {
 
   /** The time between two reports of a node. */
   get everyMs(): number {
-    return TELL_EVERY * this.#o.everywhere.door.heartbeatMs;
+    return TELL_EVERY * this.#o.everywhere.peerListener.heartbeatMs;
   }
 
   /** A node's report, unless the node has missed some rounds. */
@@ -110,7 +110,7 @@ export class Reports {
 
   /** Reports out of turn, and resolves when the nodes that can be reached have the report. */
   async tellNow(): Promise<void> {
-    await this.#measure().catch(ignorePassing);
+    await this.#measure().catch(ignoreTransient);
     await this.#tell(Number.POSITIVE_INFINITY);
   }
 
@@ -132,7 +132,7 @@ export class Reports {
 
   async #round(): Promise<void> {
     const { plane, env } = this.#o;
-    await this.#measure().catch(ignorePassing);
+    await this.#measure().catch(ignoreTransient);
     for (const node of this.#reports.keys()) if (!plane.state?.members.has(node)) this.#reports.delete(node);
     void this.#tell(env.clock.monotonicMs() - this.everyMs / 2);
   }
@@ -146,7 +146,7 @@ export class Reports {
       peer
         .ask(QUESTION, this.#own, TIMEOUT_MS)
         .then((body) => this.#keep(peer.node, parseBody(reportBody, body)))
-        .catch(ignorePassing),
+        .catch(ignoreTransient),
     );
     await Promise.all(answers);
   }
@@ -158,7 +158,7 @@ export class Reports {
     for (const held of shards.all) {
       // The shard may have been closed meanwhile.
       const report =
-        shards.find(held.shard.number) && (await this.#reportOf(held, countsConflicts).catch(ignorePassing));
+        shards.find(held.shard.number) && (await this.#reportOf(held, countsConflicts).catch(ignoreTransient));
       if (report) told.push(report);
     }
     if (this.#isStopped) return;

@@ -8,7 +8,7 @@ import type { NodeReport, ShardReport } from "./reports.ts";
 /** A node's recent report; undefined if the node is silent. */
 export type ReportOf = (node: string) => NodeReport | undefined;
 
-export interface Standing extends Pick<ShardReport, "bytes" | "records" | "conflicts" | "reads" | "writes"> {
+export interface ShardHealth extends Pick<ShardReport, "bytes" | "records" | "conflicts" | "reads" | "writes"> {
   readonly shard: Shard;
   readonly holders: Holders;
   /** The holders that have lately said that they are ready. */
@@ -19,7 +19,7 @@ export interface Standing extends Pick<ShardReport, "bytes" | "records" | "confl
   readonly isSame: boolean | null;
 }
 
-export function standingsOf(state: ControlState, home: Readonly<Home>, reportOf: ReportOf): Standing[] {
+export function shardHealthOf(state: ControlState, home: Readonly<Home>, reportOf: ReportOf): ShardHealth[] {
   const wanted = copiesWanted(state, home);
   return shardsOf(home).flatMap((shard) => {
     const holders = home.holders[shard.index];
@@ -27,8 +27,8 @@ export function standingsOf(state: ControlState, home: Readonly<Home>, reportOf:
   });
 }
 
-export function allStandings(state: ControlState, reportOf: ReportOf): Standing[] {
-  return [...state.homes.values()].flatMap((home) => standingsOf(state, home, reportOf));
+export function allShardHealth(state: ControlState, reportOf: ReportOf): ShardHealth[] {
+  return [...state.homes.values()].flatMap((home) => shardHealthOf(state, home, reportOf));
 }
 
 function copiesWanted({ members }: ControlState, { regions }: Readonly<Home>): number {
@@ -38,7 +38,11 @@ function copiesWanted({ members }: ControlState, { regions }: Readonly<Home>): n
   return regions.reduce((sum, { region, copies }) => sum + (copies === "all" ? nodesIn(region) : copies), 0);
 }
 
-function toldOf(shard: Shard, { holds }: Holders, reportOf: ReportOf): Omit<Standing, "shard" | "holders" | "wanted"> {
+function toldOf(
+  shard: Shard,
+  { holds }: Holders,
+  reportOf: ReportOf,
+): Omit<ShardHealth, "shard" | "holders" | "wanted"> {
   const told = holds.flatMap((node) => {
     const report = reportOf(node)?.shards.get(shard.number);
     return report ? [{ node, ...report }] : [];

@@ -2,15 +2,22 @@ import type { NodeId } from "../../../core/kernel/ids.ts";
 import type { Move } from "../../../core/metadata/moves.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { Unavailable } from "../../../replica/api.ts";
-import { isPassing } from "../../../replica/types/transient-errors.ts";
+import { isTransient } from "../../../replica/types/transient-errors.ts";
 import type { Env } from "../../../runtime/env/env.ts";
-import type { PlaneApi, Wish } from "../../control-plane/api.ts";
+import type { CommandRequest, PlaneApi } from "../../control-plane/api.ts";
 import { OutcomeUnknown } from "../../control-plane/api.ts";
 import type { Hashing, Shard } from "../shard-map.ts";
 import { holding } from "./homes.ts";
-import type { Told } from "./retired-actors.ts";
-import { allOf, type Calls, SHORT_MS } from "./rpc-client.ts";
-import { type Answer, type Ask, joinVectors, type Kind, type Progress, type Vectors } from "./rpc-messages.ts";
+import type { ReportedOwnership } from "./retired-actors.ts";
+import { allOf, type MigrationRpcClient, SHORT_MS } from "./rpc-client.ts";
+import {
+  joinVectors,
+  type Kind,
+  type MigrationProgress,
+  type MigrationRequest,
+  type MigrationResponse,
+  type Vectors,
+} from "./rpc-messages.ts";
 
 // One attempt at a bucket migration. Attempts are numbered, so that a coordinator that was replaced is fenced off.
 
@@ -18,12 +25,12 @@ const AGREE_TIMEOUT_MS = 2_000;
 /** How often a coordinator that waits looks whether its move has gone on. */
 const WAKE_MS = 100;
 
-export interface Tools {
+export interface MigrationContext {
   readonly env: Env;
   readonly self: string;
   readonly hashing: Hashing;
   readonly plane: Pick<PlaneApi, "state" | "propose" | "read">;
-  readonly calls: Calls;
+  readonly calls: MigrationRpcClient;
   readonly isAlive: (node: NodeId) => boolean;
 }
 
@@ -32,11 +39,11 @@ export class AttemptOver extends Error {
   override name = "AttemptOver";
 }
 
-type Report = Extract<Wish, { kind: "move-report" }>;
+type Report = Extract<CommandRequest, { kind: "move-report" }>;
 
 /** Proposes a step of a move. Rejects with Unavailable if it isn't known to be agreed. */
 export async function report(
-  { plane, self }: Pick<Tools, "plane" | "self">,
+  { plane, self }: Pick<MigrationContext, "plane" | "self">,
   { bucket, attempt, phaseSince }: Move,
   step: Report["step"],
   checked: Report["checked"] = null,
@@ -44,7 +51,7 @@ export async function report(
   const said = { by: self, reason: null, ifVersion: null };
   const wish: Report = { kind: "move-report", bucket, member: self, attempt, phaseSince, step, checked, ...said };
   const result = await plane.propose(wish, AGREE_TIMEOUT_MS).catch((error: unknown) => {
-    if (!isPassing(error) && !(error instanceof OutcomeUnknown)) throw error;
+    if (!isTransient(error) && !(error instanceof OutcomeUnknown)) throw error;
     throw new Unavailable("move-waits", `the cluster can't agree now: ${error.message}`);
   });
   if (!result.ok) throw new Unavailable("move-waits", result.message);
@@ -52,18 +59,21 @@ export async function report(
 }
 
 /** This node first, because it needs no link; then those that gossip reports as alive. */
-export function inOrder({ self, isAlive }: Pick<Tools, "self" | "isAlive">, nodes: readonly string[]): string[] {
+export function inOrder(
+  { self, isAlive }: Pick<MigrationContext, "self" | "isAlive">,
+  nodes: readonly string[],
+): string[] {
   const rankOf = (node: string): number => (node === self ? 0 : isAlive(node as NodeId) ? 1 : 2);
   return nodes.toSorted((a, b) => rankOf(a) - rankOf(b));
 }
 
 /** Asks one holder after the other, until one answers. */
 export async function askAny<K extends Kind>(
-  tools: Tools,
+  tools: MigrationContext,
   state: ControlState,
   shard: Shard,
-  [kind, ask]: readonly [K, Ask<K>],
-): Promise<Answer<K>> {
+  [kind, ask]: readonly [K, MigrationRequest<K>],
+): Promise<MigrationResponse<K>> {
   let first: Unavailable | null = null;
   for (const node of inOrder(tools, holding(state, shard)))
     try {
@@ -76,11 +86,11 @@ export async function askAny<K extends Kind>(
 }
 
 /** What the members that were asked have of each shard. */
-export class Stands {
-  readonly #told: Answer<"stand">;
-  readonly #byNode: ReadonlyMap<string, Answer<"stand">>;
+export class ShardPositions {
+  readonly #told: MigrationResponse<"stand">;
+  readonly #byNode: ReadonlyMap<string, MigrationResponse<"stand">>;
 
-  constructor(byNode: ReadonlyMap<string, Answer<"stand">>) {
+  constructor(byNode: ReadonlyMap<string, MigrationResponse<"stand">>) {
     this.#told = [...byNode.values()].flat();
     this.#byNode = byNode;
   }
@@ -96,7 +106,7 @@ export class Stands {
     return noted.length === 0 ? null : joinVectors(noted);
   }
 
-  selling({ number }: Shard, node: string): Told {
+  selling({ number }: Shard, node: string): ReportedOwnership {
     const stand = this.#byNode.get(node)?.find(({ shard }) => shard === number);
     return stand ? stand.selling : null;
   }
@@ -108,13 +118,13 @@ export class Stands {
 
 /** One coordinator's time with one move. Methods that ask other nodes reject with Unavailable, whose message says what is awaited. */
 export class Attempt {
-  readonly tools: Tools;
+  readonly tools: MigrationContext;
   readonly bucket: string;
   readonly name: number;
-  readonly progress: Progress = { done: 0, total: null, lastRoundMs: null, waitsFor: null };
+  readonly progress: MigrationProgress = { done: 0, total: null, lastRoundMs: null, waitsFor: null };
   #isStopped = false;
 
-  constructor(tools: Tools, { bucket, attempt }: Move) {
+  constructor(tools: MigrationContext, { bucket, attempt }: Move) {
     this.tools = tools;
     this.bucket = bucket;
     this.name = attempt;
@@ -143,20 +153,20 @@ export class Attempt {
       await new Promise<void>((resume) => void this.tools.env.timers.after(WAKE_MS, resume));
   }
 
-  askAny<K extends Kind>(shard: Shard, kind: K, ask: Ask<K>): Promise<Answer<K>> {
+  askAny<K extends Kind>(shard: Shard, kind: K, ask: MigrationRequest<K>): Promise<MigrationResponse<K>> {
     return askAny(this.tools, this.now.state, shard, [kind, ask]);
   }
 
-  async stands({ bucket, phaseSince }: Move, nodes: Iterable<string>): Promise<Stands> {
+  async stands({ bucket, phaseSince }: Move, nodes: Iterable<string>): Promise<ShardPositions> {
     const [{ calls }, all] = [this.tools, [...nodes]];
     const asked = all.map((node) => calls.ask(node, "stand", { bucket, phaseSince }, SHORT_MS));
     const answers = await allOf(asked);
-    return new Stands(new Map(all.map((node, i) => [node, answers[i] ?? []])));
+    return new ShardPositions(new Map(all.map((node, i) => [node, answers[i] ?? []])));
   }
 
   /** Resolves once the nodes of each shard have its vectors. */
   async level(wanted: readonly Wanted[], stoppedIn: number | null = null): Promise<void> {
-    const byNode = new Map<string, Ask<"level">["shards"]>();
+    const byNode = new Map<string, MigrationRequest<"level">["shards"]>();
     for (const { shard, nodes, vectors } of wanted)
       for (const node of nodes) byNode.set(node, [...(byNode.get(node) ?? []), { shard: shard.number, vectors }]);
     const { bucket, tools } = this;

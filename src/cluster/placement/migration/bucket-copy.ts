@@ -6,12 +6,18 @@ import { receiptBuckets } from "../../../replica/idempotency/receipts.ts";
 import { STEP } from "../../../replica/migration/source.ts";
 import { runsWithShares } from "../../../replica/types/share-owners.ts";
 import { type Shard, shardOfKey } from "../shard-map.ts";
-import { type Attempt, AttemptOver, inOrder, type Stands } from "./attempt.ts";
-import { CarriedEdits } from "./document-edits.ts";
+import { type Attempt, AttemptOver, inOrder, type ShardPositions } from "./attempt.ts";
+import { MigratedEdits } from "./document-edits.ts";
 import { afterMove, shardsNamed, staying } from "./homes.ts";
 import { hasEnded } from "./retired-actors.ts";
 import { allOf } from "./rpc-client.ts";
-import { type Answer, type Ask, decodeVectors, type Packed, type Vectors } from "./rpc-messages.ts";
+import {
+  decodeVectors,
+  type MigrationRequest,
+  type MigrationResponse,
+  type Packed,
+  type Vectors,
+} from "./rpc-messages.ts";
 
 // The data transfer of an online migration: a bulk copy, then rounds that catch up with the changes.
 
@@ -41,14 +47,14 @@ interface Range {
 
 /** Makes the new home's copy of a bucket equal to the old home's, and keeps it so. A step that fails has marked nothing as done, so it
  *  can be repeated. */
-export class Copy {
+export class BucketCopy {
   readonly #attempt: Attempt;
   readonly #bucket: string;
   readonly #olds: readonly Old[];
   readonly movers: readonly Mover[];
   readonly #left: Range[];
   readonly #maps: { readonly before: HomeMap; readonly after: HomeMap };
-  readonly #edits = new CarriedEdits();
+  readonly #edits = new MigratedEdits();
   /** The runs whose shares were carried, each with its shard of the old home. */
   readonly #runs = new Map<ActorId, Shard>();
   /** Those of them whose shares go to nobody. */
@@ -57,7 +63,7 @@ export class Copy {
   /** False while a hold may exist that the move would part from its counter. */
   #areHoldsFit = false;
 
-  static async begin(attempt: Attempt): Promise<Copy> {
+  static async begin(attempt: Attempt): Promise<BucketCopy> {
     const { state, move } = attempt.now;
     const { bucket, tools } = attempt;
     const beginMover = async (shard: Shard): Promise<Mover> => {
@@ -73,7 +79,7 @@ export class Copy {
     };
     const olds = await allOf(shardsNamed(state, move.from).map(beginOld));
     Object.assign(attempt.progress, { done: 0, total: olds.reduce((sum, { records }) => sum + records, 0) });
-    return new Copy(attempt, olds, movers);
+    return new BucketCopy(attempt, olds, movers);
   }
 
   private constructor(attempt: Attempt, olds: readonly Old[], movers: readonly Mover[]) {
@@ -132,7 +138,7 @@ export class Copy {
     }
   }
 
-  async #changesOf(at: Old | Mover): Promise<NonNullable<Answer<"changes">>> {
+  async #changesOf(at: Old | Mover): Promise<NonNullable<MigrationResponse<"changes">>> {
     const ask = { bucket: this.#bucket, shard: at.shard.number, atLeast: at.told };
     const found = await ("node" in at
       ? this.#attempt.tools.calls.ask(at.node, "changes", { ...ask, except: at.actor })
@@ -152,7 +158,7 @@ export class Copy {
   }
 
   /** Throws AttemptOver if no member has any more what this copy has seen, because disks went back: each question would wait for it. */
-  mustNotBeAhead(stands: Stands): void {
+  mustNotBeAhead(stands: ShardPositions): void {
     for (const { shard, told } of [...this.#olds, ...this.movers]) {
       const left = decodeVectors(stands.of(shard));
       const isLost = decodeVectors(told).some((vector, i) => vector.size > 0 && !left[i]?.reaches(vector));
@@ -162,7 +168,7 @@ export class Copy {
 
   /** Shares are carried as fit to be sold until their nodes say otherwise: the pass waits for no member, and a run may end at any time.
    *  Throws Unavailable if a node can't tell yet, or if shares went to the wrong heir. The records are then passed over again. */
-  mustHaveRightHeirs(stands: Stands): void {
+  mustHaveRightHeirs(stands: ShardPositions): void {
     const { state } = this.#attempt.now;
     const ended: ActorId[] = [];
     for (const [run, shard] of this.#runs) {
@@ -199,7 +205,7 @@ export class Copy {
     if (!maySearch) throw new Unavailable("move-waits", "a new hold would be parted from its counter");
     for (const { shard, told } of this.#olds)
       for (let after: string | null = null, isEnd = false; !isEnd; isEnd = after === null) {
-        const ask: Ask<"holds"> = { bucket: this.#bucket, shard: shard.number, atLeast: told, after };
+        const ask: MigrationRequest<"holds"> = { bucket: this.#bucket, shard: shard.number, atLeast: told, after };
         const { holds, next } = await this.#attempt.askAny(shard, "holds", ask);
         const apart = this.#apartAmong(holds);
         if (apart)
@@ -212,7 +218,7 @@ export class Copy {
     this.#areHoldsFit = true;
   }
 
-  #apartAmong(holds: Answer<"holds">["holds"]): Answer<"holds">["holds"][number] | undefined {
+  #apartAmong(holds: MigrationResponse<"holds">["holds"]): MigrationResponse<"holds">["holds"][number] | undefined {
     const { hashing } = this.#attempt.tools;
     if (holds.length === 0) return undefined;
     const { state, move } = this.#attempt.now;

@@ -3,21 +3,21 @@ import type { Move } from "../../../core/metadata/moves.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Replica } from "../../../replica/replica.ts";
-import { ignorePassing } from "../../../replica/types/transient-errors.ts";
+import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { ControlPlane } from "../../control-plane/control-plane.ts";
-import { Looks } from "../../control-plane/periodic-task.ts";
+import { PeriodicTask } from "../../control-plane/periodic-task.ts";
 import type { ClientLinks } from "../rpc/client-links.ts";
 import type { Shards } from "../shards/shards.ts";
-import { Attempt, askAny, report, type Tools } from "./attempt.ts";
+import { Attempt, askAny, type MigrationContext, report } from "./attempt.ts";
 import { Coordinator } from "./coordinator.ts";
 import { candidatesFor, shardsNamed } from "./homes.ts";
 import { Replicas } from "./replicas.ts";
-import { Calls, SHORT_MS } from "./rpc-client.ts";
-import type { Progress } from "./rpc-messages.ts";
-import { Answers } from "./rpc-server.ts";
-import { Strays } from "./stray-records.ts";
+import { MigrationRpcClient, SHORT_MS } from "./rpc-client.ts";
+import type { MigrationProgress } from "./rpc-messages.ts";
+import { MigrationRpcServer } from "./rpc-server.ts";
+import { StrayRecords } from "./stray-records.ts";
 
 // The composition root of online bucket migration between homes.
 
@@ -31,7 +31,7 @@ const STRAYS_MS = 5_000;
 /** A look that has nothing to wait for comes again only if the state changes. */
 const IDLE_MS = 3_600_000;
 
-export interface MovesOptions {
+export interface BucketMovesOptions {
   readonly env: Env;
   readonly config: Config;
   readonly plane: ControlPlane;
@@ -43,7 +43,7 @@ export interface MovesOptions {
 }
 
 /** What a move would meet. */
-export interface Survey {
+export interface MoveSurvey {
   /** Null if a shard has no holder that answers. */
   readonly records: number | null;
   readonly unreachable: readonly string[];
@@ -51,13 +51,13 @@ export interface Survey {
 
 /** This node's part in moves: it coordinates those that fall to it, answers other coordinators, and carries stray records home. A
  *  cluster without homes costs it nothing. */
-export class Moves {
-  readonly #o: MovesOptions;
-  readonly #tools: Tools;
+export class BucketMoves {
+  readonly #o: BucketMovesOptions;
+  readonly #tools: MigrationContext;
   readonly replicas: Replicas;
-  readonly #strays: Strays;
-  readonly #looks: Looks;
-  readonly #strayLooks: Looks;
+  readonly #strays: StrayRecords;
+  readonly #looks: PeriodicTask;
+  readonly #strayLooks: PeriodicTask;
   readonly #stopFollowing: () => void;
   readonly #attempts = new Map<string, Attempt>();
   /** Buckets for which a proposal of this node is under way. */
@@ -67,17 +67,24 @@ export class Moves {
   #followed: ControlState | null = null;
   #isStopped = false;
 
-  constructor(options: MovesOptions) {
+  constructor(options: BucketMovesOptions) {
     const { env, config, plane, links, isAlive } = options;
     this.#o = options;
     const [self, hashing] = [config.node.id, { sha256: env.sha256, salt: config.cluster.salt }];
     this.replicas = new Replicas({ ...options, hashing });
-    const progress = async ({ bucket }: { bucket: string }): Promise<Progress> => this.#progressHere(bucket);
-    const handlers = { ...new Answers(env, this.replicas).handlers, progress };
-    this.#tools = { env, self, hashing, plane, isAlive, calls: new Calls({ env, self, plane, links, handlers }) };
-    this.#strays = new Strays(this.#tools, this.replicas);
-    this.#looks = new Looks(env, async () => this.#look());
-    this.#strayLooks = new Looks(env, async () => {
+    const progress = async ({ bucket }: { bucket: string }): Promise<MigrationProgress> => this.#progressHere(bucket);
+    const handlers = { ...new MigrationRpcServer(env, this.replicas).handlers, progress };
+    this.#tools = {
+      env,
+      self,
+      hashing,
+      plane,
+      isAlive,
+      calls: new MigrationRpcClient({ env, self, plane, links, handlers }),
+    };
+    this.#strays = new StrayRecords(this.#tools, this.replicas);
+    this.#looks = new PeriodicTask(env, async () => this.#look());
+    this.#strayLooks = new PeriodicTask(env, async () => {
       await this.#strays.look().catch((error: unknown) => this.#fail(error));
       return plane.state?.homes.size ? STRAYS_MS : IDLE_MS;
     });
@@ -95,7 +102,7 @@ export class Moves {
   }
 
   /** What the move's coordinator says. Never rejects. */
-  async progressOf({ bucket, coordinator }: Move): Promise<Progress> {
+  async progressOf({ bucket, coordinator }: Move): Promise<MigrationProgress> {
     const unknown = { done: 0, total: null, lastRoundMs: null };
     if (coordinator === null) return { ...unknown, waitsFor: "no holder of the new home has taken the work yet" };
     return this.#tools.calls.ask(coordinator, "progress", { bucket }, SHORT_MS).catch((error: unknown) => {
@@ -104,12 +111,12 @@ export class Moves {
     });
   }
 
-  async survey(state: ControlState, bucket: string, from: string): Promise<Survey> {
+  async survey(state: ControlState, bucket: string, from: string): Promise<MoveSurvey> {
     const tools = this.#tools;
     const members = [...state.members.keys()].sort();
-    const pings = members.map((node) => tools.calls.ask(node, "ping", {}, SHORT_MS).catch(ignorePassing));
+    const pings = members.map((node) => tools.calls.ask(node, "ping", {}, SHORT_MS).catch(ignoreTransient));
     const counts = shardsNamed(state, from).map((shard) =>
-      askAny(tools, state, shard, ["begin", { bucket, shard: shard.number }]).catch(ignorePassing),
+      askAny(tools, state, shard, ["begin", { bucket, shard: shard.number }]).catch(ignoreTransient),
     );
     const [answers, begun] = await Promise.all([Promise.all(pings), Promise.all(counts)]);
     return {
@@ -118,7 +125,7 @@ export class Moves {
     };
   }
 
-  #progressHere(bucket: string): Progress {
+  #progressHere(bucket: string): MigrationProgress {
     const attempt = this.#attempts.get(bucket);
     if (!attempt) throw new Unavailable("move-waits", "it begins a new attempt");
     return { ...attempt.progress };
@@ -165,7 +172,7 @@ export class Moves {
   async #propose(move: Move, step: "take" | "reopen"): Promise<void> {
     const { bucket } = move;
     this.#proposing.add(bucket);
-    const version = await report(this.#tools, move, step).catch(ignorePassing);
+    const version = await report(this.#tools, move, step).catch(ignoreTransient);
     this.#proposing.delete(bucket);
     const taken = this.#o.plane.state?.moves.get(bucket);
     if (step !== "take" || this.#isStopped || !taken || taken.attempt !== version) return;

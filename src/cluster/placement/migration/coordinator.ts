@@ -1,13 +1,13 @@
 import type { Move } from "../../../core/metadata/moves.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { Unavailable } from "../../../replica/api.ts";
-import { ignorePassing } from "../../../replica/types/transient-errors.ts";
+import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 import { holdersOf, type Shard } from "../shard-map.ts";
 import { type Attempt, AttemptOver, report } from "./attempt.ts";
-import { Copy } from "./bucket-copy.ts";
+import { BucketCopy } from "./bucket-copy.ts";
 import { holding, serving, shardsNamed } from "./homes.ts";
 import { allOf } from "./rpc-client.ts";
-import type { Answer, Vectors } from "./rpc-messages.ts";
+import type { MigrationResponse, Vectors } from "./rpc-messages.ts";
 
 // The coordinator of a bucket migration. Each phase is agreed in Raft, so another node can take over.
 
@@ -24,7 +24,7 @@ const OPEN_MS = 10_000;
 /** Takes a move through its phases, for one attempt. */
 export class Coordinator {
   readonly #attempt: Attempt;
-  #copy: Copy | null = null;
+  #copy: BucketCopy | null = null;
   #followedMs: number;
   #closeAfterMs = 0;
   #lookAfterMs = 0;
@@ -68,7 +68,7 @@ export class Coordinator {
     const attempt = this.#attempt;
     const { state, move } = attempt.now;
     if (!this.#copy || move.phase !== "copying" || attempt.nowMs < this.#lookAfterMs) return;
-    const stands = await attempt.stands(move, state.members.keys()).catch(ignorePassing);
+    const stands = await attempt.stands(move, state.members.keys()).catch(ignoreTransient);
     this.#lookAfterMs = attempt.nowMs + LOSSES_MS;
     if (stands) this.#copy.mustNotBeAhead(stands);
   }
@@ -84,7 +84,7 @@ export class Coordinator {
 
   async #goOn(state: ControlState, move: Move): Promise<void> {
     const attempt = this.#attempt;
-    this.#copy ??= await Copy.begin(attempt);
+    this.#copy ??= await BucketCopy.begin(attempt);
     const copy = this.#copy;
     copy.mustHaveMovers();
     if (copy.isPassDone || attempt.nowMs - this.#followedMs >= FOLLOW_MS) {
@@ -111,13 +111,13 @@ export class Coordinator {
       await report(attempt.tools, move, "switch", checked);
     } catch (error) {
       this.#closeAfterMs = attempt.nowMs + OPEN_MS;
-      await report(attempt.tools, move, "reopen").catch(ignorePassing);
+      await report(attempt.tools, move, "reopen").catch(ignoreTransient);
       throw error;
     }
   }
 
   /** Makes the five rules of a switch hold (docs/internals/design.md, Bucket migration). Returns how long that took, in ms. */
-  async #round(state: ControlState, move: Move, copy: Copy): Promise<number> {
+  async #round(state: ControlState, move: Move, copy: BucketCopy): Promise<number> {
     const attempt = this.#attempt;
     const startedMs = attempt.nowMs;
     const changing = copy.movers.find(({ shard }) => holdersOf(state, shard)?.change);
@@ -172,7 +172,7 @@ export class Coordinator {
     for (let after: string | null = null, isEnd = false; !isEnd; isEnd = after === null) {
       while (attempt.now.move.isPaused) await attempt.rest(AGAIN_MS);
       const ask = { bucket: move.bucket, shard: shard.number, attempt: attempt.name, after, upTo };
-      const cleared: Answer<"clear"> = await attempt.askAny(shard, "clear", ask);
+      const cleared: MigrationResponse<"clear"> = await attempt.askAny(shard, "clear", ask);
       after = cleared.next;
     }
   }

@@ -9,7 +9,7 @@ const DOTS_MAX = 500_000;
 
 /** Knows which edits of documents the new home has, so that a round carries only the new ones. To read a document whole takes as long
  *  as its history is, and rounds would never get short while people type. */
-export class CarriedEdits {
+export class MigratedEdits {
   readonly #dots = new LruMap<string, Set<string>>(DOTS_MAX);
 
   /** To be called for records that were read whole. */

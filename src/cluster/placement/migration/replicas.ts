@@ -21,7 +21,7 @@ export interface ReplicasOptions {
   readonly shards: Pick<Shards, "all" | "find" | "onOpen">;
 }
 
-export interface Here {
+export interface LocalReplica {
   readonly shard: Shard;
   readonly replica: Replica;
 }
@@ -36,7 +36,7 @@ export class Replicas {
     this.follow();
   }
 
-  get all(): Here[] {
+  get all(): LocalReplica[] {
     return [{ shard: EVERYWHERE, replica: this.#o.everywhere }, ...this.#o.shards.all];
   }
 
@@ -68,7 +68,7 @@ export class Replicas {
   }
 
   /** Throws Unavailable if the shard isn't open here. */
-  open(number: number): Here {
+  open(number: number): LocalReplica {
     const here = number === EVERYWHERE.number ? this.all[0] : this.#o.shards.find(number);
     if (!here) throw new Unavailable("move-waits", "it hasn't opened the shard");
     return here;
@@ -83,14 +83,14 @@ export class Replicas {
     return here.replica;
   }
 
-  mustHaveKeys({ shard, replica }: Here): void {
+  mustHaveKeys({ shard, replica }: LocalReplica): void {
     const agreed = [...this.state.bucketKeys.values()].filter((key) => homesOfKey(key).includes(shard.home));
     if (replica.owners.keys.here < agreed.length)
       throw new Unavailable("move-waits", `${shard.name} lacks the key of an encrypted bucket`);
   }
 
   /** Those of these shards that are here. Rejects with Unavailable if a folder isn't open yet: it may have writes that no other has. */
-  async among(wanted: readonly Shard[]): Promise<Here[]> {
+  async among(wanted: readonly Shard[]): Promise<LocalReplica[]> {
     const { env, config } = this.#o;
     const folders = await env.disk.listStores(shardsFolder(config));
     const here = this.all.filter(({ shard }) => wanted.some(({ number }) => number === shard.number));

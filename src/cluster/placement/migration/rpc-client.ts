@@ -2,14 +2,14 @@ import { z } from "zod";
 import { copyBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { Unavailable } from "../../../replica/api.ts";
-import { isPassing } from "../../../replica/types/transient-errors.ts";
+import { isTransient } from "../../../replica/types/transient-errors.ts";
 import type { Env, Timer } from "../../../runtime/env/env.ts";
 import { within } from "../../../runtime/env/timeout.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { count, decodeBody, encodeBody, parseBody, text } from "../../../runtime/transport/frames.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";
 import type { ClientLinks } from "../rpc/client-links.ts";
-import { type Answer, type Ask, type Kind, QUESTIONS } from "./rpc-messages.ts";
+import { type Kind, type MigrationRequest, type MigrationResponse, QUESTIONS } from "./rpc-messages.ts";
 
 // The client side of the migration RPC.
 
@@ -24,27 +24,34 @@ export const SHORT_MS = 2_500;
 const questionHead = z.object({ kind: z.enum(Object.keys(QUESTIONS) as [Kind, ...Kind[]]), version: count });
 const answerHead = z.object({ refusal: text.nullable() });
 
-export type Handlers = { readonly [K in Kind]: (ask: Ask<K>) => Promise<Answer<K>> };
+export type MigrationRpcHandlers = {
+  readonly [K in Kind]: (ask: MigrationRequest<K>) => Promise<MigrationResponse<K>>;
+};
 
-export interface CallsOptions {
+export interface MigrationRpcClientOptions {
   readonly env: Env;
   readonly self: string;
   readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<boolean> };
   readonly links: ClientLinks;
-  readonly handlers: Handlers;
+  readonly handlers: MigrationRpcHandlers;
 }
 
 /** Asks any node, this one included, about a move. The node answers by a state that is at least as new as this node's. */
-export class Calls {
-  readonly #o: CallsOptions;
+export class MigrationRpcClient {
+  readonly #o: MigrationRpcClientOptions;
 
-  constructor(options: CallsOptions) {
+  constructor(options: MigrationRpcClientOptions) {
     this.#o = options;
     options.links.serve(CHANNEL, (channel, first, from) => this.#take(channel, first, from));
   }
 
   /** Rejects with Unavailable, whose message names the node. */
-  async ask<K extends Kind>(node: string, kind: K, ask: Ask<K>, timeoutMs: number = PAGE_MS): Promise<Answer<K>> {
+  async ask<K extends Kind>(
+    node: string,
+    kind: K,
+    ask: MigrationRequest<K>,
+    timeoutMs: number = PAGE_MS,
+  ): Promise<MigrationResponse<K>> {
     const { env, self, handlers } = this.#o;
     const asked: Asked = { channel: null, isLate: false };
     let timer: Timer | undefined;
@@ -58,7 +65,7 @@ export class Calls {
     try {
       return await Promise.race([node === self ? handlers[kind](ask) : this.#send(node, kind, ask, asked), late]);
     } catch (error) {
-      if (!isPassing(error)) throw error;
+      if (!isTransient(error)) throw error;
       const why = error instanceof LinkError ? `${node} can't be reached` : `${node}: ${error.message}`;
       throw new Unavailable("move-waits", why);
     } finally {
@@ -66,7 +73,12 @@ export class Calls {
     }
   }
 
-  async #send<K extends Kind>(node: string, kind: K, ask: Ask<K>, asked: Asked): Promise<Answer<K>> {
+  async #send<K extends Kind>(
+    node: string,
+    kind: K,
+    ask: MigrationRequest<K>,
+    asked: Asked,
+  ): Promise<MigrationResponse<K>> {
     const { links, plane } = this.#o;
     const head = { kind, version: plane.state?.version ?? 0 };
     const channel = await links.open(node, CHANNEL, { head, bytes: copyBytes(encodeBody(ask)), isLast: true });
@@ -75,7 +87,7 @@ export class Calls {
     const answer = await channel.next();
     const { refusal } = parseBody(answerHead, answer.head);
     if (refusal !== null) throw new Unavailable("move-waits", refusal);
-    return parseBody<unknown>(QUESTIONS[kind].answer, decodeBody(answer.bytes ?? EMPTY_BYTES)) as Answer<K>;
+    return parseBody<unknown>(QUESTIONS[kind].answer, decodeBody(answer.bytes ?? EMPTY_BYTES)) as MigrationResponse<K>;
   }
 
   async #take(channel: Channel, first: Message, from: string): Promise<void> {
@@ -89,7 +101,7 @@ export class Calls {
       const answer = await handlers[kind](ask as never);
       channel.send({ head: { refusal: null }, bytes: copyBytes(encodeBody(answer)), isLast: true });
     } catch (error) {
-      if (!isPassing(error)) throw error;
+      if (!isTransient(error)) throw error;
       channel.send({ head: { refusal: error.message.slice(0, 1_000) }, isLast: true });
     }
   }

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { decodePart, dotKey, encodePart, parseDotKey, VersionVector } from "../../../../crdt/index.ts";
 import { encodeReceipt, readReceipt } from "../../../replica/idempotency/receipts.ts";
-import type { Carried } from "../../../replica/migration/source.ts";
+import type { MigratedRecord } from "../../../replica/migration/source.ts";
 import { bytes, count, text } from "../../../runtime/transport/frames.ts";
 
 // The schemas of the migration RPC, for bucket moves and stray records.
@@ -65,18 +65,18 @@ export const QUESTIONS = {
 };
 
 export type Kind = keyof typeof QUESTIONS;
-export type Ask<K extends Kind> = z.infer<(typeof QUESTIONS)[K]["ask"]>;
-export type Answer<K extends Kind> = z.infer<(typeof QUESTIONS)[K]["answer"]>;
-export type Progress = Answer<"progress">;
+export type MigrationRequest<K extends Kind> = z.infer<(typeof QUESTIONS)[K]["ask"]>;
+export type MigrationResponse<K extends Kind> = z.infer<(typeof QUESTIONS)[K]["answer"]>;
+export type MigrationProgress = MigrationResponse<"progress">;
 /** A record on its way. The coordinator reads only its first member, the key. */
 export type Packed = z.infer<typeof record>;
 export type Vectors = Uint8Array[];
 
-export function packed({ key, body, parts, receipts }: Carried): Packed {
+export function packed({ key, body, parts, receipts }: MigratedRecord): Packed {
   return [key, body, parts.map((part) => [dotKey(part.dot), encodePart(part)]), receipts.map(encodeReceipt)];
 }
 
-export function unpacked([key, body, parts, receipts]: Packed): Carried {
+export function unpacked([key, body, parts, receipts]: Packed): MigratedRecord {
   const decoded = parts.map(([dot, part]) => decodePart(parseDotKey(dot), part));
   return { key, body, parts: decoded, receipts: receipts.map(readReceipt) };
 }

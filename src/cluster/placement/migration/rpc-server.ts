@@ -2,15 +2,23 @@ import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES, type RequestMark } from "../../..
 import { concatBytes, EMPTY_BYTES, utf8 } from "../../../core/kernel/bytes.ts";
 import { parseActorId } from "../../../core/kernel/ids.ts";
 import { type PartitionSeen, Unavailable } from "../../../replica/api.ts";
-import type { Carried } from "../../../replica/migration/source.ts";
+import type { MigratedRecord } from "../../../replica/migration/source.ts";
 import type { Replica } from "../../../replica/replica.ts";
-import { ignorePassing } from "../../../replica/types/transient-errors.ts";
+import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { shardsNamed } from "./homes.ts";
-import type { Here, Replicas } from "./replicas.ts";
-import type { Handlers } from "./rpc-client.ts";
-import { type Answer, type Ask, decodeVectors, encodeVectors, packed, unpacked, type Vectors } from "./rpc-messages.ts";
-import { Stops } from "./watermarks.ts";
+import type { LocalReplica, Replicas } from "./replicas.ts";
+import type { MigrationRpcHandlers } from "./rpc-client.ts";
+import {
+  decodeVectors,
+  encodeVectors,
+  type MigrationRequest,
+  type MigrationResponse,
+  packed,
+  unpacked,
+  type Vectors,
+} from "./rpc-messages.ts";
+import { CutoverWatermarks } from "./watermarks.ts";
 
 // The server side of the migration RPC.
 
@@ -27,10 +35,10 @@ interface Turns {
 }
 
 /** What this node does for the coordinators of moves, and for nodes that have found stray records. */
-export class Answers {
+export class MigrationRpcServer {
   readonly #env: Env;
   readonly #replicas: Replicas;
-  readonly #stops = new WeakMap<Replica, Stops>();
+  readonly #watermarks = new WeakMap<Replica, CutoverWatermarks>();
   readonly #turns = new WeakMap<Replica, Map<string, Turns>>();
   readonly #fetching = new WeakSet<Replica>();
 
@@ -39,14 +47,14 @@ export class Answers {
     this.#replicas = replicas;
   }
 
-  readonly handlers: Omit<Handlers, "progress"> = {
+  readonly handlers: Omit<MigrationRpcHandlers, "progress"> = {
     stand: (ask) => this.#stand(ask),
     level: (ask) => this.#level(ask),
     begin: async ({ bucket, shard }) => {
       const replica = this.#replicas.ready(shard);
       const records = (await replica.buckets()).find((one) => one.bucket === bucket)?.rows ?? 0;
-      const vectors = encodeVectors(await replica.carrying.source.vectors());
-      return { vectors, actor: replica.actor(), records, selling: replica.carrying.selling() };
+      const vectors = encodeVectors(await replica.bucketTransfer.source.vectors());
+      return { vectors, actor: replica.actor(), records, selling: replica.bucketTransfer.selling() };
     },
     page: async (ask) => {
       const { bucket, among, after } = ask;
@@ -67,13 +75,13 @@ export class Answers {
     },
     write: (ask) => this.#write(ask),
     clear: async ({ bucket, shard, attempt, after, upTo }) =>
-      this.#replicas.ready(shard).carrying.clear(bucket, after, { attempt, upTo: upTo && decodeVectors(upTo) }),
+      this.#replicas.ready(shard).bucketTransfer.clear(bucket, after, { attempt, upTo: upTo && decodeVectors(upTo) }),
     strays: (ask) => this.#takeStrays(ask),
     ping: async () => null,
   };
 
   /** The fence is up before the vectors are read, so no write of an earlier phase comes after them. */
-  async #stand({ bucket, phaseSince }: Ask<"stand">): Promise<Answer<"stand">> {
+  async #stand({ bucket, phaseSince }: MigrationRequest<"stand">): Promise<MigrationResponse<"stand">> {
     const replicas = this.#replicas;
     const { state } = replicas;
     const move = state.moves.get(bucket);
@@ -82,18 +90,18 @@ export class Answers {
     if (move.phase !== "preparing" && move.phase !== "copying") await replicas.keepState();
     const here = await replicas.among([...shardsNamed(state, move.from), ...shardsNamed(state, move.to)]);
     if (move.phase === "preparing") for (const one of here) replicas.mustHaveKeys(one);
-    const standOf = async ({ shard, replica }: Here): Promise<Answer<"stand">[number]> => ({
+    const standOf = async ({ shard, replica }: LocalReplica): Promise<MigrationResponse<"stand">[number]> => ({
       shard: shard.number,
-      vectors: encodeVectors(await replica.carrying.source.vectors()),
-      hasRecords: move.phase === "preparing" && (await replica.carrying.source.has(bucket)),
+      vectors: encodeVectors(await replica.bucketTransfer.source.vectors()),
+      hasRecords: move.phase === "preparing" && (await replica.bucketTransfer.source.has(bucket)),
       stopped: move.phase === "clearing" ? this.#stopsOf(replica).of(move.since) : null,
-      selling: replica.carrying.selling(),
+      selling: replica.bucketTransfer.selling(),
     });
     return Promise.all(here.map(standOf));
   }
 
-  async #level({ shards, stoppedIn }: Ask<"level">): Promise<null> {
-    const levelOne = async ({ shard, vectors }: Ask<"level">["shards"][number]): Promise<void> => {
+  async #level({ shards, stoppedIn }: MigrationRequest<"level">): Promise<null> {
+    const levelOne = async ({ shard, vectors }: MigrationRequest<"level">["shards"][number]): Promise<void> => {
       const here = this.#replicas.open(shard);
       await this.#reach(here, vectors);
       if (stoppedIn !== null) await this.#stopsOf(here.replica).keep(this.#replicas.state, stoppedIn, vectors);
@@ -102,28 +110,32 @@ export class Answers {
     return null;
   }
 
-  async #reach({ shard, replica }: Here, vectors: Vectors): Promise<void> {
+  async #reach({ shard, replica }: LocalReplica, vectors: Vectors): Promise<void> {
     const missing = await replica.waitFor(seenOf(decodeVectors(vectors)), PUSHED_MS);
     if (missing.length === 0) return;
     if (!this.#fetching.has(replica)) {
       this.#fetching.add(replica);
       void replica
         .syncNow()
-        .catch(ignorePassing)
+        .catch(ignoreTransient)
         .then(() => this.#fetching.delete(replica));
     }
     if ((await replica.waitFor(missing, FETCH_MS)).length > 0)
       throw new Unavailable("move-waits", `it lacks writes that other nodes have in ${shard.name}`);
   }
 
-  async #sourceFor({ bucket, shard, atLeast }: Omit<Ask<"read">, "keys">): Promise<Replica["carrying"]["source"]> {
+  async #sourceFor({
+    bucket,
+    shard,
+    atLeast,
+  }: Omit<MigrationRequest<"read">, "keys">): Promise<Replica["bucketTransfer"]["source"]> {
     const replica = this.#replicas.ready(shard);
     replica.owners.mustServe(bucket);
     await this.#reach(this.#replicas.open(shard), atLeast);
-    return replica.carrying.source;
+    return replica.bucketTransfer.source;
   }
 
-  async #write({ bucket, shard, attempt, serial, records, ended }: Ask<"write">): Promise<null> {
+  async #write({ bucket, shard, attempt, serial, records, ended }: MigrationRequest<"write">): Promise<null> {
     const replica = this.#replicas.ready(shard);
     const { moves } = this.#replicas.state;
     const all = new Map([...(this.#turns.get(replica) ?? [])].filter(([name]) => moves.has(name)));
@@ -132,21 +144,27 @@ export class Answers {
     if ((attempt - turns.last.attempt || serial - turns.last.serial) < 0)
       throw new Unavailable("move-waits", "a later write has overtaken this one");
     turns.last = { attempt, serial };
-    const write = (): Promise<void> => replica.carrying.copy(bucket, records.map(unpacked), attempt, new Set(ended));
+    const write = (): Promise<void> =>
+      replica.bucketTransfer.copy(bucket, records.map(unpacked), attempt, new Set(ended));
     turns.done = turns.done.then(write, write);
     await turns.done;
     return null;
   }
 
   /** The strays are deleted after this answer, so most holders must have them first. */
-  async #takeStrays({ bucket, shard, records, ended }: Ask<"strays">): Promise<null> {
+  async #takeStrays({ bucket, shard, records, ended }: MigrationRequest<"strays">): Promise<null> {
     const replica = this.#replicas.ready(shard);
-    await replica.carrying.putBeside(bucket, records.map(unpacked), (record) => this.#markOf(record), new Set(ended));
+    await replica.bucketTransfer.putBeside(
+      bucket,
+      records.map(unpacked),
+      (record) => this.#markOf(record),
+      new Set(ended),
+    );
     if (await replica.durability.reach(seenOf(replica.written()), MAJORITY, FETCH_MS)) return null;
     throw new Unavailable("move-waits", "most holders lack the stray records");
   }
 
-  #markOf({ body }: Carried): RequestMark {
+  #markOf({ body }: MigratedRecord): RequestMark {
     const name = this.#env.sha256(concatBytes([utf8("stray record "), body ?? EMPTY_BYTES]));
     return {
       id: name.slice(0, REQUEST_ID_BYTES),
@@ -154,10 +172,10 @@ export class Answers {
     };
   }
 
-  #stopsOf(replica: Replica): Stops {
-    const stops = this.#stops.get(replica) ?? new Stops(replica);
-    this.#stops.set(replica, stops);
-    return stops;
+  #stopsOf(replica: Replica): CutoverWatermarks {
+    const watermarks = this.#watermarks.get(replica) ?? new CutoverWatermarks(replica);
+    this.#watermarks.set(replica, watermarks);
+    return watermarks;
   }
 }
 

@@ -3,13 +3,13 @@ import { type ActorId, type NodeId, nodeOfActor } from "../../../core/kernel/ids
 import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
 import { hiddenIn } from "../../../core/metadata/moves.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
-import type { Carried } from "../../../replica/migration/source.ts";
+import type { MigratedRecord } from "../../../replica/migration/source.ts";
 import { runsWithShares } from "../../../replica/types/share-owners.ts";
-import { ignorePassing, isPassing } from "../../../replica/types/transient-errors.ts";
+import { ignoreTransient, isTransient } from "../../../replica/types/transient-errors.ts";
 import { type Shard, shardOfKey } from "../shard-map.ts";
-import { askAny, type Tools } from "./attempt.ts";
-import type { Here, Replicas } from "./replicas.ts";
-import { hasEnded, type Told } from "./retired-actors.ts";
+import { askAny, type MigrationContext } from "./attempt.ts";
+import type { LocalReplica, Replicas } from "./replicas.ts";
+import { hasEnded, type ReportedOwnership } from "./retired-actors.ts";
 import { allOf, SHORT_MS } from "./rpc-client.ts";
 import { type Packed, packed } from "./rpc-messages.ts";
 
@@ -25,12 +25,12 @@ function isStray(state: ControlState, { home }: Shard, bucket: string): boolean 
 
 /** Finds records in a replica where their bucket doesn't live. A member wrote them that didn't know the bucket's home: it was cut off,
  *  or its disk went back. They were acknowledged, so they go beside what the right home has, and are deleted here afterwards. */
-export class Strays {
-  readonly #tools: Tools;
+export class StrayRecords {
+  readonly #tools: MigrationContext;
   readonly #replicas: Replicas;
   #isStopped = false;
 
-  constructor(tools: Tools, replicas: Replicas) {
+  constructor(tools: MigrationContext, replicas: Replicas) {
     this.#tools = tools;
     this.#replicas = replicas;
   }
@@ -48,33 +48,34 @@ export class Strays {
       if (this.#isStopped || first?.id !== self || !readiness.check(true).ready) continue;
       const buckets = await here.replica
         .buckets(true)
-        .catch((error: unknown) => (isPassing(error) ? [] : Promise.reject(error)));
+        .catch((error: unknown) => (isTransient(error) ? [] : Promise.reject(error)));
       for (const { bucket } of buckets)
         try {
           if (isStray(this.#replicas.state, here.shard, bucket) && !owners.destroyed.has(bucket))
             await this.#carryAll(here, bucket);
         } catch (error) {
-          if (!isPassing(error)) throw error;
+          if (!isTransient(error)) throw error;
           env.log.warn("strays.not-carried", { bucket, shard: here.shard.name, reason: error.message });
         }
     }
   }
 
-  async #carryAll({ shard, replica }: Here, bucket: string): Promise<void> {
+  async #carryAll({ shard, replica }: LocalReplica, bucket: string): Promise<void> {
     const { plane, env } = this.#tools;
     // By an old state, a mover's copy would look like strays. So would an old home's copy whose deletion hasn't arrived yet.
     const state = await plane.read(CONFIRM_MS);
     const partitions = replica.written().map((_, partition) => partition);
     if (!isStray(state, shard, bucket) || (await replica.durability.join(partitions, MAJORITY, CONFIRM_MS)).length > 0)
       return;
-    const { source } = replica.carrying;
+    const { source } = replica.bucketTransfer;
     for (let after: string | null = null; !this.#isStopped; ) {
       const { records, next } = await source.page(bucket, after);
       if (next === null) return;
       const verdicts = await this.#verdictsOn(state, shard, bucket, records);
       // A counter stays until the nodes of its shares have said whether these may be sold. Other records don't wait for it.
-      const isJudged = ({ body }: Carried): boolean => runsWithShares(body).every((run) => verdicts.get(run) !== null);
-      const strays: Carried[] = [];
+      const isJudged = ({ body }: MigratedRecord): boolean =>
+        runsWithShares(body).every((run) => verdicts.get(run) !== null);
+      const strays: MigratedRecord[] = [];
       for (const record of records.filter(({ body }) => body && decodeRow(body).cells.size > 0).filter(isJudged))
         strays.push({ ...record, receipts: await source.receiptsOf({ bucket, key: record.key }) });
       after = next;
@@ -82,7 +83,7 @@ export class Strays {
       if ((await plane.read(CONFIRM_MS)).version !== state.version) return;
       const ended = [...verdicts.keys()].filter((run) => verdicts.get(run));
       await this.#send(state, bucket, strays, ended);
-      await replica.carrying.removeStrays(bucket, strays);
+      await replica.bucketTransfer.removeStrays(bucket, strays);
       env.log.warn("strays.carried", { bucket, shard: shard.name, records: strays.length });
     }
   }
@@ -92,21 +93,21 @@ export class Strays {
     state: ControlState,
     shard: Shard,
     bucket: string,
-    records: readonly Carried[],
+    records: readonly MigratedRecord[],
   ): Promise<Map<ActorId, boolean | null>> {
     const runs = [...new Set(records.flatMap(({ body }) => runsWithShares(body)))];
     const nodes = [...new Set(runs.map(nodeOfActor))].filter((node) => state.members.has(node));
-    const ask = async (node: NodeId): Promise<[NodeId, Told]> => {
+    const ask = async (node: NodeId): Promise<[NodeId, ReportedOwnership]> => {
       const answer = await this.#tools.calls
         .ask(node, "begin", { bucket, shard: shard.number }, SHORT_MS)
-        .catch(ignorePassing);
+        .catch(ignoreTransient);
       return [node, answer ? answer.selling : null];
     };
     const told = new Map(await Promise.all(nodes.map(ask)));
     return new Map(runs.map((run) => [run, hasEnded(state, shard, run, told.get(nodeOfActor(run)))]));
   }
 
-  async #send(state: ControlState, bucket: string, strays: readonly Carried[], ended: string[]): Promise<void> {
+  async #send(state: ControlState, bucket: string, strays: readonly MigratedRecord[], ended: string[]): Promise<void> {
     const tools = this.#tools;
     const byShard = new Map<number, { readonly shard: Shard; readonly records: Packed[] }>();
     for (const stray of strays) {

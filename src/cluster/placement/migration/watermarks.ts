@@ -9,21 +9,21 @@ const NOTE = "moves.stopped";
 
 /** Where all members stopped writing in one replica, for each move from there. Values above that were not carried: they are strays, and
  *  must outlive the deletion of the old copy. The note is on disk, because another coordinator may do the deleting. */
-export class Stops {
-  readonly #notebook: LocalState;
+export class CutoverWatermarks {
+  readonly #localState: LocalState;
   /** The key is the move's `since`. */
   #all: ReadonlyMap<number, readonly string[]>;
 
-  constructor(notebook: LocalState) {
-    this.#notebook = notebook;
-    this.#all = new Map(JSON.parse(notebook.remembered.get(NOTE) ?? "[]") as [number, string[]][]);
+  constructor(localState: LocalState) {
+    this.#localState = localState;
+    this.#all = new Map(JSON.parse(localState.remembered.get(NOTE) ?? "[]") as [number, string[]][]);
   }
 
   /** Rejects with Unavailable. */
   async keep({ moves }: ControlState, since: number, vectors: Vectors): Promise<void> {
     const running = [...this.#all].filter(([other]) => [...moves.values()].some((move) => move.since === other));
     this.#all = new Map(running).set(since, vectors.map(toBase64));
-    if (!(await this.#notebook.remember(NOTE, JSON.stringify([...this.#all]))))
+    if (!(await this.#localState.remember(NOTE, JSON.stringify([...this.#all]))))
       throw new Unavailable("disk-full", "the disk is full");
   }
 

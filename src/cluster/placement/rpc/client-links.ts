@@ -3,7 +3,7 @@ import type { Address, Env, Timer } from "../../../runtime/env/env.ts";
 import { type Channel, ChannelRefused, Channels, type Message } from "../../../runtime/transport/channels.ts";
 import { dial } from "../../../runtime/transport/dial.ts";
 import { type Link, LinkError } from "../../../runtime/transport/link.ts";
-import type { PeerDoor } from "../../../runtime/transport/listener.ts";
+import type { PeerListener } from "../../../runtime/transport/listener.ts";
 
 // A connection pool for forwarded requests.
 
@@ -12,7 +12,7 @@ const IDLE_MS = 60_000;
 
 export interface ClientLinksOptions {
   readonly env: Env;
-  readonly door: PeerDoor;
+  readonly peerListener: PeerListener;
   readonly addressOf: (node: string) => Address | null;
   /** Called when a handler has thrown something that no other node causes. */
   readonly onFailure: (reason: string) => void;
@@ -39,7 +39,7 @@ export class ClientLinks {
 
   constructor(options: ClientLinksOptions) {
     this.#o = options;
-    options.door.serve(["client"], {
+    options.peerListener.serve(["client"], {
       vectors: () => [],
       answer: (op) => Promise.reject(new InputError("unknown-op", `unknown request: ${op}`)),
       linked: (link, { node }) => new Channels(link, (kind, channel) => void this.#take(kind, channel, node)),
@@ -92,7 +92,7 @@ export class ClientLinks {
   }
 
   async #connect(node: string): Promise<Dialled> {
-    const { env, door, addressOf } = this.#o;
+    const { env, peerListener, addressOf } = this.#o;
     const address = addressOf(node);
     if (!address) throw new LinkError("its peer address is not known");
     let channels: Channels | null = null;
@@ -100,8 +100,8 @@ export class ClientLinks {
       env,
       address,
       node,
-      hello: { ...door.mine, traffic: "client" },
-      heartbeatMs: door.heartbeatMs,
+      hello: { ...peerListener.mine, traffic: "client" },
+      heartbeatMs: peerListener.heartbeatMs,
       handlers: {
         onNote: (body) => channels?.note(body),
         onClose: (reason, closed) => {

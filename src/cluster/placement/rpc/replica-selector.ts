@@ -3,7 +3,7 @@ import { fnv1a } from "../../../core/kernel/hashing.ts";
 import type { Holders } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Replica } from "../../../replica/replica.ts";
-import { Pauses } from "../../../replica/types/backoff.ts";
+import { Backoff } from "../../../replica/types/backoff.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { Shard } from "../shard-map.ts";
 
@@ -19,7 +19,7 @@ const IDLE_RATE = 50;
 const RTT_STEP_MS = 25;
 const UNKNOWN_RTT_MS = 1_000;
 
-export interface HolderOrderOptions {
+export interface ReplicaSelectorOptions {
   readonly env: Env;
   /** Its links to all other nodes say how near and how well they are. */
   readonly everywhere: Replica;
@@ -41,14 +41,14 @@ interface Order {
 
 /** Chooses which holder of a shard this node asks first. All nodes of a region choose the same one while it is well, so a client that
  *  changes nodes mostly meets the holder that has its last write. */
-export class HolderOrder {
-  readonly #o: HolderOrderOptions;
-  readonly #pauses: Pauses<string>;
+export class ReplicaSelector {
+  readonly #o: ReplicaSelectorOptions;
+  readonly #backoff: Backoff<string>;
   #kept = new WeakMap<Holders, Order>();
 
-  constructor(options: HolderOrderOptions) {
+  constructor(options: ReplicaSelectorOptions) {
     this.#o = options;
-    this.#pauses = new Pauses(options.env, PAUSE_MS);
+    this.#backoff = new Backoff(options.env, PAUSE_MS);
   }
 
   /** The other holders that are worth asking, the best first. */
@@ -78,13 +78,13 @@ export class HolderOrder {
 
   failed(node: string, reason: string): void {
     // All requests that were under way fail together, and count once.
-    if (this.#pauses.leftMs(node) > 0) return;
-    this.#pauses.failed(node, reason);
+    if (this.#backoff.leftMs(node) > 0) return;
+    this.#backoff.failed(node, reason);
     this.#kept = new WeakMap();
   }
 
   answered(node: string): void {
-    this.#pauses.succeeded(node);
+    this.#backoff.succeeded(node);
   }
 
   #sorted({ members, sharding }: ControlState, shard: Shard, { holds, change }: Holders): Omit<Order, "untilMs"> {
@@ -97,9 +97,9 @@ export class HolderOrder {
       );
     const ranked = holds.flatMap((node) => {
       const peer = peers.get(node);
-      const [isPaused, isDown] = [this.#pauses.leftMs(node) > 0, peer?.isUp === false];
+      const [isPaused, isDown] = [this.#backoff.leftMs(node) > 0, peer?.isUp === false];
       // The link for data dials all the time, so no request need wait for a node that has failed and is still away.
-      if (node === self || (isDown && this.#pauses.waiting(node) !== null)) return [];
+      if (node === self || (isDown && this.#backoff.waiting(node) !== null)) return [];
       const isUnwell = isDown || (peer?.grayReasons().length ?? 0) > 0;
       const isLeaving = change?.node === node || members.get(node)?.state === "maintenance";
       const its = members.get(node)?.region;

@@ -10,7 +10,7 @@ import { holdersOf, type Shard } from "../shard-map.ts";
 import type { HeldShard } from "../shards/held-shard.ts";
 import type { Shards } from "../shards/shards.ts";
 import type { ClientLinks } from "./client-links.ts";
-import type { HolderOrder } from "./replica-selector.ts";
+import type { ReplicaSelector } from "./replica-selector.ts";
 
 // Request routing to shards, with failover among holders and a refresh of a stale routing table.
 
@@ -32,7 +32,7 @@ const questionHead = z.object({
 });
 
 /** The first message of a conversation with a holder. */
-export interface Question extends Message {
+export interface ShardRpcRequest extends Message {
   readonly kind: string;
   /** True if the next holder may be asked when a link breaks before the answer has begun. */
   readonly mayRepeat: boolean;
@@ -43,7 +43,7 @@ export interface Question extends Message {
 }
 
 /** A holder that has taken a question: this node itself, which has done nothing yet, or another node with its first message. */
-export type Reached =
+export type ReachedHolder =
   | { readonly here: HeldShard }
   | { readonly here: null; readonly node: string; readonly channel: Channel; readonly first: Message };
 
@@ -61,22 +61,22 @@ export class NoAnswer extends Error {
   override name = "NoAnswer";
 }
 
-export interface SendingOptions {
+export interface ShardRpcOptions {
   readonly env: Env;
   readonly self: string;
   readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<boolean> };
   readonly shards: Pick<Shards, "find">;
   readonly links: ClientLinks;
-  readonly order: HolderOrder;
+  readonly order: ReplicaSelector;
 }
 
 /** Routes a request about a shard to one of its holders. A question goes one hop, never two: a node that doesn't hold the shard refuses,
  *  and the asking node learns the newer table from it. */
-export class SendingOn {
-  readonly #o: SendingOptions;
+export class ShardRpc {
+  readonly #o: ShardRpcOptions;
   readonly #handlers = new Map<string, ShardHandler>();
 
-  constructor(options: SendingOptions) {
+  constructor(options: ShardRpcOptions) {
     this.#o = options;
     options.links.serve(KIND, (channel, first, from) => this.#take(channel, first, from));
   }
@@ -86,7 +86,7 @@ export class SendingOn {
   }
 
   /** Finds a holder that is ready, else one that serves. Rejects with Unavailable `no-holder`, with Moved, and with NoAnswer. */
-  async ask(shard: Shard, question: Question): Promise<Reached> {
+  async ask(shard: Shard, question: ShardRpcRequest): Promise<ReachedHolder> {
     const { env, plane } = this.#o;
     const mapVersion = plane.state?.sharding?.mapVersion;
     const untilMs = env.clock.monotonicMs() + WAIT_MS;
@@ -106,7 +106,7 @@ export class SendingOn {
     }
   }
 
-  async #round(shard: Shard, question: Question, round: Round): Promise<Reached | null> {
+  async #round(shard: Shard, question: ShardRpcRequest, round: Round): Promise<ReachedHolder | null> {
     const { plane, shards, order, self } = this.#o;
     const { needsReady, refusals } = round;
     const { state } = plane;
@@ -124,7 +124,7 @@ export class SendingOn {
     return null;
   }
 
-  async #askOne(node: string, shard: Shard, question: Question, round: Round): Promise<Reached | null> {
+  async #askOne(node: string, shard: Shard, question: ShardRpcRequest, round: Round): Promise<ReachedHolder | null> {
     const { plane, links, order, env } = this.#o;
     const { version = 0, mapVersion = 0 } = plane.state?.sharding ?? {};
     const { kind, bytes, isLast } = question;

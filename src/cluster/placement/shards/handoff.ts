@@ -4,7 +4,7 @@ import type { HeldShard } from "./held-shard.ts";
 // Shard handoff: the conditions under which a holder may join and leave without losing an acknowledged write.
 
 /** What is due for a shard at this node. */
-export type Due =
+export type HandoffStep =
   | { readonly kind: "nothing" }
   | { readonly kind: "waits"; readonly why: string }
   /** Tell the cluster that the folder of a new or restored shard is there. */
@@ -15,11 +15,11 @@ export type Due =
   | { readonly kind: "return" }
   | { readonly kind: "erase" };
 
-const waits = (why: string): Due => ({ kind: "waits", why });
+const waits = (why: string): HandoffStep => ({ kind: "waits", why });
 
 /** One node's time as a holder of one shard. The node comes when it has what more than half of the holders have. It goes when each other
  *  holder has all that it has. It erases its folder only after the same was found again, once nothing can be written here any more. */
-export class Tenure {
+export class Handoff {
   readonly held: HeldShard;
   /** What the other holders must have, and for which step. */
   #mark: { readonly step: number | "left"; readonly vectors: ReturnType<HeldShard["replica"]["written"]> } | null =
@@ -30,7 +30,7 @@ export class Tenure {
     this.held = held;
   }
 
-  async look(holders: Holders): Promise<Due> {
+  async look(holders: Holders): Promise<HandoffStep> {
     const { role, replica, others } = this.held;
     if (holders.awaitsRestore && this.held.isWhole) return { kind: "opened" };
     if (role === "left") return this.#afterLeaving();
@@ -60,14 +60,14 @@ export class Tenure {
   }
 
   /** The table names this node, and its folder is new: the disk was emptied. Records that are not copied yet would look deleted. */
-  async #afterLoss(): Promise<Due> {
+  async #afterLoss(): Promise<HandoffStep> {
     const { owners, readiness } = this.held.replica;
     if (owners.others.length === 0 || readiness.isCaughtUp()) await this.held.noteWhole();
     return waits("copying the shard again, because its folder was emptied");
   }
 
   /** Null once the other holders have all that was here when this step began. */
-  #handOver(step: number | "left"): Due | null {
+  #handOver(step: number | "left"): HandoffStep | null {
     const { replica, others } = this.held;
     if (this.#mark?.step !== step) {
       if (this.held.isWhole && !this.#hasHandedOn())
@@ -89,7 +89,7 @@ export class Tenure {
 
   /** A holder that was given up may come back with acknowledged writes that no other node has. If its log no longer has them, the
    *  holders must copy its rows. */
-  #afterLeaving(): Due {
+  #afterLeaving(): HandoffStep {
     const due = this.#handOver("left");
     return due && this.held.others.needCopy ? { kind: "return" } : (due ?? { kind: "erase" });
   }

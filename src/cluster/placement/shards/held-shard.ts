@@ -8,8 +8,8 @@ import type { Engines } from "../../../replica/documents/engines.ts";
 import type { Hub } from "../../../replica/documents/hub.ts";
 import { BucketKeys } from "../../../replica/encryption/bucket-keys.ts";
 import { Replica } from "../../../replica/replica.ts";
-import { Settler } from "../../../replica/resolver/resolver.ts";
-import { LateRows } from "../../../replica/rows/delta-rows.ts";
+import { ConflictResolver } from "../../../replica/resolver/resolver.ts";
+import { DeltaRowStore } from "../../../replica/rows/delta-rows.ts";
 import { ReplicaSet } from "../../../replica/types/replica-set.ts";
 import type { ReplicaOptions } from "../../../replica/wiring.ts";
 import type { Config } from "../../../runtime/config/types.ts";
@@ -97,7 +97,7 @@ export class HeldShard {
       const held = new HeldShard(parts, shard, opened);
       await held.#mark(state);
       held.follow(parts.plane.state ?? state);
-      closers.push(parts.everywhere.door.passTo(shard.number, held.replica.door));
+      closers.push(parts.everywhere.peerListener.passTo(shard.number, held.replica.peerListener));
       held.replica.start();
       return held;
     } catch (error) {
@@ -120,8 +120,8 @@ export class HeldShard {
     this.wasThere = replica.remembered.has(SHARD_NOTE);
     const sole = new SoleHolder({ plane, shard, owners: replica.owners, follow: (state) => this.follow(state) });
     if (this.wasThere) replica.owners.mayBeMore = () => sole.isInDoubt();
-    const settler = new Settler({ replica, policies, env });
-    closers.push(() => settler.stop());
+    const resolver = new ConflictResolver({ replica, policies, env });
+    closers.push(() => resolver.stop());
     ({ documents: this.documents, hub: this.hub } = openEditing({ config, env, replica, plane, engines }, closers));
   }
 
@@ -227,7 +227,7 @@ async function openReplica(parts: ShardParts, shard: Shard, state: ControlState,
   const onFailure = (reason: string): void => parts.onFailure(`shard ${shard.name} in ${folder}: ${reason}`);
   const owners = new ReplicaSet(config.node.id, ownersAmong(state, holdersOf(state, shard)?.holds ?? [], cluster));
   owners.notServing = `this node is opening shard ${shard.name}`;
-  const store = new LateRows(await env.disk.openStore(folder, "shard"), owners);
+  const store = new DeltaRowStore(await env.disk.openStore(folder, "shard"), owners);
   closers.push(() => store.close());
   const bucketKeys = new BucketKeys(env, onFailure);
   const replica = await Replica.open({

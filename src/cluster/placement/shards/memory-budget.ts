@@ -4,7 +4,7 @@ import type { Config } from "../../../runtime/config/types.ts";
 
 /** Divides a node's memory for rows, and its room for logs, among its replicas. The data that every node holds keeps one half, and the
  *  shards share the other half. Without this, 16 shards would take 16 times what the settings allow. */
-export class Portions {
+export class MemoryBudget {
   /** How many shards are open at this node. */
   shards = 0;
   readonly everywhere: Config;

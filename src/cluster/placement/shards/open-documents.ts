@@ -1,6 +1,6 @@
 import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
 import type { ReplicaApi } from "../../../replica/api.ts";
-import { Housekeeping } from "../../../replica/documents/compaction.ts";
+import { DocumentCompaction } from "../../../replica/documents/compaction.ts";
 import { Documents } from "../../../replica/documents/documents.ts";
 import type { Engines } from "../../../replica/documents/engines.ts";
 import { Hub } from "../../../replica/documents/hub.ts";
@@ -31,9 +31,9 @@ export function openEditing({ config, env, replica, plane, engines }: EditingPar
   const mayEdit = (): void => needsLevel(plane.state, 2, "documents");
   const documents = new Documents({ engines, replica, timers, limits, mayEdit });
   const hub = new Hub({ documents, replica, clock });
-  const housekeeping = new Housekeeping({ replica, clock, timers, log, replication, engines: documents });
+  const compaction = new DocumentCompaction({ replica, clock, timers, log, replication, engines: documents });
   closers.push(() => {
-    housekeeping.stop();
+    compaction.stop();
     hub.stop();
     documents.stop();
   });

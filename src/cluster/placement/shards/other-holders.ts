@@ -1,7 +1,7 @@
 import type { NodeId } from "../../../core/kernel/ids.ts";
 import { COPY_OFFER } from "../../../replica/peers/former-holders.ts";
 import type { Replica } from "../../../replica/replica.ts";
-import { ignorePassing } from "../../../replica/types/transient-errors.ts";
+import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 
 // Non-blocking probes of a shard's other holders, which handoff.ts goes by.
 
@@ -29,7 +29,7 @@ export class OtherHolders {
     this.#replica = replica;
     const isReady = (node: NodeId): boolean => this.#ready.has(node);
     replica.readiness.hearsay = { isAlive, isReady, isOtherReady: () => [...this.#ready].some(isAlive) };
-    replica.door.answerTo(QUESTION, async () => replica.readiness.check().ready);
+    replica.peerListener.answerTo(QUESTION, async () => replica.readiness.check().ready);
   }
 
   /** Compares with the other holders now, and asks whether they are ready. By itself a shard compares only seldom. */
@@ -37,7 +37,7 @@ export class OtherHolders {
     if (this.#isAsking) return;
     this.#isAsking = true;
     const asked = this.#replica.readiness.peers().map(async (peer) => {
-      if ((await peer.ask(QUESTION, null, ASK_MS).catch(ignorePassing)) === true) this.#ready.add(peer.node);
+      if ((await peer.ask(QUESTION, null, ASK_MS).catch(ignoreTransient)) === true) this.#ready.add(peer.node);
       else this.#ready.delete(peer.node);
     });
     void Promise.all([...asked, this.#replica.syncNow()]).then(() => {
@@ -51,7 +51,7 @@ export class OtherHolders {
     this.#isOffering = true;
     const floors = this.#replica.status().partitions.map(({ floor }) => floor.encode());
     const peers = this.#replica.readiness.peers();
-    void Promise.all(peers.map((peer) => peer.ask(COPY_OFFER, { floors }, ASK_MS).catch(ignorePassing))).then(() => {
+    void Promise.all(peers.map((peer) => peer.ask(COPY_OFFER, { floors }, ASK_MS).catch(ignoreTransient))).then(() => {
       this.#isOffering = false;
     });
   }
@@ -67,7 +67,7 @@ export class OtherHolders {
     const seen = mark.flatMap((vector, partition) => (vector.size > 0 ? [{ partition, vector }] : []));
     void durability
       .reach(seen, { among: "owners", amount: "all" }, HAND_OVER_MS)
-      .catch(ignorePassing)
+      .catch(ignoreTransient)
       .then((isMet) => {
         this.#isHandingOver = false;
         this.needCopy = !isMet && durability.needsToBeCopied();

@@ -6,13 +6,13 @@ import type { ControlState } from "../../../core/metadata/state.ts";
 import type { ConflictChange } from "../../../replica/api.ts";
 import { closeAll } from "../../../storage/close-all.ts";
 import { DiskFullError } from "../../../storage/store.ts";
-import { OutcomeUnknown, type Wish } from "../../control-plane/api.ts";
-import { Looks } from "../../control-plane/periodic-task.ts";
+import { type CommandRequest, OutcomeUnknown } from "../../control-plane/api.ts";
+import { PeriodicTask } from "../../control-plane/periodic-task.ts";
 import { allShards, EVERYWHERE, holdersOf, type Shard } from "../shard-map.ts";
 import { folderOf, shardInFolder, shardsFolder } from "./folders.ts";
-import { type Due, Tenure } from "./handoff.ts";
+import { Handoff, type HandoffStep } from "./handoff.ts";
 import { HeldShard, roleIn, type ShardParts } from "./held-shard.ts";
-import type { Portions } from "./memory-budget.ts";
+import type { MemoryBudget } from "./memory-budget.ts";
 import { fenceOf } from "./write-fence.ts";
 
 // The shard manager: a reconciliation loop that makes the local shards match the agreed table of holders.
@@ -29,12 +29,12 @@ const ONLY_HERE = "its folder has writes that all holders have lost";
  *  left. A cluster without homes costs it nothing. */
 export class Shards {
   readonly #parts: ShardParts;
-  readonly #portions: Portions;
-  readonly #tenures = new Map<number, Tenure>();
+  readonly #memoryBudget: MemoryBudget;
+  readonly #handoffs = new Map<number, Handoff>();
   readonly #listeners: ((held: HeldShard) => void)[] = [];
   readonly #conflictListeners = new Set<(change: ConflictChange) => void>();
   #writesOfClosed = 0;
-  readonly #looks: Looks;
+  readonly #looks: PeriodicTask;
   readonly #stopFollowing: () => void;
   /** Folders that were found at the start, and are not open yet. Null before the first look. */
   #found: Map<number, Shard> | null = null;
@@ -44,10 +44,10 @@ export class Shards {
   /** What each shard waits for, by its name. */
   readonly waits = new Map<string, string>();
 
-  constructor(parts: ShardParts, portions: Portions) {
+  constructor(parts: ShardParts, memoryBudget: MemoryBudget) {
     this.#parts = parts;
-    this.#portions = portions;
-    this.#looks = new Looks(parts.env, () => {
+    this.#memoryBudget = memoryBudget;
+    this.#looks = new PeriodicTask(parts.env, () => {
       this.#looking = this.#lookOrFail();
       return this.#looking;
     });
@@ -57,18 +57,18 @@ export class Shards {
 
   /** The open shard with this number, whatever this node's role is. */
   find(number: number): HeldShard | undefined {
-    return this.#tenures.get(number)?.held;
+    return this.#handoffs.get(number)?.held;
   }
 
   get all(): HeldShard[] {
-    return [...this.#tenures.values()].map(({ held }) => held);
+    return [...this.#handoffs.values()].map(({ held }) => held);
   }
 
   /** True if this node has no folder of a shard, and the table gives it none. */
   get isEmpty(): boolean {
     const { state } = this.#parts.plane;
     if (!state?.sharding) return true;
-    return this.#found?.size === 0 && this.#tenures.size === 0 && this.#wanted(state).length === 0;
+    return this.#found?.size === 0 && this.#handoffs.size === 0 && this.#wanted(state).length === 0;
   }
 
   /** The shards that this node holds by the table, and can't serve yet. */
@@ -104,7 +104,7 @@ export class Shards {
 
   /** To be called when gossip hears of a node. */
   seen(node: NodeId): void {
-    for (const { held } of this.#tenures.values()) held.replica.seen(node);
+    for (const { held } of this.#handoffs.values()) held.replica.seen(node);
   }
 
   async stop(): Promise<void> {
@@ -122,9 +122,9 @@ export class Shards {
     const { state } = plane;
     if (!state?.sharding) return;
     everywhere.owners.homes.areKnown = true;
-    everywhere.door.hasHomes = true;
+    everywhere.peerListener.hasHomes = true;
     everywhere.owners.fence = fenceOf(state, { sha256: env.sha256, salt: config.cluster.salt }, EVERYWHERE);
-    for (const { held } of this.#tenures.values()) held.follow(state);
+    for (const { held } of this.#handoffs.values()) held.follow(state);
     if (state.sharding.version !== this.#sharding?.version) this.#looks.within(0);
     this.#sharding = state.sharding;
   }
@@ -135,7 +135,7 @@ export class Shards {
     return allShards(state).filter((shard) => {
       const home = state.homes.get(shard.home);
       const mayOpen =
-        this.#tenures.has(shard.number) || this.#found?.has(shard.number) || (home && isInside(home, region));
+        this.#handoffs.has(shard.number) || this.#found?.has(shard.number) || (home && isInside(home, region));
       return mayOpen && roleIn(holdersOf(state, shard), id) !== "left";
     });
   }
@@ -154,15 +154,15 @@ export class Shards {
   async #look(): Promise<void> {
     this.#found ??= await this.#findFolders();
     const problems = await this.#openAll();
-    const dues: [Tenure, Due][] = [];
-    for (const tenure of [...this.#tenures.values()]) dues.push([tenure, await this.#dueOf(tenure)]);
+    const dues: [Handoff, HandoffStep][] = [];
+    for (const handoff of [...this.#handoffs.values()]) dues.push([handoff, await this.#dueOf(handoff)]);
     this.waits.clear();
     for (const [name, why] of problems) this.waits.set(name, why);
     for (const [{ held }, due] of dues) if (due.kind !== "nothing") this.waits.set(held.shard.name, whyOf(due));
     if (this.#isStopped) return;
     await this.#report(dues).catch(withoutLeader);
     for (const [{ held }, { kind }] of dues) if (kind === "return") await this.#return(held).catch(withoutLeader);
-    await this.#erase(dues.filter(([, { kind }]) => kind === "erase").map(([tenure]) => tenure));
+    await this.#erase(dues.filter(([, { kind }]) => kind === "erase").map(([handoff]) => handoff));
   }
 
   async #findFolders(): Promise<Map<number, Shard>> {
@@ -203,8 +203,8 @@ export class Shards {
     try {
       const held = await HeldShard.open(this.#parts, shard, state);
       this.#found?.delete(shard.number);
-      this.#tenures.set(shard.number, new Tenure(held));
-      this.#portions.shards = this.#tenures.size;
+      this.#handoffs.set(shard.number, new Handoff(held));
+      this.#memoryBudget.shards = this.#handoffs.size;
       held.follow(this.#parts.plane.state ?? state);
       held.replica.subscribe((event) => {
         if (event.kind === "conflict") for (const listener of this.#conflictListeners) listener(event.change);
@@ -219,14 +219,14 @@ export class Shards {
     }
   }
 
-  async #dueOf(tenure: Tenure): Promise<Due> {
+  async #dueOf(handoff: Handoff): Promise<HandoffStep> {
     const { state } = this.#parts.plane;
-    const holders = state && holdersOf(state, tenure.held.shard);
+    const holders = state && holdersOf(state, handoff.held.shard);
     // Without holders the home was removed, which the cluster agrees to only for an empty one.
-    return holders ? tenure.look(holders) : { kind: "erase" };
+    return holders ? handoff.look(holders) : { kind: "erase" };
   }
 
-  async #report(dues: readonly [Tenure, Due][]): Promise<void> {
+  async #report(dues: readonly [Handoff, HandoffStep][]): Promise<void> {
     const { plane, config } = this.#parts;
     const opened = dues.flatMap(([{ held }, { kind }]) => (kind === "opened" ? [held.shard.number] : []));
     const done = dues.flatMap(([{ held }, due]) =>
@@ -238,25 +238,25 @@ export class Shards {
     await plane.propose({ kind: "holder-report", member, opened, done, ...said }, AGREE_TIMEOUT_MS);
   }
 
-  /** The steward later lets the holder go that is one too many. It would cancel the coming of a member that drains. A node that
+  /** The balancer later lets the holder go that is one too many. It would cancel the coming of a member that drains. A node that
    *  can't come lets the holders copy from it instead. */
   async #return({ shard, others }: HeldShard): Promise<void> {
     const { plane, config } = this.#parts;
     const node = config.node.id;
     const steps: Step[] = [{ step: "come", shard: shard.number, node, instead: null }];
-    const wish: Wish = { kind: "change-holders", steps, by: node, reason: ONLY_HERE, ifVersion: null };
+    const wish: CommandRequest = { kind: "change-holders", steps, by: node, reason: ONLY_HERE, ifVersion: null };
     const isStaying = ["active", "maintenance"].includes(plane.state?.members.get(node)?.state ?? "");
     if (isStaying && plane.preview(wish).ok) await plane.propose(wish, AGREE_TIMEOUT_MS);
     else others.offerCopy();
   }
 
   /** Erases only by a state that the leader confirms. By an old state, two former holders could hand over to each other, and both erase. */
-  async #erase(tenures: readonly Tenure[]): Promise<void> {
+  async #erase(handoffs: readonly Handoff[]): Promise<void> {
     const { plane, env, config } = this.#parts;
-    if (tenures.length === 0 || !(await plane.read(AGREE_TIMEOUT_MS).catch(withoutLeader))) return;
-    for (const tenure of tenures) {
-      const { held } = tenure;
-      const isDue = (await this.#dueOf(tenure)).kind === "erase";
+    if (handoffs.length === 0 || !(await plane.read(AGREE_TIMEOUT_MS).catch(withoutLeader))) return;
+    for (const handoff of handoffs) {
+      const { held } = handoff;
+      const isDue = (await this.#dueOf(handoff)).kind === "erase";
       if (!isDue || !plane.state || roleIn(holdersOf(plane.state, held.shard), config.node.id) !== "left") continue;
       await this.#close(held);
       await env.disk.removeStore(folderOf(config, held.shard.name));
@@ -267,13 +267,13 @@ export class Shards {
 
   #close(held: HeldShard): Promise<void> {
     this.#writesOfClosed += held.replica.status().writes;
-    this.#tenures.delete(held.shard.number);
-    this.#portions.shards = this.#tenures.size;
+    this.#handoffs.delete(held.shard.number);
+    this.#memoryBudget.shards = this.#handoffs.size;
     return held.close();
   }
 }
 
-function whyOf(due: Due): string {
+function whyOf(due: HandoffStep): string {
   if (due.kind === "return") return `the holders must copy from it, because ${ONLY_HERE}`;
   return due.kind === "waits" ? due.why : "the cluster has to agree";
 }

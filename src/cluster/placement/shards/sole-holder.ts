@@ -1,7 +1,7 @@
 import { isInside } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { ReplicaSet } from "../../../replica/types/replica-set.ts";
-import { ignorePassing } from "../../../replica/types/transient-errors.ts";
+import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 import type { PlaneApi } from "../../control-plane/api.ts";
 import type { Shard } from "../shard-map.ts";
 
@@ -56,7 +56,7 @@ export class SoleHolder {
   async #askLeader(): Promise<void> {
     const { plane, follow } = this.#o;
     this.#isAsking = true;
-    const state = await plane.read(CONFIRM_MS).catch(ignorePassing);
+    const state = await plane.read(CONFIRM_MS).catch(ignoreTransient);
     this.#isAsking = false;
     if (!state) return;
     follow(plane.state ?? state);

@@ -10,13 +10,13 @@ import { within } from "../../../runtime/env/timeout.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";
 import type { LiveQuery, QueriesApi, Query, QueryResult, Reads, TableStatus } from "../api.ts";
 import type { KeptTable } from "../backend.ts";
-import { LiveRoom } from "../live-query-limits.ts";
+import { LiveQueryLimits } from "../live-query-limits.ts";
 import { Queries, type QueriesParts } from "../queries.ts";
 import type { TableHomes } from "../tables.ts";
 import { Feeds } from "./feeds.ts";
 import { HomeTable } from "./home-table.ts";
-import { type Followed, Lasting } from "./live-failover.ts";
-import { mayPass, Search, type SearchParts } from "./owner-search.ts";
+import { type Followed, LiveFailover } from "./live-failover.ts";
+import { mayPass, OwnerSearch, type OwnerSearchParts } from "./owner-search.ts";
 import { followAt, keysSent, type NamedState, runAt, type SentStatement, serveStatements, statesAt } from "./rpc.ts";
 import { statusesIn } from "./statuses.ts";
 import { keepersOf, mayHaveMoved } from "./table-owners.ts";
@@ -28,7 +28,7 @@ const STATES_MS = 2_000;
 
 export interface ClusterQueriesParts extends Omit<QueriesParts, "homes"> {
   readonly replica: QueriesParts["replica"] & { readonly node: string; readonly region: string };
-  readonly plane: QueriesParts["plane"] & SearchParts["plane"];
+  readonly plane: QueriesParts["plane"] & OwnerSearchParts["plane"];
   readonly placement: Placement;
   readonly env: Env;
   readonly config: Pick<Config, "cluster">;
@@ -38,9 +38,9 @@ export interface ClusterQueriesParts extends Omit<QueriesParts, "homes"> {
  *  it sends statements on. */
 export class ClusterQueries implements QueriesApi {
   readonly #o: ClusterQueriesParts;
-  readonly #search: SearchParts;
+  readonly #search: OwnerSearchParts;
   readonly #here: Queries;
-  readonly #room = new LiveRoom();
+  readonly #room = new LiveQueryLimits();
 
   constructor(parts: ClusterQueriesParts) {
     const { env, plane, replica, placement } = parts;
@@ -67,7 +67,7 @@ export class ClusterQueries implements QueriesApi {
 
   run(query: Query): Promise<QueryResult> {
     if (!this.#state?.sharding) return this.#here.run(query);
-    return new Search(this.#search, query.reads).run((node) =>
+    return new OwnerSearch(this.#search, query.reads).run((node) =>
       node === this.#search.self ? this.#here.run(query) : runAt(this.#o.placement.links, node, this.#toSend(query)),
     );
   }
@@ -75,9 +75,9 @@ export class ClusterQueries implements QueriesApi {
   async subscribe(query: Query): Promise<LiveQuery> {
     const onEnd = this.#room.take(query, this.tables());
     const find = (): Promise<Followed> =>
-      new Search(this.#search, query.reads).run((node) => this.#followAt(node, query));
+      new OwnerSearch(this.#search, query.reads).run((node) => this.#followAt(node, query));
     try {
-      return new Lasting({ env: this.#o.env, find, onEnd }, await find());
+      return new LiveFailover({ env: this.#o.env, find, onEnd }, await find());
     } catch (error) {
       onEnd();
       throw error;
@@ -138,7 +138,7 @@ function tableHomes(parts: ClusterQueriesParts): TableHomes {
   const { env, policies, files, config, placement } = parts;
   const hashing = { sha256: env.sha256, salt: config.cluster.salt };
   const { node: self, region } = parts.replica;
-  const plane: Pick<QueriesParts["plane"], "onChange"> & SearchParts["plane"] = parts.plane;
+  const plane: Pick<QueriesParts["plane"], "onChange"> & OwnerSearchParts["plane"] = parts.plane;
   const hasLeft = (table: KeptTable): boolean => mayHaveMoved(plane.state, table);
   const feeds = new Feeds({ env, policies, plane, placement, mayHaveMoved: hasLeft });
   return {

@@ -30,7 +30,7 @@ const toldSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("mark"), mark: z.string() }),
   z.object({ kind: z.literal("state"), isReady: z.boolean(), ...progressShape }),
 ]);
-export type Told = z.infer<typeof toldSchema>;
+export type FeedMessage = z.infer<typeof toldSchema>;
 
 /** Where a keeper asks a holder to go on. */
 export const resumeSchema = z.object({
@@ -46,7 +46,7 @@ export function bodyOf<T>(schema: z.ZodType<T>, { bytes = EMPTY_BYTES }: Message
 }
 
 /** Rejects with LinkError once the channel has ended. */
-export async function sendTold(channel: Channel, told: Told): Promise<void> {
+export async function sendFeedMessage(channel: Channel, told: FeedMessage): Promise<void> {
   const parts = told.kind === "rows" ? partsOf(told.rows, told.gone) : [told];
   for (const [i, part] of parts.entries()) {
     await channel.room();
@@ -54,7 +54,7 @@ export async function sendTold(channel: Channel, told: Told): Promise<void> {
   }
 }
 
-function partsOf(rows: readonly TableRow[], gone: readonly string[]): Told[] {
+function partsOf(rows: readonly TableRow[], gone: readonly string[]): FeedMessage[] {
   const parts: { readonly kind: "rows"; readonly rows: TableRow[]; readonly gone: string[] }[] = [];
   let size = 0;
   const withRoom = (more: number): (typeof parts)[number] => {
@@ -72,8 +72,8 @@ function partsOf(rows: readonly TableRow[], gone: readonly string[]): Told[] {
 }
 
 /** Returns the parts of one change together. Rejects with LinkError, and with InputError if a message is malformed. */
-export async function nextTold(channel: Channel): Promise<Told> {
-  const parts: Extract<Told, { kind: "rows" }>[] = [];
+export async function nextFeedMessage(channel: Channel): Promise<FeedMessage> {
+  const parts: Extract<FeedMessage, { kind: "rows" }>[] = [];
   for (;;) {
     const message = await channel.next();
     const told = bodyOf(toldSchema, message);

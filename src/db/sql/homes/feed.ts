@@ -1,11 +1,11 @@
 import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
-import { Turns } from "../../../storage/mutex.ts";
-import type { KeptTable, Mark, TableSink } from "../backend.ts";
-import { Keeper } from "../materializer.ts";
+import { Mutex } from "../../../storage/mutex.ts";
+import type { KeptTable, TableSink, Watermark } from "../backend.ts";
+import { Materializer } from "../materializer.ts";
 import type { TableRow } from "../rows.ts";
-import { type KeeperParts, stateOf, type TableKeeper } from "../table-state.ts";
+import { type KeeperParts, stateOf, type TableMaterializer } from "../table-state.ts";
 import { markFrom, markText, seenOf } from "../watermarks.ts";
-import type { Resume, Told } from "./feed-messages.ts";
+import type { FeedMessage, Resume } from "./feed-messages.ts";
 
 // Change data capture at a shard, for a table that is materialized at another node or at this one.
 
@@ -21,19 +21,19 @@ export function mayFeed(held: HeldShard): boolean {
   return held.isServing && held.replica.readiness.check(true).ready;
 }
 
-/** Makes the rows of one table from one shard of this node, and tells them to a keeper of the table, which may be this node. A `Keeper`
+/** Makes the rows of one table from one shard of this node, and tells them to a keeper of the table, which may be this node. A `Materializer`
  *  does the work, so the rows are those that a table without a home would have. */
 export class Feed implements TableSink {
-  readonly mark: Mark | null;
+  readonly mark: Watermark | null;
   readonly doubted: readonly string[];
   /** Resolves with the reason when the feed has ended and reads no more. Never rejects. */
   readonly ended: Promise<string>;
   readonly #held: HeldShard;
-  readonly #tell: (told: Told) => Promise<void>;
-  readonly #turns = new Turns();
+  readonly #tell: (told: FeedMessage) => Promise<void>;
+  readonly #turns = new Mutex();
   #end: (why: string) => void = () => {};
   #isEnded = false;
-  #seen: Mark["seen"] | undefined;
+  #seen: Watermark["seen"] | undefined;
   /** The last mark that was told, and how often. A keeper relies on a mark when the next one comes, so each is told twice. */
   #marked = { text: "", times: 0 };
   #state = "";
@@ -43,7 +43,7 @@ export class Feed implements TableSink {
     parts: FeedParts,
     held: HeldShard,
     asked: Resume & { table: KeptTable },
-    tell: (told: Told) => Promise<void>,
+    tell: (told: FeedMessage) => Promise<void>,
   ) {
     this.mark = markFrom(asked.mark ?? undefined);
     this.doubted = asked.doubted;
@@ -69,26 +69,26 @@ export class Feed implements TableSink {
     if (seen) await Promise.race([replica.waitFor(seen, MARK_WAIT_MS).catch(() => {}), asksToEnd]);
     // The short way reads the node's data file, which has no shards.
     const files = { copiesFrom: Number.POSITIVE_INFINITY, open: async () => this, remove: async () => {} };
-    const onChange = (one: TableKeeper): void => this.#changed(one);
-    const keeper = this.#isEnded ? null : new Keeper({ ...parts, replica, files, onChange }, table);
-    stops.push(replica.subscribe((event) => event.kind === "committed" && keeper?.note(event.key)));
-    stops.push(plane.onChange(() => keeper?.rouse()));
+    const onChange = (one: TableMaterializer): void => this.#changed(one);
+    const materializer = this.#isEnded ? null : new Materializer({ ...parts, replica, files, onChange }, table);
+    stops.push(replica.subscribe((event) => event.kind === "committed" && materializer?.note(event.key)));
+    stops.push(plane.onChange(() => materializer?.rouse()));
     const why = await asksToEnd;
     for (const stop of stops) stop();
-    await keeper?.stop();
+    await materializer?.stop();
     return why;
   }
 
-  #changed(keeper: TableKeeper): void {
-    const { done, total, behind, problem } = stateOf(keeper);
-    const told = { kind: "state", isReady: keeper.isReady, done, total, behind, problem } as const;
+  #changed(materializer: TableMaterializer): void {
+    const { done, total, behind, problem } = stateOf(materializer);
+    const told = { kind: "state", isReady: materializer.isReady, done, total, behind, problem } as const;
     const text = JSON.stringify(told);
     if (text !== this.#state) void this.#send(told);
     this.#state = text;
   }
 
   /** Never rejects. */
-  async #send(told: Told | null): Promise<void> {
+  async #send(told: FeedMessage | null): Promise<void> {
     if (!mayFeed(this.#held)) this.end(`${this.#held.replica.node} is catching up`);
     if (told === null) return;
     await this.#turns.run(async () => {
@@ -107,7 +107,7 @@ export class Feed implements TableSink {
     return this.write(rows, [], null);
   }
 
-  async write(rows: readonly TableRow[], gone: readonly string[], mark: Mark | null): Promise<void> {
+  async write(rows: readonly TableRow[], gone: readonly string[], mark: Watermark | null): Promise<void> {
     if (rows.length + gone.length > 0) {
       this.#marked.times = 0;
       await this.#send({ kind: "rows", rows, gone });

@@ -9,7 +9,14 @@ import { encodeBody, parseBody } from "../../../runtime/transport/frames.ts";
 import type { KeptTable } from "../backend.ts";
 import { checkMark } from "../watermarks.ts";
 import { Feed, type FeedParts, mayFeed, reasonOf } from "./feed.ts";
-import { bodyOf, nextTold, type Resume, resumeSchema, sendTold, type Told } from "./feed-messages.ts";
+import {
+  bodyOf,
+  type FeedMessage,
+  nextFeedMessage,
+  type Resume,
+  resumeSchema,
+  sendFeedMessage,
+} from "./feed-messages.ts";
 
 // The client and the server of the row feeds (feed.ts).
 
@@ -17,11 +24,11 @@ const KIND = "table-rows";
 
 export interface FeedsParts extends FeedParts {
   readonly plane: FeedParts["plane"] & { readonly state: ControlState | null };
-  readonly placement: Pick<Placement, "shards" | "sending">;
+  readonly placement: Pick<Placement, "shards" | "shardRpc">;
 }
 
 /** A holder that tells this node the rows of a shard. */
-export interface Source {
+export interface FeedSource {
   readonly node: string;
   /** Resolves with the reason when nothing more is told. Never rejects. */
   readonly ended: Promise<string>;
@@ -29,7 +36,7 @@ export interface Source {
 }
 
 /** Takes what a holder tells. The next message waits for it, and the source ends if it rejects. */
-export type Hear = (told: Told) => Promise<void>;
+export type FeedHandler = (told: FeedMessage) => Promise<void>;
 
 /** Connects the keepers of tables with the holders of shards, in both directions. */
 export class Feeds {
@@ -38,7 +45,7 @@ export class Feeds {
 
   constructor(parts: FeedsParts) {
     this.#o = parts;
-    parts.placement.sending.serve(KIND, (held, channel, first, from) => this.#serve(held, channel, first, from));
+    parts.placement.shardRpc.serve(KIND, (held, channel, first, from) => this.#serve(held, channel, first, from));
     parts.placement.shards.onOpen((held) => {
       const feeds = new Set<Feed>();
       this.#feeds.set(held, feeds);
@@ -48,10 +55,10 @@ export class Feeds {
   }
 
   /** Finds a holder, and returns the function that lets it begin. Rejects as `SendingOn.ask` does. */
-  async find(table: KeptTable, shard: Shard, resume: Resume): Promise<(hear: Hear) => Source> {
+  async find(table: KeptTable, shard: Shard, resume: Resume): Promise<(hear: FeedHandler) => FeedSource> {
     const { firstShard: _, ...head } = table;
     const question = { kind: KIND, head, bytes: encodeBody(resume), mayRepeat: true };
-    const reached = await this.#o.placement.sending.ask(shard, question);
+    const reached = await this.#o.placement.shardRpc.ask(shard, question);
     if (reached.here === null) return (hear) => sourceOn(reached.node, reached.channel, hear);
     return (hear) => {
       const feed = this.#begin(reached.here, { table, ...resume }, hear);
@@ -59,7 +66,7 @@ export class Feeds {
     };
   }
 
-  #begin(held: HeldShard, asked: Resume & { table: KeptTable }, tell: Hear): Feed {
+  #begin(held: HeldShard, asked: Resume & { table: KeptTable }, tell: FeedHandler): Feed {
     const feed = new Feed(this.#o, held, asked, tell);
     const feeds = this.#feeds.get(held);
     feeds?.add(feed);
@@ -78,7 +85,7 @@ export class Feeds {
     const asked = { table: { ...table, firstShard: home.first }, ...bodyOf(resumeSchema, first) };
     if (asked.mark !== null) checkMark(asked.mark);
     channel.send({});
-    const feed = this.#begin(held, asked, (told) => sendTold(channel, told));
+    const feed = this.#begin(held, asked, (told) => sendFeedMessage(channel, told));
     channel.onEnd = () => feed.end("the keeper has left");
     if (channel.isEnded) feed.end("the keeper has left");
     // A feed that waits for room on the channel ends only with the channel.
@@ -88,7 +95,7 @@ export class Feeds {
   }
 }
 
-function sourceOn(node: string, channel: Channel, hear: Hear): Source {
+function sourceOn(node: string, channel: Channel, hear: FeedHandler): FeedSource {
   let isEnded = false;
   const end = (why: string): void => {
     isEnded = true;
@@ -96,7 +103,7 @@ function sourceOn(node: string, channel: Channel, hear: Hear): Source {
   };
   const listen = async (): Promise<string> => {
     try {
-      while (!isEnded) await hear(await nextTold(channel));
+      while (!isEnded) await hear(await nextFeedMessage(channel));
       return "the keeper has left";
     } catch (error) {
       end(reasonOf(error));

@@ -3,9 +3,9 @@ import type { Home } from "../../../core/metadata/homes.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { within } from "../../../runtime/env/timeout.ts";
 import { type KeptTable, TableDamaged, type TableFiles } from "../backend.ts";
-import type { OnChange, TableKeeper } from "../table-state.ts";
+import type { OnChange, TableMaterializer } from "../table-state.ts";
 import { reasonOf } from "./feed.ts";
-import { Progress } from "./progress.ts";
+import { FeedProgress } from "./progress.ts";
 import { ShardRows, type ShardRowsParts } from "./shard-rows.ts";
 import { SharedFile } from "./shared-file.ts";
 
@@ -22,7 +22,7 @@ export interface HomeTableParts extends Pick<ShardRowsParts, "self" | "plane" | 
 }
 
 /** Keeps one table of a bucket in a home whole, from all shards of the home. */
-export class HomeTable implements TableKeeper {
+export class HomeTable implements TableMaterializer {
   readonly table: KeptTable;
   readonly #o: HomeTableParts;
   readonly #home: Readonly<Home> | undefined;
@@ -170,9 +170,9 @@ export class HomeTable implements TableKeeper {
   }
 }
 
-function progressIn(notes: ReadonlyMap<string, string>, shard: number): Progress {
+function progressIn(notes: ReadonlyMap<string, string>, shard: number): FeedProgress {
   try {
-    return new Progress(shard, notes);
+    return new FeedProgress(shard, notes);
   } catch (error) {
     throw new TableDamaged(reasonOf(error));
   }

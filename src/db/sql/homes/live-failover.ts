@@ -19,7 +19,7 @@ export interface Followed {
   readonly isAllowed: () => boolean;
 }
 
-export interface LastingParts {
+export interface LiveFailoverParts {
   readonly env: Pick<Env, "clock" | "timers">;
   /** Begins the query anew at a node that can answer it. */
   readonly find: () => Promise<Followed>;
@@ -27,13 +27,13 @@ export interface LastingParts {
 }
 
 /** A live query that goes on at the next keeper, with a new snapshot, when its keeper is lost or its bucket moves. */
-export class Lasting implements LiveQuery {
-  readonly #o: LastingParts;
+export class LiveFailover implements LiveQuery {
+  readonly #o: LiveFailoverParts;
   #followed: Followed | null;
   #isEnded = false;
   #wake: () => void = () => {};
 
-  constructor(parts: LastingParts, first: Followed) {
+  constructor(parts: LiveFailoverParts, first: Followed) {
     this.#o = parts;
     this.#followed = first;
   }

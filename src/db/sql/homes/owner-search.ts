@@ -1,4 +1,4 @@
-import type { HolderOrder } from "../../../cluster/placement/rpc/replica-selector.ts";
+import type { ReplicaSelector } from "../../../cluster/placement/rpc/replica-selector.ts";
 import { shardAt } from "../../../cluster/placement/shard-map.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { type Home, homeOf, isInside } from "../../../core/metadata/homes.ts";
@@ -25,25 +25,25 @@ export function mayPass(home: Readonly<Home> | null, region: string | undefined)
   return home?.outside !== "refuse" || (region !== undefined && isInside(home, region));
 }
 
-export interface SearchParts {
+export interface OwnerSearchParts {
   readonly env: Pick<Env, "timers">;
   readonly self: string;
   readonly region: string;
   readonly plane: { readonly state: ControlState | null; learnFrom(node: string): Promise<boolean> };
-  readonly order: Pick<HolderOrder, "of" | "failed" | "answered">;
+  readonly order: Pick<ReplicaSelector, "of" | "failed" | "answered">;
 }
 
 /** Finds a node that can run one statement. A word of a statement may be a table, a column or a text, and only SQLite can tell. So this
  *  node tries first, and each attempt that lacks a table names that table. */
-export class Search {
-  readonly #o: SearchParts;
+export class OwnerSearch {
+  readonly #o: OwnerSearchParts;
   readonly #reads: Reads;
   /** The tables that the statement is known to need. */
   readonly #needed = new Set<string>();
   /** Why each node could not run the statement; null if it didn't answer. */
   readonly #refusals = new Map<string, InputError | null>();
 
-  constructor(parts: SearchParts, reads: Reads) {
+  constructor(parts: OwnerSearchParts, reads: Reads) {
     this.#o = parts;
     this.#reads = reads;
   }

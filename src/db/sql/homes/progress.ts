@@ -20,7 +20,7 @@ const sizeOf = ({ keys }: Written): number => keys.reduce((sum, key) => sum + KE
 /** The rows of a shard are those of its records at a mark, except for the keys that were written since. A holder that has all changes up
  *  to the mark reads these keys again, and so corrects what only the holder before had. The mark is the one before the newest, because
  *  other holders have had some seconds to get its changes. Each method returns the notes that belong in the same transaction as the rows. */
-export class Progress {
+export class FeedProgress {
   readonly #name: string;
   #mark: string | null;
   #newest: { readonly mark: string; readonly after: number } | null = null;

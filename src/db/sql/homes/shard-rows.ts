@@ -7,9 +7,9 @@ import { within } from "../../../runtime/env/timeout.ts";
 import type { KeptTable } from "../backend.ts";
 import { markFrom, seenOf } from "../watermarks.ts";
 import { mayFeed, reasonOf } from "./feed.ts";
-import type { Told } from "./feed-messages.ts";
-import type { Feeds, Source } from "./feeds.ts";
-import type { Progress } from "./progress.ts";
+import type { FeedMessage } from "./feed-messages.ts";
+import type { FeedSource, Feeds } from "./feeds.ts";
+import type { FeedProgress } from "./progress.ts";
 import type { SharedFile } from "./shared-file.ts";
 
 // The consumer of one shard's row feed, with failover among its holders.
@@ -37,8 +37,8 @@ export interface ShardRowsParts {
 export class ShardRows {
   readonly #o: ShardRowsParts;
   readonly #shard: Shard;
-  readonly #progress: Progress;
-  #source: Source | null = null;
+  readonly #progress: FeedProgress;
+  #source: FeedSource | null = null;
   #silence: Timer | null = null;
   /** True while a holder tells each change. */
   #isHeard = false;
@@ -48,9 +48,14 @@ export class ShardRows {
   #wake: () => void = () => {};
   /** True if the rows show the shard as it was at one moment. */
   isWhole = false;
-  told: Omit<Extract<Told, { kind: "state" }>, "kind" | "isReady"> = { done: 0, total: 0, behind: 0, problem: null };
+  told: Omit<Extract<FeedMessage, { kind: "state" }>, "kind" | "isReady"> = {
+    done: 0,
+    total: 0,
+    behind: 0,
+    problem: null,
+  };
 
-  constructor(parts: ShardRowsParts, shard: Shard, progress: Progress) {
+  constructor(parts: ShardRowsParts, shard: Shard, progress: FeedProgress) {
     this.#o = parts;
     this.#shard = shard;
     this.#progress = progress;
@@ -119,7 +124,7 @@ export class ShardRows {
     this.#isSilent = false;
   }
 
-  async #hear(told: Told): Promise<void> {
+  async #hear(told: FeedMessage): Promise<void> {
     if (this.#isStopped) return;
     const { isReady, problem } = this;
     try {
@@ -133,7 +138,7 @@ export class ShardRows {
     this.#o.onChange(isReady && this.isReady && problem === this.problem ? keys : undefined);
   }
 
-  async #take(told: Told): Promise<void> {
+  async #take(told: FeedMessage): Promise<void> {
     const { file } = this.#o;
     const progress = this.#progress;
     switch (told.kind) {

@@ -1,4 +1,4 @@
-import { Turns } from "../../../storage/mutex.ts";
+import { Mutex } from "../../../storage/mutex.ts";
 import type { Notes, TableFile } from "../backend.ts";
 import type { TableRow } from "../rows.ts";
 
@@ -18,8 +18,8 @@ export interface Change {
 export class SharedFile {
   readonly #file: TableFile;
   readonly #shardOf: (key: string) => number;
-  readonly #turns = new Turns();
-  readonly #clearings = new Turns();
+  readonly #turns = new Mutex();
+  readonly #clearings = new Mutex();
   readonly #changes: Change[] = [];
   readonly #toClear = new Set<number>();
   #writing: Promise<void> | null = null;

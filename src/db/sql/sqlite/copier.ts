@@ -3,7 +3,7 @@ import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { Copied } from "../backend.ts";
-import type { Copying, CopyJob } from "./copies.worker.ts";
+import type { CopyJob, CopyResult } from "./copies.worker.ts";
 
 // The initial load of a table, in a child process so that a large bucket doesn't slow the node down.
 
@@ -40,7 +40,9 @@ export class Copier {
       if (!this.#hasEnded) log.warn("queries.copies-refused", { table: job.table.table, problem });
       this.end();
     };
-    this.#child.on("message", (answer: Copying) => ("problem" in answer ? fail(answer.problem) : this.#take(answer)));
+    this.#child.on("message", (answer: CopyResult) =>
+      "problem" in answer ? fail(answer.problem) : this.#take(answer),
+    );
     this.#child.on("error", (error) => fail(error.message));
     this.#child.on("exit", (code, signal) => fail(`its process ended with ${signal ?? code}`));
     this.#child.unref();

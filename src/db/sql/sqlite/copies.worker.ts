@@ -17,7 +17,7 @@ export interface CopyJob {
   readonly after: string | null;
 }
 
-export type Copying = Copied | { readonly problem: string };
+export type CopyResult = Copied | { readonly problem: string };
 
 /** Records in a page. More: less overhead for each page; fewer: a stop waits less. */
 const PAGE = { limit: 1_000, maxBytes: 4 * 2 ** 20 };
@@ -55,7 +55,7 @@ async function copy(job: CopyJob): Promise<Copied> {
 process.on("message", (job: CopyJob) => {
   const beganMs = performance.now();
   void copy(job)
-    .catch((error: unknown): Copying => ({ problem: String(error) }))
+    .catch((error: unknown): CopyResult => ({ problem: String(error) }))
     .then((answer) => {
       const restMs = "next" in answer && answer.next !== null ? REST * (performance.now() - beganMs) : 0;
       setTimeout(() => process.send?.(answer), restMs);

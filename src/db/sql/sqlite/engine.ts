@@ -4,10 +4,10 @@ import { fileURLToPath } from "node:url";
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { Env, Timer } from "../../../runtime/env/env.ts";
 import type { QueryResult, SqlValue } from "../api.ts";
-import type { Ask, Engine, Followed } from "../backend.ts";
+import type { Engine, EngineQuery, Followed } from "../backend.ts";
 import { readStatement } from "../statement.ts";
 import { fileOf } from "./paths.ts";
-import type { Answer, Job, RunJob } from "./queries.worker.ts";
+import type { Job, QueryReply, RunJob } from "./queries.worker.ts";
 import type { TableSource } from "./reader.ts";
 import { rowsTableOf } from "./schema.ts";
 
@@ -30,7 +30,7 @@ const GRACE_MS = 1_000;
 const ATTACHED_MAX = 10;
 
 /** The last answer to a call. */
-type End = Exclude<Answer, { readonly rows: unknown } | { readonly isUp: true }>;
+type End = Exclude<QueryReply, { readonly rows: unknown } | { readonly isUp: true }>;
 
 interface Call {
   readonly job: RunJob;
@@ -59,15 +59,15 @@ export class QueryProcess implements Engine {
     this.#limits = limits;
   }
 
-  async run(ask: Ask): Promise<QueryResult> {
+  async run(ask: EngineQuery): Promise<QueryResult> {
     const { answer, rows } = await this.#ask(ask, null);
     return { columns: "columns" in answer ? answer.columns : [], rows };
   }
 
-  async follow(ask: Ask, live: number): Promise<Followed> {
+  async follow(ask: EngineQuery, live: number): Promise<Followed> {
     const { answer, rows } = await this.#ask(ask, live);
     if ("changes" in answer) return { changes: answer.changes };
-    const { columns, ids } = answer as Extract<Answer, { readonly columns: unknown }>;
+    const { columns, ids } = answer as Extract<QueryReply, { readonly columns: unknown }>;
     return { columns, rows: rows.map((values, i) => ({ id: ids?.[i] ?? "", values })) };
   }
 
@@ -81,7 +81,7 @@ export class QueryProcess implements Engine {
   }
 
   async #ask(
-    { sql, params, tables }: Ask,
+    { sql, params, tables }: EngineQuery,
     live: number | null,
   ): Promise<{ answer: Exclude<End, { readonly slug: string }>; rows: Call["rows"] }> {
     const statement = readStatement(sql, params);
@@ -162,7 +162,7 @@ export class QueryProcess implements Engine {
       execArgv: ["--max-old-space-size=256"],
       stdio: ["ignore", "ignore", "inherit", "ipc"],
     });
-    child.on("message", (answer: Answer) => child === this.#child && this.#take(answer));
+    child.on("message", (answer: QueryReply) => child === this.#child && this.#take(answer));
     child.on("error", (error) => child === this.#child && this.#lose(error.message));
     child.on("exit", (code, signal) => child === this.#child && this.#lose(`it ended with ${signal ?? code}`));
     child.unref();
@@ -175,7 +175,7 @@ export class QueryProcess implements Engine {
     if (this.#child?.connected) this.#child.send(job, () => {});
   }
 
-  #take(answer: Answer): void {
+  #take(answer: QueryReply): void {
     if ("isUp" in answer) {
       this.#isUp = true;
       for (const call of this.#running.values()) this.#watch(call);

@@ -3,7 +3,7 @@ import { setPriority } from "node:os";
 import type { RuleRange } from "../../../core/kernel/key-ranges.ts";
 import { NotPreparedError } from "../../../storage/sqlite/engines.ts";
 import type { ResultColumn, RowChange, SqlValue } from "../api.ts";
-import { differences, nameRows, type ToldRow } from "../result-diff.ts";
+import { differences, nameRows, type SentRow } from "../result-diff.ts";
 import type { BoundValue } from "../statement.ts";
 import { type Prepared, Reader, type TableSource } from "./reader.ts";
 
@@ -28,7 +28,7 @@ export type Job =
 
 export type Rows = readonly (readonly SqlValue[])[];
 
-export type Answer =
+export type QueryReply =
   /** The first message: the process is ready. */
   | { readonly isUp: true }
   /** Rows are sent first, in parts, so that the node can do other work in between. */
@@ -46,9 +46,9 @@ const NICENESS = 5;
 const openMax = Reader.openMax();
 const idle: { readonly files: string; readonly reader: Reader }[] = [];
 const running = new Map<number, Reader>();
-const told = new Map<number, readonly ToldRow[]>();
+const told = new Map<number, readonly SentRow[]>();
 
-const send = (answer: Answer): void => {
+const send = (answer: QueryReply): void => {
   process.send?.(answer);
 };
 

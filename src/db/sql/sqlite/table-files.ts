@@ -1,10 +1,10 @@
 import { mkdir, readdir, readFile, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
 import type { Env } from "../../../runtime/env/env.ts";
-import { Turns } from "../../../storage/mutex.ts";
+import { Mutex } from "../../../storage/mutex.ts";
 import type { Connection } from "../../../storage/sqlite/connection.ts";
-import { Eraser, type EraserOptions } from "../../../storage/sqlite/secure-delete.ts";
-import type { Copied, KeptTable, Mark, Notes, TableFile, TableFiles } from "../backend.ts";
+import { SecureDelete, type SecureDeleteOptions } from "../../../storage/sqlite/secure-delete.ts";
+import type { Copied, KeptTable, Notes, TableFile, TableFiles, Watermark } from "../backend.ts";
 import type { TableRow } from "../rows.ts";
 import { markFrom, markText } from "../watermarks.ts";
 import { Copier } from "./copier.ts";
@@ -67,17 +67,17 @@ async function runOfMachine(): Promise<string> {
   return readFile("/proc/sys/kernel/random/boot_id", "utf8").catch(() => "");
 }
 
-type Erased = Pick<EraserOptions, "path" | "onFailure" | "everyMs">;
+type Erased = Pick<SecureDeleteOptions, "path" | "onFailure" | "everyMs">;
 
 class SqliteTable implements TableFile {
-  readonly mark: Mark | null;
+  readonly mark: Watermark | null;
   readonly notes: ReadonlyMap<string, string>;
   readonly #rows: SqliteRows;
   readonly #beginCopy: () => Copier | null;
   #copier: Copier | null = null;
   /** The keeper and the eraser take turns at the connection. */
-  readonly #turns = new Turns();
-  readonly #eraser: Eraser;
+  readonly #turns = new Mutex();
+  readonly #secureDelete: SecureDelete;
 
   private constructor(
     rows: SqliteRows,
@@ -86,8 +86,8 @@ class SqliteTable implements TableFile {
     erased: Erased,
   ) {
     // A copier writes with a connection of its own, and would fail on the eraser's lock.
-    const inTurn: EraserOptions["inTurn"] = (job) => this.#turns.run(async () => this.#copier === null && job());
-    this.#eraser = new Eraser({ ...erased, writer: rows.connection, inTurn });
+    const inTurn: SecureDeleteOptions["inTurn"] = (job) => this.#turns.run(async () => this.#copier === null && job());
+    this.#secureDelete = new SecureDelete({ ...erased, writer: rows.connection, inTurn });
     this.#rows = rows;
     this.mark = markFrom(facts.get("mark"));
     const notes = [...facts].filter(([name]) => name.startsWith(NOTE));
@@ -131,7 +131,7 @@ class SqliteTable implements TableFile {
 
   #write<T>(job: () => Promise<T>): Promise<T> {
     return this.#turns.run(() => {
-      this.#eraser.noteWrite();
+      this.#secureDelete.noteWrite();
       return job();
     });
   }
@@ -157,7 +157,7 @@ class SqliteTable implements TableFile {
     return this.#write(() => this.#rows.fill(after, upTo, rows));
   }
 
-  async write(rows: readonly TableRow[], gone: readonly string[], mark: Mark | null): Promise<void> {
+  async write(rows: readonly TableRow[], gone: readonly string[], mark: Watermark | null): Promise<void> {
     if (rows.length + gone.length === 0 && mark === null) return;
     await this.#together(
       async () => {
@@ -198,10 +198,10 @@ class SqliteTable implements TableFile {
 
   async close(): Promise<void> {
     this.endCopy();
-    await this.#eraser.stop();
+    await this.#secureDelete.stop();
     await setFact(this.#rows.connection, "open", "").catch(() => {}); // the table is then built again
     await this.#rows.connection.close();
-    await this.#eraser.close();
+    await this.#secureDelete.close();
   }
 }
 

@@ -13,14 +13,14 @@ export type Job =
   | { readonly do: "fold"; readonly how: "merge" | "compact"; readonly engine: EngineName; readonly updates: Updates }
   | { readonly do: "undo"; readonly engine: EngineName; readonly edits: readonly PastEdit[] }
   | { readonly do: "rewrite"; readonly doc: number; readonly text: string; readonly field: string | undefined }
-  | { readonly do: "ask"; readonly doc: number; readonly what: Question; readonly args: readonly unknown[] }
+  | { readonly do: "ask"; readonly doc: number; readonly what: EngineMethod; readonly args: readonly unknown[] }
   | { readonly do: "close"; readonly doc: number };
 
-export type Question =
+export type EngineMethod =
   "apply" | "has" | "encode" | "summary" | "json" | "text" | "follow" | "receive" | "next" | "forget";
 
 /** `slug` is that of an InputError; null for other errors. */
-export type Answer =
+export type EngineReply =
   | { readonly id: number; readonly ok: true; readonly value: unknown }
   | { readonly id: number; readonly ok: false; readonly slug: string | null; readonly message: string };
 
@@ -42,18 +42,18 @@ async function run(job: Job): Promise<unknown> {
   return doc.close();
 }
 
-function answer(doc: OpenDocument, what: Question, args: readonly unknown[]): unknown {
+function answer(doc: OpenDocument, what: EngineMethod, args: readonly unknown[]): unknown {
   const ask = doc[what] as ((...args: readonly unknown[]) => unknown) | undefined;
   return ask?.apply(doc, [...args]);
 }
 
 port.on("message", ({ id, job }: { readonly id: number; readonly job: Job }) => {
   run(job).then(
-    (value = null) => port.postMessage({ id, ok: true, value } satisfies Answer),
+    (value = null) => port.postMessage({ id, ok: true, value } satisfies EngineReply),
     (error: unknown) => {
       const slug = error instanceof InputError ? error.slug : null;
       const message = error instanceof Error ? error.message : String(error);
-      port.postMessage({ id, ok: false, slug, message } satisfies Answer);
+      port.postMessage({ id, ok: false, slug, message } satisfies EngineReply);
     },
   );
 });

@@ -1,8 +1,8 @@
 import type { Env } from "../../../runtime/env/env.ts";
 import type { Engine, EngineName, OpenDocument } from "../engine.ts";
 import { type Engines, engineOf } from "../engines.ts";
-import { withLargeWorkElsewhere } from "../offload.ts";
-import type { Question } from "./engines.worker.ts";
+import { withOffload } from "../offload.ts";
+import type { EngineMethod } from "./engines.worker.ts";
 import { Thread, type ThreadLimits } from "./thread.ts";
 
 // A pool of worker threads that isolates the document engines from the node's memory and event loop.
@@ -16,7 +16,7 @@ const NOBODY = "";
 /** Runs the libraries in threads: Automerge always, because its memory never shrinks, and Yjs for large work. If a thread is
  *  ended, the documents that are open in it are lost, and their editors connect again. The document that caused it gets a thread
  *  of its own from then on. */
-export class EngineThreads implements Engines {
+export class EngineThreadPool implements Engines {
   readonly #limits: ThreadLimits;
   readonly #env: Pick<Env, "clock" | "timers" | "log">;
   readonly #threads = new Map<string, Thread>();
@@ -30,7 +30,7 @@ export class EngineThreads implements Engines {
 
   async engineOf(name: EngineName): Promise<Engine> {
     const away = this.#engine(name);
-    return name === "yjs" ? withLargeWorkElsewhere(await engineOf(name), away) : away;
+    return name === "yjs" ? withOffload(await engineOf(name), away) : away;
   }
 
   #threadOf(key: string): Thread {
@@ -87,7 +87,7 @@ class FarDocument implements OpenDocument {
     this.#doc = doc;
   }
 
-  #ask<T>(what: Question, ...args: readonly unknown[]): Promise<T> {
+  #ask<T>(what: EngineMethod, ...args: readonly unknown[]): Promise<T> {
     return this.#thread.ask(this.#key, { do: "ask", doc: this.#doc, what, args }) as Promise<T>;
   }
 

@@ -3,7 +3,7 @@ import { Worker } from "node:worker_threads";
 import { InputError, InternalError } from "../../../core/kernel/assert.ts";
 import type { Env, Timer } from "../../../runtime/env/env.ts";
 import { Unavailable } from "../../api.ts";
-import type { Answer, Job } from "./engines.worker.ts";
+import type { EngineReply, Job } from "./engines.worker.ts";
 
 // One worker thread with a watchdog, because a document can make an engine hang or use up memory.
 
@@ -47,7 +47,7 @@ export class Thread {
     this.#limits = limits;
     this.#onCulprit = onCulprit;
     this.#worker.unref();
-    this.#worker.on("message", (answer: Answer) => this.#take(answer));
+    this.#worker.on("message", (answer: EngineReply) => this.#take(answer));
     this.#worker.on("error", (error) => this.#lose(error instanceof Error ? error.message : String(error)));
     this.#worker.on("exit", () => this.#lose("its thread has ended"));
   }
@@ -84,7 +84,7 @@ export class Thread {
     if (!isFresh) this.#measuredMs = ms;
   }
 
-  #take(answer: Answer): void {
+  #take(answer: EngineReply): void {
     const call = this.#calls.get(answer.id);
     this.#calls.delete(answer.id);
     if (this.#calls.size > 0) this.#begin();

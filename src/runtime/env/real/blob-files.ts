@@ -3,7 +3,7 @@ import { dirname, join } from "node:path";
 import { assert } from "../../../core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
 import { BLOB_NAME, BlobError, type BlobStore } from "../../../storage/blobs/blob-store.ts";
-import { Turns } from "../../../storage/mutex.ts";
+import { Mutex } from "../../../storage/mutex.ts";
 import { directoryTarget, syncFolder } from "./backup-targets/directory.ts";
 
 // The blob store on a file system, with a file for each blob.
@@ -43,10 +43,10 @@ export function blobFiles(root: string): BlobStore {
       failed(error);
     }
   };
-  const lanes = Array.from({ length: WRITES_AT_ONCE }, () => new Turns());
+  const lanes = Array.from({ length: WRITES_AT_ONCE }, () => new Mutex());
   let writes = 0;
   return {
-    put: (name, bytes) => (lanes[writes++ % WRITES_AT_ONCE] as Turns).run(() => put(name, bytes)),
+    put: (name, bytes) => (lanes[writes++ % WRITES_AT_ONCE] as Mutex).run(() => put(name, bytes)),
     get: (name) => files.get(pathOf(name)).catch(failed),
     has: (name) => stat(join(root, pathOf(name))).then(() => true, ifAbsent(false)),
     remove: (name) => files.remove(pathOf(name)).catch(failed),

@@ -1,7 +1,7 @@
 import { promisify } from "node:util";
 import { brotliCompress, brotliDecompress, constants, crc32, deflateRawSync } from "node:zlib";
 import { InputError } from "../../../core/kernel/assert.ts";
-import type { Gzip, Packing } from "../env.ts";
+import type { Compression, Gzip } from "../env.ts";
 
 // The real compressor for traffic between regions.
 
@@ -38,7 +38,7 @@ function gzip(): Gzip {
 }
 
 /** `pack` and `unpack` work in libuv's threads, so that requests go on meanwhile. */
-export const packing: Packing = {
+export const packing: Compression = {
   gzip,
   pack: (bytes) => compress(bytes, PACKING_OPTIONS),
   async unpack(bytes, maxOutputLength) {

@@ -3,12 +3,12 @@ import type { Socket } from "node:net";
 import { InternalError } from "../../../core/kernel/assert.ts";
 import type { BufferedHandler, BufferedRequest, BufferedResponse, Connection, HttpLimits } from "../env.ts";
 import { writeText } from "./direct-write.ts";
-import { WholeReader } from "./llhttp.ts";
-import { onOneBuffer } from "./shared-read-buffer.ts";
+import { FastPathParser } from "./llhttp.ts";
+import { withSharedReadBuffer } from "./shared-read-buffer.ts";
 
 // A fast path for small HTTP/1.1 requests, which bypasses Node's server and its cost for each request.
 
-/** What a WholeConnection needs from its server. */
+/** What a FastPathConnection needs from its server. */
 export interface WholeParts {
   readonly handler: BufferedHandler;
   readonly limits: HttpLimits;
@@ -35,12 +35,12 @@ export interface Answering {
   answers: number;
 }
 
-const reader = new WholeReader();
+const reader = new FastPathParser();
 
 /** Handles a connection as long as each request comes in one piece, after the answer to the one before, and is one for the BufferedHandler.
  *  The first other request, and all after it, go to Node's server, which knows the whole of HTTP. HTTP in a worker thread or in a
  *  second process gains nothing, because on two processors each side waits for the other. */
-export class WholeConnection {
+export class FastPathConnection {
   readonly #socket: Socket;
   readonly #state: Answering;
   readonly #parts: WholeParts;
@@ -53,9 +53,9 @@ export class WholeConnection {
 
   /** Takes a connection. Returns false if this class can't handle it. */
   static take(accepted: Socket, parts: WholeParts): boolean {
-    let connection: WholeConnection;
-    const socket = onOneBuffer(accepted, (chunk) => connection.#read(chunk));
-    if (socket) connection = new WholeConnection(socket, parts);
+    let connection: FastPathConnection;
+    const socket = withSharedReadBuffer(accepted, (chunk) => connection.#read(chunk));
+    if (socket) connection = new FastPathConnection(socket, parts);
     return socket !== null;
   }
 

@@ -25,7 +25,7 @@ import {
   type Log,
   type SocketHandler,
 } from "../env.ts";
-import { type Answering, WholeConnection, type WholeParts } from "./http-fast-path.ts";
+import { type Answering, FastPathConnection, type WholeParts } from "./http-fast-path.ts";
 import { closing, isHttp2, isTooLarge, makeHttp2, PROTOCOLS, socketOf } from "./http2.ts";
 import { greetSecurely } from "./https.ts";
 import { DOT_SEGMENT } from "./llhttp.ts";
@@ -178,7 +178,7 @@ function takeConnections(
   };
   server.removeAllListeners(event).on(event, (socket: Socket) => {
     if (isHttp2(socket)) return takeHttp2(socket);
-    if (parts && WholeConnection.take(socket, parts)) return;
+    if (parts && FastPathConnection.take(socket, parts)) return;
     connections.add(socket);
     handOver(socket);
   });

@@ -1,6 +1,6 @@
 import llhttpWasm from "undici/lib/llhttp/llhttp-wasm.js";
 import { copyBytes } from "../../../core/kernel/bytes.ts";
-import { remembering } from "../../../core/kernel/memoize-last.ts";
+import { memoizeLast } from "../../../core/kernel/memoize-last.ts";
 import type { BufferedRequest, HeaderView } from "../env.ts";
 import { CHUNK_BYTES_MAX } from "./shared-read-buffer.ts";
 
@@ -35,13 +35,13 @@ const DOT = 0x2e;
 /** Matches dot segments in a path. A URL parser would remove them, and with `..` also the segment before. */
 export const DOT_SEGMENT = /\/(?:\.|%2e){1,2}(?:[/?]|$)/i;
 /** Ports above 64,999 go the other way: most numbers of five digits from there on are none. */
-const isPlainHost = remembering((host) =>
+const isPlainHost = memoizeLast((host) =>
   /^(?:[\w.-]+|\[[\da-f:.]+\])(?::(?:[1-5]?\d{1,4}|6[0-4]\d{3}))?$/i.test(host),
 );
 
 /** Reads requests that come in one piece, as small ones do. It uses llhttp, the parser inside Node. What Node's server adds to that
  *  parser (streams, events and timers for each request) costs more than answering a small request. */
-export class WholeReader {
+export class FastPathParser {
   readonly #llhttp: Llhttp;
   readonly #parser: number;
   readonly #at: number;

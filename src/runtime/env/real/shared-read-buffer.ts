@@ -19,7 +19,7 @@ interface Served {
  *  read. That is a twentieth of the main thread's time for a small write, and more with encryption. Returns null if this version of Node
  *  can't do it.
  *  @param onChunk returns false to stop reading until `resume` */
-export function onOneBuffer(accepted: Socket, onChunk: (chunk: Buffer) => boolean): Socket | null {
+export function withSharedReadBuffer(accepted: Socket, onChunk: (chunk: Buffer) => boolean): Socket | null {
   const callback = (sizeBytes: number): boolean => {
     const chunk = Buffer.allocUnsafe(sizeBytes);
     buffer.copy(chunk, 0, 0, sizeBytes);

@@ -1,12 +1,19 @@
 import { InputError } from "../src/core/kernel/assert.ts";
 import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
 import { parseActorId } from "../src/core/kernel/ids.ts";
-import type { CopiedChange, ShareChange } from "./copied.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { compareDots, dotKey } from "./dot.ts";
+import type { CopiedChange, ShareChange } from "./duplicate-types.ts";
 import type { Add } from "./entry.ts";
+import {
+  type Amounts,
+  readAmounts,
+  type ShareContent,
+  type Uncounted,
+  waitingFor,
+  writeAmounts,
+} from "./escrow-share.ts";
 import type { Cell, Row } from "./row.ts";
-import { type Amounts, readAmounts, type ShareContent, type Uncounted, waitingFor, writeAmounts } from "./share.ts";
 
 // Deduplication in escrow counters. Several nodes may take one request that counts in a counter with bounds. Each of them then counts in
 // its own shares. Only one of these copies counts: the others are left out wherever shares are read or checked. No copy counts if a

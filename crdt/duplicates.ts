@@ -3,10 +3,10 @@ import { compareText, type Reader, toHex, type Writer } from "../src/core/kernel
 import type { ActorId } from "../src/core/kernel/ids.ts";
 import { parseActorId } from "../src/core/kernel/ids.ts";
 import { type Content, IS_COPIED, type SeenSums } from "./content.ts";
-import type { CopiedChange, CopiedCount, CopiedValue, Copies } from "./copied.ts";
-import { leftOf, readCopied, withChange, withUncounted, writeCopied } from "./copied-shares.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { compareDots, dotKey, readDots, writeDots } from "./dot.ts";
+import { leftOf, readCopied, withChange, withUncounted, writeCopied } from "./duplicate-shares.ts";
+import type { CopiedChange, CopiedCount, CopiedValue, Copies } from "./duplicate-types.ts";
 import type { Entry } from "./entry.ts";
 import { readPath, writePath } from "./path.ts";
 import type { Cell, OpenRow, Row } from "./row.ts";

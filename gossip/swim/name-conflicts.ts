@@ -42,7 +42,7 @@ export type Verdict =
 /** Decides about one name at two addresses (docs/internals/design.md, Traps of gossip). A pod that came back with a new address before
  *  its old one was found dead must be accepted. A second process with a living member's name must not. A ping that names the
  *  member shows which of the two it is. Each address is asked twice, so that a lost packet rarely decides. */
-export class Claims {
+export class NameConflicts {
   readonly #context: SwimContext;
   readonly #onVerdict: (alive: Alive, kept: Endpoint, verdict: Verdict) => void;
   readonly #open = new Map<string, Claim>();

@@ -15,7 +15,7 @@ export interface DocumentDisk {
 }
 
 /** A room's document in memory. All of it is on disk, or on its way there. */
-export interface Memory {
+export interface DocumentState {
   doc: OpenDocument;
   /** The deleted document. Clients that still have it open send its edits again, which must not count as new edits. */
   ghost: OpenDocument | null;
@@ -27,7 +27,7 @@ export interface Memory {
   lost: string | null;
 }
 
-export async function remember(disk: DocumentDisk, engine: Engine, key: RowKey): Promise<Memory> {
+export async function remember(disk: DocumentDisk, engine: Engine, key: RowKey): Promise<DocumentState> {
   const { parts } = await disk.read(key);
   const name = `${key.bucket}/${key.key}`;
   const open = (some: readonly Part[]) => engine.open(updatesOf(some), name);
@@ -38,18 +38,18 @@ export async function remember(disk: DocumentDisk, engine: Engine, key: RowKey):
   return { doc: await open(parts), ghost, isNew: edits.size === 0, edits, bytes, lost: null };
 }
 
-export function forget({ doc, ghost }: Memory): void {
+export function forget({ doc, ghost }: DocumentState): void {
   doc.close();
   ghost?.close();
 }
 
 /** The document that talks to clients of the library's own protocol: the ghost, until a new document exists. */
-export function spokenOf({ doc, ghost, isNew }: Memory): OpenDocument {
+export function spokenOf({ doc, ghost, isNew }: DocumentState): OpenDocument {
   return (isNew ? ghost : null) ?? doc;
 }
 
 /** Restores a document that was deleted while an edit was on its way: all of it is kept. */
-export async function revive(memory: Memory): Promise<Uint8Array | null> {
+export async function revive(memory: DocumentState): Promise<Uint8Array | null> {
   if (memory.isNew && memory.ghost) {
     memory.doc.close();
     memory.doc = memory.ghost;
@@ -60,7 +60,7 @@ export async function revive(memory: Memory): Promise<Uint8Array | null> {
 }
 
 /** Adds an edit's size. Throws `document-too-large`. */
-export async function checkSize(memory: Memory, { length }: Uint8Array, documentBytes: number): Promise<void> {
+export async function checkSize(memory: DocumentState, { length }: Uint8Array, documentBytes: number): Promise<void> {
   if (memory.bytes + length > documentBytes) memory.bytes = (await memory.doc.encode())?.length ?? 0;
   memory.bytes += length;
   if (memory.bytes <= documentBytes) return;

@@ -7,7 +7,7 @@ import { compareDots } from "./dot.ts";
 
 // One node's escrow share of a counter with bounds, and its encoding.
 
-/** What one node holds of a counter with bounds (bounded.ts): a part of its value, and how far that part may go without other nodes. Only
+/** What one node holds of a counter with bounds (escrow-counter.ts): a part of its value, and how far that part may go without other nodes. Only
  *  the holder writes a share, and always as a whole. */
 export interface ShareContent {
   readonly kind: "share";
@@ -29,7 +29,7 @@ export interface ShareContent {
   readonly waiting?: readonly Waiting[];
   /** The run that took over the share after the node that began it left. */
   readonly heir?: ActorId;
-  /** What doesn't count of the share. Set only where a row is read or checked (copied-shares.ts), and never stored. */
+  /** What doesn't count of the share. Set only where a row is read or checked (duplicate-shares.ts), and never stored. */
   readonly uncounted?: Uncounted;
 }
 

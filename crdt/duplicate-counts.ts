@@ -1,8 +1,8 @@
 import type { RunSums, Sums } from "./content.ts";
-import type { CopiedCount } from "./copied.ts";
-import { withoutCopies } from "./copies.ts";
 import { baseOf, runsOf, sumsKey } from "./counter.ts";
 import type { DotKey } from "./dot.ts";
+import type { CopiedCount } from "./duplicate-types.ts";
+import { withoutCopies } from "./duplicates.ts";
 import type { Cell, Row } from "./row.ts";
 
 // Deduplication of increments. An increment is a stretch of its run's sums. If several runs counted one request, only one of their

@@ -1,6 +1,6 @@
 import { rm } from "node:fs/promises";
-import { SEAL_BYTES } from "../checksum.ts";
-import { Turns } from "../mutex.ts";
+import { CHECKSUM_BYTES } from "../checksum.ts";
+import { Mutex } from "../mutex.ts";
 import type { SlotRange, StoreCopy, StoredRow } from "../store.ts";
 import { damagedCopy } from "../store-errors.ts";
 import { Connection } from "./connection.ts";
@@ -14,11 +14,11 @@ const CHECK_BYTES = 1 << 20;
 
 const READ_COPY = `SELECT r.n, r.bucket, r.key, r.slot, r.conflict, r.sealed FROM (
     SELECT n, sum(size) OVER (ORDER BY n ROWS UNBOUNDED PRECEDING) AS total FROM (
-      SELECT n, length(key) + length(sealed) - ${SEAL_BYTES} AS size FROM copy.rows
+      SELECT n, length(key) + length(sealed) - ${CHECKSUM_BYTES} AS size FROM copy.rows
         WHERE n > ?1 ORDER BY n LIMIT ${READ_ROWS_MAX})
   ) b CROSS JOIN copy.rows r ON r.n = b.n WHERE b.total <= ?2 OR b.n = ?1 + 1`;
 
-const SIZE_OF_RANGE = `SELECT total(length(key) + length(sealed) - ${SEAL_BYTES}) AS size FROM main.rows
+const SIZE_OF_RANGE = `SELECT total(length(key) + length(sealed) - ${CHECKSUM_BYTES}) AS size FROM main.rows
   WHERE slot >= ?1 AND slot < ?2`;
 const COPY_RANGE = `INSERT INTO copy.rows (bucket, key, slot, conflict, sealed)
   SELECT bucket, key, slot, conflict, sealed FROM main.rows WHERE slot >= ?1 AND slot < ?2 ORDER BY slot, bucket, key`;
@@ -84,7 +84,7 @@ async function beginCopy(dataFile: string, copyFile: string): Promise<Connection
 }
 
 function copyOver(connection: Connection, copied: Copied, release: () => Promise<void>): StoreCopy {
-  const calls = new Turns();
+  const calls = new Mutex();
   let closing: Promise<void> | undefined;
   return {
     ...copied,

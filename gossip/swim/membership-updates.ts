@@ -2,9 +2,9 @@ import { equalBytes } from "../../src/core/kernel/bytes.ts";
 import { type Endpoint, sameEndpoint } from "../wire/address.ts";
 import type { Alive, Dead, Message, NodeState, Suspect } from "../wire/messages.ts";
 import { decodeTags } from "../wire/tags.ts";
-import { Claims, type Verdict } from "./claims.ts";
 import { aliveOf, type SwimContext, startOf, verdictOn } from "./context.ts";
 import { isLive, type MemberRecord, memberOf } from "./member-table.ts";
+import { NameConflicts, type Verdict } from "./name-conflicts.ts";
 import { INCARNATION_MAX } from "./profile.ts";
 import { confirm, leftMs, newSuspicion, type Suspicion } from "./suspicion.ts";
 
@@ -19,15 +19,15 @@ const CORRECTIONS_PER_SECOND = 32;
 
 /** Decides which news about a member wins (SWIM §4.2): the higher incarnation, and at equal ones left > dead > suspect > alive.
  *  Only the member itself raises its incarnation. */
-export class Rumours {
-  readonly claims: Claims;
+export class MembershipUpdates {
+  readonly claims: NameConflicts;
   readonly #context: SwimContext;
   #correctionsSinceMs = Number.NEGATIVE_INFINITY;
   #corrections = 0;
 
   constructor(context: SwimContext) {
     this.#context = context;
-    this.claims = new Claims(context, (alive, kept, verdict) => this.#judge(alive, kept, verdict));
+    this.claims = new NameConflicts(context, (alive, kept, verdict) => this.#judge(alive, kept, verdict));
   }
 
   alive(rumour: Alive): void {

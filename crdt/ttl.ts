@@ -1,10 +1,10 @@
 import type { ActorId } from "../src/core/kernel/ids.ts";
 import type { ExpiryContent } from "./content.ts";
 import { compareSeen } from "./content.ts";
-import type { CopiedValue } from "./copied.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { dotKey } from "./dot.ts";
 import { DotMap } from "./dot-map.ts";
+import type { CopiedValue } from "./duplicate-types.ts";
 import type { Add } from "./entry.ts";
 import { MAX_DEPTH } from "./path.ts";
 import type { Cell, Row } from "./row.ts";

@@ -1,8 +1,8 @@
 import { EMPTY_BYTES } from "../src/core/kernel/bytes.ts";
 import type { Content } from "./content.ts";
+import type { Part } from "./document-part.ts";
 import type { Entry } from "./entry.ts";
 import type { Stamp } from "./hlc.ts";
-import type { Part } from "./part.ts";
 import type { Cell, Row } from "./row.ts";
 
 // Redaction for crypto-shredding. Of data whose values nobody may know any more, only the dots and the ends of records stay. So replicas

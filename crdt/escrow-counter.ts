@@ -1,13 +1,23 @@
 import { InputError } from "../src/core/kernel/assert.ts";
 import { type ActorId, nodeOfActor } from "../src/core/kernel/ids.ts";
-import { HasBounds, NoBounds, OutOfBounds } from "./bounds-refused.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
-import { withoutCopies } from "./copies.ts";
 import { type CountOp, MAX_STEP, type Runs, type Unheard } from "./counter.ts";
 import { compareDots, type Dot, type DotKey, dotKey } from "./dot.ts";
+import { withoutCopies } from "./duplicates.ts";
+import { HasBounds, NoBounds, OutOfBounds } from "./escrow-errors.ts";
+import type {
+  Bounded,
+  GivenSince,
+  Held,
+  Move,
+  Rights,
+  ShareContent,
+  Side,
+  Uncounted,
+  Waiting,
+} from "./escrow-share.ts";
 import { samePath } from "./path.ts";
 import { type Cell, hasKind, type Row } from "./row.ts";
-import type { Bounded, GivenSince, Held, Move, Rights, ShareContent, Side, Uncounted, Waiting } from "./share.ts";
 
 // An escrow counter, which stays within its bounds although nodes that can't reach each other count (Balegas et al. 2015). Its value is
 // divided into shares, one for each node. Each share keeps its own bounds, so the sum keeps them too. A node counts only in its own
@@ -274,7 +284,7 @@ function count(
   throw new OutOfBounds({ path, side, lacking, counter: totalOf(shares), held: heldIn(shares) });
 }
 
-/** It writes a share also where nothing changes: what several nodes wrote for one hold is compared (copied-shares.ts). */
+/** It writes a share also where nothing changes: what several nodes wrote for one hold is compared (duplicate-shares.ts). */
 function release(
   { by, heldFrom, isKept }: BoundedOp & { op: "release" },
   shares: readonly Share[],

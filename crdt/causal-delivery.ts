@@ -1,12 +1,12 @@
 import type { ActorId } from "../src/core/kernel/ids.ts";
+import type { Run } from "./atomic-group.ts";
 import { hasBase } from "./document.ts";
 import type { Entry } from "./entry.ts";
 import { lastSeq } from "./entry.ts";
-import type { Run } from "./group.ts";
 import type { PartitionState } from "./partition.ts";
 import { admitEntry, firstMissing, holdEarly, includes, takeReady } from "./partition.ts";
 
-// Causal delivery: an entry that a peer sends is applied, or buffered until its dependencies are here. Entries of a group (group.ts) are
+// Causal delivery: an entry that a peer sends is applied, or buffered until its dependencies are here. Entries of a group (atomic-group.ts) are
 // applied in one transaction, or wait.
 //
 // Groups can't wait for each other in a circle, because an entry waits only for entries that its writer's node had committed before it.

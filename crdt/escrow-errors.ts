@@ -1,5 +1,5 @@
 import { InputError } from "../src/core/kernel/assert.ts";
-import type { Bounded, Held, Side } from "./share.ts";
+import type { Bounded, Held, Side } from "./escrow-share.ts";
 
 // The errors of counters with bounds. They are classes of their own, so that a caller can fetch escrow or wait, and try again.
 

@@ -2,13 +2,13 @@ import type { ActorId } from "../src/core/kernel/ids.ts";
 import type { Dot } from "./dot.ts";
 import { compareDots, dotKey } from "./dot.ts";
 import type { Add } from "./entry.ts";
-import { type End, endCell, type Life, lifeOf, type Mark, markCells, phaseAt } from "./life.ts";
 import type { Cell, Row } from "./row.ts";
+import { type End, endCell, type Life, lifeOf, type Mark, markCells, phaseAt } from "./ttl.ts";
 import type { BackOp, Op, Seen } from "./write.ts";
 import { planWrite } from "./write.ts";
 
 // TTLs on the write path: how a write changes the end of its record. A record that is over counts as absent. The write removes its old
-// values only if nobody can have prolonged them. Otherwise they stay as they are (life.ts). An operation that doesn't change the end
+// values only if nobody can have prolonged them. Otherwise they stay as they are (ttl.ts). An operation that doesn't change the end
 // writes it again. Otherwise its value would outlive the record on nodes where the record was removed before the operation arrived.
 
 /** From this feature level on, all members can read the ends of records. */

@@ -1,8 +1,8 @@
 import type { SeenSums, Sums } from "./content.ts";
 import type { Dot } from "./dot.ts";
-import type { Amounts } from "./share.ts";
+import type { Amounts } from "./escrow-share.ts";
 
-// The types of a row's metadata about duplicate requests; copies.ts has the rules.
+// The types of a row's metadata about duplicate requests; duplicates.ts has the rules.
 
 /** What a row knows of requests that several nodes took. */
 export interface Copies {

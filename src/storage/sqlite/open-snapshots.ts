@@ -2,10 +2,10 @@ import { join } from "node:path";
 import type { Closer } from "../close-all.ts";
 import type { StoreCopy } from "../store.ts";
 
-// Tracks a store's open snapshots (copy.ts), so that they are closed with it.
+// Tracks a store's open snapshots (snapshot.ts), so that they are closed with it.
 
 /** The copies of a store that are being made or read, each in a file of its own. */
-export class OpenCopies {
+export class OpenSnapshots {
   readonly #folder: string;
   readonly #open = new Set<Promise<StoreCopy>>();
   #made = 0;

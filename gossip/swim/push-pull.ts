@@ -4,9 +4,9 @@ import type { NodeState } from "../wire/messages.ts";
 import type { PushPull, StreamMessage } from "../wire/stream.ts";
 import type { SwimContext } from "./context.ts";
 import type { MemberRecord } from "./member-table.ts";
+import type { MembershipUpdates } from "./membership-updates.ts";
 import { pushPullMs } from "./profile.ts";
 import type { Effect, StreamId } from "./protocol.ts";
-import type { Rumours } from "./rumours.ts";
 import type { SerfLayer } from "./serf.ts";
 import { DIGEST_TAG, DIGEST_WAY, digestMessage, digestOf, isDigest, isSameTable } from "./table-digest.ts";
 
@@ -36,9 +36,9 @@ interface Asked {
 
 /** Compares whole tables: regularly with a random member, with the seeds until each is an alive member, and with dead members in
  *  case they are alive. */
-export class Sync {
+export class PushPullSync {
   readonly #context: SwimContext;
-  readonly #rumours: Rumours;
+  readonly #rumours: MembershipUpdates;
   readonly #serf: SerfLayer;
   #seeds: Seed[] = [];
   #remembered: readonly Endpoint[] = [];
@@ -49,7 +49,7 @@ export class Sync {
   /** Streams that we opened and that haven't ended. */
   readonly #open = new Map<StreamId, Asked>();
 
-  constructor(context: SwimContext, rumours: Rumours, serf: SerfLayer) {
+  constructor(context: SwimContext, rumours: MembershipUpdates, serf: SerfLayer) {
     this.#context = context;
     this.#rumours = rumours;
     this.#serf = serf;
