@@ -48,6 +48,11 @@ describe("imports point one way", () => {
     expect(wrongImports(product)).toEqual([]);
   });
 
+  it("the database names no type of HTTP", () => {
+    const db = withCodeOnly(product.filter(({ path }) => path.startsWith("src/db/")));
+    expect(linesWith(db, /\b(?:(?:Http|Buffered)?(?:Request|Response)|Header(?:s|View|Map))\b/)).toEqual([]);
+  });
+
   it("src has ten groups, and the wiring", () => {
     const folders = new Set(product.flatMap(({ path }) => /^src\/([^/]+)\//.exec(path)?.[1] ?? []));
     expect(folders.size).toBeLessThanOrEqual(11);
@@ -72,6 +77,7 @@ describe("imports point one way", () => {
     ["a cycle of types alone", "src/replica/api.ts", "src/replica/replica.ts", inCycles],
     ["an import of a higher layer", "src/replica/replica.ts", "src/api/http/app.ts", wrongImports],
     ["an import of the HTTP API by a gateway", "src/api/hkp/uploads.ts", "src/api/http/app.ts", wrongImports],
+    ["an import of the replica by a handler", "src/api/http/records/kv.ts", "src/replica/api.ts", wrongImports],
     ["an import of a driver", "src/replica/replica.ts", "src/storage/sqlite/store.ts", wrongImports],
     ["an import of the real environment", "src/node/node.ts", "src/runtime/env/real/env.ts", wrongImports],
     ["an import of a test", "src/node/node.ts", "test/sim/cluster.ts", wrongImports],

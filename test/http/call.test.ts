@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { type HttpRequest, openCall, openWhole } from "../../src/api/listener/request.ts";
 import { keyOf } from "../../src/api/http/request/target.ts";
+import { type HttpRequest, openCall, openWhole } from "../../src/api/listener/request.ts";
 
 function heapBytes(): number {
   if (!globalThis.gc) throw new Error("Node runs without --expose-gc: nothing can be measured");

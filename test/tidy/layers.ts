@@ -42,6 +42,10 @@ const DRIVERS: Readonly<Record<string, readonly string[]>> = {
 /** These share the listener with the HTTP API, and nothing else. */
 const BESIDE_HTTP = /^src\/api\/(?:s3|hkp|consul|postgres|editors|gateway|listener)\//;
 
+/** These reach data through src/db alone. S3 also has chunks, which are no records. */
+const ADAPTERS = /^src\/api\/(?:s3|hkp|consul|postgres|editors|http\/(?:records|conflicts|documents|services|sql))\//;
+const BELOW_DB = /^src\/(?:replica\/(?!chunks\/)|cluster\/placement\/)/;
+
 const isUnder = (path: string, name: string): boolean => path === name || path.startsWith(`${name}/`);
 
 /** The index in LAYERS; -1 for a file that is in none. */
@@ -54,6 +58,7 @@ export function layerOf(path: string): number {
 export function mayImport(from: string, to: string): boolean {
   if (layerOf(to) < 0 || layerOf(to) > layerOf(from)) return false;
   if (BESIDE_HTTP.test(from) && isUnder(to, "src/api/http")) return false;
+  if (ADAPTERS.test(from) && BELOW_DB.test(to)) return false;
   // The client library is bundled alone, for browsers.
   if (isUnder(from, "src/client")) return isUnder(to, "src/client");
   return Object.entries(DRIVERS).every(

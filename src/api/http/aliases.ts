@@ -1,8 +1,8 @@
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { BODIES, CALLS, METRICS } from "../../runtime/config/aliases.ts";
-import type { Method, Route } from "./handler/route.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../listener/request.ts";
+import type { Method, Route } from "./handler/route.ts";
 
 // Calls under the names that people know from other systems (src/runtime/config/aliases.ts).
 

@@ -1,6 +1,7 @@
 import { z } from "@hono/zod-openapi";
 import { questionSchema } from "../../cluster/bootstrap/messages.ts";
 import { autopilotSchema, policySchema } from "../../core/metadata/schemas.ts";
+import type { HttpRequest } from "../listener/request.ts";
 import { bucketRoutes } from "./buckets/routes.ts";
 import { putAutopilot } from "./cluster/config.ts";
 import { makeConfigReader } from "./cluster/config-watch.ts";
@@ -36,7 +37,6 @@ import {
   removeSchema,
   setPolicySchema,
 } from "./handler/schemas.ts";
-import type { HttpRequest } from "../listener/request.ts";
 import { destroyBucketKey, getBucketKey, putBucketKey } from "./security/bucket-keys.ts";
 import { invite } from "./security/invite.ts";
 import { createToken, listTokens, revokeToken } from "./security/join-tokens.ts";

@@ -1,6 +1,6 @@
+import type { HttpRequest } from "../listener/request.ts";
 import { type Api, baseHeaders } from "./handler/api.ts";
 import type { Route } from "./handler/route.ts";
-import type { HttpRequest } from "../listener/request.ts";
 
 const TYPES: Readonly<Record<string, string>> = {
   html: "text/html; charset=utf-8",

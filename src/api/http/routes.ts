@@ -1,5 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import { MAX_TOKEN_CHARS } from "../../db/consistency/tokens.ts";
+import type { HttpRequest } from "../listener/request.ts";
 import { OFFER_TYPE, takeOffer } from "./cluster/backfill.ts";
 import { getBackup, startBackup } from "./cluster/backup.ts";
 import { clusterStatus, getNode, listNodes, roundTrip, runSync, syncStatus } from "./cluster/cluster.ts";
@@ -34,7 +35,6 @@ import { SIBLINGS_TYPE } from "./records/kv-read.ts";
 import { MERGE_PATCH_TYPE, OPS_TYPE } from "./records/kv-write.ts";
 import { getReceipt } from "./records/receipts.ts";
 import { VALUE_PARAMETERS, WRITE_PARAMETERS } from "./records/writes.ts";
-import type { HttpRequest } from "../listener/request.ts";
 import { changeGossipKeys, listGossipKeys } from "./security/gossip-keys.ts";
 import { accessRoutes } from "./security/routes.ts";
 import { serviceRoutes } from "./services/routes.ts";

@@ -3,8 +3,8 @@ import { isLoopbackHost } from "../../core/kernel/host-port.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import { mediaType } from "./body.ts";
-import type { HttpRequest } from "./request.ts";
 import type { Origins } from "./cors.ts";
+import type { HttpRequest } from "./request.ts";
 
 /** Content types that a browser sends without a preflight request: those of forms. */
 const FORM_TYPES = new Set(["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"]);

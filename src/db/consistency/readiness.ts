@@ -1,6 +1,6 @@
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { clientAddressOf, urlOf } from "../addresses.ts";
-import { type LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../local-shard.ts";
 
 // The read barrier after a start. A node with old data lacks the latest writes of the others, so it answers no read until it has caught up.
 

@@ -1,5 +1,5 @@
-import { type PartitionSeen, type ReadResult } from "../../replica/api.ts";
-import { type LocalShard } from "../local-shard.ts";
+import type { PartitionSeen, ReadResult } from "../../replica/api.ts";
+import type { LocalShard } from "../local-shard.ts";
 import { sessionText } from "./session.ts";
 import { joinSeen } from "./tokens.ts";
 

@@ -1,11 +1,13 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { levelName, type PartitionSeen, Unavailable } from "../../replica/api.ts";
-import { type Context } from "../context.ts";
+import type { Context } from "../context.ts";
 import { type LocalShard, livesHere, vectorView } from "../local-shard.ts";
 import { toJson } from "../values/json.ts";
 import { readLevel, usualLevel } from "./levels.ts";
 import { sessionList } from "./session-list.ts";
+
+export type { PartitionSeen };
 
 const NOTHING: readonly PartitionSeen[] = [];
 

@@ -6,7 +6,7 @@ import type { ReadResult } from "../../replica/api.ts";
 import type { EngineName, OpenDocument } from "../../replica/documents/engine.ts";
 import { inspectDocument } from "../../replica/documents/inspect.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type DatabaseDeps } from "../deps.ts";
+import type { DatabaseDeps } from "../deps.ts";
 import { MAX_JSON_DEPTH, toJson, type View } from "../values/json.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { toBase64 } from "../values/values.ts";

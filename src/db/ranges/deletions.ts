@@ -5,7 +5,7 @@ import type { ReplicaApi, WriteRequest } from "../../replica/api.ts";
 import { StoreFailedError, Unavailable } from "../../replica/api.ts";
 import { HoldsPlaces } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type DatabaseDeps } from "../deps.ts";
+import type { DatabaseDeps } from "../deps.ts";
 
 /** The records to delete: all keys of a bucket that begin with the prefix. */
 export interface DeletionScope {

@@ -1,19 +1,19 @@
 import type { Dot } from "../../../crdt/index.ts";
 import { dotKey } from "../../../crdt/index.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import type { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { WriteRequest, WriteResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { durableAtOnce, durableText, notMet, waitsFor } from "../consistency/durability.ts";
-import { type WriteLevel } from "../consistency/levels.ts";
+import type { WriteLevel } from "../consistency/levels.ts";
 import { type SessionState, sessionAfter } from "../consistency/session-token.ts";
 import { wroteOf } from "../consistency/write-position.ts";
-import { type LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../local-shard.ts";
 import { etag } from "../values/etag.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { type RecordSummary, summaryOf } from "../values/record-view.ts";
-import { type Answer } from "../values/representation.ts";
-import { type AnswerKind, type Outcome } from "./idempotency.ts";
-import { type WriteTerms } from "./write-terms.ts";
+import type { Answer } from "../values/representation.ts";
+import type { AnswerKind, Outcome } from "./idempotency.ts";
+import type { WriteTerms } from "./write-terms.ts";
 
 // The acknowledgement of a write. It is plain data, so that it can be kept for a repetition of the request, and can come from another node.
 

@@ -2,19 +2,19 @@ import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import type { ProblemError } from "../../core/kernel/problem-error.ts";
-import { type PartitionSeen } from "../../replica/api.ts";
+import type { PartitionSeen } from "../../replica/api.ts";
 import { notMet, notMetAt, spreadOf } from "../consistency/durability.ts";
 import { sessionOf } from "../consistency/session.ts";
 import { sessionAfter } from "../consistency/session-token.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import { renumbered, SHARD_PARTITIONS } from "../consistency/vector-codec.ts";
-import { type Context } from "../context.ts";
+import type { Context } from "../context.ts";
 import { checkBucket, checkKey } from "../keys.ts";
-import { type LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../local-shard.ts";
 import { asRefusal, isWorthRepeating, type Refusal } from "../router/fan-out.ts";
-import { Router } from "../router/router.ts";
-import { type ShardOp } from "../router/shard-op.ts";
-import { type View } from "../values/json.ts";
+import type { Router } from "../router/router.ts";
+import type { ShardOp } from "../router/shard-op.ts";
+import type { View } from "../values/json.ts";
 import {
   BATCH_VALUE_BYTES,
   type Batch,

@@ -1,24 +1,24 @@
 import { z } from "zod";
 import { decodeRow, ENGINES, encodeRow, type Op } from "../../../crdt/index.ts";
-import { type Shard } from "../../cluster/placement/shard-map.ts";
+import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
-import { type PartitionSeen } from "../../replica/api.ts";
+import type { PartitionSeen } from "../../replica/api.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
-import { type RowKey } from "../../storage/store.ts";
-import { type Spread } from "../consistency/durability.ts";
-import { type WriteLevel } from "../consistency/levels.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { Spread } from "../consistency/durability.ts";
+import type { WriteLevel } from "../consistency/levels.ts";
 import { seenFrom, seenText } from "../router/fan-out.ts";
 import { asIs, type Codec, type JsonForm, jsonCodec } from "../router/wire.ts";
 import { RawJson, toJson, type View } from "../values/json.ts";
-import { type OpJson } from "../values/ops.ts";
-import { type RecordSummary, type ViewOf } from "../values/record-view.ts";
-import { type Ack } from "./ack.ts";
-import { type BatchPart, type BatchResult } from "./batch.ts";
-import { type HistoryQuery } from "./history.ts";
-import { type HoldRequest } from "./holds.ts";
-import { type Read } from "./read.ts";
+import type { OpJson } from "../values/ops.ts";
+import type { RecordSummary, ViewOf } from "../values/record-view.ts";
+import type { Ack } from "./ack.ts";
+import type { BatchPart, BatchResult } from "./batch.ts";
+import type { HistoryQuery } from "./history.ts";
+import type { HoldRequest } from "./holds.ts";
+import type { Read } from "./read.ts";
 import { spreadSchema } from "./receipts.ts";
-import { type Write } from "./write.ts";
+import type { Write } from "./write.ts";
 
 // The operations on records as they travel between nodes: JSON, with bytes in base64 and large integers as text. The asking node has
 // checked its client's input, so these schemas only guard the types.

@@ -1,6 +1,6 @@
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../local-shard.ts";
 
 /** Shards for which the error names a key. */
 const NAMED_MAX = 8;

@@ -3,7 +3,7 @@ import { compareDots, dotKey } from "../../../crdt/index.ts";
 import { concatBytes, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import type { ReadResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../local-shard.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 
 /** Why a record no longer exists, as far as this node knows. */

@@ -1,11 +1,11 @@
 import type { Entry } from "../../../crdt/index.ts";
 import { addedCells, dotKey } from "../../../crdt/index.ts";
 import { historyOf } from "../../core/conflicts/ancestry.ts";
-import { type RowKey } from "../../storage/store.ts";
+import type { RowKey } from "../../storage/store.ts";
 import { walk } from "../conflicts/lineage.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
-import { type Context } from "../context.ts";
-import { type LocalShard } from "../local-shard.ts";
+import type { Context } from "../context.ts";
+import type { LocalShard } from "../local-shard.ts";
 import type { View } from "../values/json.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import { cellView } from "../values/typed-values.ts";

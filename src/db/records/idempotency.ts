@@ -8,7 +8,7 @@ import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { WriteRequest } from "../../replica/api.ts";
 import { otherBody } from "../../replica/idempotency/deduplication.ts";
 import type { Wrote } from "../consistency/write-position.ts";
-import { type Context } from "../context.ts";
+import type { Context } from "../context.ts";
 
 const NAME_CHARS_MAX = 128;
 /** Memory for answers that are repeated word for word. If an answer is no longer kept, or another node gave it, the record's

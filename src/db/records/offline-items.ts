@@ -7,7 +7,7 @@ import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
 import { fnv1a } from "../../core/kernel/hashing.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { WriteRequest, WriteResult } from "../../replica/api.ts";
-import { type LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { type Doubt, hasSeen, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 

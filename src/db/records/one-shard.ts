@@ -1,9 +1,9 @@
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { needsLevel } from "../../core/metadata/state.ts";
-import { type Context } from "../context.ts";
-import { type RouteOptions, Router } from "../router/router.ts";
-import { type ShardOp } from "../router/shard-op.ts";
+import type { Context } from "../context.ts";
+import type { RouteOptions, Router } from "../router/router.ts";
+import type { ShardOp } from "../router/shard-op.ts";
 
 // Routing of calls that need exactly one shard: those about one key, and atomic batches. Nodes of earlier releases take such calls only as
 // whole HTTP requests.

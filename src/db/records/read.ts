@@ -1,14 +1,13 @@
 import { lastSeq } from "../../../crdt/index.ts";
-import { type Shard } from "../../cluster/placement/shard-map.ts";
+import type { Shard } from "../../cluster/placement/shard-map.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isPlain, meetSession } from "../consistency/session.ts";
 import { type SessionState, sessionAfterRead } from "../consistency/session-token.ts";
-import { type Context } from "../context.ts";
-import { type Whole } from "../documents/document-loader.ts";
+import type { Context } from "../context.ts";
+import type { Whole } from "../documents/document-loader.ts";
 import { type LocalShard, partitionOfKey } from "../local-shard.ts";
-import type { RecordView } from "../values/record-view.ts";
-import { type Found } from "../values/record-view.ts";
+import type { Found, RecordView } from "../values/record-view.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 
 // A read of one key at its replica, after the wait that its consistency level or its session asks for.

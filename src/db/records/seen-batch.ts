@@ -5,9 +5,9 @@ import { durableText } from "../consistency/durability.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { sessionOf } from "../consistency/session.ts";
 import { wroteOf } from "../consistency/write-position.ts";
-import { type Context } from "../context.ts";
+import type { Context } from "../context.ts";
 import { checkReason } from "../keys.ts";
-import { type LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../local-shard.ts";
 import type { View } from "../values/json.ts";
 import {
   awaitedBy,

@@ -4,7 +4,7 @@ import { parseTimeMs } from "../../core/kernel/parse-time.ts";
 import { needsLevel } from "../../core/metadata/state.ts";
 import type { WriteRequest } from "../../replica/api.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
-import { type LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../local-shard.ts";
 
 /** The shortest lifetime: clocks may be half a second apart. */
 const TTL_MS_MIN = 1_000;

@@ -4,7 +4,7 @@ import type { PartitionSeen, WriteRequest } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { type WriteLevel, writeLevel } from "../consistency/levels.ts";
 import { sessionOf } from "../consistency/session.ts";
-import { type Context } from "../context.ts";
+import type { Context } from "../context.ts";
 import { checkReason } from "../keys.ts";
 import { hashOf, type LocalShard } from "../local-shard.ts";
 import { matchesRecord, parseTags, type TagList, tagOfRow, whyTooWeak } from "../values/etag.ts";

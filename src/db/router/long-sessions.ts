@@ -10,7 +10,7 @@ import { LinkError } from "../../runtime/transport/link.ts";
 import { sessionText } from "../consistency/session.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import { byShardNumber, readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../consistency/vector-codec.ts";
-import { type LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../local-shard.ts";
 
 // A session need not name writes that are *settled*: every holder of their shard has them. Only a holder knows which these are, and a
 // session that wanders over many shards seldom comes back to one. So the node that takes a request asks the holders.

@@ -9,14 +9,14 @@ import { Unavailable } from "../../replica/api.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { ClientCertificate, Env, Timer } from "../../runtime/env/env.ts";
 import { JOBS_PER_TURN, Pace } from "../../runtime/env/pace.ts";
+import { isJwt, JwtRefused } from "../oidc/jwt.ts";
 import { fillIn } from "./key-rules.ts";
+import { Meters } from "./meters.ts";
+import { Persons, type PersonsDeps } from "./persons.ts";
 import { ANONYMOUS, EVERYBODY, Principal } from "./principal.ts";
 import type { Asked } from "./rate-limiter.ts";
 import { letGo } from "./rate-limiter.ts";
 import { StreamRoom } from "./stream-budget.ts";
-import { isJwt, JwtRefused } from "../oidc/jwt.ts";
-import { Persons, type PersonsDeps } from "./persons.ts";
-import { Meters } from "./meters.ts";
 
 /** Tokens whose holders are cached, so that the agreed state needn't be searched; the least used are forgotten. */
 const KNOWN_MAX = 4_096;

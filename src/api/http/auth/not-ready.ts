@@ -3,10 +3,10 @@ import { INTERNAL, PROBLEM_TYPE, problemOf } from "../../../db/problems.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { HttpHandler } from "../../../runtime/env/env.ts";
-import { wayOf } from "../../listener/proxies.ts";
-import { type HttpRequest, openCall } from "../../listener/request.ts";
 import { Origins } from "../../listener/cors.ts";
 import { makeGuard } from "../../listener/host-guard.ts";
+import { wayOf } from "../../listener/proxies.ts";
+import { type HttpRequest, openCall } from "../../listener/request.ts";
 import { answerInvited } from "./invitation.ts";
 
 /** The HTTP API of a node that belongs to no cluster yet: it says that it is alive, and what it waits for.

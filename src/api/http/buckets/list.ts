@@ -1,8 +1,8 @@
 import { bucketName } from "../../../core/metadata/schemas.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { settingsView } from "./settings.ts";
 
 /** `GET /v1/buckets`: the buckets that were created by agreement, and those that have records. */

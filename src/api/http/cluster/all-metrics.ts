@@ -1,7 +1,7 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { mergedText } from "../../metrics/merge-expositions.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { askNode, memberIds, type NodeAnswer } from "./fan-out.ts";
 
 /** Metrics that a part of `/cluster/metrics` shows, by their names. */

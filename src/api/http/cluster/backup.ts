@@ -4,10 +4,10 @@ import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { formatDuration } from "../../../runtime/config/units.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, noteAct, rfc3339 } from "../handler/api.ts";
 import { readSmallJsonIfAny } from "../handler/control.ts";
 import { backupSchema } from "../handler/schemas.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers that begin a backup and show its progress.
 

@@ -1,9 +1,9 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { VersionEvent } from "../../../core/metadata/watch-feed.ts";
 import type { View } from "../../../db/values/json.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { type Api, rfc3339 } from "../handler/api.ts";
 import { eventStream, eventText, MAX_STREAMS } from "../handler/sse.ts";
-import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { getConfig } from "./config.ts";
 import { AgreedStream, withId } from "./config-stream.ts";
 

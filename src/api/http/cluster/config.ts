@@ -1,6 +1,7 @@
 import { autopilotSchema } from "../../../core/metadata/schemas.ts";
 import { viewOf } from "../../../core/metadata/view.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import {
   agree,
@@ -14,7 +15,6 @@ import {
   timeoutOf,
   versionTag,
 } from "../handler/control.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers that read the agreed configuration, and set autopilot.
 

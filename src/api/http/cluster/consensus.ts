@@ -4,9 +4,9 @@ import { clientAddressOf } from "../../../db/addresses.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { formatAddress } from "../../../runtime/env/env.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere } from "../handler/control.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers about Raft: its leader, its state and its snapshots, and the maintenance of members.
 

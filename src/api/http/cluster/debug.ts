@@ -1,7 +1,7 @@
 import type { View } from "../../../db/values/json.ts";
 import { SETTING_NAMES, toldValue } from "../../../runtime/config/settings.ts";
-import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
+import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { pageOf } from "./all-metrics.ts";
 import { askNode } from "./fan-out.ts";
 

@@ -3,6 +3,7 @@ import type { Going, Obstacle } from "../../../core/metadata/removal-checks.ts";
 import { name as nodeName } from "../../../core/metadata/schemas.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   type Ask,
@@ -18,7 +19,6 @@ import {
 import { leaveSchema, ofClusterSchema, removeSchema } from "../handler/schemas.ts";
 import { deletionView } from "../records/deleting.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { lastCopiesAt, quorumLossAt, shardsOfDrain } from "./decommission-shards.ts";
 
 // Ways for members to leave the cluster: after handing over their data (drain, decommission, leave), or by force (remove).

@@ -2,10 +2,10 @@ import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { EventQueue, type Push } from "../../../db/event-queue.ts";
 import type { View } from "../../../db/values/json.ts";
 import type { ConflictChange, ReplicaEvent } from "../../../replica/api.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import type { MemberChange, MemberView } from "../deps.ts";
 import { type Api, rfc3339 } from "../handler/api.ts";
 import { eventStream, MAX_STREAMS } from "../handler/sse.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { nodeViews } from "./cluster.ts";
 
 /** `GET /cluster/events`: changes of members, links, conflicts, damage, leaders and the configuration, as they happen at this

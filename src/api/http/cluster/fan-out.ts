@@ -1,6 +1,6 @@
 import { GRANTS_HEADER, grantsText } from "../../../security/auth/principal.ts";
-import type { Api } from "../handler/api.ts";
 import type { HttpRequest } from "../../listener/request.ts";
+import type { Api } from "../handler/api.ts";
 
 // Asks other members for their pages, so that any node can answer for the whole cluster.
 

@@ -1,5 +1,5 @@
-import { type Api, jsonResponse } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
 
 /** `GET /cluster/gossip/seeds`: the sources that must be asked for seeds. Seeds that are configured as plain addresses are not
  *  listed. */

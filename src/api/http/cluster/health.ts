@@ -1,8 +1,8 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { View } from "../../../db/values/json.ts";
 import { asideFor, checksOf, stateOf, withProgress } from "../../health/checks.ts";
-import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
+import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 
 // The health report for people, and the liveness and readiness probes for load balancers.
 

@@ -6,10 +6,10 @@ import { addressesSchema, type NewMember } from "../../../core/metadata/schemas.
 import { type ControlState, LEVEL_KNOWN } from "../../../core/metadata/state.ts";
 import { clientAddressOf, urlOf } from "../../../db/addresses.ts";
 import { check } from "../../../db/values/validate.ts";
+import type { HttpRequest } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, mustBeCluster, readSmallJson, stateOf } from "../handler/control.ts";
 import { joinRequestSchema } from "../handler/schemas.ts";
-import type { HttpRequest } from "../../listener/request.ts";
 import { lastCopiesAt } from "./decommission-shards.ts";
 
 /** The most seeds that a new node gets. More are of no use, because gossip tells it about the others. */

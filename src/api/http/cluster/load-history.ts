@@ -1,5 +1,5 @@
-import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
+import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 
 /** `GET /cluster/last-hour`: the load of each node over the last hour, as the nodes reported it to this one. */
 export function lastHour(api: Api, call: HttpRequest): Response {

@@ -5,12 +5,12 @@ import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import type { PartitionStatus, RepairProgress, ReplicaStatus } from "../../../replica/api.ts";
 import { replicasOf } from "../../health/shards.ts";
+import { checkType, readJson } from "../../listener/body.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { networkSchema } from "../handler/schemas.ts";
 import { deletionView } from "../records/deleting.ts";
-import { checkType, readJson } from "../../listener/body.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { operationOf } from "./decommission.ts";
 
 /** `POST /cluster/repair`: answers 202 with the place where progress is shown. */

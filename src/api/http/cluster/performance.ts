@@ -1,7 +1,7 @@
 import type { View } from "../../../db/values/json.ts";
 import type { Load } from "../../../replica/api.ts";
-import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
+import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { memberIds } from "./fan-out.ts";
 
 // The handlers that compare the members' speed and load, from what each one has reported.

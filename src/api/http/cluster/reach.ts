@@ -1,6 +1,6 @@
 import { reachOf } from "../../health/reachability.ts";
-import { type Api, jsonResponse } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
 
 /** `GET /cluster/reach`: which regions can reach which others. */
 export function reach(api: Api, call: HttpRequest): Response {

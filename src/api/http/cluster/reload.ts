@@ -1,5 +1,5 @@
-import { type Api, jsonResponse } from "../handler/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
 
 /** `POST /v1/reload`: this node reads its settings again. */
 export function reloadSettings(api: Api, call: HttpRequest): Response {

@@ -1,9 +1,9 @@
 import type { z } from "@hono/zod-openapi";
 import { type Loss, totalLoss } from "../../../replica/api.ts";
 import { replicasOf } from "../../health/shards.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
 import { get, type Route } from "../handler/route.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { repairStatus, startRepair } from "./operations.ts";
 import type { acceptedLoss } from "./schemas.ts";
 

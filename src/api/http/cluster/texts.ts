@@ -11,6 +11,8 @@ import {
 } from "../../../core/metadata/texts.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkType, readBody } from "../../listener/body.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   agree,
@@ -24,8 +26,6 @@ import {
   versionTag,
 } from "../handler/control.ts";
 import { eventStream, eventText } from "../handler/sse.ts";
-import { checkType, readBody } from "../../listener/body.ts";
-import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { AgreedStream, withId } from "./config-stream.ts";
 import { sinceOf } from "./config-watch.ts";
 import { checkSyntax } from "./text-syntax.ts";

@@ -1,10 +1,10 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { behind, type ControlState, levelsOf, sorted } from "../../../core/metadata/state.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { type Ask, agree, elsewhere, mustBeCluster, readSmallJsonIfAny, stateOf, wishOf } from "../handler/control.ts";
 import { finalizeSchema } from "../handler/schemas.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { nodeViews } from "./cluster.ts";
 
 // The handlers that show the progress of a rolling upgrade, and raise the feature level at its end.

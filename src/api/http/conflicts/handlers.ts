@@ -7,15 +7,22 @@ import { EventQueue } from "../../../db/event-queue.ts";
 import { checkReason } from "../../../db/keys.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkType, readJson } from "../../listener/body.ts";
+import {
+  checkParameters,
+  flagOf,
+  type HttpRequest,
+  integerOf,
+  parseQuery,
+  type Query,
+} from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import { readSmallJson } from "../handler/control.ts";
 import { readOr } from "../handler/read-forwarding.ts";
 import { bringBackSchema, resolveAllSchema, resolveSchema } from "../handler/schemas.ts";
 import { eventStream } from "../handler/sse.ts";
 import { refuseIdempotencyKey, writeHeaders } from "../records/writes.ts";
-import { checkType, readJson } from "../../listener/body.ts";
 import { contextOf, lastingContextOf, writeContextOf } from "../request/context.ts";
-import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery, type Query } from "../../listener/request.ts";
 import { keyOf } from "../request/target.ts";
 import { placeOf } from "./policies.ts";
 

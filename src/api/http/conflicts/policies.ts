@@ -11,10 +11,10 @@ import { type ControlState, placeOfPolicy, sorted } from "../../../core/metadata
 import { levelToKeep } from "../../../db/consistency/levels.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { agree, elsewhere, isUnchanged, notModified, readSmallJson, stateOf, versionTag } from "../handler/control.ts";
 import { setPolicySchema } from "../handler/schemas.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 /** The policy of a bucket that has none of its own. */
 const DEFAULT: Policy = { show: "lww" };

@@ -1,10 +1,10 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { EventQueue } from "../../../db/event-queue.ts";
 import type { RowKey } from "../../../storage/store.ts";
+import { checkParameters, type HttpRequest, type Query } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { MAX_STREAMS } from "../handler/sse.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, type HttpRequest, type Query } from "../../listener/request.ts";
 
 /** `GET …/events`: a document's edits, as soon as they are on this node's disk (SSE). The stream ends when the bucket gets
  *  another home. */

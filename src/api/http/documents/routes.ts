@@ -2,13 +2,13 @@ import { z } from "@hono/zod-openapi";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { mustBeReadable } from "../../../db/consistency/readiness.ts";
 import type { RowKey } from "../../../storage/store.ts";
+import type { HttpRequest, Query } from "../../listener/request.ts";
 import { type Api, toResponse } from "../handler/api.ts";
-import { HEADERS, type Method, type Route } from "../handler/route.ts";
 import { readOr } from "../handler/read-forwarding.ts";
+import { HEADERS, type Method, type Route } from "../handler/route.ts";
 import { undoSchema } from "../handler/schemas.ts";
 import { deleteKey } from "../records/kv-write.ts";
 import { WRITE_PARAMETERS } from "../records/writes.ts";
-import type { HttpRequest, Query } from "../../listener/request.ts";
 import { cutDocumentPath, DOCUMENT_PARTS, DOCUMENTS, type DocumentPart, keyOf } from "../request/target.ts";
 import {
   DOCUMENT_PARAMETERS,

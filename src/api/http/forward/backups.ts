@@ -4,8 +4,7 @@ import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import { flagOf, parseQuery } from "../../listener/request.ts";
 import { jsonResponse } from "../handler/api.ts";
-import type { Rule } from "./rule.ts";
-import { type Rules } from "./rule.ts";
+import type { Rule, Rules } from "./rule.ts";
 import { type Answer, bufferResponse } from "./tunnel.ts";
 
 // Changes from backups go to their shard. Calls about a bucket's key need no rule, except the one that counts the bucket's records.

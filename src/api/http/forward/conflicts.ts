@@ -2,8 +2,7 @@ import { EVERYWHERE, holdersOf } from "../../../cluster/placement/shard-map.ts";
 import { shardOfConflict } from "../../../db/conflicts/scope.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { sendWhole } from "./keys.ts";
-import type { Rule } from "./rule.ts";
-import { type Rules } from "./rule.ts";
+import type { Rule, Rules } from "./rule.ts";
 import { withBody } from "./shard-proxy.ts";
 
 // A request that names one conflict is about one key, so it goes whole to the shard that its id names.

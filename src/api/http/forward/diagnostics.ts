@@ -1,18 +1,17 @@
 import { allShards, type Shard } from "../../../cluster/placement/shard-map.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { type RouteOptions } from "../../../db/router/router.ts";
+import type { RouteOptions } from "../../../db/router/router.ts";
 import type { View } from "../../../db/values/json.ts";
 import { toJson } from "../../../db/values/json.ts";
 import { JSON_TYPE } from "../../../db/values/values.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { reportsAt, standingsAt } from "../../health/shards.ts";
+import { type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { loadView } from "../cluster/performance.ts";
 import type { Api } from "../handler/api.ts";
 import { baseHeaders } from "../handler/api.ts";
-import { type HttpRequest, parseQuery } from "../../listener/request.ts";
-import type { Rule } from "./rule.ts";
-import { type Rules } from "./rule.ts";
+import type { Rule, Rules } from "./rule.ts";
 import type { ShardProxy } from "./shard-proxy.ts";
 import { type Addressed, type Answer, bufferResponse, callWith } from "./tunnel.ts";
 

@@ -1,13 +1,12 @@
 import { Moved } from "../../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
 import { onLeaving } from "../../../db/router/bucket-home.ts";
+import { flagOf, parseQuery } from "../../listener/request.ts";
 import { documentKeyOf } from "../documents/routes.ts";
 import { answerBatch, readBatch } from "../records/batch.ts";
 import { contextOf } from "../request/context.ts";
-import { flagOf, parseQuery } from "../../listener/request.ts";
 import { keyOf } from "../request/target.ts";
-import type { Rule } from "./rule.ts";
-import { type Rules } from "./rule.ts";
+import type { Rule, Rules } from "./rule.ts";
 import { type ShardProxy, withBody } from "./shard-proxy.ts";
 import { type Addressed, type Answer, callWith, isStream, untilEnd } from "./tunnel.ts";
 

@@ -1,7 +1,6 @@
 import { LivesElsewhere } from "../../../db/sql/api.ts";
 import { postQuery } from "../sql/query.ts";
-import type { Rule } from "./rule.ts";
-import { type Rules } from "./rule.ts";
+import type { Rule, Rules } from "./rule.ts";
 
 /** Statements find their keepers below the HTTP API (src/db/sql/homes). This rule adds the addresses of the nodes inside to a 421. */
 const query: Rule = (proxy, { call }) =>

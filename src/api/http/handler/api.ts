@@ -1,6 +1,6 @@
 import { type SessionState, sessionAfter } from "../../../db/consistency/session-token.ts";
 import { type Database, openDatabase } from "../../../db/database.ts";
-import { type LocalShard } from "../../../db/local-shard.ts";
+import type { LocalShard } from "../../../db/local-shard.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
 import { type RecordSummary, type RecordView, summaryOf } from "../../../db/values/record-view.ts";
 import type { PartitionSeen } from "../../../replica/api.ts";

@@ -1,7 +1,7 @@
 import type { z } from "@hono/zod-openapi";
 import type { Verb } from "../../../security/auth/principal.ts";
-import type { AnswerHeader } from "../request/parameters.ts";
 import type { HttpRequest } from "../../listener/request.ts";
+import type { AnswerHeader } from "../request/parameters.ts";
 import type { SchemaName } from "../response-schemas.ts";
 
 export type Method = "get" | "put" | "post" | "patch" | "delete";

@@ -8,6 +8,7 @@ import { bucketName, name } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel, sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { keptOf } from "../buckets/drop.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
@@ -21,7 +22,6 @@ import {
   wishOf,
 } from "../handler/control.ts";
 import { change, get, type Route } from "../handler/route.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { mustBeFreeOfGateways } from "./gateway-buckets.ts";
 
 // The routes and handlers that move a bucket to another home, and that show, pause or cancel the move.

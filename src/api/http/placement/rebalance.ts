@@ -2,11 +2,11 @@ import { z } from "@hono/zod-openapi";
 import { askedIn } from "../../../cluster/placement/balancer/planner.ts";
 import type { Order } from "../../../core/metadata/rebalancing.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Outlook, outlook, transferView } from "../cluster/transfers.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJsonIfAny, stateOf } from "../handler/control.ts";
 import { change, get, type Route } from "../handler/route.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The calls by which operators see and steer the moving of shards between nodes.
 

@@ -2,9 +2,9 @@ import { z } from "@hono/zod-openapi";
 import { READS_BY } from "../../../core/metadata/homes.ts";
 import { needsLevel } from "../../../core/metadata/state.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../handler/control.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers of the setting that says to which holder of a shard a node sends reads.
 

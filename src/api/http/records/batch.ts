@@ -5,12 +5,12 @@ import { seenTermsOf } from "../../../db/records/seen-batch.ts";
 import { RawJson, toJson, type View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { JSON_TYPE } from "../../../db/values/values.ts";
+import { checkType, readList } from "../../listener/body.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, addSessionState, baseHeaders, type HeaderMap } from "../handler/api.ts";
 import { batchSchema } from "../handler/schemas.ts";
-import { checkType, readList } from "../../listener/body.ts";
 import { writeContextOf } from "../request/context.ts";
 import { MINIMAL, wantsMinimal } from "../request/prefer.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { refuseClaim } from "./writes.ts";
 
 export async function readBatch(api: Api, call: HttpRequest): Promise<Batch> {

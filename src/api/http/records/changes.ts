@@ -2,10 +2,10 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import { utf8 } from "../../../core/kernel/bytes.ts";
 import type { WatchRequest } from "../../../db/changes/changes.ts";
 import { EVENTS, LINES, type Texts } from "../../../db/changes/feed-forms.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { eventStream } from "../handler/sse.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 const NDJSON = "application/x-ndjson";
 const TAKES_GZIP = /(?:^|,)\s*gzip\s*(?:,|$|;\s*q=(?:1|0\.0*[1-9]))/i;

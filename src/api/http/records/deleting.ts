@@ -4,9 +4,9 @@ import { toJson, type View } from "../../../db/values/json.ts";
 import { rfc3339 } from "../../../db/values/rfc3339.ts";
 import { JSON_TYPE } from "../../../db/values/values.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { checkParameters, flagOf, type HttpRequest, type Query } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { writeContextOf } from "../request/context.ts";
-import { checkParameters, flagOf, type HttpRequest, type Query } from "../../listener/request.ts";
 import { refuseClaim, refuseIdempotencyKey } from "./writes.ts";
 
 /** `DELETE /v1/kv/{bucket}?prefix=` or `?all`: answers 202 with the place where progress is shown. With `?dryRun` it only counts

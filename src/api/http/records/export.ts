@@ -1,8 +1,8 @@
 import type { Context } from "../../../db/context.ts";
 import { checkBucket } from "../../../db/keys.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, type HeaderMap } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 /** `GET /v1/export?bucket`: one line for each record. Without a bucket it exports all buckets. */
 export async function exportRecords(api: Api, call: HttpRequest): Promise<Response> {

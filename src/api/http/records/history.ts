@@ -1,6 +1,6 @@
+import { checkParameters, type HttpRequest, integerOf } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, type HttpRequest, integerOf } from "../../listener/request.ts";
 import { keyOf } from "../request/target.ts";
 
 export const HISTORY = "/v1/history";

@@ -1,10 +1,10 @@
 import { check } from "../../../db/values/validate.ts";
-import { type BufferedResponse } from "../../../runtime/env/env.ts";
-import { type Api } from "../handler/api.ts";
-import { holdSchema } from "../handler/schemas.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { checkType, readJson } from "../../listener/body.ts";
-import { writeContextOf } from "../request/context.ts";
 import { checkParameters, type HttpRequest } from "../../listener/request.ts";
+import type { Api } from "../handler/api.ts";
+import { holdSchema } from "../handler/schemas.ts";
+import { writeContextOf } from "../request/context.ts";
 import { keyOf } from "../request/target.ts";
 import { sendAck, VALUE_PARAMETERS, WRITE_PARAMETERS, writeOf } from "./writes.ts";
 

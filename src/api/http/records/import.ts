@@ -1,8 +1,8 @@
-import { type Api, jsonResponse } from "../handler/api.ts";
 import { checkEncoding, checkType } from "../../listener/body.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
 import { writeContextOf } from "../request/context.ts";
 import { linesOf } from "../request/lines.ts";
-import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 
 export const NDJSON_TYPES = ["application/x-ndjson", "application/ndjson", "application/jsonl"];
 

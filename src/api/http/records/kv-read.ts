@@ -1,15 +1,15 @@
 import { InputError, present } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { type Read } from "../../../db/records/read.ts";
+import type { Read } from "../../../db/records/read.ts";
 import { etag, matchesView, parseTags, type ViewName } from "../../../db/values/etag.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
-import type { RecordView } from "../../../db/values/record-view.ts";
-import { type Found } from "../../../db/values/record-view.ts";
-import { type Answer } from "../../../db/values/representation.ts";
+import type { Found, RecordView } from "../../../db/values/record-view.ts";
+import type { Answer } from "../../../db/values/representation.ts";
 import { hasLargeInteger, JSON_TYPE, shownView } from "../../../db/values/values.ts";
 import { recordSiblings, recordView } from "../../../db/values/views.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
+import { checkParameters, flagOf, type HttpRequest, type Query } from "../../listener/request.ts";
 import {
   type Api,
   addContext,
@@ -20,7 +20,6 @@ import {
   problemAnswer,
 } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, flagOf, type HttpRequest, type Query } from "../../listener/request.ts";
 
 export const SIBLINGS_TYPE = "application/vnd.starling.siblings+json";
 const READ_PARAMETERS = ["view", "siblings", "int", "key64", "r", "timeoutMs"];

@@ -1,17 +1,17 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { type Write } from "../../../db/records/write.ts";
+import type { Write } from "../../../db/records/write.ts";
 import { opsFrom, tooManyOps } from "../../../db/values/ops.ts";
 import { check } from "../../../db/values/validate.ts";
 import { BYTES_TYPE, checkContentType } from "../../../db/values/values.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
+import { bodyAtHand, checkType, readBody, readJson, readList } from "../../listener/body.ts";
+import { checkParameters, type HttpRequest, type Query } from "../../listener/request.ts";
 import type { Api } from "../handler/api.ts";
 import { opsSchema } from "../handler/op-schemas.ts";
-import { bodyAtHand, checkType, readBody, readJson, readList } from "../../listener/body.ts";
 import { writeContextOf } from "../request/context.ts";
 import { wantsMinimal } from "../request/prefer.ts";
-import { checkParameters, type HttpRequest, type Query } from "../../listener/request.ts";
 import { sendAck, VALUE_PARAMETERS, WRITE_PARAMETERS, writeOf } from "./writes.ts";
 
 export const OPS_TYPE = "application/vnd.starling.ops+json";

@@ -1,9 +1,9 @@
 import { toJson } from "../../../db/values/json.ts";
 import { JSON_TYPE } from "../../../db/values/values.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 import { type Api, baseHeaders, type HeaderMap, sendSession } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 
 /** `GET /v1/kv`. */
 export async function listBuckets(api: Api, call: HttpRequest, query: Query): Promise<BufferedResponse> {

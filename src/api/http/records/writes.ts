@@ -1,11 +1,11 @@
 import { InputError } from "../../../core/kernel/assert.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { PartitionSeen } from "../../../db/consistency/session.ts";
 import { type Ack, ackOf, type Written } from "../../../db/records/ack.ts";
-import { type Claim } from "../../../db/records/seen.ts";
+import type { Claim } from "../../../db/records/seen.ts";
 import { parseTtlMs } from "../../../db/records/ttl.ts";
-import { type Write } from "../../../db/records/write.ts";
-import type { PartitionSeen } from "../../../replica/api.ts";
-import { type BufferedResponse } from "../../../runtime/env/env.ts";
+import type { Write } from "../../../db/records/write.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { HttpRequest, Query } from "../../listener/request.ts";
 import {

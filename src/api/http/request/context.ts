@@ -1,6 +1,6 @@
 import { type Context, TIMEOUT_MS_MAX } from "../../../db/context.ts";
-import { reasonOf } from "./reason.ts";
 import { type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
+import { reasonOf } from "./reason.ts";
 
 /** The terms of a request, as the database takes them. Throws InputError `bad-parameter`.
  *  @param query absent for a route without consistency levels */

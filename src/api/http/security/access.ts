@@ -5,8 +5,10 @@ import { type ApiToken, tokenId } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
-import { COOKIE } from "../../listener/credentials.ts";
 import { textOfCertificate } from "../../../security/auth/access.ts";
+import { s3SecretOf } from "../../../security/auth/s3-secret.ts";
+import { COOKIE } from "../../listener/credentials.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   type Ask,
@@ -19,9 +21,7 @@ import {
   wishOf,
 } from "../handler/control.ts";
 import { apiTokenRequestSchema, loginSchema, renewSchema } from "../handler/schemas.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { BUILT_IN, grantView } from "./roles.ts";
-import { s3SecretOf } from "../../../security/auth/s3-secret.ts";
 
 // The handlers of clients' tokens, and of the login to the console.
 

@@ -4,9 +4,9 @@ import { bucketName } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
 import { check } from "../../../db/values/validate.ts";
 import type { KeyStateOf } from "../../../replica/encryption/bucket-keys.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, elsewhere, stateOf, timeoutOf } from "../handler/control.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers of encryption at rest: they show, make and destroy the key of a bucket.
 

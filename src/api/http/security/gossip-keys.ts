@@ -5,11 +5,11 @@ import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { Unavailable } from "../../../replica/api.ts";
+import { checkType, readJson } from "../../listener/body.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import type { GossipKeyReport } from "../deps.ts";
 import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
 import { gossipKeySchema } from "../handler/schemas.ts";
-import { checkType, readJson } from "../../listener/body.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers that list and rotate the keys that encrypt gossip.
 

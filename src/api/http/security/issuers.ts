@@ -5,9 +5,9 @@ import { count, name } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../handler/control.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { haveBuiltIn } from "./access.ts";
 import { mustStayApart } from "./issuer-overlap.ts";
 

@@ -4,10 +4,10 @@ import { sorted } from "../../../core/metadata/state.ts";
 import { isSecure } from "../../../db/addresses.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../handler/control.ts";
 import { joinTokenRequestSchema } from "../handler/schemas.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers that make, list and revoke the tokens with which nodes join.
 

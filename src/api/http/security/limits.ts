@@ -1,10 +1,10 @@
 import { limited } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../handler/control.ts";
 import { limitsRequestSchema } from "../handler/schemas.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers that set how much each caller may ask of a node.
 

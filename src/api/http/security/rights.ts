@@ -1,6 +1,6 @@
 import type { Verb } from "../../../security/auth/principal.ts";
-import type { Right, Route } from "../handler/route.ts";
 import { type HttpRequest, parseQuery, percentDecode } from "../../listener/request.ts";
+import type { Right, Route } from "../handler/route.ts";
 import { cutDocumentPath, DOCUMENTS, targetOf } from "../request/target.ts";
 
 // Authorization: checks the right that a route declares, before its handler runs.

@@ -8,6 +8,7 @@ import { sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { type Grant, grantText, type Verb } from "../../../security/auth/key-rules.ts";
+import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   type Ask,
@@ -19,7 +20,6 @@ import {
   versionTag,
   wishOf,
 } from "../handler/control.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { mustStayApart } from "./issuer-overlap.ts";
 import { casesSchema, tryCases } from "./rule-tests.ts";
 

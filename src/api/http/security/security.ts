@@ -10,6 +10,7 @@ import type { AgreedSecurity, Security } from "../../../core/metadata/schemas.ts
 import { sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { issuerFor } from "../cluster/join.ts";
 import type { ClusterSecurity } from "../deps.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
@@ -23,7 +24,6 @@ import {
   stateOf,
 } from "../handler/control.ts";
 import { ofClusterSchema, rotateSchema } from "../handler/schemas.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 // The handlers that turn on, show and rotate the cluster's own authority, its certificates and its gossip key.
 

@@ -4,12 +4,12 @@ import { utf8 } from "../../../core/kernel/bytes.ts";
 import type { Context } from "../../../db/context.ts";
 import { LOCKS_BUCKET } from "../../../db/records/locks.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkType, readJson } from "../../listener/body.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { get, type Route } from "../handler/route.ts";
 import { linesResponse } from "../records/export.ts";
-import { checkType, readJson } from "../../listener/body.ts";
 import { contextOf } from "../request/context.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 const LOCK = "/v1/locks/{id}";
 const LEVEL = ["level", "timeoutMs"];

@@ -8,10 +8,10 @@ import { toJson, type View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { toBase64 } from "../../../db/values/values.ts";
 import type { Timer } from "../../../runtime/env/env.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { readSmallJson } from "../handler/control.ts";
 import { eventStream, eventText, HEARTBEAT_MS } from "../handler/sse.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 const BODY_BYTES = 2 ** 20;
 const PART_ROWS = 500;

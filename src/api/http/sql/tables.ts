@@ -3,9 +3,9 @@ import { type Declaration, tableName, tableRequestSchema } from "../../../core/m
 import { type Reads, seesProgress, type TableStatus } from "../../../db/sql/api.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../handler/control.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 
 /** The longest declaration of a table, with spaces. */
 const BODY_BYTES = 65_536;

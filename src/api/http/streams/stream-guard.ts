@@ -1,11 +1,11 @@
 import { areSame } from "../../../core/kernel/key-ranges.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { Looked } from "../../../security/auth/access.ts";
 import { grantsText, type Principal } from "../../../security/auth/principal.ts";
 import { charsOf, type Seat } from "../../../security/auth/stream-budget.ts";
-import type { Looked } from "../../../security/auth/access.ts";
+import type { HttpRequest } from "../../listener/request.ts";
 import type { Api } from "../handler/api.ts";
 import type { Right, Route } from "../handler/route.ts";
-import type { HttpRequest } from "../../listener/request.ts";
 import { bucketOf, demand } from "../security/rights.ts";
 
 const STREAMS = /^(?:text\/event-stream|application\/x-ndjson)/;

@@ -6,8 +6,8 @@ import { CLOSE } from "../../../db/documents/message-socket.ts";
 import { parseJson } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import type { HeaderView, MessageSocket, Timer } from "../../../runtime/env/env.ts";
-import { type Api, problemAnswer, toResponse } from "../handler/api.ts";
 import { type HttpRequest, openWhole } from "../../listener/request.ts";
+import { type Api, problemAnswer, toResponse } from "../handler/api.ts";
 
 // Carries many streams over one WebSocket. Without TLS a browser opens at most six connections to a node for all its tabs
 // together, and each stream would use one; WebSockets don't count among them.

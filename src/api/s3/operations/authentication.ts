@@ -1,6 +1,6 @@
+import { s3SecretOf } from "../../../security/auth/s3-secret.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
 import type { HttpRequest } from "../../listener/request.ts";
-import { s3SecretOf } from "../../../security/auth/s3-secret.ts";
 import { s3Error } from "../wire/errors.ts";
 import type { Claim, PieceCheck } from "../wire/sigv4.ts";
 
