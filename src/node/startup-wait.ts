@@ -1,4 +1,4 @@
-import { makeWaitingRoom } from "../api/http/auth/not-ready.ts";
+import { makeWaitingRoom } from "../api/http/startup/not-ready.ts";
 import type { Wait } from "../cluster/bootstrap/wait.ts";
 import { WaitLog } from "../cluster/control-plane/wait-log.ts";
 import type { Config } from "../runtime/config/types.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { makeWaitingRoom } from "../../src/api/http/auth/not-ready.ts";
+import { makeWaitingRoom } from "../../src/api/http/startup/not-ready.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
 import { makeNode, type Node, slugOf } from "./harness.ts";
 

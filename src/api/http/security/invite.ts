@@ -3,9 +3,9 @@ import { OutcomeUnknown } from "../../../cluster/control-plane/api.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { Principal } from "../../../security/auth/principal.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
-import { answerInvited } from "../auth/invitation.ts";
 import { heardAtMs } from "../cluster/join.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
+import { answerInvited } from "../startup/invitation.ts";
 import { makeJoinToken } from "./join-tokens.ts";
 
 /** The node joins at once, or asks again. */
