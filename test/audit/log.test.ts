@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { AuditLog } from "../../src/security/audit/log.ts";
 import { MemoryFiles } from "../../src/security/audit/memory-files.ts";
 import { type Finding, Verifier } from "../../src/security/audit/verify.ts";
-import { makeTestEnv } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-env.ts";
 
 const test = makeTestEnv();
 const { env } = test;

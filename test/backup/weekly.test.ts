@@ -6,7 +6,7 @@ import { makeBackup } from "../../src/cluster/backup/create/backup.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { readableOf } from "../../src/replica/encryption/envelope.ts";
 import { realNode } from "../http/real-node.ts";
-import { makeTestEnv } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-env.ts";
 import { archiveEnv, DAY_MS, encoded, T0 } from "./archives.ts";
 
 /** A node with one record, and its first backup. */

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { PROFILES } from "../../gossip/index.ts";
 import { GossipState } from "../../src/node/gossip-state.ts";
 import { CLEAR, keyOf } from "../gossip/envelopes.ts";
-import { makeTestEnv } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-env.ts";
 
 const [K1, K2, K3] = [keyOf(1), keyOf(2), keyOf(3)];
 const bind = { host: "127.0.0.1", port: 1 };

@@ -9,7 +9,7 @@ import type { Hello } from "../../src/runtime/transport/frames.ts";
 import { makeHello } from "../../src/runtime/transport/handshake.ts";
 import { LinkError } from "../../src/runtime/transport/link.ts";
 import { PeerListener } from "../../src/runtime/transport/listener.ts";
-import { SimKernel, type SimNode } from "../sim/world.ts";
+import { SimKernel, type SimNode } from "../sim/env.ts";
 import { SNAPSHOT } from "./messages.ts";
 
 interface End {

@@ -6,7 +6,7 @@ import { utf8 } from "../../src/core/kernel/bytes.ts";
 import type { Message } from "../../src/core/raft/messages.ts";
 import type { RaftImage } from "../../src/storage/memory/raft-store.ts";
 import { readRecords } from "../../src/storage/raft-records.ts";
-import { SimKernel, type SimNode } from "../sim/world.ts";
+import { SimKernel, type SimNode } from "../sim/env.ts";
 import { INSTANCE, type Member, type MemberOptions, startMember } from "./members.ts";
 
 const PORT = 7003;

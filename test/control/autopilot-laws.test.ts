@@ -4,7 +4,7 @@ import { present } from "../../src/core/kernel/assert.ts";
 import { type Decision, type Situation, slackOf } from "../../src/core/metadata/raft-roles.ts";
 import { votersFor, votersWanted } from "../../src/core/metadata/state.ts";
 import { Cluster, nodeNamed } from "./cluster.ts";
-import { GroupEnv } from "./group-world.ts";
+import { GroupEnv } from "./group-env.ts";
 
 // What autopilot promises, over random groups (the comment at its head).
 

@@ -3,7 +3,7 @@ import { advise } from "../../src/core/metadata/autopilot.ts";
 import { ANSWER_MS, type Decision, type Hearsay, LAG_MAX } from "../../src/core/metadata/raft-roles.ts";
 import { votersWanted } from "../../src/core/metadata/state.ts";
 import { Cluster, nodeNamed } from "./cluster.ts";
-import { GroupEnv } from "./group-world.ts";
+import { GroupEnv } from "./group-env.ts";
 
 const five = (): Cluster => new Cluster("eu", "us", "ap", "eu", "us");
 const three = (...more: (readonly [id: string, region: string, zone?: string])[]): Cluster => {

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { ANSWER_MS, slackOf } from "../../src/core/metadata/raft-roles.ts";
 import { type Going, obstaclesTo } from "../../src/core/metadata/removal-checks.ts";
 import { Cluster, nodeNamed } from "./cluster.ts";
-import { GroupEnv } from "./group-world.ts";
+import { GroupEnv } from "./group-env.ts";
 
 const slugs = (cluster: Cluster, going: Going, id: string, env?: GroupEnv): string[] =>
   obstaclesTo(going, cluster.state, id, env ? { group: env.view(), nowMs: env.nowMs } : null).map(({ slug }) => slug);

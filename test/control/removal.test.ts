@@ -5,7 +5,7 @@ import type { HomeSettings } from "../../src/core/metadata/homes.ts";
 import type { Decision } from "../../src/core/metadata/raft-roles.ts";
 import { autopilotSchema } from "../../src/core/metadata/schemas.ts";
 import { Cluster, nodeNamed } from "./cluster.ts";
-import { GroupEnv } from "./group-world.ts";
+import { GroupEnv } from "./group-env.ts";
 
 // Members that are dead for days: autopilot removes them if the cluster wants that.
 

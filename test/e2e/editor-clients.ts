@@ -9,7 +9,7 @@ import type { Config } from "../../src/runtime/config/types.ts";
 import type { Log } from "../../src/runtime/env/env.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { type Json, makeNode, type Node } from "../http/harness.ts";
-import { makeTestEnv } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-env.ts";
 
 // The clients that people have, unchanged, at a node whose disk and clock a test has in its hands.
 

@@ -12,7 +12,7 @@ import { makeHello } from "../../src/runtime/transport/handshake.ts";
 import { PeerListener } from "../../src/runtime/transport/listener.ts";
 import { MemoryRaftStore } from "../../src/storage/memory/raft-store.ts";
 import { testConfig } from "../http/harness.ts";
-import { HostileEnv } from "./hostile-world.ts";
+import { HostileEnv } from "./hostile-env.ts";
 
 export const SELF = "a";
 export const MEMBERS = ["a", "b", "c"] as const;

@@ -1,7 +1,7 @@
 import type { SettingName } from "../../src/runtime/config/settings.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
 import { settingsOf } from "../config/settings-of.ts";
-import { inCluster } from "../plane/clusters.ts";
+import { inCluster } from "../control-plane/clusters.ts";
 import type { SimCluster, SimClusterOptions } from "../sim/cluster.ts";
 import { founded } from "../sim/homes.ts";
 

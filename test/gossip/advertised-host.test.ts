@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { type GossipHost, startGossip } from "../../gossip/drivers/gossip-host.ts";
 import { PROFILES } from "../../gossip/index.ts";
-import type { SimKernel, SimNode } from "../sim/world.ts";
+import type { SimKernel, SimNode } from "../sim/env.ts";
 import { CLEAR, LOOKUPS } from "./envelopes.ts";
 import { PORT, sees, simulated, start, withNetwork } from "./hosts.ts";
 import { actor } from "./one-member.ts";

@@ -1,7 +1,7 @@
 import { type GossipConfig, type GossipHost, type MemberEvent, startGossip } from "../../gossip/drivers/gossip-host.ts";
 import { PROFILES } from "../../gossip/index.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
-import { SimKernel, type SimNode } from "../sim/world.ts";
+import { SimKernel, type SimNode } from "../sim/env.ts";
 import { CLEAR, LOOKUPS } from "./envelopes.ts";
 import { actor } from "./one-member.ts";
 

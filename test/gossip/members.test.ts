@@ -3,7 +3,7 @@ import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
 import { Members, Regions } from "../../src/node/member-meta.ts";
 import type { Log } from "../../src/runtime/env/env.ts";
 import { memberOf, testConfig } from "../http/harness.ts";
-import type { SimKernel } from "../sim/world.ts";
+import type { SimKernel } from "../sim/env.ts";
 import { PORT, type Started, simulated, start, trio } from "./hosts.ts";
 
 // What the node makes of gossip's members, over real hosts.

@@ -8,7 +8,7 @@ import { present } from "../../src/core/kernel/assert.ts";
 import { startNode } from "../../src/node/node.ts";
 import type { Target } from "../../src/runtime/env/backup-target.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
-import { inCluster } from "../plane/clusters.ts";
+import { inCluster } from "../control-plane/clusters.ts";
 import { memoryArchives } from "../sim/archives.ts";
 import { archiveOf } from "../sim/backups.ts";
 import type { SimCluster, SimClusterOptions } from "../sim/cluster.ts";

@@ -6,8 +6,8 @@ import { Quotas, SUM_EVERY_MS } from "../../src/cluster/placement/buckets/quotas
 import { present } from "../../src/core/kernel/assert.ts";
 import { dropOf } from "../../src/core/metadata/drops.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
+import { elected, inCluster } from "../control-plane/clusters.ts";
 import { DECLARED } from "../http/declared-routes.ts";
-import { elected, inCluster } from "../plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, newestState, nodesIn, sendJson, setHome } from "../sim/homes.ts";
 import { beginMove, movesEnded, setApart, storedIn } from "../sim/moves.ts";

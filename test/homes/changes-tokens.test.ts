@@ -8,7 +8,7 @@ import { SHARD_NUMBER_MAX, SHARDS_OF_HOME_MAX } from "../../src/core/metadata/ho
 import { homeToken, openHomeToken } from "../../src/db/changes/feed-token.ts";
 import { formsOf, fromShort, readPlaces, shardPlaceOf, type Told } from "../../src/db/changes/home-places.ts";
 import { Tokens } from "../../src/db/consistency/tokens.ts";
-import { startOne } from "../plane/clusters.ts";
+import { startOne } from "../control-plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { newestState, nodesIn, sendJson, settled } from "../sim/homes.ts";
 import { del, Follower, put } from "../sim/scenarios/kit.ts";

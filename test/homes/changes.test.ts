@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from "vitest";
 import { allShards } from "../../src/cluster/placement/shard-map.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
-import { startOne } from "../plane/clusters.ts";
+import { startOne } from "../control-plane/clusters.ts";
 import { bearer, type SimCluster } from "../sim/cluster.ts";
 import { heldAt, newestState, runningAt, sendJson, setHome, settled, takeSteps } from "../sim/homes.ts";
 import { beginMove, moved, movesEnded, phaseOf } from "../sim/moves.ts";

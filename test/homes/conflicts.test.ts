@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
+import { inCluster } from "../control-plane/clusters.ts";
 import type { Json } from "../http/harness.ts";
-import { inCluster } from "../plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, nodesIn, sendJson, setHome, settled } from "../sim/homes.ts";
 import { everywhere, put } from "../sim/scenarios/kit.ts";

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { jsonOf } from "../../src/api/http/openapi.ts";
+import { inCluster } from "../control-plane/clusters.ts";
 import { DECLARED } from "../http/declared-routes.ts";
-import { inCluster } from "../plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, nodesIn, sendJson, setHome } from "../sim/homes.ts";
 import { put } from "../sim/scenarios/kit.ts";

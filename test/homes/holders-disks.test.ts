@@ -3,7 +3,7 @@ import { allShards, type Shard } from "../../src/cluster/placement/shard-map.ts"
 import { present } from "../../src/core/kernel/assert.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
 import { damageRow, type StoreImage } from "../../src/storage/memory/store.ts";
-import { agreed, inCluster, startOne } from "../plane/clusters.ts";
+import { agreed, inCluster, startOne } from "../control-plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import {
   founded,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { allShards, type Shard } from "../../src/cluster/placement/shard-map.ts";
 import { present } from "../../src/core/kernel/assert.ts";
-import { inCluster, startOne } from "../plane/clusters.ts";
+import { inCluster, startOne } from "../control-plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import {
   foldersAt,

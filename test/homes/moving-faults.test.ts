@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
-import { inCluster } from "../plane/clusters.ts";
+import { inCluster } from "../control-plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, newestState, nodesIn, sendJson, setHome } from "../sim/homes.ts";
 import { movesEnded, phaseOf, setApart } from "../sim/moves.ts";

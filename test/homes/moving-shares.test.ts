@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { boundedIn } from "../../crdt/index.ts";
 import { present } from "../../src/core/kernel/assert.ts";
-import { inCluster, startOne } from "../plane/clusters.ts";
+import { inCluster, startOne } from "../control-plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, nodesIn, runningAt, sendJson, setHome, settled } from "../sim/homes.ts";
 import { beginMove, moved, movesEnded, setApart, storedIn } from "../sim/moves.ts";

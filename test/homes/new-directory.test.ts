@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { inCluster } from "../plane/clusters.ts";
+import { inCluster } from "../control-plane/clusters.ts";
 import { founded, runningAt, setHome, settled } from "../sim/homes.ts";
 import { get, put } from "../sim/scenarios/kit.ts";
 

@@ -1,6 +1,6 @@
 import type { Shard } from "../../src/cluster/placement/shard-map.ts";
 import { present } from "../../src/core/kernel/assert.ts";
-import { inCluster } from "../plane/clusters.ts";
+import { inCluster } from "../control-plane/clusters.ts";
 import type { SimCluster, SimClusterOptions } from "../sim/cluster.ts";
 import { founded, holdersNow, nodesIn, runningAt, setHome } from "../sim/homes.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { inCluster } from "../plane/clusters.ts";
+import { inCluster } from "../control-plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { foldersAt, founded, nodesIn, runningAt, setHome, settled } from "../sim/homes.ts";
 import { everywhere, get, json, ops, put } from "../sim/scenarios/kit.ts";

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { inCluster } from "../plane/clusters.ts";
+import { inCluster } from "../control-plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, nodesIn, setHome } from "../sim/homes.ts";
 import { moved } from "../sim/moves.ts";

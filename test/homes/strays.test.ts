@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { inCluster, startOne } from "../plane/clusters.ts";
+import { inCluster, startOne } from "../control-plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, nodesIn, runningAt, setHome } from "../sim/homes.ts";
 import { moved, setApart, storedIn } from "../sim/moves.ts";

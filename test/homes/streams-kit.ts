@@ -2,7 +2,7 @@ import { expect } from "vitest";
 import type { Shard } from "../../src/cluster/placement/shard-map.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { EMPTY_BYTES, fromUtf8 } from "../../src/core/kernel/bytes.ts";
-import { inCluster } from "../plane/clusters.ts";
+import { inCluster } from "../control-plane/clusters.ts";
 import type { SimCluster, SimClusterOptions } from "../sim/cluster.ts";
 import { founded, nodesIn, runningAt, sendJson, setHome } from "../sim/homes.ts";
 import { LifeNetwork } from "../sim/network.ts";

@@ -7,7 +7,7 @@ import { differences, type NamedRow, nameRows } from "../../src/db/sql/result-di
 import { covers } from "../../src/security/auth/covered-keys.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import type { KeyRange, RowRead } from "../../src/storage/store.ts";
-import { inCluster } from "../plane/clusters.ts";
+import { inCluster } from "../control-plane/clusters.ts";
 import type { SimCluster, SimClusterOptions } from "../sim/cluster.ts";
 import { founded, newestState, nodesIn, sendJson } from "../sim/homes.ts";
 import { json } from "../sim/scenarios/kit.ts";

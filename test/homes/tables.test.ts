@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { allShards, type Shard } from "../../src/cluster/placement/shard-map.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { LIVE_MAX } from "../../src/db/sql/live-query-limits.ts";
-import { agreed, startOne } from "../plane/clusters.ts";
+import { agreed, startOne } from "../control-plane/clusters.ts";
 import { put as request } from "../replication/cluster.ts";
 import { bearer, type SimCluster } from "../sim/cluster.ts";
 import { heldAt, holdersNow, newestState, sendJson, setHome, settled, takeSteps } from "../sim/homes.ts";

@@ -6,7 +6,7 @@ import type { MessageSocket } from "../../src/runtime/env/env.ts";
 import { RIGHTS } from "./declared-routes.ts";
 import { connectionFrom, exchange, type Json, makeNode, type Node, slugOf } from "./harness.ts";
 import { body } from "./life.ts";
-import { makeTestEnv } from "./test-world.ts";
+import { makeTestEnv } from "./test-env.ts";
 
 const DISK = "disk.0123456789abcdef0123456789abcdef";
 const { sha256 } = makeTestEnv().env;

@@ -4,7 +4,7 @@ import { type Network, parseNetwork } from "../../src/runtime/config/networks.ts
 import type { ClientCertificate } from "../../src/runtime/env/env.ts";
 import { connectionFrom, type Json, makeNode, type Node } from "./harness.ts";
 import { body } from "./life.ts";
-import { makeTestEnv } from "./test-world.ts";
+import { makeTestEnv } from "./test-env.ts";
 
 // Clients that show a certificate in the place of a token.
 

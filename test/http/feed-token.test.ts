@@ -5,7 +5,7 @@ import { feedToken, openFeedToken } from "../../src/db/changes/feed-token.ts";
 import { Tokens } from "../../src/db/consistency/tokens.ts";
 import { type Json, makeNode, slugOf, until } from "./harness.ts";
 import { realNode } from "./real-node.ts";
-import { makeTestEnv } from "./test-world.ts";
+import { makeTestEnv } from "./test-env.ts";
 
 const { sha256 } = makeTestEnv().env;
 const tokens = new Tokens({ sha256, salt: new Uint8Array(16), clusterId: "c" });

@@ -7,7 +7,7 @@ import { toHex } from "../../src/core/kernel/bytes.ts";
 import { makeAead } from "../../src/runtime/env/real/aead.ts";
 import { connectionFrom, makeNode, type Node, slugOf } from "./harness.ts";
 import { AP, join } from "./life.ts";
-import { makeTestEnv } from "./test-world.ts";
+import { makeTestEnv } from "./test-env.ts";
 
 const SECRET = "0123456789abcdef0123456789abcdef";
 const FINGERPRINT = "f".repeat(43);

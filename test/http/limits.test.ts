@@ -3,7 +3,7 @@ import { utf8 } from "../../src/core/kernel/bytes.ts";
 import type { MessageSocket } from "../../src/runtime/env/env.ts";
 import { connectionFrom, type Json, makeNode, type Node } from "./harness.ts";
 import { body } from "./life.ts";
-import { makeTestEnv } from "./test-world.ts";
+import { makeTestEnv } from "./test-env.ts";
 
 const DISK = "disk.0123456789abcdef0123456789abcdef";
 const diskTokenHash = () => makeTestEnv().env.sha256(utf8(DISK));

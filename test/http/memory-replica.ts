@@ -55,7 +55,7 @@ import type {
 } from "../../src/storage/store.ts";
 import { MemoryDocuments } from "./memory-documents.ts";
 import { doneRepair, healthyPeer, IDLE, recordsOf, seenDots, sizesAt, unlogged } from "./memory-status.ts";
-import type { TestEnv } from "./test-world.ts";
+import type { TestEnv } from "./test-env.ts";
 
 interface Stored extends RowKey {
   readonly keyHash: Uint8Array;

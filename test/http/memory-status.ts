@@ -5,7 +5,7 @@ import type { NodeId, Region } from "../../src/core/kernel/ids.ts";
 import type { RepairProgress, ReplicaSizes, ReplicaStatus, WriteRequest, WriteResult } from "../../src/replica/api.ts";
 import type { ChangesOptions } from "../../src/replica/read/changed-keys.ts";
 import type { ReplicaSet } from "../../src/replica/types/replica-set.ts";
-import type { TestEnv } from "./test-world.ts";
+import type { TestEnv } from "./test-env.ts";
 
 /** What a status says of the records. */
 export function recordsOf(

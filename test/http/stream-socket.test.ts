@@ -4,7 +4,7 @@ import type { MessageSocket } from "../../src/runtime/env/env.ts";
 import { type Json, makeNode, type Node, until } from "./harness.ts";
 import { body } from "./life.ts";
 import { realNode } from "./real-node.ts";
-import { makeTestEnv } from "./test-world.ts";
+import { makeTestEnv } from "./test-env.ts";
 
 const DISK = "disk.0123456789abcdef0123456789abcdef";
 const as = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });

@@ -8,7 +8,7 @@ import { equalMacs, Mac } from "../../src/core/kernel/mac.ts";
 import { MAX_TOKEN_CHARS, Tokens } from "../../src/db/consistency/tokens.ts";
 import { rowMark } from "../../src/db/values/etag.ts";
 import { makeNode, slugOf } from "./harness.ts";
-import { makeTestEnv } from "./test-world.ts";
+import { makeTestEnv } from "./test-env.ts";
 
 const { sha256 } = makeTestEnv().env;
 const tokensOf = (salt: number, clusterId: string): Tokens =>

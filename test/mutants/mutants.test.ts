@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { afterAll, describe, expect, it } from "vitest";
 import { MODEL_NAMES, MUTANTS } from "./mutants.ts";
 import { ofTheGossip } from "./of-the-gossip.ts";
@@ -32,6 +33,8 @@ describe("planted bugs", () => {
 
   it("stand in the source as they say, each under its own name", async () => {
     for (const mutant of MUTANTS) runner.check(mutant);
+    const files = MUTANTS.flatMap(({ finder }) => ("tests" in finder ? [finder.tests] : []));
+    expect(files.filter((path) => !existsSync(path))).toEqual([]);
     expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);
   });
 

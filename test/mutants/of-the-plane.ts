@@ -18,14 +18,14 @@ const plausible = inFile("src/cluster/raft-driver/message-validation.ts");
 const host = inFile("src/cluster/raft-driver/host.ts");
 const links = inFile("src/cluster/raft-driver/links.ts");
 
-const by = (file: string, named: RegExp): Finder => ({ tests: `test/plane/${file}.test.ts`, named });
+const by = (file: string, named: RegExp): Finder => ({ tests: `test/control-plane/${file}.test.ts`, named });
 
 export const ofThePlane: readonly Mutant[] = [
-  seat("plane-any-log-takes-part", by("seat", /when the agreed state knows it/), [
+  seat("plane-any-log-takes-part", by("raft-membership", /when the agreed state knows it/), [
     "if (me.instance !== instance)\n      return",
     'if (me.instance !== instance && instance === "")\n      return',
   ]),
-  seat("plane-log-renewed-before-it-is-kept", by("seat", /is kept for the next start/), [
+  seat("plane-log-renewed-before-it-is-kept", by("raft-membership", /is kept for the next start/), [
     "if (!(await this.#o.keep())) return;",
     "await this.#o.keep();",
   ]),
@@ -37,29 +37,29 @@ export const ofThePlane: readonly Mutant[] = [
     "if (!(error instanceof InputError)) throw error;\n      this.#fail(error);",
     "if (error !== null) throw error;\n      this.#fail(error);",
   ]),
-  seat("plane-removed-voter-falls-silent", by("seat", /of a removed member/), [
+  seat("plane-removed-voter-falls-silent", by("raft-membership", /of a removed member/), [
     "this.#held === instance && !isEmpty",
     'this.#held === "" && !isEmpty',
   ]),
-  seat("plane-founder-lets-others-found", by("seat", /is let by nobody/), [
+  seat("plane-founder-lets-others-found", by("raft-membership", /is let by nobody/), [
     "this.#promised = { to: this.#self, untilMs: clock.monotonicMs() + PROMISE_MS };",
     "",
   ]),
-  seat("plane-founds-on-old-promises", by("seat", /stood still/), [
+  seat("plane-founds-on-old-promises", by("raft-membership", /stood still/), [
     "else if (clock.monotonicMs() >= untilMs)",
     "else if (clock.monotonicMs() < 0)",
   ]),
-  seat("plane-promises-it-to-everybody", by("seat", /after a promise to another/), [
+  seat("plane-promises-it-to-everybody", by("raft-membership", /after a promise to another/), [
     "promise !== null && promise.to !== butTo",
     'promise !== null && promise.to === ""',
   ]),
   seat(
     "plane-founds-against-one-that-knows",
-    by("seat", /when one says state/),
+    by("raft-membership", /when one says state/),
     ['if (answers.includes("state")) this.why', 'if (answers.length > 1 && answers.includes("state")) this.why'],
     ["agreeing < needed || answers", "agreeing < 0 || answers"],
   ),
-  founding("plane-founds-beside-a-cluster", by("seat", /gossip shows that there is a cluster/), [
+  founding("plane-founds-beside-a-cluster", by("raft-membership", /gossip shows that there is a cluster/), [
     "if (knowing) return",
     'if (knowing && cluster.id === "") return',
   ]),
@@ -87,7 +87,7 @@ export const ofThePlane: readonly Mutant[] = [
     "if (!isRaftMember())\n      throw",
     'if (!isRaftMember() && caller === "") throw',
   ]),
-  outside("plane-stops-at-a-later-version's-answer", by("seat", /this version can't read/), [
+  outside("plane-stops-at-a-later-version's-answer", by("raft-membership", /this version can't read/), [
     "return decodeOutcome(answer);\n  } catch (error) {\n    if (!(error instanceof InputError)) throw error;",
     "return decodeOutcome(answer);\n  } catch (error) {\n    if (error instanceof InputError) throw error;",
   ]),
@@ -95,16 +95,16 @@ export const ofThePlane: readonly Mutant[] = [
     "if (this.#o.raftStatus() !== null) await this.read(timeoutMs);",
     "",
   ]),
-  outside("plane-asks-the-same-one-for-good", by("outside", /all others in turn/), ["this.#turns.failed(node);", ""]),
-  outside("plane-shows-who-shall-vote-as-voters", by("founding", /where its vote counts/), [
+  outside("plane-asks-the-same-one-for-good", by("rpc", /all others in turn/), ["this.#turns.failed(node);", ""]),
+  outside("plane-shows-who-shall-vote-as-voters", by("init-cluster", /where its vote counts/), [
     "lesser(role, told.get(id) ?? role) === suffrage",
     "role === suffrage",
   ]),
-  forming("plane-ready-before-the-group", by("founding", /any one of them may die/), [
+  forming("plane-ready-before-the-group", by("init-cluster", /any one of them may die/), [
     "return { ready: isLate, warning",
     "return { ready: isLate || why !== null, warning",
   ]),
-  ownership("plane-answers-from-an-emptied-copy", by("founding", /says of nothing/), [
+  ownership("plane-answers-from-an-emptied-copy", by("init-cluster", /says of nothing/), [
     "    if (hadLog && !this.#o.copy.isCaughtUp()) this.#note(true);",
     "    if (!hadLog) this.#note(false);",
   ]),

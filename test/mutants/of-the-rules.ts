@@ -5,7 +5,7 @@ import { inFile } from "./mutant.ts";
 
 const rules = inFile("crdt/partition.ts");
 const host = inFile("test/property/partition-host.ts");
-const env = inFile("test/property/partition-world.ts");
+const env = inFile("test/property/partition-env.ts");
 const faults = inFile("test/property/partition-faults.ts");
 const BY_MAP: Finder = { laws: "map" };
 const BY_PARTITION: Finder = { laws: "partition" };

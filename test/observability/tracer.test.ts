@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { otlpHeadersOf } from "../../src/runtime/tracing/otlp-headers.ts";
 import { Tracer, WAITING_MAX } from "../../src/runtime/tracing/tracer.ts";
-import { makeTestEnv } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-env.ts";
 
 interface Sent {
   readonly traceId: string;

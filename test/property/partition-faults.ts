@@ -5,9 +5,9 @@ import { poolVerdict } from "../../crdt/partition.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import type { ActorId } from "../../src/core/kernel/ids.ts";
 import { nodeOfActor } from "../../src/core/kernel/ids.ts";
+import type { Env, EnvNode } from "./partition-env.ts";
 import { leafOfKey, PartitionHost } from "./partition-host.ts";
 import type { StepOf } from "./partition-steps.ts";
-import type { Env, EnvNode } from "./partition-world.ts";
 
 // ---- processes and disks
 

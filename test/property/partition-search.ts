@@ -2,12 +2,12 @@
 
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
+import type { EnvOptions } from "./partition-env.ts";
+import { Env } from "./partition-env.ts";
 import { settle } from "./partition-faults.ts";
 import type { Violation } from "./partition-oracle.ts";
 import type { Step } from "./partition-steps.ts";
 import { runStep } from "./partition-steps.ts";
-import type { EnvOptions } from "./partition-world.ts";
-import { Env } from "./partition-world.ts";
 
 export const FAULTS = [
   "loss",

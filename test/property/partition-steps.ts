@@ -2,9 +2,9 @@
 // leaving steps out.
 
 import { present } from "../../src/core/kernel/assert.ts";
+import type { Env, EnvNode } from "./partition-env.ts";
 import { faults } from "./partition-faults.ts";
 import { leafOfKey } from "./partition-host.ts";
-import type { Env, EnvNode } from "./partition-world.ts";
 
 /** What a step does: at `node`, with two numbers to draw by, and another node. */
 export type StepOf = (env: Env, node: EnvNode, b: number, c: number, other: EnvNode) => void;

@@ -10,7 +10,7 @@ import { keepersOf } from "../../src/db/sql/homes/table-owners.ts";
 import { SqliteTables } from "../../src/db/sql/sqlite/table-files.ts";
 import { markText } from "../../src/db/sql/watermarks.ts";
 import { Channel } from "../../src/runtime/transport/channels.ts";
-import { makeTestEnv } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-env.ts";
 
 describe("the keepers of a home", () => {
   /** A name says region and age; `eu3b` is in zone b. */

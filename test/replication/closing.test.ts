@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { startNode } from "../../src/node/node.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
 import { closeAll } from "../../src/storage/close-all.ts";
-import { SimKernel } from "../sim/world.ts";
+import { SimKernel } from "../sim/env.ts";
 import { configOf, put } from "./cluster.ts";
 
 const HOST = "10.1.0.1";

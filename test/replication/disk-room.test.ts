@@ -4,7 +4,7 @@ import type { WriteRequest } from "../../src/replica/api.ts";
 import { DiskSpaceMonitor, levelOf, logRoomOf } from "../../src/replica/limits/disk-space.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
 import type { Store } from "../../src/storage/store.ts";
-import { makeTestEnv } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-env.ts";
 
 const GIB = 2 ** 30;
 const write = (op: Op, more: Partial<WriteRequest> = {}): WriteRequest => ({

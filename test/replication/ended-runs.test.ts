@@ -4,7 +4,7 @@ import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/id
 import { Tokens } from "../../src/db/consistency/tokens.ts";
 import { actorDigestOf } from "../../src/replica/types/actor-digest.ts";
 import { type AgreedRuns, RetiredActors } from "../../src/replica/types/retired-actors.ts";
-import { makeTestEnv } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-env.ts";
 
 const { sha256 } = makeTestEnv().env;
 const run = (node: string, startMs: number): ActorId => makeActorId(parseNodeId(node), startMs, startMs * 31);

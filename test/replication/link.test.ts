@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { encodeFrame, FRAME, MAX_FRAME_BYTES } from "../../src/runtime/transport/frames.ts";
 import { type ClockExchange, Link, MAX_UNREAD_BYTES } from "../../src/runtime/transport/link.ts";
-import { SimKernel } from "../sim/world.ts";
+import { SimKernel } from "../sim/env.ts";
 import { Caller } from "./caller.ts";
 
 const WELCOME = encodeFrame(FRAME.welcome, {});

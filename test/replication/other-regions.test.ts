@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { encodeBody, encodeFrame, FRAME, MAX_FRAME_BYTES } from "../../src/runtime/transport/frames.ts";
 import { Link } from "../../src/runtime/transport/link.ts";
 import { settingsOf } from "../config/settings-of.ts";
-import { SimKernel } from "../sim/world.ts";
+import { SimKernel } from "../sim/env.ts";
 import { Caller } from "./caller.ts";
 import { MIB, put, ReplicaCluster } from "./cluster.ts";
 

@@ -6,7 +6,7 @@ import { DeltaPush } from "../../src/replica/sync/delta-push.ts";
 import type { PeerHost } from "../../src/replica/sync/host.ts";
 import type { Link } from "../../src/runtime/transport/link.ts";
 import { recordOf } from "../../src/storage/store-subject.test-kit.ts";
-import { SimKernel } from "../sim/world.ts";
+import { SimKernel } from "../sim/env.ts";
 
 /** Pushes records that are written at these moments to a peer that answers at once; when the frames went, and with how many. */
 async function framesOf(

@@ -13,7 +13,7 @@ import type { Env } from "../../src/runtime/env/env.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
 import type { Store } from "../../src/storage/store.ts";
 import type { SimDisk } from "../sim/disk.ts";
-import { SimKernel } from "../sim/world.ts";
+import { SimKernel } from "../sim/env.ts";
 import { configOf } from "./cluster.ts";
 
 interface Around {

@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import type { Grant } from "../../src/security/auth/key-rules.ts";
 import { exchange, type Json, makeNode, type Node } from "../http/harness.ts";
-import { makeTestEnv } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-env.ts";
 import { bearer, withPersons } from "../users/persons.ts";
 
 // A shop whose node asks for tokens, with a second node that writes concurrently.

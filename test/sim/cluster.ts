@@ -15,12 +15,12 @@ import type { RaftImage } from "../../src/storage/memory/raft-store.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
 import { StoreFailedError } from "../../src/storage/store.ts";
 import { configOf } from "../replication/cluster.ts";
+import type { NodeOptions, SimNode } from "./env.ts";
+import { SimKernel } from "./env.ts";
 import type { ClientResponse, PlainRequest, RequestOptions } from "./http.ts";
 import type { Death } from "./life.ts";
 import { EVERYONE } from "./links.ts";
 import { DATA_DIR, type DiskObserver, heardLog, type LogLine, observedDisk, SHARDS_DIR } from "./observed.ts";
-import type { NodeOptions, SimNode } from "./world.ts";
-import { SimKernel } from "./world.ts";
 
 export type { DiskObserver, LogLine };
 

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { InputError } from "../../src/core/kernel/assert.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { type Commit, commitOf, type Store } from "../../src/storage/store.ts";
-import { SimKernel, type SimNode } from "./world.ts";
+import { SimKernel, type SimNode } from "./env.ts";
 
 function write(value: string): Commit {
   return commitOf({ rows: [{ bucket: "b", key: "k", slot: 1, body: utf8(value), conflict: false }] });

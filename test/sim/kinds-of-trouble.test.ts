@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { SimCluster } from "./cluster.ts";
+import { SimKernel } from "./env.ts";
 import { drawAnyIntent, drawNear } from "./near-limits.ts";
-import { SimKernel } from "./world.ts";
 
 // That what the simulator does to nodes is what it says: a fault that never strikes finds nothing.
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { concatBytes, utf8 } from "../../src/core/kernel/bytes.ts";
 import type { Stream } from "../../src/runtime/env/env.ts";
-import { SimKernel } from "./world.ts";
+import { SimKernel } from "./env.ts";
 
 describe("datagrams between simulated nodes", () => {
   test("loss, duplication and reordering are as strong as they were set", async () => {

@@ -3,7 +3,7 @@ import { utf8 } from "../../src/core/kernel/bytes.ts";
 import type { HttpLimits } from "../../src/runtime/env/env.ts";
 import { wait } from "../../src/runtime/env/env-claims.test-kit.ts";
 import { commitOf } from "../../src/storage/store.ts";
-import { SimKernel } from "./world.ts";
+import { SimKernel } from "./env.ts";
 
 const LIMITS: HttpLimits = { requestTimeoutMs: 10_000, headerBytes: 16_384, connections: 100 };
 

@@ -3,7 +3,7 @@ import type { Disk, Log } from "../../src/runtime/env/env.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
 import type { Commit, Store } from "../../src/storage/store.ts";
 import { DATA_DIR } from "./disk.ts";
-import type { SimNode } from "./world.ts";
+import type { SimNode } from "./env.ts";
 
 // What checkers and tests see of a node: its disk and its log.
 

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import type { HttpLimits } from "../../src/runtime/env/env.ts";
 import { commitOf } from "../../src/storage/store.ts";
-import { SimKernel, type SimNode } from "./world.ts";
+import { SimKernel, type SimNode } from "./env.ts";
 
 const LIMITS: HttpLimits = { requestTimeoutMs: 10_000, headerBytes: 16_384, connections: 100 };
 

@@ -7,7 +7,7 @@ import { waitAtStartup } from "../../src/node/startup-wait.ts";
 import type { OwnCluster } from "../../src/runtime/config/config.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
 import { SimCluster } from "./cluster.ts";
-import type { SimNode } from "./world.ts";
+import type { SimNode } from "./env.ts";
 
 const SECRET = "a secret that all nodes of the simulation share";
 const CLIENT_PORT = 7001;

@@ -3,7 +3,7 @@ import { InputError } from "../../src/core/kernel/assert.ts";
 import { concatBytes, utf8 } from "../../src/core/kernel/bytes.ts";
 import type { Address, Stream } from "../../src/runtime/env/env.ts";
 import { type NetworkRules, type ShapedNetwork, shapeNetwork } from "../../src/runtime/env/network-shaping.ts";
-import { SimKernel, type SimNode } from "./world.ts";
+import { SimKernel, type SimNode } from "./env.ts";
 
 const OPEN: NetworkRules = { cut: [], delayMs: {}, lossPercent: 0 };
 const CUT: NetworkRules = { ...OPEN, cut: [["us", "eu"]] };

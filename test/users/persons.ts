@@ -2,7 +2,7 @@ import { TRIAL_AUDIENCE, TrialIssuer } from "../../src/cli/demo/trial-issuer.ts"
 import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
 import type { Grant } from "../../src/security/auth/principal.ts";
 import type { Node } from "../http/harness.ts";
-import type { SimKernel } from "../sim/world.ts";
+import type { SimKernel } from "../sim/env.ts";
 
 /** The rules of a shop's customers. */
 export const CUSTOMER: Grant[] = [

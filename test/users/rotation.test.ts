@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
 import type { TrialIssuer } from "../../src/cli/demo/trial-issuer.ts";
 import { RETRY_MS } from "../../src/security/oidc/jwks.ts";
+import { inCluster, startOne } from "../control-plane/clusters.ts";
 import { withTables } from "../homes/tables-kit.ts";
 import type { Json } from "../http/harness.ts";
-import { inCluster, startOne } from "../plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, sendJson, setHome } from "../sim/homes.ts";
 import { bearer, CUSTOMER, simulatedIssuer, trustIn } from "./persons.ts";

@@ -2,7 +2,7 @@ import { toHex } from "../../src/core/kernel/bytes.ts";
 import type { Stream } from "../../src/runtime/env/env.ts";
 import { FRAME, FrameReader } from "../../src/runtime/transport/frames.ts";
 import { SimCluster } from "../sim/cluster.ts";
-import type { SimNode } from "../sim/world.ts";
+import type { SimNode } from "../sim/env.ts";
 
 // Records the frames that three whole nodes without homes send each other on the peer port, in the simulator.
 

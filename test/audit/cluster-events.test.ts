@@ -7,7 +7,7 @@ import { MemoryFiles } from "../../src/security/audit/memory-files.ts";
 import { Verifier } from "../../src/security/audit/verify.ts";
 import { Cluster, instanceOf } from "../control/cluster.ts";
 import { ALONE_MS, type RealNode, realNode } from "../http/real-node.ts";
-import { makeTestEnv } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-env.ts";
 
 /** Two values side by side: the second writer had seen neither. Returns the conflict's id. */
 async function conflictAt(node: RealNode, key: string): Promise<string> {

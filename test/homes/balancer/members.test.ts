@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { rebalance } from "../../../src/api/http/placement/rebalance-schemas.ts";
 import { present } from "../../../src/core/kernel/assert.ts";
 import type { Env } from "../../../src/runtime/env/env.ts";
-import { inCluster, startOne } from "../../plane/clusters.ts";
+import { inCluster, startOne } from "../../control-plane/clusters.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { foldersAt, newestState, nodesIn, setHome, settled } from "../../sim/homes.ts";
 import { get, put } from "../../sim/scenarios/kit.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { encodeFrame, FRAME } from "../../src/runtime/transport/frames.ts";
 import { PeerListener } from "../../src/runtime/transport/listener.ts";
-import { SimKernel } from "../sim/world.ts";
+import { SimKernel } from "../sim/env.ts";
 import { Caller, HELLO } from "./caller.ts";
 
 async function atTheDoor(run: (come: () => Caller, peerListener: PeerListener) => Promise<void>): Promise<void> {

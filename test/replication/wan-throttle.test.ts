@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { type Urgency, WanThrottle } from "../../src/replica/sync/wan-throttle.ts";
-import { SimKernel } from "../sim/world.ts";
+import { SimKernel } from "../sim/env.ts";
 
 /** Lets messages through a gate; in which order they left, and after how many seconds. */
 async function passed(

@@ -1,6 +1,6 @@
 import { expect, it, vi } from "vitest";
 import * as Y from "yjs";
-import { inCluster } from "../plane/clusters.ts";
+import { inCluster } from "../control-plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, newestState, nodesIn, sendJson, setHome } from "../sim/homes.ts";
 import { beginMove, changeMove, moved, movesEnded, phaseOf, setApart, shownMove, storedIn } from "../sim/moves.ts";

@@ -11,7 +11,7 @@ import type { ControlState } from "../../src/core/metadata/state.ts";
 import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
 import { encodeStateTransfer } from "../../src/core/metadata/state-transfer.ts";
 import { MemoryRaftStore } from "../../src/storage/memory/raft-store.ts";
-import { HostileEnv } from "../fuzz/hostile-world.ts";
+import { HostileEnv } from "../fuzz/hostile-env.ts";
 import { testConfig } from "../http/harness.ts";
 
 const MINE = "1".repeat(32);

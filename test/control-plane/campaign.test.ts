@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { RandomLife } from "./random-life.ts";
 
-// STARLING_PLANE_SEEDS=300 STARLING_PLANE_FROM=1 npx vitest run test/plane/campaign.test.ts
+// STARLING_PLANE_SEEDS=300 STARLING_PLANE_FROM=1 npx vitest run test/control-plane/campaign.test.ts
 const FROM = Number(process.env.STARLING_PLANE_FROM ?? 1);
 const SEEDS = Number(process.env.STARLING_PLANE_SEEDS ?? 5);
 

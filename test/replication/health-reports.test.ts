@@ -3,7 +3,7 @@ import type { Replica } from "../../src/replica/replica.ts";
 import { FRESH_PEERS_MAX, HealthReports } from "../../src/replica/status/health-reports.ts";
 import type { HealthReport } from "../../src/replica/types/status.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
-import { makeTestEnv } from "../http/test-world.ts";
+import { makeTestEnv } from "../http/test-env.ts";
 
 const HEARTBEAT_MS = 1_000;
 const WELL: HealthReport = { ready: true, checks: [], disk: "ample", behindEntries: 0 };

@@ -4,8 +4,8 @@ import { encodeMessage } from "../../src/cluster/raft-driver/wire.ts";
 import { utf8, Writer } from "../../src/core/kernel/bytes.ts";
 import type { Message } from "../../src/core/raft/messages.ts";
 import { encodeFrame, FRAME, FrameReader, type Hello } from "../../src/runtime/transport/frames.ts";
+import { HostileStream } from "../fuzz/hostile-env.ts";
 import { HostilePlane, helloOf, type SeatKind } from "../fuzz/hostile-plane.ts";
-import { HostileStream } from "../fuzz/hostile-world.ts";
 
 // What callers of the `control` class can do, by name; whatever else they may say: test/fuzz/targets-plane.ts.
 

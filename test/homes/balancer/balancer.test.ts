@@ -5,7 +5,7 @@ import type { NodeReport } from "../../../src/cluster/placement/load/reports.ts"
 import { parseNodeId, parseRegion } from "../../../src/core/kernel/ids.ts";
 import type { Kind } from "../../../src/core/metadata/commands.ts";
 import { settingsOf } from "../../config/settings-of.ts";
-import { SimKernel, type SimNode } from "../../sim/world.ts";
+import { SimKernel, type SimNode } from "../../sim/env.ts";
 import { MINUTE_MS, specs, Table } from "./table.ts";
 
 // The steward's waiting times, with a table in place of a cluster.

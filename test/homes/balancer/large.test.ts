@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { LAN } from "../../../gossip/swim/profile.ts";
 import { encodeState } from "../../../src/core/metadata/codec.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
-import { inCluster } from "../../plane/clusters.ts";
+import { inCluster } from "../../control-plane/clusters.ts";
 import type { LogLine, SimCluster } from "../../sim/cluster.ts";
 import { newestState, nodesIn, sendJson } from "../../sim/homes.ts";
 import { atRest, found, join, leadersPlan, optionsWith, seldomUntil, shardsAt, table, Writers } from "./scene.ts";

@@ -9,7 +9,7 @@ import { encodeCommand } from "../../src/core/metadata/codec.ts";
 import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
 import { MemoryRaftStore } from "../../src/storage/memory/raft-store.ts";
-import { HostileEnv } from "../fuzz/hostile-world.ts";
+import { HostileEnv } from "../fuzz/hostile-env.ts";
 
 const BY = { by: "test", reason: null, ifVersion: null } as const;
 const REGION = "r".repeat(32);

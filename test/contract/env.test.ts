@@ -5,7 +5,7 @@ import { afterAll } from "vitest";
 import { describeEnv } from "../../src/runtime/env/env.test-kit.ts";
 import type { Log } from "../../src/runtime/env/env.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
-import { SimKernel } from "../sim/world.ts";
+import { SimKernel } from "../sim/env.ts";
 
 const silentLog: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => silentLog };
 
