@@ -28,7 +28,7 @@ const nameOf = ({ method, path }: Route): string => `${method} ${path}`;
 
 /** Decides once for each request which replica answers it. While a cluster has no homes, each route's own handler does. */
 export class Forwarding {
-  readonly proxy: ShardProxy;
+  readonly #proxy: ShardProxy;
   /** The node's routes, with their forwarding rules. */
   readonly routes: readonly Route[];
   readonly #api: Api;
@@ -42,7 +42,7 @@ export class Forwarding {
       everywhere ??= handlersOf(api, own);
       return everywhere;
     };
-    this.proxy = new ShardProxy(api, placement, (one) => handlersOf(one, routesOf(one)), ofEverywhere);
+    this.#proxy = new ShardProxy(api, placement, (one) => handlersOf(one, routesOf(one)), ofEverywhere);
     this.routes = own.map((route) => this.#withRule(route));
   }
 
@@ -64,7 +64,7 @@ export class Forwarding {
     if (!rule) return route;
     const go: Route["handle"] = (call, named) => {
       const state = this.#state;
-      const answer = state && rule(this.proxy, { call, route: name, named }, state);
+      const answer = state && rule(this.#proxy, { call, route: name, named }, state);
       return answer ? answer.then(responseOf) : route.handle(call, named);
     };
     const withSession: Route["handle"] = (call, named) =>
@@ -89,7 +89,7 @@ export class Forwarding {
     if (key === null) return null;
     const target = { bucket, key: checkKey(key, this.#api.config.limits.keyBytes) };
     const asked = { call, route: isOps ? "ops" : "kv", named: "" };
-    return sendWhole(this.proxy, asked, () => this.proxy.placement.shardOf(target)).then(bufferResponse);
+    return sendWhole(this.#proxy, asked, () => this.#proxy.placement.shardOf(target)).then(bufferResponse);
   }
 }
 

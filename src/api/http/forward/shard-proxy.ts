@@ -46,11 +46,6 @@ export class ShardProxy {
     this.router.serveForwarded((held, channel, first) => this.#take(held, channel, first));
   }
 
-  /** The API over a shard of this node. */
-  apiOf(held: HeldShard): Api {
-    return this.#siteOf(held).api;
-  }
-
   /** Resolves with the replica's answer, which may be a problem. Rejects if no holder gave one: 421 `lives-elsewhere`, 503 `no-holder`,
    *  Moved, 504 `outcome-unknown`. A streamed answer breaks off if its holder is lost. */
   async ask(shard: Shard, asked: Addressed, asking: RouteOptions = {}): Promise<Answer> {

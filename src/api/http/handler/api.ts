@@ -1,9 +1,8 @@
-import { type SessionState, sessionAfter } from "../../../db/consistency/session-token.ts";
+import { type SessionState } from "../../../db/consistency/session-token.ts";
 import { type Database, openDatabase } from "../../../db/database.ts";
 import type { LocalShard } from "../../../db/local-shard.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
 import { type RecordSummary, type RecordView, summaryOf } from "../../../db/values/record-view.ts";
-import type { PartitionSeen } from "../../../replica/api.ts";
 import { Access } from "../../../security/auth/access.ts";
 import { Credentials } from "../../listener/credentials.ts";
 import type { HttpRequest } from "../../listener/request.ts";
@@ -66,28 +65,6 @@ export function jsonResponse(
 // ---- sessions
 
 /** Adds the `Starling-Session` header, or one that says why it is missing. */
-export function addSession(
-  api: Api,
-  headers: HeaderMap,
-  before: readonly PartitionSeen[],
-  now: readonly PartitionSeen[],
-): void {
-  // An answer that depends on one client's session must not be given to others.
-  if (before.length > 0) headers["cache-control"] = "no-store";
-  sendSession(headers, sessionAfter(api, before, now));
-}
-
-/** Like `addSession`, for an answer from many shards. */
-export async function addSessionOfShards(
-  api: Api,
-  headers: HeaderMap,
-  before: readonly PartitionSeen[],
-  now: readonly PartitionSeen[],
-): Promise<void> {
-  if (before.length > 0) headers["cache-control"] = "no-store";
-  sendSession(headers, await api.db.router.sessions.after(before, now));
-}
-
 export function addSessionState(headers: HeaderMap, { session, dependsOnSession }: SessionState): void {
   if (dependsOnSession) headers["cache-control"] = "no-store";
   sendSession(headers, session);

@@ -43,8 +43,6 @@ export function refuseIdempotencyKey({ headers }: HttpRequest): void {
     );
 }
 
-export const REPLAYED = "idempotent-replayed";
-
 /** Reads the headers and parameters of a write. */
 export function writeOf(
   { headers }: HttpRequest,
@@ -99,7 +97,7 @@ function ackHeaders(api: Api, call: HttpRequest, ack: Ack): HeaderMap {
   addContext(headers, ack.context);
   addSessionState(headers, ack);
   headers["starling-durable"] = ack.durable;
-  if (ack.isRepeated) headers[REPLAYED] = "true";
+  if (ack.isRepeated) headers["idempotent-replayed"] = "true";
   return headers;
 }
 
