@@ -37,3 +37,11 @@ test.each(CASES)("with a context, an increment and then $removal leave what othe
     one.left,
   ]);
 });
+
+test("a hold refuses a condition, which it could not keep", async () => {
+  const node = await realNode();
+  const body = JSON.stringify({ op: "giveBack" });
+  const headers = { "content-type": "application/json", "if-match": '"other"' };
+  const answer = await node.call("POST", "/v1/holds/b/hold", { body, headers });
+  expect([answer.status, await answer.json()]).toMatchObject([400, { type: "bad-etag" }]);
+});
