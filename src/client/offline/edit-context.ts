@@ -26,7 +26,7 @@ export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: 
   const { place, sending, device } = copy;
   const made = { name: device.newName(), atMs: device.nowMs(), clock: sending.clock, repeats: old?.repeats };
   // After these refusals, the person decides on what shows now.
-  if (old && !old.repeats && old.refusal?.slug !== "seen-lost")
+  if (old && !old.repeats && !/seen-lost|restored/.test(old.refusal?.slug ?? ""))
     return { ...made, seen: old.seen, counted: old.counted, saw: old.saw };
   // An edit that waits may hide what the feed has told since. An edit of the same place has seen no more than that one.
   const waiting = first && first.seen !== place.token ? copy.queue : [];

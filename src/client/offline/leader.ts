@@ -199,7 +199,10 @@ export class Leader {
         if (kind === "mark") marks.push(...data.values);
         if (kind === "record" || kind === "deleted") records.set(data.key, data);
         if (kind !== "token") continue;
-        if (isWhole && !this.#copy.place.token) await offerLost(this.#copy, records, marks);
+        if (isWhole && !this.#copy.place.token) {
+          const edits = await offerLost(this.#copy, records, marks);
+          await this.#save(() => ({ edits }));
+        }
         await this.#keep(records, marks, isWhole, token);
         [records, marks, isWhole] = [new Map(), [], false];
         onLive();

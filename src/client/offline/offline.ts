@@ -8,7 +8,7 @@ import type { NamedBucket } from "../types.ts";
 import { applied, checkSizes } from "./apply.ts";
 import { Link } from "./connection.ts";
 import { Copy } from "./copy.ts";
-import type { Device, Edit, News, Part, Status } from "./device.ts";
+import type { Device, Edit, News, Part, Refusal, Status } from "./device.ts";
 import { sightOf } from "./edit-context.ts";
 import { Leader } from "./leader.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
@@ -75,14 +75,15 @@ class OfflineCopy {
   }
 
   get refused(): RefusedEdit[] {
-    return this.#copy.queue.flatMap((edit) => {
-      if (!edit.refusal) return [];
-      const { slug, detail } = edit.refusal;
+    // Work that a restore has lost joins the queue after the edits that build on it.
+    const edits = this.#copy.queue.filter(({ refusal }) => refusal).sort((a, b) => a.atMs - b.atMs);
+    return edits.map((edit) => {
+      const { slug, detail } = edit.refusal as Refusal;
       const end = async (parts: readonly Part[]): Promise<void> => {
         // A second click finds it gone.
         if (this.#copy.queue.some(({ name }) => name === edit.name)) await this.#write(parts, edit);
       };
-      return [{ ...viewOf(edit), slug, detail, again: () => end(edit.parts), dismiss: () => end([]) }];
+      return { ...viewOf(edit), slug, detail, again: () => end(edit.parts), dismiss: () => end([]) };
     });
   }
 

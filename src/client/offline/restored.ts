@@ -8,6 +8,10 @@ import { placeOf } from "./edit-context.ts";
 
 const LACKS = { slug: "restored", detail: "the cluster was restored from a backup that lacks this work" };
 const MAY_LACK = { slug: "outcome-unknown", detail: "the cluster was restored from a backup that may lack this work" };
+const BUILDS_ON = {
+  slug: "restored",
+  detail: "this edit builds on work that a restore may have lost: decide on that first",
+};
 /** The operations that a device remembers of each record, and of all records that have left the copy. Those that a later one has replaced
  *  don't count. */
 const OWN_MAX = 200;
@@ -47,9 +51,10 @@ export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number): T
 
 /** Moves the operations that the backup lacks from their records to refused edits, and takes back the refused edits that it has. These
  *  edits have the device's own operations and nobody else's, so that all devices can send theirs again.
+ *  Returns the waiting edits that build on lost work. They are refused, too: otherwise they would count before it.
  *  @param told the snapshot of the restored cluster
  *  @param marks the device's last batches in the backup */
-export async function offerLost(copy: Copy, told: Map<string, Told>, marks: readonly string[]): Promise<void> {
+export async function offerLost(copy: Copy, told: Map<string, Told>, marks: readonly string[]): Promise<Edit[]> {
   const { counted, departed = [] } = copy.place;
   const { gaps = [] } = copy.sending;
   const lasts = marks.map(numberIn);
@@ -75,7 +80,7 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
   const spanned = new Set(
     offered.flatMap(({ refusal, repeats }) => repeats.map(({ spans }) => `${spans?.at(-1)?.[0]} ${refusal.key}`)),
   );
-  const { unsent } = copy;
+  const behind = new Set(offered.map(({ refusal }) => refusal.key));
   for (const { key, own, forgotten, revision } of [...copy.records.values(), ...departed]) {
     if (!own) continue;
     const now = told.get(key);
@@ -86,9 +91,7 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
     // Marks belong to the name under which the cluster knows the person. If there are none, that name may have changed.
     const why =
       now?.type && (lasts.length === 0 || lost.some(({ n }) => lasts.some((last) => last >= n))) ? MAY_LACK : LACKS;
-    // An older operation must not undo one that is still to be sent.
-    for (const part of unsent.flatMap(({ parts }) => parts))
-      if (part.key === key) lost = part.ops.reduce(outlasting, lost);
+    if (lost.length > 0) behind.add(key);
     lost = lost.map((one) => ({ ...one, n: Infinity, spans: [...(one.spans ?? []), [one.n, counted]] }));
     const isCut = forgotten && !isKept({ n: forgotten });
     // A delete can't share an edit with other operations of its record.
@@ -114,6 +117,11 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
       old,
     );
   }
+  return copy.unsent.flatMap((edit) => {
+    if (!edit.parts.some(({ key }) => behind.has(key))) return [];
+    for (const { key } of edit.parts) behind.add(key);
+    return { ...edit, refusal: BUILDS_ON };
+  });
 }
 
 /** Returns what still has an effect of these operations after a later one. */

@@ -37,6 +37,7 @@ it("work that nodes confirmed after the backup stands among the refused edits, a
       expect(refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual([
         "dev-page-1 restored",
         "dev-page-2 restored",
+        "dev-page-2 restored",
         "dev-title restored",
       ]);
       expect(phone.copy.unsent).toEqual([]);
@@ -197,6 +198,54 @@ it("without a mark in the backup, work is offered as unsure, also that on a reco
       expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual([
         "dev-status restored",
         "dev-title outcome-unknown",
+      ]);
+      phone.kill();
+    },
+    { everyMs: 3_600_000, tuning: () => ({}) },
+  ));
+
+it("an edit that waits goes after the lost work of its record, and hides none of it", () =>
+  withBackups(
+    1,
+    { eu: 1 },
+    async (c) => {
+      let request: SimCluster["request"] = c.request.bind(c);
+      const way: typeof request = (...asked) => request(...asked);
+      const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request: way });
+      phone.connect();
+      await phone.load();
+      const { copy } = phone;
+      const [count, page] = [copy.at("dev-title"), copy.at("dev-page-1")];
+      await copy.edit((at) => [at("dev-title").increment(5), at("dev-page-1").tags.add("old")]);
+      await c.kernel.sleep(5_000);
+      await backUpNow(c, "eu1");
+      await count.edit((it) => it.increment(10));
+      await page.delete();
+      await c.kernel.sleep(3_000);
+      phone.disconnect();
+      await c.until(() => copy.status === "offline", 10_000, "the phone is offline");
+      await count.delete();
+      await page.edit((it) => it.note.set("new"));
+      const arrived = copy.arrived().catch(({ slug }) => slug);
+      request = await restoredNode(c);
+      phone.connect();
+      await c.until(
+        () => copy.status === "live" && copy.unsent.length === 0,
+        60_000,
+        "the snapshot of the restored cluster",
+      );
+      expect([await arrived, ...copy.refused.map(({ key, ops }) => `${key} ${ops[0]?.op}`)]).toEqual([
+        "restored",
+        "dev-title increment",
+        "dev-page-1 delete",
+        "dev-title delete",
+        "dev-page-1 update",
+      ]);
+      for (const [at, edit] of copy.refused.entries()) await (at === 2 ? edit.dismiss() : edit.again());
+      await c.kernel.sleep(5_000);
+      expect(copy.entries()).toEqual([
+        ["dev-page-1", { note: "new" }],
+        ["dev-title", 15],
       ]);
       phone.kill();
     },
