@@ -136,12 +136,12 @@ test("no code of the CLI prints past Output", () => {
     /\bstd(?:out|err)\b(?!\.isTTY)|\bconsole\.\w+\(|\bstandardOutput\b|\bemitWarning\b|\bwrite\w*\(\s*[12]\s*,|\/dev\/(?:tty|fd)|node:(?:tty|readline|console)/;
   const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((file) => file.endsWith(".ts"));
   expect(files.filter((file) => printing.test(readFileSync(join(folder, file), "utf8"))).sort()).toEqual([
-    "output.ts",
+    "output/output.ts",
     // Its bars show only numbers.
-    "progress.ts",
-    // Opens the stream for Output.
-    "standard-output.ts",
+    "output/progress.ts",
     // Readline must print the question itself, which is escaped in the same way.
-    "terminal.ts",
+    "output/prompt.ts",
+    // Opens the stream for Output.
+    "output/standard-output.ts",
   ]);
 });

@@ -139,7 +139,12 @@ const crossings: readonly Sin[] = CROSSINGS.map(([into, target]) => {
 });
 
 const written = [...SINS, ...crossings].map((sin, i) => ({ ...sin, file: `${sin.into}/sin-${i}.ts` }));
-const INNOCENT = ["crdt/innocent.ts", "gossip/swim/innocent.ts", "src/conflicts/innocent.ts", "src/http/innocent.ts"];
+const INNOCENT = [
+  "crdt/innocent.ts",
+  "gossip/swim/innocent.ts",
+  "src/core/conflicts/innocent.ts",
+  "src/api/http/innocent.ts",
+];
 
 let copy = "";
 let lint = new Map<string, string[]>();
