@@ -6,8 +6,8 @@ import { describe, expect, test } from "vitest";
 import { CliError } from "../../src/cli/framework/exit.ts";
 import { entriesIn } from "../../src/cli/import/formats/rdb/entries.ts";
 import { listpack, unpack } from "../../src/cli/import/formats/rdb/packed.ts";
-import { ANY_RATIO_BYTES, gunzipped } from "../../src/cli/import/gzip.ts";
 import { type Choose, valuesIn } from "../../src/cli/import/json.ts";
+import { ANY_RATIO_BYTES, gunzipped } from "../../src/cli/import/source.ts";
 
 // The readers that take a file in pieces: where the pieces end doesn't matter, and damage gets an error.
 

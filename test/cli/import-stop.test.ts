@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import { NodeClient } from "../../src/cli/framework/http-client.ts";
 import { blocksOfLines, type LineBlock } from "../../src/cli/import/lines.ts";
 import { knowsDryRuns } from "../../src/cli/import/requests.ts";
-import { stopMessage } from "../../src/cli/import/resume-hint.ts";
+import { stopMessage } from "../../src/cli/import/send.ts";
 import { ImportStopped, importBlocks, type Sending } from "../../src/cli/import/stream.ts";
 
 // A node that adds up each line, as two nodes do with a counter, unless it knows the line by its name and number.

@@ -12,9 +12,9 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { checkPortsFree } from "../../src/cli/demo/dev-cluster.ts";
 import { parseLatency } from "../../src/cli/demo/dev-command.ts";
 import { ensurePlan, nodeToml, readPlan } from "../../src/cli/demo/dev-plan.ts";
-import { checkPortsFree } from "../../src/cli/demo/ports.ts";
 import {
   keepConfirmedCluster,
   keepOthers,

@@ -3,8 +3,7 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { NodeClient } from "../../src/cli/framework/http-client.ts";
-import { levelsText } from "../../src/cli/upgrade/upgrade-levels.ts";
-import { misplacedOf, outagesOf, outageText } from "../../src/cli/upgrade/upgrade-plan.ts";
+import { levelsText, misplacedOf, outagesOf, outageText } from "../../src/cli/upgrade/upgrade-plan.ts";
 
 describe("shards that lose their only holder", () => {
   const shards = [

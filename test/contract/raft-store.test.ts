@@ -9,8 +9,7 @@ import { MemoryRaftStore, type RaftImage } from "../../src/storage/memory/raft-s
 import { afterSave, firstState } from "../../src/storage/raft-records.ts";
 import { describeRaftStore } from "../../src/storage/raft-store.test-kit.ts";
 import { Connection } from "../../src/storage/sqlite/connection.ts";
-import { PREPARE_SAVES, saveAtOnce } from "../../src/storage/sqlite/raft-save.ts";
-import { openSqliteRaft } from "../../src/storage/sqlite/raft-store.ts";
+import { openSqliteRaft, PREPARE_SAVES, saveAtOnce } from "../../src/storage/sqlite/raft-store.ts";
 
 const made: string[] = [];
 afterAll(async () => {

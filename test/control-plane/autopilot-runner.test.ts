@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
 import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
 import { AutopilotRunner } from "../../src/cluster/control-plane/autopilot-runner.ts";
+import { commandOf } from "../../src/cluster/control-plane/control-plane.ts";
 import { foundingOf } from "../../src/cluster/control-plane/init-cluster.ts";
-import { commandOf } from "../../src/cluster/control-plane/make-command.ts";
 import { NO_FIGURES, type RaftStatus } from "../../src/cluster/raft-driver/status.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { encodeCommand } from "../../src/core/metadata/codec.ts";

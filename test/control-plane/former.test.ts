@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { whyNoData } from "../../src/cluster/control-plane/removed-members.ts";
+import { whyNoData } from "../../src/cluster/control-plane/control-plane.ts";
 import type { ControlState } from "../../src/core/metadata/state.ts";
 
 const MINUTE_MS = 60_000;

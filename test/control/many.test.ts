@@ -2,8 +2,8 @@ import { expect, it, vi } from "vitest";
 import { present } from "../../src/core/kernel/assert.ts";
 import { decodeState, encodeState, STATE_BYTES_MAX } from "../../src/core/metadata/codec.ts";
 import { MANY_BYTES_MAX, MANY_LEVEL, MANY_MAX, MAX } from "../../src/core/metadata/schemas.ts";
+import { jsonBytesOf, withRow } from "../../src/core/metadata/setting-commands.ts";
 import { decodeStateTransfer, encodeStateTransfer } from "../../src/core/metadata/state-transfer.ts";
-import { jsonBytesOf, withRow } from "../../src/core/metadata/table-sizes.ts";
 import { WatchFeed } from "../../src/core/metadata/watch-feed.ts";
 import { Cluster, hashOfText, START_MS } from "./cluster.ts";
 

@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { checkPortsFree } from "../../src/cli/demo/ports.ts";
+import { checkPortsFree } from "../../src/cli/demo/dev-cluster.ts";
 import { ANSWER_MS, until } from "./cluster.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));

@@ -1,6 +1,5 @@
-import { ControlPlane } from "../../src/cluster/control-plane/control-plane.ts";
+import { ControlPlane, commandOf } from "../../src/cluster/control-plane/control-plane.ts";
 import { foundingOf } from "../../src/cluster/control-plane/init-cluster.ts";
-import { commandOf } from "../../src/cluster/control-plane/make-command.ts";
 import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
 import { encodeCommand } from "../../src/core/metadata/codec.ts";
 import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";

@@ -4,7 +4,7 @@ import { type Instance, instanceIn, keyOf, opsToStore } from "../../src/api/cons
 import { registrationOf } from "../../src/api/consul/registration.ts";
 import { packetBytesOf, withArmor } from "../../src/api/hkp/armor.ts";
 import { encodeCertificate } from "../../src/api/hkp/certificate.ts";
-import { listingOf } from "../../src/api/hkp/listing.ts";
+import { listingOf } from "../../src/api/hkp/lookups.ts";
 import { termsOf } from "../../src/api/hkp/search.ts";
 import { atOnce } from "../../src/api/hkp/throttle.ts";
 import { cutTarget } from "../../src/api/listener/request.ts";

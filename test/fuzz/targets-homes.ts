@@ -1,5 +1,5 @@
 import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
-import { commandOf } from "../../src/cluster/control-plane/make-command.ts";
+import { commandOf } from "../../src/cluster/control-plane/control-plane.ts";
 import { allShards, holdersOf, shardNumbered, shardOfKey } from "../../src/cluster/placement/shard-map.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";

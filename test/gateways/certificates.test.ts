@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { packetBytesOf, withArmor } from "../../src/api/hkp/armor.ts";
 import { CERTIFICATE_BYTES_MAX, type Certificate, encodeCertificate, union } from "../../src/api/hkp/certificate.ts";
-import { listingOf } from "../../src/api/hkp/listing.ts";
+import { listingOf } from "../../src/api/hkp/lookups.ts";
 import { packetsOf } from "../../src/api/hkp/packets.ts";
 import { atOnce } from "../../src/api/hkp/throttle.ts";
 import { CHECKS_MAX } from "../../src/api/hkp/validation.ts";

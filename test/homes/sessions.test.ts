@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { ANSWER_SESSIONS_MAX, sessionList } from "../../src/db/consistency/session-list.ts";
+import { ANSWER_SESSIONS_MAX, sessionList } from "../../src/db/consistency/session.ts";
 import { MAX_TOKEN_CHARS } from "../../src/db/consistency/tokens.ts";
 import { SHORT_CHARS } from "../../src/db/router/long-sessions.ts";
 import type { PartitionSeen } from "../../src/replica/api.ts";

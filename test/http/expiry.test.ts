@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { certificateFinding } from "../../src/api/health/certificate.ts";
+import { certificateFinding } from "../../src/api/health/checks.ts";
 
 const DAY_MS = 86_400_000;
 

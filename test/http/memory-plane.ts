@@ -4,8 +4,8 @@ import {
   type PlaneApi,
   RaftRefusal,
 } from "../../src/cluster/control-plane/api.ts";
+import { commandOf } from "../../src/cluster/control-plane/control-plane.ts";
 import { foundingOf } from "../../src/cluster/control-plane/init-cluster.ts";
-import { commandOf } from "../../src/cluster/control-plane/make-command.ts";
 import { NO_FIGURES, type RaftStatus } from "../../src/cluster/raft-driver/status.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import type { Result } from "../../src/core/metadata/apply.ts";

@@ -15,7 +15,7 @@ const links = inFile("src/cluster/raft-driver/links.ts");
 const wire = inFile("src/cluster/raft-driver/wire.ts");
 const records = inFile("src/storage/raft-records.ts");
 const sqlite = inFile("src/storage/sqlite/raft-store.ts");
-const save = inFile("src/storage/sqlite/raft-save.ts");
+const save = inFile("src/storage/sqlite/raft-store.ts");
 
 const coalesce = inFile("src/cluster/raft-driver/coalesce.ts");
 const sender = inFile("src/cluster/raft-driver/sender.ts");

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { objectsFinding } from "../../src/api/health/objects.ts";
+import { objectsFinding } from "../../src/api/health/checks.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { MANIFEST_TYPE, piecesIn } from "../../src/replica/chunks/manifest.ts";
 import { withPorts } from "../gateways/ports.ts";

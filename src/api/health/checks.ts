@@ -2,16 +2,20 @@ import { rfc3339 } from "../../db/values/rfc3339.ts";
 import type { HealthReport, Load, ReplicaStatus } from "../../replica/api.ts";
 import type { Owner } from "../../replica/types/replica-set.ts";
 import { differingVoters } from "../../runtime/config/election.ts";
+import type { OwnCertificates } from "../../runtime/env/env.ts";
 import type { Principal } from "../../security/auth/principal.ts";
+import type { RowKey } from "../../storage/store.ts";
 import type { HttpDeps, MemberView } from "../http/deps.ts";
-import { certificateFinding } from "./certificate.ts";
-import { type Finding, found, type MayRead } from "./finding.ts";
-import { objectsFinding } from "./objects.ts";
-import { repairAdvice } from "./repair-advice.ts";
+import { type Finding, found, type MayRead, repairAdvice } from "./finding.ts";
 import { homesFinding, shardsFinding } from "./shards.ts";
 import { maintenanceFinding, movesFinding, rebalanceFinding } from "./warnings.ts";
 
 // The health checks of a node. The status, the health report, the metrics and what a node tells the others all come from this one list.
+
+const DAY_MS = 86_400_000;
+/** Enough time to get a new certificate where people must do that. */
+const SOON_DAYS = 30;
+const URGENT_DAYS = 7;
 
 type HealthCheck =
   /** A check that only the node itself can make. If it fails, the node tells the others. */
@@ -218,4 +222,55 @@ function backupFinding({ backups }: Pick<HttpDeps, "backups">): Finding | null {
       : `shard ${shard} has waited longest, since ${rfc3339(atMs)}`;
   const details = [last, ...(shard === undefined ? [] : [ofShard]), ...(view.trouble === null ? [] : [view.trouble])];
   return { ok: !view.isLate && !view.isLost, detail: details.join("; ") };
+}
+
+/** What health reports about a certificate: a warning 30 days before it expires, a more urgent one 7 days before, and a warning
+ *  if a clock is or was wrong.
+ *  @param lifeMs the lifetime of certificates that nodes renew by themselves: if that is short, the warning comes when two thirds
+ *  of it are over */
+export function certificateFinding(
+  { beginsAtMs, expiresAtMs }: Pick<OwnCertificates, "beginsAtMs" | "expiresAtMs">,
+  nowMs: number,
+  lifeMs: number = Number.POSITIVE_INFINITY,
+): { readonly ok: boolean; readonly detail: string } {
+  if (beginsAtMs > nowMs) {
+    const detail = `not valid before ${rfc3339(beginsAtMs)}: this node's clock is behind, or was ahead when it was made`;
+    return { ok: false, detail };
+  }
+  const days = Math.floor((expiresAtMs - nowMs) / DAY_MS);
+  const date = rfc3339(expiresAtMs);
+  if (expiresAtMs - nowMs >= Math.min(SOON_DAYS * DAY_MS, lifeMs / 3))
+    return { ok: true, detail: `good until ${date}` };
+  const what = expiresAtMs < nowMs ? `expired at ${date}` : `expires in ${days} days, at ${date}`;
+  const then = days < URGENT_DAYS ? "urgent: without a new one, peers and clients refuse this node" : "renew it";
+  return { ok: false, detail: `${what}: ${then}` };
+}
+
+// The health check of the objects whose chunks this node stores.
+
+/** The health check `objects`. Null in a cluster without objects. */
+export function objectsFinding({ chunks }: Pick<HttpDeps, "chunks">, mayRead: MayRead): Finding | null {
+  const figures = chunks?.figures();
+  if (!figures) return null;
+  const { incomplete, firstIncomplete, trouble, stopsSweeps } = figures;
+  if (stopsSweeps) {
+    const cause = `no node that can be reached has the list of chunks of ${objectText(stopsSweeps, mayRead)}`;
+    const cure = "Bring back the nodes that are away. If none is, delete that object with all its versions";
+    return found(false, `this node deletes no files, because ${cause}. ${cure}`);
+  }
+  if (incomplete === 0) return found(true, "this node has the files of all objects");
+  const lack =
+    incomplete === null ? "this node looks for files that it lacks" : `${incomplete} objects lack files here`;
+  if (trouble === null) return found(true, lack);
+  return found(
+    false,
+    `${lack}: ${trouble}${firstIncomplete ? `; one is ${objectText(firstIncomplete, mayRead)}` : ""}`,
+  );
+}
+
+/** Everybody who may ask for health learns the bucket. The key is for those who may read it. */
+function objectText({ bucket, key }: RowKey, mayRead: MayRead): string {
+  return mayRead(bucket)
+    ? `object ${JSON.stringify(key)} in bucket ${bucket}`
+    : `an object in bucket ${bucket} (this node names it to the bucket's readers)`;
 }

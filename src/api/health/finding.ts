@@ -1,3 +1,5 @@
+import type { PartitionStatus } from "../../replica/api.ts";
+
 // The result of a health check, and helpers that word it.
 
 /** What a health check has found. */
@@ -26,4 +28,11 @@ const NAMED_MAX = 8;
 export function named(names: readonly string[]): string {
   const more = names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : "";
   return names.slice(0, NAMED_MAX).join(", ") + more;
+}
+
+/** What a health check tells an operator to do about the damaged leaves of these partitions. */
+export function repairAdvice(partitions: readonly PartitionStatus[]): string {
+  return partitions.some(({ isBeyondHealing }) => isBeyondHealing)
+    ? "no node can heal them, so copies, backups and moves wait for you: see `starling repair --accept --dry-run` at this node"
+    : "POST /cluster/repair";
 }

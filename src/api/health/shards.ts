@@ -3,8 +3,7 @@ import { allShardHealth, type ReportOf, type ShardHealth } from "../../cluster/p
 import type { View } from "../../db/values/json.ts";
 import type { HttpDeps } from "../http/deps.ts";
 import type { HomeFigures } from "../metrics/sources.ts";
-import { type Finding, named } from "./finding.ts";
-import { repairAdvice } from "./repair-advice.ts";
+import { type Finding, named, repairAdvice } from "./finding.ts";
 import { isRebalancingPaused, REBALANCING_PAUSED } from "./warnings.ts";
 
 // What status and health say about the shards of homes.

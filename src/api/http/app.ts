@@ -3,12 +3,21 @@ import { present } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { Spans } from "../../core/kernel/span.ts";
 import type { Load, ReadRequest, ReplicaStatus } from "../../replica/api.ts";
-import type { BufferedHandler, BufferedResponse, Connection, SocketHandler } from "../../runtime/env/env.ts";
+import type { Config } from "../../runtime/config/types.ts";
+import type {
+  BufferedHandler,
+  BufferedResponse,
+  Connection,
+  Env,
+  Listener,
+  SocketHandler,
+} from "../../runtime/env/env.ts";
 import { ANONYMOUS, callerFrom, GRANTS_HEADER, type Principal, STRANGER } from "../../security/auth/principal.ts";
 import { checksOf } from "../health/checks.ts";
 import { homeFigures } from "../health/shards.ts";
 import { Origins } from "../listener/cors.ts";
 import { makeGuard } from "../listener/host-guard.ts";
+import { clientLimits } from "../listener/limits.ts";
 import { wayOf } from "../listener/proxies.ts";
 import { type HttpRequest, openCall, openWhole, percentDecode } from "../listener/request.ts";
 import { scrape } from "../metrics/metrics.ts";
@@ -258,4 +267,9 @@ function selfRoutes(api: Api, others: readonly Route[]): Route[] {
     },
   ];
   return routes;
+}
+
+/** Opens the client port. */
+export function serveClients(config: Config, { network }: Env, app: App): Promise<Listener> {
+  return network.serveHttp(config.client.bind, app.fetch, clientLimits(config), app.answer, app.sockets);
 }

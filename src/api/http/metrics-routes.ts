@@ -1,7 +1,6 @@
 import { makeAllMetrics, nodeMetrics } from "./cluster/all-metrics.ts";
 import { debugPage, debugPageOf } from "./cluster/debug.ts";
-import { lastHour } from "./cluster/load-history.ts";
-import { load, performance } from "./cluster/performance.ts";
+import { lastHour, load, performance } from "./cluster/performance.ts";
 import type { Api } from "./handler/api.ts";
 import type { Route, RouteBase } from "./handler/route.ts";
 

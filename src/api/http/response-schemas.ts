@@ -7,8 +7,6 @@ import * as load from "./cluster/load-schemas.ts";
 import * as cluster from "./cluster/schemas.ts";
 import * as conflicts from "./conflicts/schemas.ts";
 import * as documents from "./documents/schemas.ts";
-import * as moves from "./placement/move-schemas.ts";
-import * as rebalance from "./placement/rebalance-schemas.ts";
 import * as placement from "./placement/schemas.ts";
 import * as records from "./records/schemas.ts";
 import { issuersView, issuerView } from "./security/issuers.ts";
@@ -29,9 +27,7 @@ const SCHEMAS = {
   consensus,
   documents,
   load,
-  moves,
   placement,
-  rebalance,
   records,
   security: { issuersView, issuerView, roleTried, security },
   services,

@@ -3,12 +3,19 @@ import { MAX_TOKEN_CHARS } from "../../db/consistency/tokens.ts";
 import type { HttpRequest } from "../listener/request.ts";
 import { OFFER_TYPE, takeOffer } from "./cluster/backfill.ts";
 import { getBackup, startBackup } from "./cluster/backup.ts";
-import { clusterStatus, getNode, listNodes, roundTrip, runSync, syncStatus } from "./cluster/cluster.ts";
+import {
+  clusterStatus,
+  getNode,
+  listNodes,
+  listSeedSources,
+  reach,
+  roundTrip,
+  runSync,
+  syncStatus,
+} from "./cluster/cluster.ts";
 import { makeEventStreams } from "./cluster/events.ts";
-import { listSeedSources } from "./cluster/gossip-seeds.ts";
 import { clusterHealth, live, ready } from "./cluster/health.ts";
 import { getNetwork, getOperation, getPartition, listPartitions, putNetwork } from "./cluster/operations.ts";
-import { reach } from "./cluster/reach.ts";
 import { reloadSettings } from "./cluster/reload.ts";
 import { repairRoutes } from "./cluster/repair-routes.ts";
 import { explainKey } from "./conflicts/handlers.ts";
@@ -27,14 +34,12 @@ import { placementRoutes } from "./placement/routes.ts";
 import { batch } from "./records/batch.ts";
 import { watchChanges } from "./records/changes.ts";
 import { exportRecords } from "./records/export.ts";
-import { keyHistory } from "./records/history.ts";
 import { holds } from "./records/holds.ts";
 import { importRecords, NDJSON_TYPES } from "./records/import.ts";
 import { kv, ops } from "./records/kv.ts";
-import { SIBLINGS_TYPE } from "./records/kv-read.ts";
+import { keyHistory, SIBLINGS_TYPE } from "./records/kv-read.ts";
 import { MERGE_PATCH_TYPE, OPS_TYPE } from "./records/kv-write.ts";
-import { getReceipt } from "./records/receipts.ts";
-import { VALUE_PARAMETERS, WRITE_PARAMETERS } from "./records/writes.ts";
+import { getReceipt, VALUE_PARAMETERS, WRITE_PARAMETERS } from "./records/writes.ts";
 import { changeGossipKeys, listGossipKeys } from "./security/gossip-keys.ts";
 import { accessRoutes } from "./security/routes.ts";
 import { serviceRoutes } from "./services/routes.ts";

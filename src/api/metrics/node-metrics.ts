@@ -2,6 +2,14 @@ import type { GrayReason, PeerSync } from "../../replica/api.ts";
 import type { Value } from "./metric.ts";
 import { counter, gauge, histogram, type Metrics, oldCounter, type Read, type Scrape } from "./sources.ts";
 
+export const HEALTH_METRICS: Metrics = {
+  starling_health_check_status: gauge(
+    "For each check of GET /cluster/health: 0 it passes, 1 it warns, 2 it fails.",
+    ({ checks }) =>
+      checks.map(({ name, ok, warning }) => ({ labels: { check: name }, value: ok ? Number(warning === true) : 2 })),
+  ),
+};
+
 /** Peers are nodes of the configuration, so there are as many samples as there are other owners. */
 const byPeer =
   (read: (peer: PeerSync) => Value): Read =>

@@ -1,14 +1,13 @@
-import type { ChildProcess } from "node:child_process";
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
+import { createSocket } from "node:dgram";
 import { closeSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
+import { createServer } from "node:net";
 import { join } from "node:path";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { parseLogLine, prettyLine } from "../../runtime/logging/log-line.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { writeSecretFile } from "../node/cluster-file.ts";
-import type { DevNode, DevPlan } from "./dev-plan.ts";
-import { DEV_HOST, nodeToml, planPath } from "./dev-plan.ts";
-import { checkPortsFree } from "./ports.ts";
+import { DEV_HOST, type DevNode, type DevPlan, nodeToml, planPath } from "./dev-plan.ts";
 
 // Starts and stops the processes of a dev cluster.
 
@@ -203,4 +202,43 @@ async function stopAll(children: readonly Child[]): Promise<string[]> {
     }),
   );
   return killed;
+}
+
+interface WantedPort {
+  readonly host: string;
+  readonly port: number;
+  readonly udp: boolean;
+  /** The purpose of the port, such as "eu's client port". */
+  readonly what: string;
+}
+
+/** Rejects if another program uses one of the ports, with a sentence that names the first such port. */
+export async function checkPortsFree(wanted: readonly WantedPort[], hint: string): Promise<void> {
+  const checks = wanted.flatMap((port) => [tcpProblem(port), ...(port.udp ? [udpProblem(port)] : [])]);
+  const problem = (await Promise.all(checks)).find((found) => found !== null);
+  if (problem) throw new CliError(EXIT.failed, `${problem}. ${hint}`);
+}
+
+function sentence({ host, port, what }: WantedPort, protocol: string, error: Error & { code?: string }): string {
+  const why = error.code === "EADDRINUSE" ? "is in use" : `can't be used (${error.code ?? error.message})`;
+  return `${protocol} port ${port} on ${host}, ${what}, ${why}`;
+}
+
+function tcpProblem(wanted: WantedPort): Promise<string | null> {
+  return new Promise((resolve) => {
+    const server = createServer();
+    server.once("error", (error) => resolve(sentence(wanted, "TCP", error)));
+    server.listen({ host: wanted.host, port: wanted.port, exclusive: true }, () => server.close(() => resolve(null)));
+  });
+}
+
+function udpProblem(wanted: WantedPort): Promise<string | null> {
+  return new Promise((resolve) => {
+    const socket = createSocket("udp4");
+    socket.once("error", (error) => {
+      socket.close();
+      resolve(sentence(wanted, "UDP", error));
+    });
+    socket.bind({ address: wanted.host, port: wanted.port, exclusive: true }, () => socket.close(() => resolve(null)));
+  });
 }

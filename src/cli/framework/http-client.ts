@@ -6,7 +6,6 @@ import { exactText, parseExact } from "./exact-json.ts";
 import { CliError, EXIT, linesOfProblem } from "./exit.ts";
 import { PATIENCE_MS, Stalled, StallTimeout } from "./stall-timeout.ts";
 import { send } from "./tls-trust.ts";
-import { upgradeHint } from "./upgrade-hint.ts";
 
 export interface RequestOptions {
   readonly body?: string | Uint8Array | ReadableStream<Uint8Array>;
@@ -169,4 +168,23 @@ export function keyPath<Family extends string>(
   const params = new URLSearchParams(plain ? query : { key64: toBase64Url(utf8(key)), ...query });
   // With `key64` the path lacks its last segment, but it leads to the same route.
   return (params.size === 0 ? path : `${path}?${params}`) as `${Family}/${string}/${string}`;
+}
+
+interface Refusal {
+  readonly type: string;
+  readonly detail?: string;
+}
+
+/** Continues the sentence of a node that lacks a route, a method or a parameter; empty for all other answers. Commands use only what
+ *  their own release has, and no release drops any of it, so such a node runs an earlier release. */
+function upgradeHint(problem: Refusal | null, url: string): string {
+  if (problem === null || !isUnknownCall(problem)) return "";
+  return `. The node at ${url} runs an earlier release than this command, and needs the upgrade first: see \`starling upgrade run --help\``;
+}
+
+function isUnknownCall({ type, detail = "" }: Refusal): boolean {
+  if (type === "not-found") return detail.startsWith("there is no such call");
+  // Other answers of this type are about a key or a name that somebody typed.
+  if (type === "method-not-allowed") return /^this takes [A-Z, ]+$/.test(detail);
+  return type === "unknown-parameter";
 }

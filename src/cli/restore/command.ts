@@ -1,11 +1,11 @@
 import { Command, Option } from "commander";
-import { fromOption, readingArchive } from "../backup/archive-options.ts";
-import { withSettings } from "../config/config-sources.ts";
-import { withExamples } from "../framework/context.ts";
+import { fromOption, openArchive, readingArchive } from "../backup/archive-options.ts";
+import { effectiveSettings, withSettings } from "../config/config-sources.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { formatCount } from "../output/format.ts";
 import { restoreInto } from "./into.ts";
-import { restoreOffer } from "./offer.ts";
-import type { OpenRestoring, RestoreOptions } from "./options.ts";
+import { askOf, lackingText, namesOf, type OpenRestoring, type RestoreOptions } from "./options.ts";
 import { restoreShards } from "./shards.ts";
 
 // `starling restore`: reads the options, and chooses the kind of restore.
@@ -92,4 +92,28 @@ function checkTogether(options: RestoreOptions): void {
 
 function flagOf(name: string): string {
   return `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+}
+
+/** `starling restore --offer`: gives the living cluster what only the backups have, such as the last writes of a lost node. */
+async function restoreOffer(open: OpenRestoring, self: Command): Promise<void> {
+  const { out, client } = contextOf(self);
+  const { archive } = await openArchive(self);
+  const restoring = await open(effectiveSettings(self, true).values);
+  const { lacking = [], ...offered } = await restoring.offer(archive, askOf(client));
+  const { leftOut = [] } = offered;
+  out.result({ ...offered, ...(lacking.length > 0 && { lackingObjects: namesOf(lacking) }) }, () => {
+    out.line(
+      offered.taken === 0 && leftOut.length === 0
+        ? "the cluster had everything that is in the log of these backups"
+        : `the cluster took ${formatCount(offered.taken)} changes that only the backups had`,
+    );
+    if (offered.waiting > 0)
+      out.note(
+        `${formatCount(offered.waiting)} changes are left out, because they depend on others that are in no log. See what is missing with ` +
+          "--bucket NAME --dry-run, which also reads the rows of backups",
+      );
+    if (lacking.length > 0) out.note(lackingText(lacking, "no node that can be reached has either"));
+    for (const reason of leftOut) out.note(reason);
+  });
+  if (leftOut.length > 0) throw new CliError(EXIT.failed, "some shards were left out (above)");
 }

@@ -3,7 +3,7 @@ import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { type Output, stateText } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
-import { levelsAt, levelsText, type UpgradeAnswer } from "./upgrade-levels.ts";
+import { levelsAt, levelsText, type UpgradeAnswer } from "./upgrade-plan.ts";
 import { runCommand } from "./upgrade-run.ts";
 
 /** `starling upgrade`: for changing the version of the software, node by node. */

@@ -8,8 +8,10 @@ import type { NodeClient } from "../framework/http-client.ts";
 import { type NodeView, nodeViews, roleText } from "../framework/node-discovery.ts";
 import { formatSpan } from "../output/format.ts";
 import { writeHeaders } from "../records/write-options.ts";
-import { levelsAt, levelsText, mayFinalize, type UpgradeAnswer } from "./upgrade-levels.ts";
 import {
+  levelsAt,
+  levelsText,
+  mayFinalize,
   misplacedOf,
   type Outage,
   outagesOf,
@@ -17,6 +19,7 @@ import {
   type Plan,
   planOf,
   type ShardHolders,
+  type UpgradeAnswer,
 } from "./upgrade-plan.ts";
 
 interface RunOptions {

@@ -1,11 +1,15 @@
-import { present } from "../../core/kernel/assert.ts";
-import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { EMPTY_BYTES, toHex } from "../../core/kernel/bytes.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import { encodeCommand } from "../../core/metadata/codec.ts";
+import { type Command, commandSchema, levelNeeded } from "../../core/metadata/commands.ts";
 import { type Going, type Obstacle, obstaclesTo } from "../../core/metadata/removal-checks.ts";
+import type { Removed } from "../../core/metadata/schemas.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { ControlMachine } from "../../core/metadata/state-machine.ts";
 import type { WatchFeed } from "../../core/metadata/watch-feed.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import type { Hello } from "../../runtime/transport/frames.ts";
 import { RaftHost } from "../raft-driver/host.ts";
 import { type RaftLinkStatus, RaftLinks } from "../raft-driver/links.ts";
 import type { Snapshotted } from "../raft-driver/ready-loop.ts";
@@ -18,13 +22,11 @@ import { AutopilotRunner } from "./autopilot-runner.ts";
 import { ConfigDrift } from "./config-drift.ts";
 import { type StateTag, tagOf, tagsOf } from "./gossip-tags.ts";
 import { GroupCompleteness } from "./group-completeness.ts";
-import { commandOf } from "./make-command.ts";
 import { MemberLifecycle } from "./member-lifecycle.ts";
 import type { PlaneOptions } from "./options.ts";
 import { Ownership, peerAddressIn } from "./ownership.ts";
 import { PeriodicTask } from "./periodic-task.ts";
 import { RaftMembership } from "./raft-membership.ts";
-import { whyNoData } from "./removed-members.ts";
 import { retryProposal } from "./retry.ts";
 import { ControlRpcClient } from "./rpc-client.ts";
 import { ControlRpcServer } from "./rpc-server.ts";
@@ -34,6 +36,9 @@ import { StatePublisher } from "./state-publisher.ts";
 import { WaitLog } from "./wait-log.ts";
 
 // The composition root of the control plane, which replicates the cluster's metadata with Raft.
+
+/** A leaving node still sends its last writes. This is longer than it needs for them. */
+const HAND_OVER_MS = 60_000;
 
 /** How often the node checks what to do about its Raft membership. */
 const LOOK_MS = 1_000;
@@ -413,4 +418,38 @@ export class ControlPlane implements PlaneApi {
     const isEarly = this.waitsFor !== null && this.#o.env.clock.monotonicMs() < this.#openedMs + EARLY_MS;
     return isEarly ? EARLY_LOOK_MS : LOOK_MS;
   }
+}
+
+// Wraps a proposal in a command with an id, so that retries are applied only once.
+
+/** Makes a command from a wish. Call it once and use the command for all tries, so that they share one id. Throws InputError if
+ *  the command would be invalid.
+ *  @param basis version of the state that the proposer has */
+export function commandOf(wish: CommandRequest, basis: number, { clock, rng }: Pick<Env, "clock" | "rng">): Command {
+  const id = toHex(Uint8Array.from({ length: 12 }, () => rng.below(256)));
+  const envelope = { id, basis, level: levelNeeded(wish), atMs: Math.max(0, Math.floor(clock.wallMs())) };
+  const parsed = commandSchema.safeParse({ ...envelope, ...wish });
+  if (parsed.success) return parsed.data;
+  const issue = parsed.error.issues[0];
+  throw new InputError("bad-command", `${issue?.path.join(".") ?? ""}: ${issue?.message ?? "malformed"}`);
+}
+
+// Denies removed members access to data, in place of revoking their certificates.
+
+/** False for members that were removed or replaced: whoever did that was told what they had not sent yet. */
+function isLeaving({ how }: Readonly<Removed>): boolean {
+  return how === "left" || how === "decommissioned";
+}
+
+/** Why a caller gets no data although its certificate is valid (certificates outlive membership); null if it may have data.
+ *  Control links stay open to former members, because they learn there that they were removed. */
+export function whyNoData(
+  state: ControlState | null,
+  { node, traffic }: Pick<Hello, "node" | "traffic">,
+  nowMs: number,
+): string | null {
+  if (state === null || traffic === "control" || state.members.has(node)) return null;
+  const former = state.removed.ids.get(node);
+  if (!former || (isLeaving(former) && nowMs - former.atMs < HAND_OVER_MS)) return null;
+  return `${node} is no member of ${state.cluster.name} any more (${former.how}, by ${former.by})`;
 }

@@ -1,14 +1,16 @@
+import { utf8Length } from "../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
 import { mustNotBeDropping } from "./drop-commands.ts";
 import { homeOf } from "./homes.ts";
 import { refuse, type Slug } from "./refusals.ts";
 import { type BucketPolicy, MANY_BYTES_MAX, MANY_LEVEL, MANY_MAX, MAX, type SetPolicy } from "./schemas.ts";
 import { type ControlState, placeOfPolicy, sorted } from "./state.ts";
-import { jsonBytesOf, withRow } from "./table-sizes.ts";
 import { TABLES_MAX } from "./tables.ts";
 import { setText } from "./text-commands.ts";
 
 // Commands that change settings: of buckets, placement, autopilot and keys. The functions work like those of member-commands.ts.
+
+const known = new WeakMap<object, number>();
 
 function setPolicy(state: ControlState, command: CommandOf<"set-policy">, version: number): ControlState {
   const { bucket, prefix, policy, by, reason, atMs } = command;
@@ -146,4 +148,29 @@ export function dropped<V>(
   const left = new Map(table);
   left.delete(key);
   return left;
+}
+
+// Memoized sizes of the state's large tables, for the limit on the state's size. Rows and tables never change in place, so each is
+// measured once.
+
+/** The bytes of a row as JSON, with the comma or bracket after it. */
+function bytesOfRow(row: object): number {
+  const bytes = known.get(row) ?? utf8Length(JSON.stringify(row)) + 1;
+  known.set(row, bytes);
+  return bytes;
+}
+
+/** The bytes of a JSON list of the rows of a table that isn't empty. */
+export function jsonBytesOf(table: ReadonlyMap<string, object>): number {
+  const bytes = known.get(table) ?? [...table.values()].reduce((sum, row) => sum + bytesOfRow(row), 1);
+  known.set(table, bytes);
+  return bytes;
+}
+
+/** A copy of the table that has this row. Its size follows from that of the table. */
+export function withRow<V extends object>(table: ReadonlyMap<string, V>, key: string, row: V): ReadonlyMap<string, V> {
+  const next = new Map(table).set(key, row);
+  const [bytes, old] = [known.get(table), table.get(key)];
+  if (bytes !== undefined) known.set(next, bytes + bytesOfRow(row) - (old ? bytesOfRow(old) : 0));
+  return next;
 }

@@ -1,3 +1,5 @@
+import { compareDots, type Dot, dotKey } from "../../../crdt/index.ts";
+import { concatBytes, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
 import type { ChangedKeys, FeedPosition, ReadResult } from "../../replica/api.ts";
 import type { Timer } from "../../runtime/env/env.ts";
@@ -6,16 +8,18 @@ import type { OpeningPlace, RowKey } from "../../storage/store.ts";
 import { HEARTBEAT_MS } from "../event-queue.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { namesIn } from "../records/device-marks.ts";
-import { whyGone } from "../records/gone.ts";
 import { isServedBy } from "../router/bucket-home.ts";
 import { toJson } from "../values/json.ts";
 import { recordLine } from "../values/record-line.ts";
 import type { RecordView } from "../values/record-view.ts";
+import { rfc3339 } from "../values/rfc3339.ts";
 import type { Form } from "./feed-forms.ts";
 import { type FeedPlace, policyMark, type Scope } from "./feed-token.ts";
 import { type Following, followScope } from "./followers.ts";
 
 // The change feed of one replica: a snapshot, then each changed record as it is now. It is pulled, so a slow reader costs only a set of keys.
+
+const ID_BYTES = 16;
 
 const PAGE = { limit: 200, maxBytes: 2 ** 20 };
 /** More than a device has: one mark for each shard that its bucket has lived in. */
@@ -271,4 +275,29 @@ export class Feed {
 
 export function isEmpty({ isSnapshot, before, text, after }: Piece<unknown>): boolean {
   return !isSnapshot && !before && text === "" && !after;
+}
+
+/** Why a record no longer exists, as far as this node knows. */
+interface Gone {
+  /** An id of the record's end. It is the same at all nodes, and doesn't change when an expired record is removed from disk. */
+  readonly id?: string;
+  readonly why?: "deleted" | "ended";
+  readonly at?: string;
+  /** Who deleted the record; absent if it expired. */
+  readonly by?: string;
+  readonly reason?: string;
+}
+
+async function whyGone(local: LocalShard, key: RowKey, { ended, keyHash }: ReadResult): Promise<Gone> {
+  // The record's last dot names its end: that dot stands in the row until the row is removed, and in the entry that removes it.
+  const idOf = (last: Dot): string =>
+    toHex(local.env.sha256(concatBytes([keyHash, utf8(dotKey(last))])).slice(0, ID_BYTES));
+  if (ended) return { id: idOf(ended.last), why: "ended", at: rfc3339(ended.atMs) };
+  const deletion = await local.replica.deletion(key);
+  if (!deletion) return {};
+  const { author, atMs, reason, hasEnded, entry } = deletion;
+  const last = [...entry.removes].sort(compareDots).at(-1);
+  const named = last && { id: idOf(last) };
+  if (hasEnded) return { ...named, why: "ended" };
+  return { ...named, why: "deleted", at: rfc3339(atMs), by: author, ...(reason !== undefined && { reason }) };
 }

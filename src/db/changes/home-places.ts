@@ -16,7 +16,7 @@ const HASH_BYTES = 8;
 
 const facts = { endsMs: count, latestMs: count, policies: count.nullable() };
 const fullSchema = z.object({ ...facts, vectors: bytes });
-/** `shown`: vectors that cover the values which a device has (device-vectors.ts). */
+/** `shown`: vectors that cover the values which a device has (shard-feeds.ts). */
 const shortSchema = z.object({ ...facts, dots: count, hash: bytes, shown: bytes.optional() });
 /** `isAhead`: the reader knows writes that the holder lacks. The short form doesn't name those. */
 export const placeSchema = fullSchema.extend({ ...shortSchema.shape, isAhead: z.boolean() });

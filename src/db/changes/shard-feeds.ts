@@ -2,28 +2,38 @@ import { z } from "zod";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
 import { EMPTY_BYTES, fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
+import { homeOf } from "../../core/metadata/homes.ts";
 import { Unavailable } from "../../replica/api.ts";
 import type { Channel, Message } from "../../runtime/transport/channels.ts";
 import { count, parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
-import { rangesSchema } from "../../security/auth/covered-keys.ts";
+import { rangesSchema, scanning } from "../../security/auth/covered-keys.ts";
 import { bytesAtHolder } from "../../security/auth/stream-budget.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
+import { joinSeen } from "../consistency/tokens.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { vectorOf } from "../records/seen.ts";
 import type { Router } from "../router/router.ts";
-import { withShown } from "./device-vectors.ts";
 import { Feed, type FeedOptions, isEmpty, type Piece } from "./feed.ts";
 import { EVENTS, LINES } from "./feed-forms.ts";
+import type { FeedPlace, Scope } from "./feed-token.ts";
 import {
   fromFull,
   fromShort,
+  isTooLong,
   placeSchema,
   type ShardPlace,
   type Start,
+  seenBytes,
   shardPlaceOf,
   startSchema,
 } from "./home-places.ts";
 
 // Streaming RPC for the feed of one shard, with credit-based flow control.
+
+/** The records of one shard that are read for a device's token. More: larger copies keep what they saw for longer than the log does;
+ *  each token takes more work. */
+const RECORDS = { limit: 500, maxBytes: 2 ** 20 };
 
 const KIND = "changes";
 /** Feeds that a holder serves of one shard, for the readers of all nodes. */
@@ -209,4 +219,25 @@ function carriedFeed(node: string, channel: Channel, first: Message): ShardFeed 
 
 function pieceIn({ head, bytes = EMPTY_BYTES }: Message): ShardPiece {
   return { ...parseBody(pieceHead, head), text: fromUtf8(bytes) };
+}
+
+/** A short place says what a device saw only while a log leads to it. So a place that may become short gets smaller vectors, too: they
+ *  cover the values that the device has, and nothing beyond the place. */
+async function withShown(
+  local: LocalShard,
+  scope: Scope,
+  { reached }: FeedPlace,
+  place: ShardPlace,
+): Promise<ShardPlace> {
+  const { bucket, prefix, ranges, marks } = scope;
+  const home = local.plane.state && homeOf(local.plane.state, bucket);
+  if (!marks || !home || !isTooLong(place, home.shards)) return place;
+  const { rows, next } = await scanning(local.replica, ranges).scan({ bucket, prefix, ...RECORDS });
+  if (next !== null) return place;
+  const told = new Map(reached.seen.map(({ partition, vector }) => [partition, vector]));
+  const shown = rows.map(({ partition, row }) => {
+    const dots = [...row.cells.values()].map(({ dot }) => dot);
+    return { partition, vector: vectorOf(dots.filter((dot) => told.get(partition)?.covers(dot))) };
+  });
+  return { ...place, shown: seenBytes(joinSeen(shown)) };
 }

@@ -5,7 +5,10 @@ import type { Context } from "../context.ts";
 import { type LocalShard, livesHere, vectorView } from "../local-shard.ts";
 import { toJson } from "../values/json.ts";
 import { readLevel, usualLevel } from "./levels.ts";
-import { sessionList } from "./session-list.ts";
+import type { Tokens } from "./tokens.ts";
+
+/** Tokens in one answer. More would cover larger batches, but proxies have some 4 KiB for all headers of an answer. */
+export const ANSWER_SESSIONS_MAX = 4;
 
 export type { PartitionSeen };
 
@@ -115,4 +118,24 @@ function notJoined(level: string, missing: readonly string[], timeoutMs: number)
 /** One token; in a cluster with homes, a list of tokens if one is too small. Null if even that is too long. */
 export function sessionText({ tokens, plane }: LocalShard, seen: readonly PartitionSeen[]): string | null {
   return tokens.session(seen) ?? (plane.state?.homes.size ? sessionList(tokens, seen) : null);
+}
+
+/** Several tokens that cover a session together, as a value of `Starling-Session`. Each shard has actors of its own, so one token holds
+ *  the latest writes to only some ten shards. Null if the list would be too long. */
+export function sessionList(tokens: Pick<Tokens, "session">, seen: readonly PartitionSeen[]): string | null {
+  const list: string[] = [];
+  for (let left = seen; left.length > 0; ) {
+    if (list.length === ANSWER_SESSIONS_MAX) return null;
+    let [fitting, tooMany, token]: [number, number, string | null] = [0, left.length + 1, null];
+    while (fitting + 1 < tooMany) {
+      const count = (fitting + tooMany) >> 1;
+      const made = tokens.session(left.slice(0, count));
+      if (made === null) tooMany = count;
+      else [fitting, token] = [count, made];
+    }
+    if (token === null) return null;
+    list.push(token);
+    left = left.slice(fitting);
+  }
+  return list.join(", ");
 }

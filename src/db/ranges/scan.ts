@@ -1,9 +1,11 @@
 import { z } from "zod";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
+import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
+import type { ReplicaApi } from "../../replica/api.ts";
 import type { Page, PartitionSeen } from "../../replica/types/records.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
-import { scanning } from "../../security/auth/covered-keys.ts";
-import type { RowKey } from "../../storage/store.ts";
+import { scanning, sizeOfRead } from "../../security/auth/covered-keys.ts";
+import type { KeyRange, RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { meetSession, sessionOf } from "../consistency/session.ts";
 import { joinSeen } from "../consistency/tokens.ts";
@@ -20,7 +22,6 @@ import { RawJson, toJson, type View } from "../values/json.ts";
 import { besideShown } from "../values/record-line.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { shownView, sizeBytes } from "../values/values.ts";
-import { type FolderPage, scanFolder } from "./folders.ts";
 import { isEverywhere, mustLiveHere, readUnmoved } from "./shards.ts";
 
 // Range scan with keyset pagination: each shard reads its keys in the order of their UTF-8 bytes, and the pages are merged. A cursor
@@ -183,4 +184,48 @@ function itemView({ key }: RowKey, facts: RecordView, withValue: boolean): View 
     value: withValue ? shownView(shown) : undefined,
     siblings: withValue && facts.needsPerson ? besideShown(facts) : undefined,
   };
+}
+
+// Skip scan: a listing with a delimiter jumps over the keys of each folder, so its cost doesn't grow with them.
+
+interface FolderPage extends Page {
+  readonly folders: readonly string[];
+}
+
+/** Lists what lies directly below a prefix: records, and folders. A folder is the common beginning of longer keys, up to the
+ *  delimiter. Only the first record of each folder is read. */
+async function scanFolder(
+  replica: Pick<ReplicaApi, "scan">,
+  { after: from, ...range }: KeyRange,
+  delimiter: string,
+): Promise<FolderPage> {
+  const rows: Page["rows"][number][] = [];
+  const folders: string[] = [];
+  let after = from;
+  let step = range.limit;
+  let bytes = 0;
+  while (rows.length + folders.length < range.limit && bytes < range.maxBytes) {
+    const limit = Math.min(step, range.limit - rows.length - folders.length);
+    const found = await replica.scan({ ...range, limit, maxBytes: range.maxBytes - bytes, ...(after && { after }) });
+    const at = found.rows.findIndex(({ key }) => key.includes(delimiter, range.prefix.length));
+    const here = at < 0 ? found.rows : found.rows.slice(0, at);
+    rows.push(...here);
+    bytes += here.reduce((sum, row) => sum + sizeOfRead(row), 0);
+    const key = found.rows[at]?.key;
+    if (key === undefined) {
+      if (found.next === null) return { rows, folders, next: null };
+      after = found.next.key;
+      // The scan ended early because it reached its size, or met many expired records. So this page ends too.
+      if (found.rows.length < limit) break;
+      step *= 2;
+      continue;
+    }
+    const folder = key.slice(0, key.indexOf(delimiter, range.prefix.length) + delimiter.length);
+    // A folder is found again if one of its keys contains that character. It was named already, maybe on the page before.
+    const isNew = !after?.startsWith(folder + MAX_CHARACTER);
+    if (isNew) folders.push(folder);
+    after = isNew ? folder + MAX_CHARACTER : key;
+    step = 1;
+  }
+  return { rows, folders, next: { bucket: range.bucket, key: after ?? "" } };
 }

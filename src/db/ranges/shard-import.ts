@@ -1,6 +1,8 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import type { Row } from "../../../crdt/index.ts";
+import { InputError, InternalError, present } from "../../core/kernel/assert.ts";
 import { fromUtf8 } from "../../core/kernel/bytes.ts";
 import { NOT_UTF8 } from "../../core/kernel/text-encoding.ts";
+import { RefusedItem, type ReplicaApi } from "../../replica/api.ts";
 import type { WriteRequest } from "../../replica/types/records.ts";
 import { Unavailable } from "../../replica/types/unavailable.ts";
 import type { Principal } from "../../security/auth/principal.ts";
@@ -12,9 +14,17 @@ import { type ImportedRecord, lifeIn, recordFrom } from "../values/record-line.t
 import { documentFrom, importDocument, isDocumentLine } from "./document-lines.ts";
 import { withValuesMarked, writeRecords, writesOf } from "./import-record.ts";
 import { Tally } from "./import-tally.ts";
-import { type Outcome, tryRecords } from "./import-trial.ts";
 
 // Pipelined batches: writes the lines of an import to one shard, so that many share a commit and memory stays bounded.
+
+/** Carries the row out of the batch that it stops. */
+class Tried extends InputError {
+  readonly row: Row;
+  constructor(row: Row) {
+    super("bad-record", "this is a dry run");
+    this.row = row;
+  }
+}
 
 /** Writes in a batch. More: more of them share a commit; fewer: each waits less. Batches have a limit in bytes too, which, with
  *  the batches in flight and one line, bounds the memory of an import. */
@@ -248,4 +258,28 @@ function textOfLine(bytes: Uint8Array): string {
   } catch {
     throw new InputError("not-utf8", `the line ${NOT_UTF8}`);
   }
+}
+
+// The dry run of an import. Each record is sent as an atomic batch whose last item always refuses. So the replica judges the record's
+// writes with all its checks, on a copy of the row, and commits nothing.
+
+/** The record that writes leave, or why they are refused. */
+type Outcome = { readonly row: Row } | Error;
+
+/** Tries each record on what the replica has now. The records don't see each other. */
+function tryRecords(replica: ReplicaApi, records: readonly (readonly WriteRequest[])[]): Promise<Outcome[]> {
+  return Promise.all(records.map((writes) => tryRecord(replica, writes)));
+}
+
+function stopWith(row: Row): never {
+  throw new Tried(row);
+}
+
+async function tryRecord(replica: ReplicaApi, writes: readonly WriteRequest[]): Promise<Outcome> {
+  const { bucket, key, author } = present(writes[0], "a record has a write");
+  const last: WriteRequest = { bucket, key, author, ops: [], seen: "blind", guard: stopWith };
+  const [result] = await replica.writeAll([...writes, last], true);
+  if (!(result instanceof Error)) throw new InternalError("a batch was written although its last item refused");
+  const refusal = result instanceof RefusedItem ? result.refusal : result;
+  return refusal instanceof Tried ? { row: refusal.row } : refusal;
 }

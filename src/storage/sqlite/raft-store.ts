@@ -8,6 +8,7 @@ import {
   afterCompact,
   afterGivingUp,
   afterSave,
+  encodeEntryRecord,
   encodeSnapshotRecord,
   encodeStateRecord,
   firstState,
@@ -20,10 +21,20 @@ import { type StoreFailedError, unknownState, unreadable } from "../store-errors
 import { checkpoint, PAGE_BYTES } from "./checkpoints.ts";
 import { Connection, isFull, sqliteCode } from "./connection.ts";
 import { prepareDataDir, sizeOf, syncDirectory } from "./files.ts";
-import { PREPARE_SAVES, saveAtOnce } from "./raft-save.ts";
 import { RaftWriteCounter } from "./raft-write-counter.ts";
 
 // Raft's stable storage in a SQLite file of its own, apart from the data.
+
+/** Run once for each connection, after the tables are there. */
+export const PREPARE_SAVES = `
+  PRAGMA temp_store = MEMORY;
+  CREATE TEMP VIEW saves (state, snapshot, first, places, sealed) AS SELECT NULL, NULL, NULL, NULL, NULL;
+  CREATE TEMP TRIGGER save INSTEAD OF INSERT ON saves BEGIN
+    DELETE FROM entries WHERE id >= iif(new.snapshot IS NULL, new.first, 0);
+    INSERT OR REPLACE INTO snapshot SELECT 0, new.snapshot WHERE new.snapshot IS NOT NULL;
+    INSERT INTO entries SELECT new.first + key, substr(new.sealed, value ->> 0, value ->> 1) FROM json_each(new.places);
+    INSERT OR REPLACE INTO state VALUES (0, new.state);
+  END`;
 
 const SCHEMA = `
   CREATE TABLE state (id INTEGER PRIMARY KEY, sealed BLOB NOT NULL) STRICT;
@@ -324,4 +335,29 @@ async function writeDraft(draft: string, state: RaftState, saved: Saved): Promis
   } finally {
     await connection.close();
   }
+}
+
+// Makes a save one statement, and so one transaction. Each statement goes to a thread and back, which on a busy machine takes longer than
+// the write itself. A save of 45 entries had 50 statements.
+
+/** Writes a save in one transaction. When this resolves, all of it is durable; there is never only a part of it.
+ *  @returns how many bytes the snapshot and the entries took */
+export async function saveAtOnce(connection: Connection, state: RaftState, change: RaftSave): Promise<number> {
+  const sealed = change.entries.map(encodeEntryRecord);
+  const entries = Buffer.concat(sealed);
+  const snapshot = change.snapshot && encodeSnapshotRecord(change.snapshot);
+  let start = 1;
+  const places = sealed.map(({ length }) => {
+    start += length;
+    return [start - length, length];
+  });
+  await connection.run(
+    "INSERT INTO saves VALUES (?1, ?2, ?3, ?4, ?5)",
+    encodeStateRecord(state),
+    snapshot,
+    change.entries[0]?.index ?? null,
+    JSON.stringify(places),
+    entries,
+  );
+  return entries.length + (snapshot?.length ?? 0);
 }

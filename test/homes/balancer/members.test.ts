@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { rebalance } from "../../../src/api/http/placement/rebalance-schemas.ts";
+import { rebalance } from "../../../src/api/http/placement/schemas.ts";
 import { present } from "../../../src/core/kernel/assert.ts";
 import type { Env } from "../../../src/runtime/env/env.ts";
 import { inCluster, startOne } from "../../control-plane/clusters.ts";

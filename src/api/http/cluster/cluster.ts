@@ -11,6 +11,7 @@ import type {
 } from "../../../replica/api.ts";
 import { checksOf, stateOf } from "../../health/checks.ts";
 import { agreementOf, agreementView } from "../../health/convergence.ts";
+import { reachOf } from "../../health/reachability.ts";
 import { ownShardsView, replicasOf, shardsSummary } from "../../health/shards.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import type { MemberView } from "../deps.ts";
@@ -221,4 +222,25 @@ function catchUpView({ sinceMs, waiting, ...figures }: CatchUpStatus): View {
 
 function waitingView({ reason, sinceMs }: BackoffState): { readonly reason: string; readonly since: string } {
   return { reason, since: rfc3339(sinceMs) };
+}
+
+/** `GET /cluster/gossip/seeds`: the sources that must be asked for seeds. Seeds that are configured as plain addresses are not
+ *  listed. */
+export function listSeedSources(api: Api, call: HttpRequest): Response {
+  checkParameters(parseQuery(call.search), []);
+  const items = api.seedSources().map((one) => ({ ...one, addresses: [...one.addresses] }));
+  return jsonResponse(api, call, { node: api.replica.node, items });
+}
+
+/** `GET /cluster/reach`: which regions can reach which others. */
+export function reach(api: Api, call: HttpRequest): Response {
+  checkParameters(parseQuery(call.search), []);
+  const reaches = reachOf(api.members());
+  const unknown = reaches.filter(({ state }) => state === "unknown").map(({ from, to }) => `${from} to ${to}`);
+  return jsonResponse(api, call, {
+    node: api.replica.node,
+    reach: reaches.map((one) => ({ ...one })),
+    note:
+      unknown.length === 0 ? undefined : `gossip tells this node too little of ${unknown.join(", ")}: ask a node there`,
+  });
 }

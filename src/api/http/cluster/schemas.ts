@@ -1,11 +1,27 @@
 import { z } from "@hono/zod-openapi";
+import { CAUSES } from "../../../core/metadata/rebalancing.ts";
 import { vectorOfPartition } from "../records/schemas.ts";
 import { homesSummary, load, ownShard } from "./load-schemas.ts";
-import { transfer } from "./transfer-schemas.ts";
 
 // Schemas of the responses about members, their health and replication, and long operations.
 
 const count = z.int().min(0);
+
+/** A shard's transfer, which drains and rebalancing both show. */
+export const transfer = z
+  .object({
+    shard: z.string(),
+    from: z.string().nullable(),
+    to: z.string().nullable(),
+    state: z.enum(["copying", "handing-over", "planned"]),
+    cause: z.enum(CAUSES).nullable(),
+    why: z.string(),
+    waits: z.string().nullable(),
+    bytes: count,
+    bytesLeft: count,
+  })
+  .openapi("Transfer");
+
 const known = count.nullable().openapi({ description: "Null if this isn't known." });
 const time = z.string().openapi({ format: "date-time" });
 const ms = z.number().nullable();

@@ -1,14 +1,17 @@
 import { z } from "@hono/zod-openapi";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { mustBeReadable } from "../../../db/consistency/readiness.ts";
+import { EventQueue } from "../../../db/event-queue.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import type { HttpRequest, Query } from "../../listener/request.ts";
-import { type Api, toResponse } from "../handler/api.ts";
+import { checkParameters, type HttpRequest, type Query } from "../../listener/request.ts";
+import { type Api, baseHeaders, toResponse } from "../handler/api.ts";
 import { readOr } from "../handler/read-forwarding.ts";
 import { HEADERS, type Method, type Route } from "../handler/route.ts";
 import { undoSchema } from "../handler/schemas.ts";
+import { MAX_STREAMS } from "../handler/sse.ts";
 import { deleteKey } from "../records/kv-write.ts";
 import { WRITE_PARAMETERS } from "../records/writes.ts";
+import { contextOf } from "../request/context.ts";
 import { cutDocumentPath, DOCUMENT_PARTS, DOCUMENTS, type DocumentPart, keyOf } from "../request/target.ts";
 import {
   DOCUMENT_PARAMETERS,
@@ -19,7 +22,6 @@ import {
   postUpdate,
   putDocument,
 } from "./documents.ts";
-import { makeDocumentEvents } from "./events.ts";
 import { TEXT_TYPE, UPDATE_TYPES } from "./formats.ts";
 
 const PATH = `${DOCUMENTS}/{bucket}/{key}`;
@@ -168,4 +170,29 @@ function describedParts(): Omit<Route, "handle">[] {
       types: ["text/event-stream"],
     }),
   ];
+}
+
+/** `GET …/events`: a document's edits, as soon as they are on this node's disk (SSE). The stream ends when the bucket gets
+ *  another home. */
+function makeDocumentEvents(api: Api): (call: HttpRequest, key: RowKey, query: Query) => Response {
+  let streams = 0;
+  return (call, key, query) => {
+    checkParameters(query, ["key64"]);
+    if (streams >= MAX_STREAMS)
+      throw new ProblemError(
+        "too-many-streams",
+        `this node serves at most ${MAX_STREAMS} streams of documents' edits: close one, or ask another node`,
+      );
+    const subscribe = api.db.documents.eventsAt(api, contextOf(call), key);
+    const stream: EventQueue = new EventQueue(api.env.timers, (push) => {
+      streams += 1;
+      const stop = subscribe(push, () => stream.end());
+      const end = (): void => {
+        streams -= 1;
+      };
+      return [stop, end];
+    });
+    const headers = { ...baseHeaders(api, call), "content-type": "text/event-stream", "cache-control": "no-store" };
+    return new Response(stream.body, { headers });
+  };
 }

@@ -7,7 +7,7 @@ import { parseTags, whyTooWeak } from "../../../db/values/etag.ts";
 import { parseJson } from "../../../db/values/json.ts";
 import { checkType, mediaType, readBody } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
-import { reasonOf } from "../request/reason.ts";
+import { reasonOf } from "../request/context.ts";
 import { type Api, baseHeaders } from "./api.ts";
 
 // Helpers that the calls about the cluster's configuration share.

@@ -52,7 +52,7 @@ export function moveRoutes(api: Api): Route[] {
       ),
       id: "listMoves",
       right: "read some",
-      response: "moves.moves",
+      response: "placement.moves",
     },
     {
       ...get(PATH, "Shows how far the move of a bucket is, or how it ended", (call, bucket) =>
@@ -60,13 +60,13 @@ export function moveRoutes(api: Api): Route[] {
       ),
       id: "getMove",
       right: "read",
-      response: "moves.move",
+      response: "placement.move",
     },
     {
       ...start,
       id: "moveBucket",
       right: "admin",
-      response: "moves.moveOrTrial",
+      response: "placement.moveOrTrial",
       answers,
       body: { "application/json": moveRequest },
     },
@@ -75,7 +75,7 @@ export function moveRoutes(api: Api): Route[] {
         ...change("post", `${PATH}/${step}`, STEPS[step], (call, bucket) => changeMove(api, call, bucket, step)),
         id: `${step}Move`,
         right: "admin",
-        response: "moves.move",
+        response: "placement.move",
       }),
     ),
   ];

@@ -25,7 +25,7 @@ export function rebalanceRoutes(api: Api): Route[] {
       ...change("post", "/cluster/rebalance", summary, (call) => beginRebalance(api, call)),
       id: "rebalance",
       right: "operate",
-      response: "rebalance.rebalance",
+      response: "placement.rebalance",
       body: { "application/json": rebalanceRequest },
     },
     {
@@ -35,14 +35,14 @@ export function rebalanceRoutes(api: Api): Route[] {
       }),
       id: "getRebalance",
       right: "known",
-      response: "rebalance.rebalance",
+      response: "placement.rebalance",
     },
     ...(["pause", "resume", "cancel"] as const).map(
       (what): Route => ({
         ...change("post", `/cluster/rebalance/${what}`, ORDERS[what], (call) => steer(api, call, what)),
         id: `${what}Rebalance`,
         right: "operate",
-        response: "rebalance.rebalance",
+        response: "placement.rebalance",
       }),
     ),
   ];

@@ -1,8 +1,10 @@
 import { z } from "@hono/zod-openapi";
+import { PHASES } from "../../../core/metadata/moves.ts";
+import { transfer } from "../cluster/schemas.ts";
 import { homeRequest } from "./home-changes.ts";
 import { routingRequest } from "./routing.ts";
 
-// Schemas of the responses about homes, and about the routing of reads.
+// Schemas of the responses about homes, the routing of reads, moves and rebalancing.
 
 const count = z.int().min(0);
 
@@ -46,3 +48,52 @@ export const homeSet = z
   .openapi("HomeSet");
 export const homeSetOrTrial = z.union([homeSet, homeTrial]);
 export const routing = z.object({ ...routingRequest.shape, version: count }).openapi("Routing");
+
+// ---- buckets that move between homes
+
+const ofBucket = { bucket: z.string(), from: z.string(), to: z.string() };
+
+export const move = z
+  .object({
+    id: z.string(),
+    kind: z.literal("move"),
+    ...ofBucket,
+    state: z.enum(["running", "paused", "done", "cancelled"]),
+    phase: z.enum(PHASES).nullable(),
+    started: z.string(),
+    finished: z.string().nullable(),
+    coordinator: z.string().nullable(),
+    progress: z.object({ done: count, total: count.nullable(), unit: z.literal("records") }).nullable(),
+    lastRoundMs: count.nullable(),
+    waitsFor: z.string().nullable(),
+  })
+  .openapi("Move");
+
+export const moves = z.object({ moves: z.array(move) }).openapi("Moves");
+
+const trial = z
+  .object({
+    dryRun: z.literal(true),
+    ...ofBucket,
+    records: count.nullable(),
+    unreachable: z.array(z.string()),
+    regionChanges,
+    warnings,
+  })
+  .openapi("MoveTrial");
+
+export const moveOrTrial = z.union([move, trial]);
+
+// ---- rebalancing
+
+export const rebalance = z
+  .object({
+    version: count,
+    state: z.enum(["idle", "moving", "paused", "cancelled"]),
+    dryRun: z.boolean().optional(),
+    transfers: z.array(transfer),
+    bytesLeft: count,
+    leftMs: count.nullable(),
+    notes: z.array(z.string()),
+  })
+  .openapi("Rebalance");

@@ -9,7 +9,7 @@ import { hasLargeInteger, JSON_TYPE, shownView } from "../../../db/values/values
 import { recordSiblings, recordView } from "../../../db/values/views.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import { checkParameters, flagOf, type HttpRequest, type Query } from "../../listener/request.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 import {
   type Api,
   addContext,
@@ -17,9 +17,13 @@ import {
   addShown,
   baseHeaders,
   type HeaderMap,
+  jsonResponse,
   problemAnswer,
 } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";
+import { keyOf } from "../request/target.ts";
+
+const HISTORY = "/v1/history";
 
 export const SIBLINGS_TYPE = "application/vnd.starling.siblings+json";
 const READ_PARAMETERS = ["view", "siblings", "int", "key64", "r", "timeoutMs"];
@@ -115,4 +119,12 @@ export function sendAbsence(api: Api, call: HttpRequest, read: Read): BufferedRe
       )
     : new ProblemError("unknown", `there is no record ${where} at this node`);
   return problemAnswer(api, call, error, headers);
+}
+
+/** `GET /v1/history/{bucket}/{key}`. */
+export async function keyHistory(api: Api, call: HttpRequest): Promise<Response> {
+  const { key, query } = keyOf(call, HISTORY, api.config.limits.keyBytes);
+  checkParameters(query, ["key64", "limit"]);
+  const limit = integerOf(query, "limit", { min: 1, max: 1_000, otherwise: 100 });
+  return jsonResponse(api, call, await api.db.records.historyAt(api, contextOf(call), { ...key, limit }));
 }

@@ -7,7 +7,7 @@ import { parseTtlMs } from "../../../db/records/ttl.ts";
 import type { Write } from "../../../db/records/write.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import type { HttpRequest, Query } from "../../listener/request.ts";
+import { checkParameters, type HttpRequest, parseQuery, type Query } from "../../listener/request.ts";
 import {
   type Api,
   addContext,
@@ -15,8 +15,10 @@ import {
   addSummary,
   baseHeaders,
   type HeaderMap,
+  jsonResponse,
   problemAnswer,
 } from "../handler/api.ts";
+import { contextOf } from "../request/context.ts";
 import { MINIMAL } from "../request/prefer.ts";
 import { sendValue } from "./kv-read.ts";
 
@@ -109,4 +111,11 @@ export function writeHeaders(
   before: readonly PartitionSeen[],
 ): HeaderMap {
   return ackHeaders(api, call, ackOf(api, key, written, { requestId: call.id, before }));
+}
+
+/** `GET /v1/receipts/{id}`: which owners have a write by now. */
+export async function getReceipt(api: Api, call: HttpRequest, id: string): Promise<Response> {
+  const query = parseQuery(call.search);
+  checkParameters(query, ["timeoutMs"]);
+  return jsonResponse(api, call, { ...(await api.db.records.receipt(contextOf(call, query), id)) });
 }

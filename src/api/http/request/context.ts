@@ -1,6 +1,8 @@
+import { InputError } from "../../../core/kernel/assert.ts";
+import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { type Context, TIMEOUT_MS_MAX } from "../../../db/context.ts";
+import { checkReason } from "../../../db/keys.ts";
 import { type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
-import { reasonOf } from "./reason.ts";
 
 /** The terms of a request, as the database takes them. Throws InputError `bad-parameter`.
  *  @param query absent for a route without consistency levels */
@@ -37,4 +39,16 @@ export function lastingContextOf(request: HttpRequest): Context {
       return request.caller;
     },
   };
+}
+
+/** Reads the text of a `Starling-Reason` header. Headers carry bytes; those of a reason are UTF-8. */
+export function reasonOf(header: string | null): string | undefined {
+  if (header === null) return undefined;
+  let reason = header;
+  try {
+    reason = fromUtf8(Uint8Array.from(header, (char) => char.charCodeAt(0)));
+  } catch {
+    throw new InputError("bad-reason", "Starling-Reason must be UTF-8");
+  }
+  return checkReason(reason);
 }

@@ -1,13 +1,34 @@
+import type { Row } from "../../../../crdt/index.ts";
 import { toBase64, toHex } from "../../../core/kernel/bytes.ts";
 import { joinSeen } from "../../../db/consistency/tokens.ts";
 import { wroteOf } from "../../../db/consistency/write-position.ts";
 import type { Change, Level, PartitionSeen, Rows, WriteResult, Writer } from "../../../db/records/rows.ts";
 import type { Chunks } from "../../../replica/chunks/chunks.ts";
-import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
+import { MANY_CELLS, OWN_KEYS } from "../../../replica/chunks/manifest.ts";
+import { finishInTurns, Mutex } from "../../../storage/mutex.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
 import { s3Error } from "../wire/errors.ts";
-import { Versions } from "./versions.ts";
+import { findingVersions, type Version, versionsIn } from "./layout.ts";
+
+/** Finds the versions in committed records. A record with many of them is worked out once for all requests, in turns of the event
+ *  loop of its own. */
+class Versions {
+  readonly #pause: () => Promise<void>;
+  readonly #turns = new Mutex();
+  readonly #known = new WeakMap<Row, Promise<readonly Version[]>>();
+
+  constructor(pause: () => Promise<void>) {
+    this.#pause = pause;
+  }
+
+  in(row: Row): readonly Version[] | Promise<readonly Version[]> {
+    if (row.cells.size < MANY_CELLS) return versionsIn(row);
+    const versions = this.#known.get(row) ?? this.#turns.run(() => finishInTurns(findingVersions(row), this.#pause));
+    this.#known.set(row, versions);
+    return versions;
+  }
+}
 
 /** How long a node waits for others before it answers from its own records. */
 const ASK_MS = 1_000;
