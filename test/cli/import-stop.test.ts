@@ -3,8 +3,8 @@ import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import { NodeClient } from "../../src/cli/framework/http-client.ts";
+import { knowsDryRuns } from "../../src/cli/import/batch-request.ts";
 import { blocksOfLines, type LineBlock } from "../../src/cli/import/lines.ts";
-import { knowsDryRuns } from "../../src/cli/import/requests.ts";
 import { stopMessage } from "../../src/cli/import/send.ts";
 import { ImportStopped, importBlocks, type Sending } from "../../src/cli/import/stream.ts";
 

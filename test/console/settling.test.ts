@@ -1,5 +1,4 @@
 import { expect, it } from "vitest";
-import type { PlaceView } from "../../src/api/console/answers.ts";
 import { assemble, compare } from "../../src/api/console/compare.ts";
 import { type Json, mergePatch, parseJson } from "../../src/api/console/json.ts";
 import {
@@ -12,7 +11,8 @@ import {
   tableOf,
   typedValue,
   wantedOf,
-} from "../../src/api/console/settling.ts";
+} from "../../src/api/console/resolution.ts";
+import type { PlaceView } from "../../src/api/console/response-types.ts";
 
 const BEFORE = parseJson('{"name":"Teapot","price":30,"size":{"cm":12,"l":1},"tags":["tea"]}');
 const EU = parseJson('{"name":"Teapot","price":32,"size":{"cm":12,"l":1.5},"tags":["tea"]}');

@@ -6,7 +6,7 @@ import { present } from "../../src/core/kernel/assert.ts";
 import { parseActorId } from "../../src/core/kernel/ids.ts";
 import { SHARD_NUMBER_MAX, SHARDS_OF_HOME_MAX } from "../../src/core/metadata/homes.ts";
 import { homeToken, openHomeToken } from "../../src/db/changes/feed-token.ts";
-import { formsOf, fromShort, readPlaces, shardPlaceOf, type Told } from "../../src/db/changes/home-places.ts";
+import { formsOf, fromShort, readPlaces, shardPlaceOf, type Told } from "../../src/db/changes/shard-positions.ts";
 import { Tokens } from "../../src/db/consistency/tokens.ts";
 import { startOne } from "../control-plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";

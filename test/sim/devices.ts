@@ -2,7 +2,7 @@ import type { Offline } from "../../src/client/offline/types.ts";
 import { MARK_KEYS } from "../../src/core/kernel/device-mark-keys.ts";
 import { type Rng, shuffle } from "../../src/core/kernel/rng.ts";
 import { openSight } from "../../src/db/changes/feed-token.ts";
-import { fromFull, readPlaces } from "../../src/db/changes/home-places.ts";
+import { fromFull, readPlaces } from "../../src/db/changes/shard-positions.ts";
 import { Tokens } from "../../src/db/consistency/tokens.ts";
 import type { Asker } from "./asker.ts";
 import { checkEdits, type DeviceEdit, type Final, UNKNOWN } from "./checkers/device-edits.ts";

@@ -1,8 +1,8 @@
 import { type RefObject, render } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-import type { Asker, Status, Summary } from "./answers.ts";
+import { placeOf, usePlace } from "./hash-route.ts";
 import { useAsked, type Watched } from "./node.ts";
-import { placeOf, usePlace } from "./place.ts";
+import type { Asker, Status, Summary } from "./response-types.ts";
 import { Activity } from "./screens/activity.tsx";
 import { Backups } from "./screens/backups.tsx";
 import { Bucket } from "./screens/bucket.tsx";

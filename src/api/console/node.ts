@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { ResponseAt } from "./answers.ts";
 import { type Json, parseJson } from "./json.ts";
+import type { ResponseAt } from "./response-types.ts";
 
 // The console gets all its data from the node that served it, by the public API.
 

@@ -1,10 +1,10 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import type { DotView } from "./answers.ts";
+import { placeOf } from "./hash-route.ts";
 import { type Json, textOf } from "./json.ts";
 import { nodeNowMs, type Problem } from "./node.ts";
-import { placeOf } from "./place.ts";
-import { quoted } from "./settling.ts";
+import { quoted } from "./resolution.ts";
+import type { DotView } from "./response-types.ts";
 
 // Components that several screens use.
 

@@ -8,11 +8,11 @@ import { NodeClient } from "../framework/http-client.ts";
 import { listOwners } from "../framework/node-discovery.ts";
 import { formatCount } from "../output/format.ts";
 import { ProgressBar } from "../output/progress.ts";
+import type { ImportSummary } from "./batch-request.ts";
 import { importFile } from "./file.ts";
 import type { LineBlock } from "./lines.ts";
 import { blocksOfLines } from "./lines.ts";
 import { type FileOptions, withFileOptions } from "./options.ts";
-import type { ImportSummary } from "./requests.ts";
 import { report } from "./send.ts";
 import { importBlocks, type Sending } from "./stream.ts";
 

@@ -1,6 +1,6 @@
 import { formatCount } from "../output/format.ts";
 import { preview } from "../output/output.ts";
-import { REFUSED_KEPT, type RefusedLine } from "./requests.ts";
+import { REFUSED_KEPT, type RefusedLine } from "./batch-request.ts";
 
 const EXAMPLES_KEPT = 5;
 /** Topics can name parts of the file, such as its members, so their number needs a limit. */

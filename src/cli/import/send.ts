@@ -6,11 +6,11 @@ import { tidily } from "../framework/signals.ts";
 import { formatCount, formatRate, formatSpan } from "../output/format.ts";
 import { type Output, preview } from "../output/output.ts";
 import { ProgressBar } from "../output/progress.ts";
+import { type ImportSummary, knowsDryRuns } from "./batch-request.ts";
 import { DuplicateKeys } from "./duplicate-keys.ts";
 import type { Findings } from "./findings.ts";
 import { type LineBlock, linesIn } from "./lines.ts";
 import { withAllDigits } from "./numbers.ts";
-import { type ImportSummary, knowsDryRuns } from "./requests.ts";
 import { ImportStopped, importBlocks, type Sending } from "./stream.ts";
 
 // Sends the records of a file to the node, or has it judge them, and tells the result.

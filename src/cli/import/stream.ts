@@ -2,10 +2,10 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import { writeHeaders } from "../records/write-options.ts";
+import { type ImportSummary, sendRequest, takesNames } from "./batch-request.ts";
 import type { LineBlock } from "./lines.ts";
 import { ParallelSenders, type Watermark } from "./parallel-senders.ts";
 import { dealsOf, type PartitionedBlock, type PartitionOptions } from "./partitioner.ts";
-import { type ImportSummary, sendRequest, takesNames } from "./requests.ts";
 
 // Streams blocks of lines to nodes, and tracks up to which line all are written.
 

@@ -132,7 +132,7 @@ export function isUnder({ scope, prefixChars }: Sight, { bucket, key }: RowKey):
   return prefixChars >= 0 && scope === scopeMark({ bucket, prefix: key.slice(0, prefixChars) });
 }
 
-// A token of a bucket in a home says where the reader is in each shard (home-places.ts).
+// A token of a bucket in a home says where the reader is in each shard (shard-positions.ts).
 
 /** Base64url doesn't use this character. */
 const OF_HOME = "~";

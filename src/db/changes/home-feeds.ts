@@ -8,10 +8,10 @@ import { isServedBy } from "../router/bucket-home.ts";
 import type { Router } from "../router/router.ts";
 import { ANEW, LINES, type Texts } from "./feed-forms.ts";
 import { hasSameRanges, homeToken, isHomeToken, openFeedToken, openHomeToken, type Scope } from "./feed-token.ts";
-import { formsOf, type Resumed, readPlaces, type Told, tellerMark } from "./home-places.ts";
 import { MergedFeed } from "./merged-feed.ts";
 import type { Readers, Subscription } from "./readers.ts";
 import { type ShardFeed, ShardFeeds } from "./shard-feeds.ts";
+import { formsOf, type Resumed, readPlaces, type Told, tellerMark } from "./shard-positions.ts";
 
 /** Shards that the readers of one node follow together. Each may take a channel, and a link must have some left for other calls. */
 const FOLLOWED_MAX = 8_000;

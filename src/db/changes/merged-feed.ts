@@ -5,8 +5,8 @@ import { problemOf } from "../problems.ts";
 import { toJson } from "../values/json.ts";
 import { ANEW, type Form, type Texts } from "./feed-forms.ts";
 import type { Scope } from "./feed-token.ts";
-import { type Resumed, type Told, tellerMark } from "./home-places.ts";
 import type { ShardFeed, ShardPiece } from "./shard-feeds.ts";
+import { type Resumed, type Told, tellerMark } from "./shard-positions.ts";
 
 // Fan-in of the feeds of a home's shards, with failover between holders.
 

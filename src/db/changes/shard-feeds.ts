@@ -27,7 +27,7 @@ import {
   seenBytes,
   shardPlaceOf,
   startSchema,
-} from "./home-places.ts";
+} from "./shard-positions.ts";
 
 // Streaming RPC for the feed of one shard, with credit-based flow control.
 

@@ -10,7 +10,7 @@ import { covers, rangesMark } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isUnder, openSight, type Sight, scopeFor } from "../changes/feed-token.ts";
-import { fromFull, fromShort, readPlaces } from "../changes/home-places.ts";
+import { fromFull, fromShort, readPlaces } from "../changes/shard-positions.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import { readSeen } from "../consistency/vector-codec.ts";
 import { type LocalShard, partitionOfKey } from "../local-shard.ts";

@@ -1,9 +1,9 @@
 import { useEffect, useState } from "preact/hooks";
-import type { Status } from "../answers.ts";
+import { placeOf } from "../hash-route.ts";
 import type { Json } from "../json.ts";
 import { nodeNowMs, type Watched } from "../node.ts";
 import { Ago, Table, Terminal } from "../parts.tsx";
-import { placeOf } from "../place.ts";
+import type { Status } from "../response-types.ts";
 
 interface News {
   readonly at: string;

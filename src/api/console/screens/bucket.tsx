@@ -1,10 +1,10 @@
 import { useEffect, useState } from "preact/hooks";
 import { BUCKET_TYPES } from "../../../../crdt/type-names.ts";
 import { Refusal, useAction } from "../action.tsx";
-import type { TrialOf } from "../answers.ts";
+import { placeOf } from "../hash-route.ts";
 import { send, useAsked } from "../node.ts";
 import { Choice, Field, grouped, Terminal, Waiting } from "../parts.tsx";
-import { placeOf } from "../place.ts";
+import type { TrialOf } from "../response-types.ts";
 import { BUCKETS_MS, type BucketView, Gaps, Quota } from "./buckets.tsx";
 import { Moves, movePath, useMoves } from "./moves.tsx";
 

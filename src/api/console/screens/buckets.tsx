@@ -1,8 +1,8 @@
 import { useState } from "preact/hooks";
-import type { ResponseOf } from "../answers.ts";
+import { placeOf } from "../hash-route.ts";
 import { useAsked } from "../node.ts";
 import { Field, grouped, Meter, Pager, Table, Terminal, Waiting } from "../parts.tsx";
-import { placeOf } from "../place.ts";
+import type { ResponseOf } from "../response-types.ts";
 import { sizeText } from "./last-hour.tsx";
 import { Moves, useMoves } from "./moves.tsx";
 

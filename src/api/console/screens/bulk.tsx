@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
-import type { ConflictView, ResponseOf } from "../answers.ts";
 import { Problem, send } from "../node.ts";
 import { Choice, Field, grouped, Table, Value } from "../parts.tsx";
+import type { ConflictView, ResponseOf } from "../response-types.ts";
 
 const RULES = [
   ["shown", "what shows now"],

@@ -1,10 +1,9 @@
 import { useEffect, useState } from "preact/hooks";
-import type { ConflictView, PlaceView, SiblingView } from "../answers.ts";
 import type { Line } from "../compare.ts";
+import { placeOf } from "../hash-route.ts";
 import { type Json, textOf } from "../json.ts";
 import { Problem, send, useAsked } from "../node.ts";
 import { Ago, pretty, Table, Terminal, Value, Waiting, Who } from "../parts.tsx";
-import { placeOf } from "../place.ts";
 import {
   commandOf,
   editable,
@@ -19,7 +18,8 @@ import {
   typedValue,
   type Wanted,
   wantedOf,
-} from "../settling.ts";
+} from "../resolution.ts";
+import type { ConflictView, PlaceView, SiblingView } from "../response-types.ts";
 import { Gone, type Outcome, Settled } from "./settled.tsx";
 import { Timeline } from "./timeline.tsx";
 

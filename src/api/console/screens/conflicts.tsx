@@ -1,10 +1,10 @@
 import { useState } from "preact/hooks";
 import { TYPE_NAMES } from "../../../../crdt/type-names.ts";
-import type { ConflictView, Summary } from "../answers.ts";
+import { placeOf } from "../hash-route.ts";
 import { useAsked } from "../node.ts";
 import { Ago, Choice, Field, grouped, Pager, Table, Terminal, Value, Waiting } from "../parts.tsx";
-import { placeOf } from "../place.ts";
-import { differences } from "../settling.ts";
+import { differences } from "../resolution.ts";
+import type { ConflictView, Summary } from "../response-types.ts";
 import { Bulk } from "./bulk.tsx";
 
 const PAGE = 100;

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
-import type { NodeView, ResponseOf } from "../answers.ts";
 import { useAsked } from "../node.ts";
+import type { NodeView, ResponseOf } from "../response-types.ts";
 
 type Pair = readonly [string, string];
 type Rules = ResponseOf<"GET /v1/dev/network">;

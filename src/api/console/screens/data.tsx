@@ -1,9 +1,9 @@
 import { useState } from "preact/hooks";
-import type { ResponseOf } from "../answers.ts";
+import { placeOf } from "../hash-route.ts";
 import { useAsked } from "../node.ts";
 import { Field, grouped, Pager, Table, Terminal, Trail, Value, Waiting } from "../parts.tsx";
-import { placeOf } from "../place.ts";
-import { quoted } from "../settling.ts";
+import { quoted } from "../resolution.ts";
+import type { ResponseOf } from "../response-types.ts";
 import { Record } from "./record.tsx";
 
 type Item = ResponseOf<"GET /v1/kv/{bucket}">["items"][number];

@@ -1,6 +1,6 @@
-import type { LastHour } from "../answers.ts";
 import { useAsked } from "../node.ts";
 import { grouped, Table } from "../parts.tsx";
+import type { LastHour } from "../response-types.ts";
 
 /** Nodes report every 5 s, and the node that is asked keeps steps of 20 s. */
 const ASK_MS = 10_000;

@@ -1,8 +1,8 @@
 import { Order } from "../action.tsx";
-import type { ResponseOf } from "../answers.ts";
+import { placeOf } from "../hash-route.ts";
 import { useAsked } from "../node.ts";
 import { Ago, grouped, Meter, Table } from "../parts.tsx";
-import { placeOf } from "../place.ts";
+import type { ResponseOf } from "../response-types.ts";
 
 export type MoveView = ResponseOf<"GET /v1/buckets/{bucket}/move">;
 

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
-import type { NodeView, Status } from "../answers.ts";
 import { send, useAsked, type Watched } from "../node.ts";
 import { Ago, grouped, Table, Terminal, Waiting } from "../parts.tsx";
+import type { NodeView, Status } from "../response-types.ts";
 import { Cuts } from "./cuts.tsx";
 import { LastHourOf } from "./last-hour.tsx";
 import { dataOf } from "./overview.tsx";

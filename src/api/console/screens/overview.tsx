@@ -1,8 +1,8 @@
-import type { NodeView, Reach, Status, Summary } from "../answers.ts";
 import { groupBy } from "../compare.ts";
+import { placeOf } from "../hash-route.ts";
 import { useAsked, type Watched } from "../node.ts";
 import { Ago, grouped, Table, Terminal, Waiting } from "../parts.tsx";
-import { placeOf } from "../place.ts";
+import type { NodeView, Reach, Status, Summary } from "../response-types.ts";
 import { Warnings } from "./warnings.tsx";
 
 export function Overview({ status, summary }: { status: Watched<Status>; summary: Summary | undefined }) {

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
-import type { ResponseOf } from "../answers.ts";
 import { Problem, send, useAsked } from "../node.ts";
 import { Ago, Choice, Field, grouped, Table, Terminal, Value, Waiting } from "../parts.tsx";
+import type { ResponseOf } from "../response-types.ts";
 
 /** The policies, each with the value that it shows. */
 const SHOWS = [

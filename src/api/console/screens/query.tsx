@@ -1,9 +1,9 @@
 import { useEffect, useState } from "preact/hooks";
 import { lastingLines } from "../../../client/reconnect.ts";
-import type { ResponseOf } from "../answers.ts";
 import { type Json, parseJson } from "../json.ts";
 import { ask, Problem, useAsked } from "../node.ts";
 import { grouped, Table, Terminal, Value, Waiting } from "../parts.tsx";
+import type { ResponseOf } from "../response-types.ts";
 
 type Result = ResponseOf<"POST /v1/query">;
 

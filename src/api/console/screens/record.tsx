@@ -1,10 +1,10 @@
 import { useState } from "preact/hooks";
-import type { ResponseOf } from "../answers.ts";
+import { placeOf } from "../hash-route.ts";
 import { type Json, mergePatch, parseJson } from "../json.ts";
 import { ask, keyPath, Problem, useAsked } from "../node.ts";
 import { Ago, pretty, Table, Terminal, Trail, Value, Waiting, Who } from "../parts.tsx";
-import { placeOf } from "../place.ts";
-import { editable, isJsonType } from "../settling.ts";
+import { editable, isJsonType } from "../resolution.ts";
+import type { ResponseOf } from "../response-types.ts";
 import { Undo } from "./settled.tsx";
 
 type Explained = ResponseOf<"GET /v1/explain/{bucket}/{key}">;

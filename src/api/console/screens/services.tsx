@@ -1,7 +1,7 @@
-import type { ResponseOf } from "../answers.ts";
+import { placeOf } from "../hash-route.ts";
 import { useAsked } from "../node.ts";
 import { Table, Terminal, Waiting } from "../parts.tsx";
-import { placeOf } from "../place.ts";
+import type { ResponseOf } from "../response-types.ts";
 
 type Instance = ResponseOf<"GET /v1/services">["instances"][number];
 

@@ -1,8 +1,8 @@
 import { useEffect, useState } from "preact/hooks";
-import type { ResponseOf } from "../answers.ts";
+import { placeOf } from "../hash-route.ts";
 import { Problem, send, useAsked } from "../node.ts";
 import { pretty } from "../parts.tsx";
-import { placeOf } from "../place.ts";
+import type { ResponseOf } from "../response-types.ts";
 
 export interface Outcome extends ResponseOf<"POST /v1/conflicts/{id}/resolve"> {
   /** The conflict's id when it was settled. The id changes with each new value. */

@@ -1,5 +1,5 @@
-import type { PlaceView } from "../answers.ts";
 import { lengthText } from "../parts.tsx";
+import type { PlaceView } from "../response-types.ts";
 
 const LANE = 34;
 const LEFT = 90;

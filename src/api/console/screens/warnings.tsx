@@ -1,6 +1,6 @@
 import { Order } from "../action.tsx";
-import type { Status } from "../answers.ts";
-import { placeOf } from "../place.ts";
+import { placeOf } from "../hash-route.ts";
+import type { Status } from "../response-types.ts";
 import { MoveOrders, useMoves } from "./moves.tsx";
 
 // The health checks that warn, as items of a list. Each state has a button that ends it.

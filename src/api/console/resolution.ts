@@ -1,6 +1,6 @@
-import type { PlaceView, SiblingView } from "./answers.ts";
 import { assemble, compare, type Line } from "./compare.ts";
 import { isSame, type Json, parseJson } from "./json.ts";
+import type { PlaceView, SiblingView } from "./response-types.ts";
 
 /** One place in conflict, with its values line by line, so that somebody can choose what stays. */
 export interface Table {
