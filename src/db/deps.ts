@@ -7,7 +7,7 @@ import type { BucketKeys } from "../replica/encryption/bucket-keys.ts";
 import type { Config } from "../runtime/config/types.ts";
 import type { Env } from "../runtime/env/env.ts";
 import type { AuditLog } from "../security/audit/log.ts";
-import type { StreamRoom } from "../security/auth/stream-budget.ts";
+import type { StreamBudget } from "../security/auth/stream-budget.ts";
 
 /** The parts of a node on which the database stands. */
 export interface DatabaseDeps {
@@ -26,7 +26,7 @@ export interface DatabaseDeps {
   readonly placement?: Placement;
   readonly audit: AuditLog;
   /** The memory for the rules of lasting calls. Feeds that this node serves as a holder share it with its own clients. */
-  readonly streamRoom: StreamRoom;
+  readonly streamRoom: StreamBudget;
   readonly others: {
     /** What each other node last said about itself. */
     readonly told: ReadonlyMap<string, ReceivedHealthReport>;

@@ -24,7 +24,7 @@ export interface LocalShard extends DatabaseDeps {
   readonly deletions: Deletions;
   readonly policies: Policies;
   /** The view of a row that was read. */
-  readonly factsOf: ViewOf;
+  readonly recordViewOf: ViewOf;
   /** The view of a row that was just written. */
   readonly writtenFactsOf: ViewOf;
   readonly loadDocuments: LoadDocuments;
@@ -60,7 +60,7 @@ function open(deps: DatabaseDeps, shard: Shard, policies: Policies, idempotency:
     policies,
     idempotency,
     deletions: new Deletions(deps),
-    factsOf: views.read,
+    recordViewOf: views.read,
     writtenFactsOf: views.written,
     loadDocuments: makeDocumentLoader(deps),
     staleness: makeStaleness(deps),

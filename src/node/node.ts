@@ -3,7 +3,7 @@ import { startGossip } from "../../gossip/drivers/gossip-host.ts";
 import { Gateways } from "../api/gateway/gateways.ts";
 import { conditionOf } from "../api/health/checks.ts";
 import { type App, makeApp, serveClients } from "../api/http/app.ts";
-import type { HttpDeps, Others } from "../api/http/deps.ts";
+import type { HttpDeps, PeerNodes } from "../api/http/deps.ts";
 import { servePostgres } from "../api/postgres/listener.ts";
 import { openBackups } from "../cluster/backup/create/node-backups.ts";
 import type { Invitations } from "../cluster/bootstrap/invitations.ts";
@@ -124,7 +124,7 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
     closers.push(() => peer.close());
     const members = new Members(() => gossip, env, regions);
     const onGone = (why: string): void => void finalHandoff(env, replica, why).then(leave);
-    const askNode: Others["askNode"] = (...asked) => app.api.others.askNode(...asked);
+    const askNode: PeerNodes["askNode"] = (...asked) => app.api.others.askNode(...asked);
     const chunks = new Chunks({ config, env, replica, askNode, blobs: env.disk.openBlobs(config.node.dataDir) });
     closers.push(async () => chunks.stop());
     const plane = await openPlane(config, env, {
@@ -288,7 +288,7 @@ interface HttpParts extends Pick<HttpDeps, "documents" | "hub" | "queries" | "ba
   readonly audit: AuditLog;
   readonly reload: HttpDeps["reload"];
   readonly members: Members;
-  readonly others: Others;
+  readonly others: PeerNodes;
   readonly bucketKeys: BucketKeys;
   readonly extras: NodeExtras;
   readonly shaped: ShapedNetwork | undefined;

@@ -1,4 +1,4 @@
-import { makeWaitingRoom } from "../api/http/startup/not-ready.ts";
+import { makeStartupApi } from "../api/http/startup/not-ready.ts";
 import type { Wait } from "../cluster/bootstrap/wait.ts";
 import { WaitLog } from "../cluster/control-plane/wait-log.ts";
 import type { Config } from "../runtime/config/types.ts";
@@ -26,7 +26,7 @@ export async function waitAtStartup<T>({ config, env, wait, stopped }: WaitingOp
     return null;
   });
   const { requestTimeoutMs, headerBytes, connections } = config.limits;
-  const room = makeWaitingRoom(config, () => wait.why(), wait.open);
+  const room = makeStartupApi(config, () => wait.why(), wait.open);
   const listener = await env.network.serveHttp(config.client.bind, room, {
     requestTimeoutMs,
     headerBytes,

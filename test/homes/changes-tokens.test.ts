@@ -6,7 +6,13 @@ import { present } from "../../src/core/kernel/assert.ts";
 import { parseActorId } from "../../src/core/kernel/ids.ts";
 import { SHARD_NUMBER_MAX, SHARDS_OF_HOME_MAX } from "../../src/core/metadata/homes.ts";
 import { homeToken, openHomeToken } from "../../src/db/changes/feed-token.ts";
-import { formsOf, fromShort, readPlaces, shardPlaceOf, type Told } from "../../src/db/changes/shard-positions.ts";
+import {
+  formsOf,
+  fromShort,
+  type ReportedPosition,
+  readPlaces,
+  shardPositionOf,
+} from "../../src/db/changes/shard-positions.ts";
 import { Tokens } from "../../src/db/consistency/tokens.ts";
 import { startOne } from "../control-plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
@@ -31,13 +37,13 @@ function seenOf(runs: number, seq: number) {
   }));
 }
 
-function toldOf(runs: number, seq: number, ahead = seenOf(0, 0).slice(0, 0)): Told {
+function toldOf(runs: number, seq: number, ahead = seenOf(0, 0).slice(0, 0)): ReportedPosition {
   const reached = { seen: seenOf(runs, seq), ahead, endsMs: 2e12, latestMs: 0 };
-  return { place: shardPlaceOf(sha256, { reached, policies: 2 ** 32 - 1 }), teller: 0xffff };
+  return { place: shardPositionOf(sha256, { reached, policies: 2 ** 32 - 1 }), teller: 0xffff };
 }
 
 /** The token with these places, and what it says. */
-function through(all: readonly Told[]) {
+function through(all: readonly ReportedPosition[]) {
   const token = [...formsOf(SHARD_NUMBER_MAX, all)].map((form) => homeToken(tokens, SCOPE, form)).find((one) => one);
   const places = readPlaces(openHomeToken(tokens, SCOPE, present(token ?? undefined, "a form fits")), SHARD_NUMBER_MAX);
   return {

@@ -2,7 +2,7 @@ import { InputError, present } from "../../src/core/kernel/assert.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { homeOf } from "../../src/core/metadata/homes.ts";
 import type { Engine, EngineQuery } from "../../src/db/sql/backend.ts";
-import { keepersOf } from "../../src/db/sql/homes/table-owners.ts";
+import { tableOwnersOf } from "../../src/db/sql/homes/table-owners.ts";
 import { differences, type NamedRow, nameRows } from "../../src/db/sql/result-diff.ts";
 import { covers } from "../../src/security/auth/covered-keys.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
@@ -79,7 +79,7 @@ export class Kit {
 
   keepers(bucket = "b"): readonly string[] {
     const state = newestState(this.c);
-    return keepersOf(state.members, present(homeOf(state, bucket), `${bucket} has a home`));
+    return tableOwnersOf(state.members, present(homeOf(state, bucket), `${bucket} has a home`));
   }
 
   /** The nodes that have a file of the table. */

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { makeWaitingRoom } from "../../src/api/http/startup/not-ready.ts";
+import { makeStartupApi } from "../../src/api/http/startup/not-ready.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
 import { makeNode, type Node, slugOf } from "./harness.ts";
 
@@ -103,7 +103,7 @@ test("off loopback a page that no setting names can't change anything, nor open 
 
 test("a node that waits for its cluster tells listed pages so", async () => {
   const config: Config = nodeFor([APP]).config;
-  const room = makeWaitingRoom(config, () => "it waits");
+  const room = makeStartupApi(config, () => "it waits");
   const answer = await room(new Request("http://localhost/v1/kv", from(APP)));
   expect(answer.status).toBe(503);
   expect(answer.headers.get("access-control-allow-origin")).toBe(APP);

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Gate } from "../../src/api/postgres/connection.ts";
+import type { Authenticator } from "../../src/api/postgres/connection.ts";
 import { servePostgres } from "../../src/api/postgres/listener.ts";
 import { InputError } from "../../src/core/kernel/assert.ts";
 import type { QueriesApi, TableStatus } from "../../src/db/sql/api.ts";
@@ -40,7 +40,7 @@ function fromSources(error: unknown): unknown {
   return error instanceof Error && "slug" in error ? new InputError(String(error.slug), error.message) : error;
 }
 
-export const OPEN: Gate = { asks: false, check: () => null, login() {}, holderOf: () => null };
+export const OPEN: Authenticator = { asks: false, check: () => null, login() {}, holderOf: () => null };
 
 /** Tables as a node has them, asked by its own engine through its own listener: all but the node. */
 export class Shop {
@@ -89,7 +89,7 @@ export class Shop {
 
   /** Returns the port. */
   async serve(
-    gate: Gate = OPEN,
+    gate: Authenticator = OPEN,
     tls?: { readonly cert: string; readonly key: string; readonly ca: string },
   ): Promise<number> {
     const { network, clock, timers } = makeRealEnv({ log: LOG, ...(tls && { tls }) });

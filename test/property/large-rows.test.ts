@@ -25,7 +25,7 @@ import { staysConflictFree } from "../../src/core/conflicts/conflict-free-cache.
 import { project, typeShown } from "../../src/core/conflicts/projection.ts";
 import { InputError } from "../../src/core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
-import { answerOf } from "../../src/db/values/representation.ts";
+import { representationOf } from "../../src/db/values/representation.ts";
 import { SetTexts } from "../../src/db/values/set-json-cache.ts";
 import { ACTORS, actor, cell, law, literal, same, stamp } from "./arbitraries.ts";
 import { RUNS, sha256 } from "./law-subjects.ts";
@@ -211,7 +211,7 @@ const laws = [
       const answer = texts.answer({ bucket: "b", key: "k" }, row);
       const shown = project(plain(row));
       if (answer && shown) {
-        same({ ...answer, body: fromUtf8(answer.body as Uint8Array) }, answerOf(shown), "answer");
+        same({ ...answer, body: fromUtf8(answer.body as Uint8Array) }, representationOf(shown), "answer");
         same(shown.type, "set", "type");
       }
       row = changed(

@@ -6,7 +6,7 @@ import type { Notes } from "../../src/db/sql/backend.ts";
 import { type FeedMessage, nextFeedMessage, sendFeedMessage } from "../../src/db/sql/homes/feed-messages.ts";
 import { DOUBTED_SIZE_MAX, FeedProgress } from "../../src/db/sql/homes/progress.ts";
 import { SharedFile } from "../../src/db/sql/homes/shared-file.ts";
-import { keepersOf } from "../../src/db/sql/homes/table-owners.ts";
+import { tableOwnersOf } from "../../src/db/sql/homes/table-owners.ts";
 import { SqliteTables } from "../../src/db/sql/sqlite/table-files.ts";
 import { markText } from "../../src/db/sql/watermarks.ts";
 import { Channel } from "../../src/runtime/transport/channels.ts";
@@ -24,7 +24,7 @@ describe("the keepers of a home", () => {
     }));
     const regions = ["eu", "us"].map((region) => ({ region, copies: 1 }));
     const home = { home: "h", regions, holders: holders.split(" ").map((node) => ({ holds: [node] })) };
-    return keepersOf(new Map(members.map((member) => [member.id, member])), home).join(" ");
+    return tableOwnersOf(new Map(members.map((member) => [member.id, member])), home).join(" ");
   };
 
   it("are two in each of its regions, and holders go first", () => {

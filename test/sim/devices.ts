@@ -1,7 +1,7 @@
 import type { Offline } from "../../src/client/offline/types.ts";
 import { MARK_KEYS } from "../../src/core/kernel/device-mark-keys.ts";
 import { type Rng, shuffle } from "../../src/core/kernel/rng.ts";
-import { openSight } from "../../src/db/changes/feed-token.ts";
+import { openCoverage } from "../../src/db/changes/feed-token.ts";
 import { fromFull, readPlaces } from "../../src/db/changes/shard-positions.ts";
 import { Tokens } from "../../src/db/consistency/tokens.ts";
 import type { Asker } from "./asker.ts";
@@ -183,7 +183,7 @@ class Person {
     const { cluster, replicas } = this.#asker;
     const { salt, id: clusterId } = cluster.config(cluster.names[0] ?? "").cluster;
     const tokens = new Tokens({ sha256: cluster.sha256, salt, clusterId });
-    const { place } = openSight(tokens, token);
+    const { place } = openCoverage(tokens, token);
     if ("seen" in place) return tokens.openFeed(token).some(({ partition }) => partition >> 15 === 1);
     const { number, index } = replicas.of({ bucket: PROMISED, key: TITLE }).shard;
     const starts = readPlaces(place.inShards, number - index)?.map(({ start }) => start) ?? [];

@@ -3,7 +3,7 @@ import type { Rng } from "../../src/core/kernel/rng.ts";
 import { homeOf } from "../../src/core/metadata/homes.ts";
 import type { AgreedTable, Column, Declaration } from "../../src/core/metadata/tables.ts";
 import type { KeptTable } from "../../src/db/sql/backend.ts";
-import { keepersOf } from "../../src/db/sql/homes/table-owners.ts";
+import { tableOwnersOf } from "../../src/db/sql/homes/table-owners.ts";
 import type { TableRow } from "../../src/db/sql/rows.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import type { KeyRange, RowRead } from "../../src/storage/store.ts";
@@ -115,7 +115,7 @@ export class RunTables {
     const home = state && homeOf(state, table.declaration.bucket);
     if (!this.#replicas.isInside(node.name) && this.of(node.name).names.some((file) => file.startsWith(table.table)))
       violations.add("homes are walls", `${node.name} is outside, and has a file of table ${table.table}`);
-    if (!home || !keepersOf(state.members, home).includes(node.name)) return;
+    if (!home || !tableOwnersOf(state.members, home).includes(node.name)) return;
     const kept = { ...table, firstShard: home.first };
     for (; kernel.nowMs < untilMs; await kernel.sleep(TRY_MS)) {
       const found = new Violations();

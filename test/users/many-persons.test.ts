@@ -3,7 +3,7 @@ import { LruMap } from "../../src/core/kernel/lru-map.ts";
 import { TOLD_AT_ONCE } from "../../src/db/changes/followers.ts";
 import { MAX_FEED_CHARS, MAX_SESSIONS, MAX_TOKEN_CHARS } from "../../src/db/consistency/tokens.ts";
 import { ChangedKeys } from "../../src/replica/read/changed-keys.ts";
-import { StreamRoom } from "../../src/security/auth/stream-budget.ts";
+import { StreamBudget } from "../../src/security/auth/stream-budget.ts";
 import { JWT_CHARS_MAX } from "../../src/security/oidc/jwt.ts";
 import { settingsOf } from "../config/settings-of.ts";
 import { type Json, until } from "../http/harness.ts";
@@ -128,7 +128,7 @@ test("an editor who has lost the right to write is cut off at the next message",
 
 test("a node refuses a stream for whose rules it has no room, and ends those whose rules outgrow it", async () => {
   const { shop, issuer, access, open, follow } = await crowd();
-  Object.assign(access, { room: new StreamRoom(400_000) });
+  Object.assign(access, { room: new StreamBudget(400_000) });
   const [first, ...others] = await follow(4);
   const many = issuer.token("eve", { groups: groupsOf(100) });
   expect(await (await open(many)).json()).toMatchObject({ status: 503, type: "too-many-streams" });
@@ -143,12 +143,12 @@ test("a node refuses a stream for whose rules it has no room, and ends those who
 test("the rules of a reader of a home count for each shard, until the reader leaves", async () => {
   const shop = new Shop(2);
   const ada = await shop.person(TEAMS, { groups: groupsOf(100) });
-  const taken = vi.spyOn(StreamRoom.prototype, "add");
+  const taken = vi.spyOn(StreamBudget.prototype, "add");
   onTestFinished(() => taken.mockRestore());
   const open = (): Promise<Response> => shop.ask(ada, { method: "GET", path: "/v1/changes?bucket=shop" });
   await (await open()).body?.cancel();
   expect(taken.mock.calls.map(([bytes]) => bytes > 201 * 50)).toEqual([true, true]);
-  const room = taken.mock.contexts[0] as StreamRoom;
+  const room = taken.mock.contexts[0] as StreamBudget;
   await until(() => room.fits(room.bytesMax));
   room.add(room.bytesMax);
   let status = 0;

@@ -1,7 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 
 /** Returns the current place in the console: the parts of the address after `#/`. */
-export function usePlace(): readonly string[] {
+export function useHashRoute(): readonly string[] {
   const [hash, setHash] = useState(location.hash);
   useEffect(() => {
     const onChange = (): void => setHash(location.hash);
@@ -19,6 +19,6 @@ function decoded(part: string): string {
   }
 }
 
-export function placeOf(...parts: readonly string[]): string {
+export function hrefOf(...parts: readonly string[]): string {
   return `#/${parts.map(encodeURIComponent).join("/")}`;
 }

@@ -1,8 +1,8 @@
 import { type RefObject, render } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-import { placeOf, usePlace } from "./hash-route.ts";
+import { hrefOf, useHashRoute } from "./hash-route.ts";
 import { useAsked, type Watched } from "./node.ts";
-import type { Asker, Status, Summary } from "./response-types.ts";
+import type { CurrentUser, Status, Summary } from "./response-types.ts";
 import { Activity } from "./screens/activity.tsx";
 import { Backups } from "./screens/backups.tsx";
 import { Bucket } from "./screens/bucket.tsx";
@@ -43,8 +43,8 @@ function App() {
   return asker.problem?.type === "unauthorized" ? <Login /> : <Console asker={asker} />;
 }
 
-function Console({ asker }: { asker: Watched<Asker> }) {
-  const [screen = "", ...rest] = usePlace();
+function Console({ asker }: { asker: Watched<CurrentUser> }) {
+  const [screen = "", ...rest] = useHashRoute();
   // The names of a key and a folder can look the same, so folders have separate addresses.
   const current = screen === "folder" ? "data" : screen;
   const status = useAsked("/cluster/status", STATUS_MS);
@@ -64,7 +64,7 @@ function Console({ asker }: { asker: Watched<Asker> }) {
         </a>
         <nav aria-label="Screens">
           {SCREENS.map(([place, label]) => (
-            <a key={place} href={placeOf(place)} aria-current={place === current ? "page" : undefined}>
+            <a key={place} href={hrefOf(place)} aria-current={place === current ? "page" : undefined}>
               {label}
               {place === "conflicts" && !!summary?.open && <span class="count">{summary.open}</span>}
             </a>

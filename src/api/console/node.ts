@@ -23,7 +23,7 @@ export class Problem extends Error {
   }
 }
 
-export interface Asked<T> {
+export interface Fetched<T> {
   readonly data: T;
   readonly headers: Headers;
 }
@@ -38,7 +38,7 @@ export function nodeNowMs(): number {
 export async function ask<P extends string, M extends string = "GET">(
   path: P,
   init: RequestInit & { readonly method?: M } = {},
-): Promise<Asked<ResponseAt<M, P>>> {
+): Promise<Fetched<ResponseAt<M, P>>> {
   let response: Response;
   let text: string;
   try {

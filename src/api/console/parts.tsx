@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { placeOf } from "./hash-route.ts";
+import { hrefOf } from "./hash-route.ts";
 import { type Json, textOf } from "./json.ts";
 import { nodeNowMs, type Problem } from "./node.ts";
 import { quoted } from "./resolution.ts";
@@ -173,10 +173,10 @@ export function Trail({ bucket, to }: { bucket: string; to: string }) {
   const folders = [...to.matchAll(/\//g)].map(({ index }) => to.slice(0, index + 1)).filter((folder) => folder !== to);
   return (
     <p class="row trail">
-      <a href={placeOf("data")}>all buckets</a>
-      {to !== "" && <a href={placeOf("data", bucket)}>{bucket}</a>}
+      <a href={hrefOf("data")}>all buckets</a>
+      {to !== "" && <a href={hrefOf("data", bucket)}>{bucket}</a>}
       {folders.map((folder, i) => (
-        <a key={folder} href={placeOf("folder", bucket, folder)}>
+        <a key={folder} href={hrefOf("folder", bucket, folder)}>
           <bdi>{folder.slice(folders[i - 1]?.length ?? 0)}</bdi>
         </a>
       ))}

@@ -3,7 +3,7 @@ import { isSame, type Json, parseJson } from "./json.ts";
 import type { PlaceView, SiblingView } from "./response-types.ts";
 
 /** One place in conflict, with its values line by line, so that somebody can choose what stays. */
-export interface Table {
+export interface Sides {
   readonly place: PlaceView;
   readonly lines: readonly Line[];
 }
@@ -12,7 +12,7 @@ export interface Table {
 export type Picks = ReadonlyMap<string, string>;
 
 /** Returns the lines of a place in conflict. Types other than registers have only one line: such a value can only stay or go as a whole. */
-export function tableOf(place: PlaceView): Table {
+export function tableOf(place: PlaceView): Sides {
   const { siblings, base } = place;
   const shown = Math.max(
     0,
@@ -49,24 +49,24 @@ export function isJsonType(contentType: string | undefined): boolean {
   return contentType === undefined || /[/+]json\b/.test(contentType);
 }
 
-export function pickKey({ place }: Table, { path }: Line): string {
+export function pickKey({ place }: Sides, { path }: Line): string {
   return JSON.stringify([place.path, path]);
 }
 
 /** Returns the index of the side that was chosen for a line, or else of the proposed one. */
-export function sideOf(table: Table, line: Line, picks: Picks): number {
+export function sideOf(table: Sides, line: Line, picks: Picks): number {
   const picked = picks.get(pickKey(table, line));
   const at = table.place.siblings.findIndex(({ dots }) => dots.some(({ dot }) => dot === picked));
   return at < 0 ? line.proposed : at;
 }
 
 /** The value that an operator wants for a place: one of the sides, or a new value. */
-export type Wanted =
+export type ChosenValue =
   | { readonly kind: "side"; readonly sibling: SiblingView }
   | { readonly kind: "value"; readonly value: Json; readonly contentType: string | undefined };
 
 /** Returns the wanted value from the choices. If it equals one of the sides, that side is returned, so that its type and bytes stay the same. */
-export function wantedOf(table: Table, picks: Picks): Wanted {
+export function wantedOf(table: Sides, picks: Picks): ChosenValue {
   const { lines, place } = table;
   const value = assemble(lines, (line) => line.values[sideOf(table, line, picks)]) ?? null;
   const [only] = lines;
@@ -81,11 +81,11 @@ export function editable(value: Json | undefined, contentType: string | undefine
 }
 
 /** Converts typed text to the content type that the sides have. */
-export function typedValue(text: string, contentType: string | undefined): Wanted {
+export function typedValue(text: string, contentType: string | undefined): ChosenValue {
   return { kind: "value", value: isJsonType(contentType) ? parseJson(text) : text, contentType };
 }
 
-export function standing(wanted: Wanted): Json | undefined {
+export function standing(wanted: ChosenValue): Json | undefined {
   return wanted.kind === "side" ? wanted.sibling.value : wanted.value;
 }
 
@@ -96,7 +96,7 @@ export interface Resolution {
   readonly reason?: string;
 }
 
-export function resolution(wanted: readonly (readonly [Table, Wanted])[], reason: string): Resolution {
+export function resolution(wanted: readonly (readonly [Sides, ChosenValue])[], reason: string): Resolution {
   const choose: string[] = [];
   const values: { path: readonly string[]; value: unknown }[] = [];
   for (const [{ place }, want] of wanted) {
@@ -108,7 +108,7 @@ export function resolution(wanted: readonly (readonly [Table, Wanted])[], reason
 }
 
 /** Returns the value for the request. Text that isn't JSON is sent with its content type. */
-function contentOf(want: Wanted): unknown {
+function contentOf(want: ChosenValue): unknown {
   const value = standing(want);
   if (want.kind === "side" || isJsonType(want.contentType) || typeof value !== "string") return value;
   const bytes = new TextEncoder().encode(value);

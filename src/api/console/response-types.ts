@@ -38,4 +38,4 @@ export interface ConflictView extends Omit<ListedConflict, "places"> {
 /** A summary of all open conflicts. */
 export type Summary = ResponseOf<"GET /v1/conflicts/summary">;
 
-export type Asker = ResponseOf<"GET /v1/login">;
+export type CurrentUser = ResponseOf<"GET /v1/login">;

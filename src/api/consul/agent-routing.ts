@@ -6,7 +6,7 @@ import { problemOf } from "../../db/problems.ts";
 import type { Writer } from "../../db/records/rows.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { Principal } from "../../security/auth/principal.ts";
-import type { Elsewhere } from "../gateway/rpc.ts";
+import type { GatewayRpc } from "../gateway/rpc.ts";
 import { textAnswer } from "../listener/gateway-port.ts";
 import type { HttpRequest } from "../listener/request.ts";
 import type { Agent } from "./agent.ts";
@@ -42,10 +42,10 @@ function isOfHost(instance: Instance, host: string): boolean {
 export class AgentRouter {
   readonly #agent: Agent;
   readonly #directory: CatalogSync;
-  readonly #elsewhere: Elsewhere;
+  readonly #elsewhere: GatewayRpc;
   readonly #region: string;
 
-  constructor(agent: Agent, directory: CatalogSync, elsewhere: Elsewhere, region: string) {
+  constructor(agent: Agent, directory: CatalogSync, elsewhere: GatewayRpc, region: string) {
     this.#agent = agent;
     this.#directory = directory;
     this.#elsewhere = elsewhere;

@@ -32,7 +32,7 @@ const COMMITS_MAX = 16;
 const NAMESAKES_MAX = 10_000;
 
 /** What the owner knows of a check and doesn't write. Times are monotonic. */
-export interface Pulse {
+export interface CheckRuntime {
   /** When the time to live ends, or the next probe begins. */
   dueMs: number;
   writtenMs: number;
@@ -43,7 +43,7 @@ export interface Pulse {
   isBusy: boolean;
 }
 
-export interface Circumstances {
+export interface RegisterOptions {
   /** The address of the client that registers. */
   readonly host: string | undefined;
   /** Without it, checks of the instance that the registration doesn't name stay, as with Consul. */
@@ -66,7 +66,7 @@ export class Agent {
   readonly #turns = new Map<string, { readonly turns: Mutex; users: number }>();
   readonly #commits = new Semaphore(COMMITS_MAX);
   /** By the instance's id, then the check's. */
-  readonly #pulses = new Map<string, Map<string, Pulse>>();
+  readonly #pulses = new Map<string, Map<string, CheckRuntime>>();
   /** The ids of new instances that are being written. */
   readonly #arriving = new Set<string>();
   /** The identities of other hosts' instances that had the same id as one that was removed here. */
@@ -108,8 +108,8 @@ export class Agent {
   }
 
   /** After a start, the stored status of a check holds for one time to live. */
-  pulseOf({ id }: Instance, check: Check): Pulse {
-    const pulses = this.#pulses.get(id) ?? new Map<string, Pulse>();
+  pulseOf({ id }: Instance, check: Check): CheckRuntime {
+    const pulses = this.#pulses.get(id) ?? new Map<string, CheckRuntime>();
     let pulse = pulses.get(check.id);
     if (pulse) return pulse;
     const nowMs = this.#parts.env.clock.monotonicMs();
@@ -127,7 +127,7 @@ export class Agent {
   }
 
   /** Replaces this node's instance with the same id, and the same instance at other nodes. A check that stays the same keeps its status. */
-  register(writer: Writer, registration: Registration, { host, replacesChecks }: Circumstances): Promise<void> {
+  register(writer: Writer, registration: Registration, { host, replacesChecks }: RegisterOptions): Promise<void> {
     return this.#inTurn(registration.id, async () => {
       const { env } = this.#parts;
       const asked: Instance = { layout: 1, ...registration, ...this.#site, host, registeredMs: 0 };
@@ -266,7 +266,12 @@ export class Agent {
   }
 
   /** @param resultOf asked in the instance's turn; null if there is nothing to note any more */
-  note(writer: Writer, instance: Instance, check: Check, resultOf: (pulse: Pulse) => Result | null): Promise<void> {
+  note(
+    writer: Writer,
+    instance: Instance,
+    check: Check,
+    resultOf: (pulse: CheckRuntime) => Result | null,
+  ): Promise<void> {
     return this.#inTurn(instance.id, async () => {
       const now = this.#directory.catalog.at(keyOf(instance));
       const stored = now?.checks.find((one) => isSameCheck(one, check));

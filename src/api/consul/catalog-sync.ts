@@ -4,7 +4,7 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
-import type { Elsewhere } from "../gateway/rpc.ts";
+import type { GatewayRpc } from "../gateway/rpc.ts";
 import { ANSWER_BYTES_MAX } from "../gateway/rpc.ts";
 import { BlockingQueries } from "./blocking-queries.ts";
 import { Catalog, type Listed } from "./catalog.ts";
@@ -20,12 +20,12 @@ const PIECE_CHARS = 256 * 2 ** 10;
 const NOBODY: readonly Listed[] = [];
 
 /** What a client asks for. Null stands for all. */
-export interface Subject {
+export interface CatalogFilter {
   readonly datacenter: string | null;
   readonly name: string | null;
 }
 
-export interface Found {
+export interface CatalogResult {
   /** The same array for as long as it is kept and nothing changes. */
   readonly listed: readonly Listed[];
   readonly index: number;
@@ -33,25 +33,25 @@ export interface Found {
   readonly silenceMs: number | null;
 }
 
-const textOf = ({ datacenter, name }: Subject): string => `${datacenter ?? ""}/${name?.toLowerCase() ?? ""}`;
+const textOf = ({ datacenter, name }: CatalogFilter): string => `${datacenter ?? ""}/${name?.toLowerCase() ?? ""}`;
 
 /** Keeps this node's catalog up to date with the records and with the nodes that it can reach. It begins at its first use. */
 export class CatalogSync {
   readonly catalog = new Catalog();
   readonly roster: NodeList;
   readonly #parts: GatewayParts;
-  readonly #elsewhere: Elsewhere;
+  readonly #elsewhere: GatewayRpc;
   readonly #pace: Pace;
   readonly #lists = new LruMap<string, readonly Listed[]>(KEPT_MAX);
   readonly #levelling = new SingleFlight<void>();
-  readonly #asking = new SingleFlight<Found | null>();
+  readonly #asking = new SingleFlight<CatalogResult | null>();
   #watches: BlockingQueries | undefined;
   #loading: Promise<void> | undefined;
   #timer: Timer | undefined;
   #unfollow: (() => void) | undefined;
   #isStopped = false;
 
-  constructor(parts: GatewayParts, elsewhere: Elsewhere) {
+  constructor(parts: GatewayParts, elsewhere: GatewayRpc) {
     this.#parts = parts;
     this.#elsewhere = elsewhere;
     this.roster = new NodeList(parts, elsewhere);
@@ -129,16 +129,16 @@ export class CatalogSync {
   readonly #failInTurn = (error: unknown): Promise<never> => this.#pace.run(() => Promise.reject(error));
 
   /** Asks a node that is ready while this one is catching up. Throws 503 `catching-up`, and never answers with too few instances. */
-  async find(subject: Subject): Promise<Found> {
+  async find(subject: CatalogFilter): Promise<CatalogResult> {
     if (this.#parts.db.rows.isReadable()) return this.findHere(subject);
     const asking = this.#asking.run(textOf(subject), async () => {
       const answer = await this.#elsewhere.whileBehind(`find/${JSON.stringify(subject)}`);
-      return answer && (JSON.parse(fromUtf8(answer.body as Uint8Array)) as Found);
+      return answer && (JSON.parse(fromUtf8(answer.body as Uint8Array)) as CatalogResult);
     });
     return (await asking.catch(this.#failInTurn)) ?? this.findHere(subject);
   }
 
-  async findHere(subject: Subject): Promise<Found> {
+  async findHere(subject: CatalogFilter): Promise<CatalogResult> {
     await this.levelled();
     return this.#pace.run(() => {
       const [{ datacenter }, text] = [subject, textOf(subject)];
@@ -151,7 +151,7 @@ export class CatalogSync {
   }
 
   /** What `findHere` finds, as JSON for another node. Null if no link would carry it. */
-  async textForOthers(subject: Subject): Promise<string | null> {
+  async textForOthers(subject: CatalogFilter): Promise<string | null> {
     const { listed, index, silenceMs } = await this.findHere(subject);
     const texts: string[] = [];
     let chars = 0;
@@ -168,14 +168,14 @@ export class CatalogSync {
     return `{"index":${index},"silenceMs":${silenceMs},"listed":[${texts.join()}]}`;
   }
 
-  #listOf({ datacenter, name }: Subject): Listed[] {
+  #listOf({ datacenter, name }: CatalogFilter): Listed[] {
     return (name === null ? this.catalog.all() : this.catalog.named(name))
       .filter((one) => (datacenter ?? one.datacenter) === one.datacenter)
       .filter((one) => !this.roster.of(one.node).isRemoved && !this.catalog.isReplaced(one))
       .map((instance) => ({ instance, standing: this.roster.of(instance.node).standing }));
   }
 
-  async wait(subject: Subject, index: number, waitMs: number, left: AbortSignal | undefined): Promise<void> {
+  async wait(subject: CatalogFilter, index: number, waitMs: number, left: AbortSignal | undefined): Promise<void> {
     await this.loaded();
     if (!this.#isStopped) await this.#indexes.wait(textOf(subject), index, waitMs, left);
   }

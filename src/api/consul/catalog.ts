@@ -109,14 +109,14 @@ export interface Listed {
   readonly standing: Liveness;
 }
 
-export interface Judged {
+export interface InstanceHealth {
   readonly instance: Instance;
   /** False if the instance counts as critical because of its owner. */
   readonly isOwnerUp: boolean;
 }
 
 /** Clients believe an empty list. So instances of doubtful owners count as well if no other one of these is passing. */
-export function judged(listed: readonly Listed[]): Judged[] {
+export function judged(listed: readonly Listed[]): InstanceHealth[] {
   const isSure = ({ standing }: Listed): boolean => standing === "up" || standing === "cut";
   const served = new Set(listed.filter((one) => isSure(one) && statusOf(one.instance) === "passing").map(nameOf));
   return listed

@@ -1,7 +1,7 @@
 import type { Timer } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 import { type GatewayParts, inBackground } from "../gateway/gateway.ts";
-import type { Agent, Pulse } from "./agent.ts";
+import type { Agent, CheckRuntime } from "./agent.ts";
 import type { CatalogSync } from "./catalog-sync.ts";
 import { CheckQueue, type Job } from "./check-queue.ts";
 import { type Check, type Instance, isMaintenance, removeAfterMsOf } from "./instance.ts";
@@ -92,7 +92,7 @@ export class HealthChecks {
     return [{ lane: "write", dueMs: 0, take, run }];
   }
 
-  #jobsFor(instance: Instance, check: Check, pulse: Pulse, nowMs: number): Job[] {
+  #jobsFor(instance: Instance, check: Check, pulse: CheckRuntime, nowMs: number): Job[] {
     const agent = this.#agent;
     const isOver = nowMs - (pulse.criticalSinceMs ?? nowMs) >= removeAfterMsOf(check);
     if (nowMs < pulse.dueMs && !isOver) return [];
@@ -119,7 +119,7 @@ export class HealthChecks {
   }
 
   /** A check has one job at a time. */
-  #jobOf(lane: Job["lane"], pulse: Pulse, work: () => Promise<void>): Job {
+  #jobOf(lane: Job["lane"], pulse: CheckRuntime, work: () => Promise<void>): Job {
     const { dueMs } = pulse;
     const take = (): boolean => {
       if (pulse.isBusy || pulse.dueMs !== dueMs) return false;
@@ -136,7 +136,7 @@ export class HealthChecks {
     return { lane, dueMs, take, run };
   }
 
-  async #probe(instance: Instance, check: Check, pulse: Pulse): Promise<void> {
+  async #probe(instance: Instance, check: Check, pulse: CheckRuntime): Promise<void> {
     const { clock } = this.#parts.env;
     const [probe, startedMs] = [new AbortController(), clock.monotonicMs()];
     this.#probing.add(probe);

@@ -1,8 +1,8 @@
 import { compareText } from "../../core/kernel/bytes.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
-import type { Judged } from "./catalog.ts";
+import type { InstanceHealth } from "./catalog.ts";
 import { type Check, type Instance, statusOf } from "./instance.ts";
-import type { NodeFacts, NodeList } from "./node-list.ts";
+import type { NodeInfo, NodeList } from "./node-list.ts";
 import { arrayOf, type Listing, objectOf, wholeOf } from "./response-cache.ts";
 import { catalogView, checkView, healthView, nodeCheckView, nodeView, ownServiceView, serviceView } from "./views.ts";
 
@@ -14,7 +14,7 @@ export interface ListRequest {
   readonly name: string;
   readonly datacenter: string;
   readonly wantsPassing: boolean;
-  readonly all: readonly Judged[];
+  readonly all: readonly InstanceHealth[];
   readonly index: number;
   readonly roster: Pick<NodeList, "of" | "inRegion">;
 }
@@ -25,9 +25,9 @@ export interface List {
   make(asked: ListRequest): Listing;
 }
 
-const isPassing = ({ instance, isOwnerUp }: Judged): boolean => isOwnerUp && statusOf(instance) === "passing";
-const instancesIn = (all: readonly Judged[]): Instance[] => all.map(({ instance }) => instance);
-const checksIn = (all: readonly Judged[]): (readonly [Instance, Check])[] =>
+const isPassing = ({ instance, isOwnerUp }: InstanceHealth): boolean => isOwnerUp && statusOf(instance) === "passing";
+const instancesIn = (all: readonly InstanceHealth[]): Instance[] => all.map(({ instance }) => instance);
+const checksIn = (all: readonly InstanceHealth[]): (readonly [Instance, Check])[] =>
   all.flatMap(({ instance }) => instance.checks.map((check) => [instance, check] as const));
 
 function healthOfService({ all, wantsPassing, roster }: ListRequest): Listing {
@@ -35,7 +35,7 @@ function healthOfService({ all, wantsPassing, roster }: ListRequest): Listing {
 }
 
 /** The nodes of the datacenter, and the owners of its instances. */
-function nodesOf({ all, datacenter, roster }: ListRequest): NodeFacts[] {
+function nodesOf({ all, datacenter, roster }: ListRequest): NodeInfo[] {
   const nodes = new Set([
     ...roster.inRegion(datacenter).map(({ node }) => node),
     ...all.map((one) => one.instance.node),
@@ -46,7 +46,7 @@ function nodesOf({ all, datacenter, roster }: ListRequest): NodeFacts[] {
 /** The checks of nodes and of instances that have a state, or all for `any`. */
 function checksInState(asked: ListRequest, state: string, nodes = nodesOf(asked)): Listing {
   const serving = new Set(asked.all.flatMap(({ instance, isOwnerUp }) => (isOwnerUp ? [instance.node] : [])));
-  const isUp = ({ node, standing }: NodeFacts): boolean => standing === "up" || standing === "cut" || serving.has(node);
+  const isUp = ({ node, standing }: NodeInfo): boolean => standing === "up" || standing === "cut" || serving.has(node);
   const isAsked = (status: string): boolean => state === "any" || state === status;
   // Proxies watch `any` to learn of all changes, and drop an answer that equals the one before. An instance without checks would get past them.
   const version = state === "any" && { ModifyIndex: asked.index };
@@ -57,8 +57,8 @@ function checksInState(asked: ListRequest, state: string, nodes = nodesOf(asked)
   return arrayOf([...ofNodes, ...ofInstances], (one) => (Array.isArray(one) ? checkView(one[0], one[1]) : one));
 }
 
-const ownedBy = ({ all, name }: ListRequest): Judged[] => all.filter(({ instance }) => instance.node === name);
-const namedNode = (asked: ListRequest): NodeFacts[] => nodesOf(asked).filter(({ node }) => node === asked.name);
+const ownedBy = ({ all, name }: ListRequest): InstanceHealth[] => all.filter(({ instance }) => instance.node === name);
+const namedNode = (asked: ListRequest): NodeInfo[] => nodesOf(asked).filter(({ node }) => node === asked.name);
 
 /** A node with its services; null for an unknown one. */
 function nodeWith(asked: ListRequest, servicesOf: (owned: readonly Instance[]) => Listing): Listing {

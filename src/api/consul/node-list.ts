@@ -1,7 +1,7 @@
 import { fromUtf8, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { splitHostPort } from "../../core/kernel/host-port.ts";
 import { type GatewayParts, inBackground } from "../gateway/gateway.ts";
-import type { Elsewhere } from "../gateway/rpc.ts";
+import type { GatewayRpc } from "../gateway/rpc.ts";
 import { type Liveness, NodeLiveness } from "./node-liveness.ts";
 
 /** Asks a node whether it runs checks. Earlier versions take it for an order about an id that no instance has, and refuse it. */
@@ -9,7 +9,7 @@ export const RUNS_CHECKS = 'checks/{"deregister":""}';
 const ASK_EVERY_MS = 10_000;
 
 /** What this node knows of a node that holds data or owns instances. */
-export interface NodeFacts {
+export interface NodeInfo {
   readonly node: string;
   /** A UUID that is the same at all nodes and after each restart. Clients use it as a key. */
   readonly uuid: string;
@@ -32,16 +32,16 @@ const COMPARED = ["region", "address", "standing", "isRemoved", "strangerSinceMs
 /** The facts about nodes that answers show. They change only in `look`, so that no answer changes without its index. */
 export class NodeList {
   readonly #parts: GatewayParts;
-  readonly #elsewhere: Elsewhere;
+  readonly #elsewhere: GatewayRpc;
   readonly #standings: NodeLiveness;
-  readonly #facts = new Map<string, NodeFacts>();
+  readonly #facts = new Map<string, NodeInfo>();
   /** Nodes that have said that their port for Consul is off. Nobody runs the checks of their instances. */
   readonly #withoutChecks = new Set<string>();
   #alive: ReadonlySet<string> = new Set();
   #addresses: ReadonlyMap<string, string | undefined> = new Map();
   #askedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: GatewayParts, elsewhere: Elsewhere) {
+  constructor(parts: GatewayParts, elsewhere: GatewayRpc) {
     this.#parts = parts;
     this.#elsewhere = elsewhere;
     this.#standings = new NodeLiveness(parts.replica.region);
@@ -51,13 +51,13 @@ export class NodeList {
     return Boolean(this.#parts.config.settings["consul.bind"]);
   }
 
-  of(node: string): NodeFacts {
+  of(node: string): NodeInfo {
     const facts = this.#facts.get(node) ?? this.#factsOf(node, undefined);
     this.#facts.set(node, facts);
     return facts;
   }
 
-  inRegion(region: string): NodeFacts[] {
+  inRegion(region: string): NodeInfo[] {
     return [...this.#facts.values()].filter((one) => one.region === region);
   }
 
@@ -67,7 +67,7 @@ export class NodeList {
   }
 
   /** Returns the earlier and the present facts of each node that has changed. @param owning the nodes that own instances */
-  look(owning: readonly string[]): NodeFacts[] {
+  look(owning: readonly string[]): NodeInfo[] {
     const { env, replica } = this.#parts;
     const members = this.#parts.members();
     this.#alive = new Set(members.flatMap(({ id, state }) => (state === "alive" ? [id] : [])));
@@ -102,7 +102,7 @@ export class NodeList {
     }
   }
 
-  #factsOf(node: string, before: NodeFacts | undefined): NodeFacts {
+  #factsOf(node: string, before: NodeInfo | undefined): NodeInfo {
     const { config, env, plane, replica } = this.#parts;
     const { state } = plane;
     const member = state?.members.get(node);

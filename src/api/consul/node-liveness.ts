@@ -4,7 +4,7 @@
  *  region, but perhaps this node is the one that is cut off. `cut`: its whole region is unreachable, so its last word stands. */
 export type Liveness = "up" | "down" | "doubtful" | "cut";
 
-export interface Sighting {
+export interface NodeContact {
   readonly node: string;
   readonly region: string;
   /** True while gossip calls the node alive, or its link works. */
@@ -16,7 +16,7 @@ export interface Sighting {
 /** After a cut, nodes come back one by one. A node that has just come back proves nothing about the others for this long. */
 const SETTLING_MS = 15_000;
 
-interface Known extends Sighting {
+interface Known extends NodeContact {
   /** Since when `isReached` has its value. */
   readonly sinceMs: number;
   standing: Liveness;
@@ -44,7 +44,7 @@ export class NodeLiveness {
   }
 
   /** Returns the nodes whose standing has changed. */
-  see(others: readonly Sighting[], nowMs: number): string[] {
+  see(others: readonly NodeContact[], nowMs: number): string[] {
     const before = this.#known;
     const all = others.map((seen): Known => {
       const last = before.get(seen.node);

@@ -6,8 +6,8 @@ import { parseDurationMs } from "../../runtime/config/units.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import type { HttpRequest } from "../listener/request.ts";
-import { type Judged, judged, withTags } from "./catalog.ts";
-import type { CatalogSync, Subject } from "./catalog-sync.ts";
+import { type InstanceHealth, judged, withTags } from "./catalog.ts";
+import type { CatalogFilter, CatalogSync } from "./catalog-sync.ts";
 import { LISTS, type List } from "./lists.ts";
 import { notOffered } from "./registration.ts";
 import { headersOf, ResponseCache } from "./response-cache.ts";
@@ -85,7 +85,7 @@ export class ConsulReads {
     });
   }
 
-  async #wait(call: HttpRequest, query: URLSearchParams, subject: Subject): Promise<void> {
+  async #wait(call: HttpRequest, query: URLSearchParams, subject: CatalogFilter): Promise<void> {
     const [index, wait] = [query.get("index") || "0", query.get("wait")];
     if (!/^\d{1,20}$/.test(index))
       throw new InputError("bad-parameter", "index is the X-Consul-Index of an earlier answer");
@@ -93,13 +93,13 @@ export class ConsulReads {
     if (index !== "0") await this.#directory.wait(subject, Number(index), waitMs, call.source?.signal);
   }
 
-  #nearestFirst(all: Judged[], near: string | null): Judged[] {
+  #nearestFirst(all: InstanceHealth[], near: string | null): InstanceHealth[] {
     if (!near) return all;
     const { estimateRttMs, replica } = this.#parts;
     const from = near === "_agent" || near === "_ip" ? replica.node : near;
     const nodes = [...new Set(all.map(({ instance }) => instance.node))];
     const rttsMs = new Map(nodes.map((node) => [node, node === from ? 0 : estimateRttMs(from, node)]));
-    const rttMs = ({ instance }: Judged): number => rttsMs.get(instance.node) ?? Number.MAX_VALUE;
+    const rttMs = ({ instance }: InstanceHealth): number => rttsMs.get(instance.node) ?? Number.MAX_VALUE;
     return all.sort((a, b) => rttMs(a) - rttMs(b));
   }
 

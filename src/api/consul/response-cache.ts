@@ -3,7 +3,7 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 import { PLAIN_HEADERS } from "../listener/gateway-port.ts";
-import type { Found } from "./catalog-sync.ts";
+import type { CatalogResult } from "./catalog-sync.ts";
 
 /** A slice ends with the item that reaches this length. A client gets its next slice when it has taken the one before. */
 export const SLICE_CHARS = 64 * 2 ** 10;
@@ -45,7 +45,7 @@ export function wholeOf(value: unknown): Listing {
   return { open: JSON.stringify(value), close: "", length: 0, textAt: () => "" };
 }
 
-export function headersOf({ index = 1, silenceMs = null }: Partial<Found> = {}): Record<string, string> {
+export function headersOf({ index = 1, silenceMs = null }: Partial<CatalogResult> = {}): Record<string, string> {
   return {
     ...PLAIN_HEADERS,
     "content-type": "application/json",
@@ -70,7 +70,7 @@ interface Slice {
  *  whole list, and a client that doesn't read holds one slice. */
 export class ResponseCache {
   /** A listing is kept while both its question and its list are. So the instances of an outdated list don't stay in memory. */
-  readonly #listings = new WeakMap<Found["listed"], WeakMap<object, Shared>>();
+  readonly #listings = new WeakMap<CatalogResult["listed"], WeakMap<object, Shared>>();
   readonly #questions = new LruMap<string, object>(ITEMS_MAX);
   readonly #slices = new LruMap<string, Slice>(SLICES_BYTES_MAX);
   readonly #beginning: Pace;
@@ -84,7 +84,7 @@ export class ResponseCache {
   }
 
   /** @param question all that the listing depends on, besides the index of what was found */
-  to(question: string, found: Found, list: () => Listing): Promise<BufferedResponse | Response> {
+  to(question: string, found: CatalogResult, list: () => Listing): Promise<BufferedResponse | Response> {
     return this.#beginning.run((): BufferedResponse | Response => {
       const key = `${found.index} ${question}`;
       const asked = this.#questions.get(key) ?? {};

@@ -1,11 +1,11 @@
 import type { Closer } from "../../storage/close-all.ts";
 import { type Gateway, type GatewayParts, inBackground } from "../gateway/gateway.ts";
-import { type Answerer, Elsewhere } from "../gateway/rpc.ts";
+import { GatewayRpc, type RpcHandler } from "../gateway/rpc.ts";
 import { openPort, textAnswer } from "../listener/gateway-port.ts";
 import { Agent } from "./agent.ts";
 import { type AgentCommand, AgentRouter } from "./agent-routing.ts";
 import { judged } from "./catalog.ts";
-import { CatalogSync, type Subject } from "./catalog-sync.ts";
+import { type CatalogFilter, CatalogSync } from "./catalog-sync.ts";
 import { Dns } from "./dns.ts";
 import { HealthChecks } from "./health-checks.ts";
 import { ConsulHttpApi } from "./http-api.ts";
@@ -37,14 +37,14 @@ function outputOf(check: Check): string {
 /** The registry of services, for clients of Consul and of DNS (docs/protocols/services.md). */
 export class Services implements Gateway {
   readonly #parts: GatewayParts;
-  readonly #elsewhere: Elsewhere;
+  readonly #elsewhere: GatewayRpc;
   readonly #directory: CatalogSync;
   /** Absent while this node takes no registrations. */
   #orders: AgentRouter | undefined;
 
   constructor(parts: GatewayParts) {
     this.#parts = parts;
-    this.#elsewhere = new Elsewhere(parts, "services");
+    this.#elsewhere = new GatewayRpc(parts, "services");
     this.#directory = new CatalogSync(parts, this.#elsewhere);
   }
 
@@ -73,11 +73,11 @@ export class Services implements Gateway {
     return {};
   }
 
-  readonly answerOthers: Answerer = async (question, headers) => {
+  readonly answerOthers: RpcHandler = async (question, headers) => {
     if (question === RUNS_CHECKS) return textAnswer(200, String(this.#directory.roster.runsChecks));
     const asked: unknown = JSON.parse(question.slice(question.indexOf("/") + 1));
     if (question.startsWith("find/")) {
-      const text = await this.#directory.textForOthers(asked as Subject);
+      const text = await this.#directory.textForOthers(asked as CatalogFilter);
       return text === null ? null : textAnswer(200, text);
     }
     return (await this.#orders?.take(asked as AgentCommand, headers)) ?? textAnswer(503, "this node runs no checks");

@@ -1,7 +1,7 @@
 import { ipToBytes } from "../../../gossip/index.ts";
-import type { Judged } from "./catalog.ts";
+import type { InstanceHealth } from "./catalog.ts";
 import { type Check, type Instance, isMaintenance } from "./instance.ts";
-import type { NodeFacts } from "./node-list.ts";
+import type { NodeInfo } from "./node-list.ts";
 
 // Instances in the JSON of Consul's API. `CreateIndex` and `ModifyIndex` are times in ms, which grow with each change as Consul's indexes do.
 
@@ -24,7 +24,7 @@ function taggedByFamily<T>(address: string, value: T): Record<string, T> {
   return ip ? { [`lan_${family}`]: value, [`wan_${family}`]: value } : {};
 }
 
-export function nodeView({ node, uuid, joinedMs, changedMs }: NodeFacts, { nodeAddress, datacenter }: Site): Json {
+export function nodeView({ node, uuid, joinedMs, changedMs }: NodeInfo, { nodeAddress, datacenter }: Site): Json {
   return {
     ID: uuid,
     Node: node,
@@ -84,7 +84,7 @@ export function checkView(instance: Instance, check: Check): Json {
   };
 }
 
-export function nodeCheckView({ node, joinedMs, changedMs }: NodeFacts, isUp: boolean): Json {
+export function nodeCheckView({ node, joinedMs, changedMs }: NodeInfo, isUp: boolean): Json {
   return {
     Node: node,
     CheckID: "serfHealth",
@@ -101,12 +101,12 @@ export function nodeCheckView({ node, joinedMs, changedMs }: NodeFacts, isUp: bo
   };
 }
 
-export function healthView({ instance, isOwnerUp }: Judged, owner: NodeFacts): Json {
+export function healthView({ instance, isOwnerUp }: InstanceHealth, owner: NodeInfo): Json {
   const Checks = [nodeCheckView(owner, isOwnerUp), ...instance.checks.map((check) => checkView(instance, check))];
   return { Node: nodeView(owner, instance), Service: serviceView(instance), Checks };
 }
 
-export function catalogView({ instance }: Judged, owner: NodeFacts): Json {
+export function catalogView({ instance }: InstanceHealth, owner: NodeInfo): Json {
   const { Meta: NodeMeta, ...node } = nodeView(owner, instance);
   const { Service: ServiceName, Datacenter: _, CreateIndex, ModifyIndex, ...service } = serviceView(instance);
   const prefixed = Object.fromEntries(Object.entries(service).map(([field, value]) => [`Service${field}`, value]));

@@ -8,7 +8,7 @@ import { CLOSE, sendBounded } from "../../db/documents/message-socket.ts";
 import { callerSchema } from "../../db/documents/shard-lanes.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type Begun, inOrder } from "./queue.ts";
+import { inOrder, type PendingMessage } from "./queue.ts";
 import { finalStatus, isBadMessage, reasonOf } from "./refusals.ts";
 import { MESSAGE, type Message, reading, readMessage, Visit } from "./sync.ts";
 
@@ -60,7 +60,7 @@ export function serveHocuspocus(hub: Hub, options: HocuspocusOptions, socket: Me
     return null;
   }
 
-  async function take(bytes: Uint8Array): Promise<Begun | null> {
+  async function take(bytes: Uint8Array): Promise<PendingMessage | null> {
     if (answersPing(socket, bytes)) return null;
     const { address, type, token, message } = readAddressed(bytes);
     if (type === TYPE.auth) {

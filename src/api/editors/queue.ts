@@ -2,14 +2,14 @@ import { CLOSE, WAITING_BYTES_MAX } from "../../db/documents/message-socket.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 
 /** A message whose handling has begun. The next message may begin while the rest of this one goes on. */
-export interface Begun {
+export interface PendingMessage {
   readonly rest: Promise<void>;
 }
 
 export interface MessageHandlers {
   /** Begins to handle a message. Edits wait for the disk together: if they waited one by one, a client that types fast would wait
    *  for a commit for each key. */
-  take(message: Uint8Array): Promise<Begun | null>;
+  take(message: Uint8Array): Promise<PendingMessage | null>;
   failed(error: unknown): void;
   end(): void;
 }

@@ -3,7 +3,7 @@ import { createEncoder, toUint8Array, writeVarUint, writeVarUint8Array } from "l
 import { InputError } from "../../core/kernel/assert.ts";
 import type { Caller, Hub, HubSession, Room, Viewer } from "../../db/documents/documents.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { Begun } from "./queue.ts";
+import type { PendingMessage } from "./queue.ts";
 import { lacksBase } from "./refusals.ts";
 
 // The part that y-websocket and Hocuspocus share: the sync and awareness messages of y-protocols.
@@ -75,7 +75,7 @@ export class Visit implements Viewer {
 
   /** Resolves when the message is answered; an edit goes on until it is on disk. Rejects with an InputError if the connection
    *  should end. */
-  async take(message: Message): Promise<Begun | null> {
+  async take(message: Message): Promise<PendingMessage | null> {
     switch (message.kind) {
       case "step1": {
         const lacking = await this.#room.since(message.bytes);

@@ -6,7 +6,7 @@ import type { Access } from "../../security/auth/access.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import type { Credentials } from "../listener/credentials.ts";
 import type { PortParts } from "../listener/gateway-port.ts";
-import type { Answerer, Peers } from "./rpc.ts";
+import type { Peers, RpcHandler } from "./rpc.ts";
 
 /** A member as gossip knows it. This is hearsay (I11). */
 export interface Member {
@@ -35,7 +35,7 @@ export interface GatewayParts extends PortParts {
 export interface Gateway {
   /** Opens the ports that the settings name, and adds what closes them. Returns what other members should know, for gossip. */
   open(closers: Closer[]): Promise<Readonly<Record<string, string>>>;
-  readonly answerOthers: Answerer;
+  readonly answerOthers: RpcHandler;
 }
 
 /** Runs work that no client waits for, and that is done again later if it fails now. */

@@ -6,13 +6,13 @@ import { Services } from "../consul/services.ts";
 import { KeyServer } from "../hkp/key-server.ts";
 import { ObjectStore } from "../s3/object-store.ts";
 import type { Gateway, GatewayParts } from "./gateway.ts";
-import { type Answerer, answerOthers } from "./rpc.ts";
+import { answerOthers, type RpcHandler } from "./rpc.ts";
 
 /** The gateways that have a port of their own. A gateway whose port is off does nothing until another node asks it. */
 export class Gateways {
   readonly services: Services;
   readonly #all: ReadonlyMap<string, Gateway>;
-  readonly #answerers: ReadonlyMap<string, Answerer>;
+  readonly #answerers: ReadonlyMap<string, RpcHandler>;
 
   constructor(parts: GatewayParts, chunks: Chunks) {
     this.services = new Services(parts);

@@ -14,7 +14,7 @@ const PREFIX = "/$gateway/";
 const MARK = "starling-gateway";
 
 /** Answers a question of another node. After null, that node does what it does without an answer. */
-export type Answerer = (question: string, headers: ReadRequest["headers"]) => Promise<BufferedResponse | null>;
+export type RpcHandler = (question: string, headers: ReadRequest["headers"]) => Promise<BufferedResponse | null>;
 
 /** The links to other nodes. */
 export interface Peers {
@@ -23,7 +23,7 @@ export interface Peers {
   askNode(node: string, request: ReadRequest, timeoutMs?: number): Promise<BufferedResponse>;
 }
 
-export class Elsewhere {
+export class GatewayRpc {
   readonly #db: Database;
   readonly #others: Peers;
   readonly #gateway: string;
@@ -68,7 +68,7 @@ function ofGateway(answer: BufferedResponse | null): BufferedResponse | null {
 
 /** Null if the request is not for one of these gateways. */
 export function answerOthers(
-  answerers: ReadonlyMap<string, Answerer>,
+  answerers: ReadonlyMap<string, RpcHandler>,
   { target, headers }: ReadRequest,
 ): Promise<BufferedResponse> | null {
   if (!target.startsWith(PREFIX)) return null;

@@ -6,7 +6,7 @@ import type { HttpDeps } from "../http/deps.ts";
 // Whether all owners have the same data, as far as this node knows.
 
 /** Whether all owners have the same data, as far as this node has heard. */
-export interface Agreement {
+export interface ConvergenceState {
   /** Null if unknown. */
   readonly same: boolean | null;
   /** The time of the oldest comparison behind the answer, in wall ms. Null before the first comparison. */
@@ -23,7 +23,7 @@ interface PeerAgreement {
   readonly comparedMs: number | null;
 }
 
-export function agreementOf({ replica }: Pick<HttpDeps, "replica">, { peers }: ReplicaStatus): Agreement {
+export function agreementOf({ replica }: Pick<HttpDeps, "replica">, { peers }: ReplicaStatus): ConvergenceState {
   const byNode = new Map(peers.map((peer) => [peer.node, peer]));
   const all = replica.owners.others.map(({ id: node, region }): PeerAgreement => {
     const peer = byNode.get(node);
@@ -45,7 +45,7 @@ function isSame(peer: PeerSync): boolean | null {
 }
 
 /** If `answer` is null, `since` says from when on it has been unknown. */
-export function agreementView(api: HttpDeps, { same, asOfMs, peers }: Agreement): View {
+export function agreementView(api: HttpDeps, { same, asOfMs, peers }: ConvergenceState): View {
   const at = asOfMs === null ? null : rfc3339(asOfMs);
   const now = rfc3339(api.env.clock.wallMs());
   return {

@@ -9,7 +9,7 @@ import { ANONYMOUS, Principal } from "../../security/auth/principal.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import { Mutex } from "../../storage/mutex.ts";
 import { type Gateway, type GatewayParts, inBackground } from "../gateway/gateway.ts";
-import { type Answerer, Elsewhere } from "../gateway/rpc.ts";
+import { GatewayRpc, type RpcHandler } from "../gateway/rpc.ts";
 import { openPort, textAnswer } from "../listener/gateway-port.ts";
 import { type HttpRequest, parseQuery } from "../listener/request.ts";
 import { noteAct } from "../listener/responses.ts";
@@ -37,7 +37,7 @@ export class KeyServer implements Gateway {
   readonly #keyring: Keyring;
   readonly #lookups: Lookups;
   readonly #uploads: Uploads;
-  readonly #elsewhere: Elsewhere;
+  readonly #elsewhere: GatewayRpc;
   #isOpen = false;
   #sweep: Timer | undefined;
 
@@ -54,7 +54,7 @@ export class KeyServer implements Gateway {
     this.#keyring = new Keyring(db.routedRows, { cryptography, pace: this.#pace });
     this.#lookups = new Lookups(env, this.#keyring, this.#pace);
     this.#uploads = new Uploads(parts, this.#keyring, this.#pace);
-    this.#elsewhere = new Elsewhere(parts, NAME);
+    this.#elsewhere = new GatewayRpc(parts, NAME);
   }
 
   async open(closers: Closer[]): Promise<Record<string, string>> {
@@ -112,7 +112,7 @@ export class KeyServer implements Gateway {
     });
   }
 
-  readonly answerOthers: Answerer = (question) => this.#lookups.answer(JSON.parse(question) as Lookup);
+  readonly answerOthers: RpcHandler = (question) => this.#lookups.answer(JSON.parse(question) as Lookup);
 
   async #answer(call: HttpRequest): Promise<BufferedResponse> {
     const { method, path } = call;

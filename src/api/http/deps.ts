@@ -48,7 +48,7 @@ export interface HttpDeps {
   readonly plane: PlaneApi;
   /** The shards that this node holds, and the ways to all others. Absent in an API over one replica alone. */
   readonly placement?: Placement;
-  readonly others: Others;
+  readonly others: PeerNodes;
   /** Checks the JWTs of persons. */
   readonly issuers: Pick<Issuers, "verify" | "keys" | "checks">;
   /** The files of objects. Absent in an API over one replica alone. */
@@ -109,7 +109,7 @@ export interface ClusterSecurity {
 }
 
 /** The other nodes that hold the data, if they can be reached. */
-export interface Others {
+export interface PeerNodes {
   /** What each node last said about itself. */
   readonly told: ReadonlyMap<string, ReceivedHealthReport>;
   /** This node's load is included. */

@@ -7,7 +7,7 @@ import type { Route } from "./handler/route.ts";
 import { problemSchema } from "./handler/schemas.ts";
 import { SIBLINGS_TYPE } from "./records/kv-read.ts";
 import * as data from "./records/schemas.ts";
-import { ANSWER_HEADERS, type AnswerHeader, parametersOf, QUERY, REQUEST_HEADERS } from "./request/parameters.ts";
+import { ANSWER_HEADERS, parametersOf, QUERY, REQUEST_HEADERS, type ResponseHeader } from "./request/parameters.ts";
 import { schemaNamed } from "./response-schemas.ts";
 
 /** Describes all routes in OpenAPI 3.1, with the same schemas that check requests. The text is made once, at the first request
@@ -37,7 +37,7 @@ export function openApiDocument(api: Api, routes: readonly Route[]): string {
 type Documented = Parameters<OpenAPIHono["openAPIRegistry"]["registerPath"]>[0];
 type Responses = Documented["responses"];
 
-const ON_ALL: readonly AnswerHeader[] = ["Cache-Control", "Starling-Node", "Starling-Region", "Starling-Request-Id"];
+const ON_ALL: readonly ResponseHeader[] = ["Cache-Control", "Starling-Node", "Starling-Region", "Starling-Request-Id"];
 const TAGS = [
   [/^\/(health|livez|readyz|metrics|openapi)/, "health"],
   [/conflicts/, "conflicts"],
@@ -105,6 +105,6 @@ function bodyOf(type: string, json: z.ZodType | null): { readonly schema: z.ZodT
   return { schema: type === "*/*" ? z.string().openapi({ format: "binary" }) : z.string() };
 }
 
-function headerRefs(names: readonly AnswerHeader[]): Record<string, { readonly $ref: string }> {
+function headerRefs(names: readonly ResponseHeader[]): Record<string, { readonly $ref: string }> {
   return Object.fromEntries(names.map((name) => [name, { $ref: `#/components/headers/${name}` }]));
 }

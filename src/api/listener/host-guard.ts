@@ -14,13 +14,13 @@ const READS = new Set(["GET", "HEAD", "OPTIONS"]);
 
 /** Checks where a request comes from.
  *  @param changes whether the call may change something, if its method doesn't say so */
-export type Guard = (call: HttpRequest, changes?: boolean) => void;
+export type HostGuard = (call: HttpRequest, changes?: boolean) => void;
 
 /** Keeps foreign web pages away from this node. On a loopback listener every request must name this machine in `Host`; otherwise
  *  a page may have pointed its own name to 127.0.0.1 (DNS rebinding). On loopback, and wherever origins are listed, a page may
  *  send requests only if it is this node's own or one of `origins`. Everywhere, no other page may change anything, and a POST is
  *  refused if its content type is one that forms can send, unless another system's protocol needs that. Throws 403 `foreign-host`, `foreign-origin`, 415. */
-export function makeGuard(config: Pick<Config, "client">, origins: Origins, { takesForms = false } = {}): Guard {
+export function makeGuard(config: Pick<Config, "client">, origins: Origins, { takesForms = false } = {}): HostGuard {
   const { client } = config;
   const { bind, advertise } = client;
   const isLoopback = isLoopbackHost(bind.host);

@@ -5,7 +5,7 @@ import type { Connection, HeaderView } from "../../runtime/env/env.ts";
 const HOPS_MAX = 16;
 
 /** The way by which a request reached this node. */
-export interface Way {
+export interface ClientOrigin {
   /** The client's IP address; "" if there is none. */
   readonly from: string;
   /** The name and port that the client asked for, as in `Host`. Null if no trusted proxy says it. */
@@ -16,13 +16,13 @@ export interface Way {
   readonly connection: Connection | null;
 }
 
-export const NO_WAY: Way = { from: "", host: null, isSecure: false, connection: null };
+export const NO_WAY: ClientOrigin = { from: "", host: null, isSecure: false, connection: null };
 
 const PASSED_ON = ["x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "forwarded"];
 
 /** Finds out how a request reached this node. Headers about that count only if they come from a proxy in `client.proxies`:
  *  otherwise clients could choose who they are. */
-export function wayOf(proxies: readonly Network[] = [], headers: HeaderView, by?: Connection): Way {
+export function wayOf(proxies: readonly Network[] = [], headers: HeaderView, by?: Connection): ClientOrigin {
   if (!by) return NO_WAY;
   const { from } = by;
   // A proxy's machine can also send requests of its own.

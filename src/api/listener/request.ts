@@ -3,10 +3,10 @@ import { fromUtf8, ownText } from "../../core/kernel/bytes.ts";
 import type { Span } from "../../core/kernel/span.ts";
 import type { BufferedRequest, HeaderView } from "../../runtime/env/env.ts";
 import { type Principal, STRANGER } from "../../security/auth/principal.ts";
-import { NO_WAY, type Way } from "./proxies.ts";
+import { type ClientOrigin, NO_WAY } from "./proxies.ts";
 
 /** One request, with its URL split into parts. */
-export interface HttpRequest extends Pick<Way, "from" | "isSecure" | "connection"> {
+export interface HttpRequest extends Pick<ClientOrigin, "from" | "isSecure" | "connection"> {
   readonly headers: HeaderView;
   /** The body, if it arrived together with the request. */
   readonly body: Uint8Array | undefined;

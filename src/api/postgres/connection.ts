@@ -8,7 +8,7 @@ const LOGIN_MS = 10_000;
 const QUEUED_MAX = 2 ** 20;
 
 /** Checks who may query, with the same tokens as over HTTP. */
-export interface Gate {
+export interface Authenticator {
   readonly asks: boolean;
   /** What to wait for before `login`. Never rejects. */
   check(token: string): Promise<void> | null;
@@ -32,7 +32,7 @@ interface Parts {
   readonly clock: Env["clock"];
   readonly timers: Env["timers"];
   readonly queries: QueriesApi;
-  readonly gate: Gate;
+  readonly gate: Authenticator;
   readonly onEnd: () => void;
 }
 

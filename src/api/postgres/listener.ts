@@ -1,6 +1,6 @@
 import type { QueriesApi } from "../../db/sql/api.ts";
 import { type Address, type Env, formatAddress, type Stream } from "../../runtime/env/env.ts";
-import type { Gate } from "./connection.ts";
+import type { Authenticator } from "./connection.ts";
 
 /** Sessions at one node. Each may have one result in memory. */
 const SESSIONS_MAX = 100;
@@ -10,7 +10,7 @@ export async function servePostgres(
   at: { readonly bind: Address } | undefined,
   { network, clock, timers, log }: Pick<Env, "network" | "clock" | "timers" | "log">,
   queries: QueriesApi | null | undefined,
-  gate: Gate,
+  gate: Authenticator,
 ): Promise<() => Promise<void>> {
   if (!at || !queries) return async () => {};
   // Only nodes with this listener load the protocol and the translation of SQL.

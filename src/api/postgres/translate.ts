@@ -2,7 +2,7 @@ import type { AgreedTable } from "../../core/metadata/tables.ts";
 import type { QueryResult } from "../../db/sql/api.ts";
 import { columnsOf } from "../../db/sql/sqlite/schema.ts";
 import { aliasOf, catalogueColumns, catalogueOf, DATABASE, TYPES } from "./catalogue.ts";
-import type { Facts } from "./dialect/expressions.ts";
+import type { FunctionTranslations } from "./dialect/expressions.ts";
 import { ONLY_OF_CATALOGUE, writersOf } from "./dialect/functions.ts";
 import { Rewriter } from "./dialect/rewriter.ts";
 import type { Tables } from "./dialect/sources.ts";
@@ -22,7 +22,7 @@ export interface Translation {
   readonly edges: Edges | null;
 }
 
-const FACTS: Facts = {
+const FACTS: FunctionTranslations = {
   writers: writersOf({
     version: SETTINGS.server_version ?? "",
     database: DATABASE,

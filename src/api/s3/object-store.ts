@@ -2,7 +2,7 @@ import { BUCKET_KEY } from "../../replica/chunks/manifest.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import type { Gateway } from "../gateway/gateway.ts";
-import type { Answerer } from "../gateway/rpc.ts";
+import type { RpcHandler } from "../gateway/rpc.ts";
 import { openPort } from "../listener/gateway-port.ts";
 import type { HttpRequest } from "../listener/request.ts";
 import { admit } from "./operations/authentication.ts";
@@ -30,7 +30,7 @@ const EXPOSED = /^(?:x-amz-.*|etag|location|retry-after|accept-ranges|content-(?
 export class ObjectStore implements Gateway {
   readonly #parts: S3Parts;
   readonly #kit: S3Services;
-  readonly answerOthers: Answerer;
+  readonly answerOthers: RpcHandler;
 
   constructor(parts: S3Parts) {
     this.#parts = parts;

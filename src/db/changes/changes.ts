@@ -7,16 +7,16 @@ import type { LocalShard } from "../local-shard.ts";
 import { marksOf } from "../records/device-marks.ts";
 import type { Router } from "../router/router.ts";
 import { toJson } from "../values/json.ts";
-import { Feed, type FeedOptions, isEmpty, type Piece } from "./feed.ts";
+import { Feed, type FeedChunk, type FeedOptions, isEmpty } from "./feed.ts";
 import { ANEW, type Form, type Texts } from "./feed-forms.ts";
 import {
-  type FeedPlace,
+  type FeedCheckpoint,
   feedToken,
   hasSameRanges,
   isHomeToken,
+  openCoverage,
   openFeedToken,
   openHomeToken,
-  openSight,
   scopeFor,
 } from "./feed-token.ts";
 import { HomeFeeds } from "./home-feeds.ts";
@@ -78,7 +78,7 @@ function subscriptionOf(local: LocalShard, context: Context, request: WatchReque
   caller.mustAnyRecord("read", checkBucket(bucket));
   const scope = scopeFor(caller, bucket, prefix);
   const since = request.since === ANEW ? null : request.since;
-  const isPartial = since !== null && (since === "now" || openSight(local.tokens, since).prefixChars < 0);
+  const isPartial = since !== null && (since === "now" || openCoverage(local.tokens, since).prefixChars < 0);
   if (device === undefined) return { scope: { ...scope, isPartial }, form, since };
   // A device would show an empty copy as up to date.
   if (scope.ranges?.length === 0)
@@ -98,9 +98,9 @@ function startOf({ tokens }: LocalShard, { scope, since }: Subscription): FeedOp
   return "snapshot";
 }
 
-function makeTexts({ tokens }: LocalShard, { scope, form, since }: Subscription): (piece: Piece) => string {
+function makeTexts({ tokens }: LocalShard, { scope, form, since }: Subscription): (piece: FeedChunk) => string {
   let isFirst = since === null;
-  const tokenOf = (place: FeedPlace | undefined): string => {
+  const tokenOf = (place: FeedCheckpoint | undefined): string => {
     const token = place ? feedToken(tokens, scope, place) : null;
     // The token is too long if many nodes started often. Such a stream can't go on elsewhere; it begins anew.
     return token === null ? "" : form.event("token", "{}", token);

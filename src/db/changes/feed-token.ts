@@ -37,7 +37,7 @@ export function scopeFor(caller: Principal, bucket: string, prefix: string): Sco
 }
 
 /** The place from which a stream of changes can go on. */
-export interface FeedPlace {
+export interface FeedCheckpoint {
   readonly reached: FeedPosition;
   /** A mark of the policies under which all records were sent; null if unknown. */
   readonly policies: number | null;
@@ -49,7 +49,11 @@ export function policyMark(mark: string): number {
 }
 
 /** Returns null if the token would be too long. */
-export function feedToken(tokens: Pick<Tokens, "feed">, scope: Scope, { reached, policies }: FeedPlace): string | null {
+export function feedToken(
+  tokens: Pick<Tokens, "feed">,
+  scope: Scope,
+  { reached, policies }: FeedCheckpoint,
+): string | null {
   const facts = [
     scopeMark(scope),
     reached.endsMs,
@@ -68,7 +72,7 @@ export function feedToken(tokens: Pick<Tokens, "feed">, scope: Scope, { reached,
 }
 
 /** Throws InputError `bad-feed` if the text is no token of this stream. */
-export function openFeedToken(tokens: Pick<Tokens, "openFeed">, scope: Scope, text: string): FeedPlace {
+export function openFeedToken(tokens: Pick<Tokens, "openFeed">, scope: Scope, text: string): FeedCheckpoint {
   const all = tokens.openFeed(text);
   const [mark = 0, endsMs = 0, policies = 0, latestMs = 0] = [0, 1, 2, 3].map(
     (i) => all.find(({ partition }) => partition === FACTS + i)?.vector.seq(NOBODY) ?? 0,
@@ -104,7 +108,7 @@ function toldMark({ prefix, isPartial }: Scope): number {
 }
 
 /** What a token says about the records that its reader was told. */
-export interface Sight {
+export interface TokenCoverage {
   readonly scope: number;
   readonly ranges: number;
   /** The length of the prefix. -1 if the reader was not told all records, or if an earlier version made the token. */
@@ -115,7 +119,7 @@ export interface Sight {
 }
 
 /** Throws InputError `bad-feed` if the text is no token. */
-export function openSight(tokens: Pick<Tokens, "readFeed" | "openHomeFeed">, text: string): Sight {
+export function openCoverage(tokens: Pick<Tokens, "readFeed" | "openHomeFeed">, text: string): TokenCoverage {
   if (isHomeToken(text)) {
     const inShards = tokens.openHomeFeed(text.slice(OF_HOME.length));
     const { told, ...marks } = marksIn(inShards);
@@ -128,7 +132,7 @@ export function openSight(tokens: Pick<Tokens, "readFeed" | "openHomeFeed">, tex
 }
 
 /** Was the token's reader told all records of a prefix under which this key lies? */
-export function isUnder({ scope, prefixChars }: Sight, { bucket, key }: RowKey): boolean {
+export function isUnder({ scope, prefixChars }: TokenCoverage, { bucket, key }: RowKey): boolean {
   return prefixChars >= 0 && scope === scopeMark({ bucket, prefix: key.slice(0, prefixChars) });
 }
 

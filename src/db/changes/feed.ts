@@ -14,7 +14,7 @@ import { recordLine } from "../values/record-line.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import type { Form } from "./feed-forms.ts";
-import { type FeedPlace, policyMark, type Scope } from "./feed-token.ts";
+import { type FeedCheckpoint, policyMark, type Scope } from "./feed-token.ts";
 import { type Following, followScope } from "./followers.ts";
 
 // The change feed of one replica: a snapshot, then each changed record as it is now. It is pulled, so a slow reader costs only a set of keys.
@@ -31,21 +31,21 @@ const ARRIVAL_MS = 500;
 const TOKEN_MS = 5 * 60_000;
 
 /** The next part of what a reader is told. A piece that has nothing says that the feed is still there. */
-export interface Piece<Place = FeedPlace> {
+export interface FeedChunk<Position = FeedCheckpoint> {
   /** A snapshot begins. */
   readonly isSnapshot?: boolean | undefined;
   /** Where a reader goes on that leaves during the text, or after it. */
-  readonly before?: Place | undefined;
+  readonly before?: Position | undefined;
   /** Records and deletions, in the reader's form. */
   readonly text: string;
   /** With this text the reader has the records as they were at one moment, and goes on here. */
-  readonly after?: Place | undefined;
+  readonly after?: Position | undefined;
 }
 
 export interface FeedOptions {
   readonly scope: Scope;
   readonly form: Form;
-  readonly from: FeedPlace | "snapshot" | "now";
+  readonly from: FeedCheckpoint | "snapshot" | "now";
   /** About how long a piece may be. If absent, changes that are known together come in one piece. */
   readonly pieceBytes?: number;
 }
@@ -57,7 +57,7 @@ export class Feed {
   readonly #o: FeedOptions;
   readonly #page: typeof PAGE;
   readonly #noted: ChangedKeys;
-  readonly #pieces: AsyncGenerator<Piece, void>;
+  readonly #pieces: AsyncGenerator<FeedChunk, void>;
   readonly #following: Following;
   /** A mark of the policies under which all records were sent; null if unknown. */
   #policies: number | null;
@@ -95,7 +95,7 @@ export class Feed {
   }
 
   /** Resolves with null once the feed has ended. */
-  async next(): Promise<Piece | null> {
+  async next(): Promise<FeedChunk | null> {
     const { done, value } = await this.#pieces.next();
     if (this.#hasMoved) this.end();
     return done || this.#ended ? null : value;
@@ -120,7 +120,7 @@ export class Feed {
     return !isServedBy(this.#local, this.#o.scope.bucket, this.#local.shard);
   }
 
-  async *#tell(): AsyncGenerator<Piece, void> {
+  async *#tell(): AsyncGenerator<FeedChunk, void> {
     const { from } = this.#o;
     if (from === "snapshot") yield* this.#snapshot();
     else {
@@ -146,7 +146,7 @@ export class Feed {
 
   /** Changes are recorded from the moment before the first page on, and sent after the pages. So the reader ends with the present
    *  state. */
-  async *#snapshot(): AsyncGenerator<Piece, void> {
+  async *#snapshot(): AsyncGenerator<FeedChunk, void> {
     this.#changes.startAnew();
     this.#hasPlace = false;
     this.#policies = this.#policiesNow;
@@ -157,7 +157,7 @@ export class Feed {
       const { rows, next } = await scanning(this.#local.replica, ranges).scan(
         after ? { ...range, after: after.key } : range,
       );
-      const texts = rows.map((row) => this.#record(row, this.#local.factsOf(row, row)));
+      const texts = rows.map((row) => this.#record(row, this.#local.recordViewOf(row, row)));
       this.#changes.wasClockSet(); // the clock may be right again by the next page
       if (texts.some((text) => text !== "")) yield { text: texts.join("") };
       after = next;
@@ -167,7 +167,7 @@ export class Feed {
     if (!this.#hasNews) yield { text: "", after: this.#place() };
   }
 
-  async *#marks(): AsyncGenerator<Piece, void> {
+  async *#marks(): AsyncGenerator<FeedChunk, void> {
     const { bucket, marks: prefix } = this.#o.scope;
     if (!prefix) return;
     const { rows } = await this.#local.replica.scan({ bucket, prefix, ...MARKS }, true);
@@ -198,7 +198,7 @@ export class Feed {
   }
 
   /** Sends records again after a change of policy. Only records in conflict may show another value. */
-  async *#shownAnew(): AsyncGenerator<Piece, void> {
+  async *#shownAnew(): AsyncGenerator<FeedChunk, void> {
     const { bucket, prefix, ranges } = this.#o.scope;
     const policies = this.#policiesNow;
     const of = { order: "key", bucket, prefix, tags: [], ...this.#page } as const;
@@ -206,7 +206,7 @@ export class Feed {
       const { rows, next } = await this.#local.replica.conflicts({ ...of, ...(after && { after }) });
       const texts = rows
         .filter(({ key }) => covers(ranges, key))
-        .map((row) => this.#record(row, this.#local.factsOf(row, row)));
+        .map((row) => this.#record(row, this.#local.recordViewOf(row, row)));
       if (texts.some((text) => text !== "")) yield { text: texts.join("") };
       after = next;
     }
@@ -214,20 +214,20 @@ export class Feed {
     if (!this.#hasNews) yield { text: "", after: this.#place() };
   }
 
-  #place(reached: FeedPosition = this.#changes.reached): FeedPlace {
+  #place(reached: FeedPosition = this.#changes.reached): FeedCheckpoint {
     this.#placeMs = this.#local.env.clock.monotonicMs();
     this.#hasPlace = true;
     return { reached, policies: this.#policies };
   }
 
-  async *#news(): AsyncGenerator<Piece, void> {
+  async *#news(): AsyncGenerator<FeedChunk, void> {
     const { pieceBytes = Number.POSITIVE_INFINITY } = this.#o;
     const wasClockSet = this.#changes.wasClockSet();
     const reached = this.#changes.reached;
     const { keys } = await this.#changes.take();
     // A reader that leaves before the next token goes on with an earlier one, which must say by which clock these records were
     // sent.
-    const before = (): FeedPlace | undefined =>
+    const before = (): FeedCheckpoint | undefined =>
       (this.#changes.wasClockSet() || wasClockSet) && this.#hasPlace
         ? this.#place(this.#changes.partlyTold(reached))
         : undefined;
@@ -242,7 +242,7 @@ export class Feed {
         text += this.#mark(read);
         continue;
       }
-      const facts = this.#local.factsOf(key, read);
+      const facts = this.#local.recordViewOf(key, read);
       text += facts ? this.#record(key, facts) : await this.#gone(key, read);
     }
     const isWhole = !this.#changes.wasClockSet() && !this.#changes.hasAnyChanged(keys);
@@ -251,7 +251,7 @@ export class Feed {
   }
 
   /** Waits for a change. From time to time gives a sign that the node is still there. */
-  async *#quiet(): AsyncGenerator<Piece, void> {
+  async *#quiet(): AsyncGenerator<FeedChunk, void> {
     await new Promise<void>((resolve) => {
       this.#wake = resolve;
     });
@@ -273,7 +273,7 @@ export class Feed {
   }
 }
 
-export function isEmpty({ isSnapshot, before, text, after }: Piece<unknown>): boolean {
+export function isEmpty({ isSnapshot, before, text, after }: FeedChunk<unknown>): boolean {
   return !isSnapshot && !before && text === "" && !after;
 }
 

@@ -11,7 +11,7 @@ import { hasSameRanges, homeToken, isHomeToken, openFeedToken, openHomeToken, ty
 import { MergedFeed } from "./merged-feed.ts";
 import type { Readers, Subscription } from "./readers.ts";
 import { type ShardFeed, ShardFeeds } from "./shard-feeds.ts";
-import { formsOf, type Resumed, readPlaces, type Told, tellerMark } from "./shard-positions.ts";
+import { formsOf, type ReportedPosition, type ResumePoint, readPlaces, tellerMark } from "./shard-positions.ts";
 
 /** Shards that the readers of one node follow together. Each may take a channel, and a link must have some left for other calls. */
 const FOLLOWED_MAX = 8_000;
@@ -83,7 +83,7 @@ export class HomeFeeds {
     return ANEW;
   }
 
-  async #openShard(asked: Subscription, home: Readonly<Home>, shard: Shard, resumed: Resumed): Promise<ShardFeed> {
+  async #openShard(asked: Subscription, home: Readonly<Home>, shard: Shard, resumed: ResumePoint): Promise<ShardFeed> {
     const { state } = this.#router.everywhere.plane;
     const { scope, form } = asked;
     if (!state || !isServedBy(this.#router.everywhere, scope.bucket, shard)) throw new Moved();
@@ -92,7 +92,7 @@ export class HomeFeeds {
     return this.#feeds.open(shard, { scope, isLines: form === LINES, start: resumed.start, pieceBytes }, teller);
   }
 
-  #tokenOf(scope: Scope, { first }: Readonly<Home>, places: readonly Told[]): string {
+  #tokenOf(scope: Scope, { first }: Readonly<Home>, places: readonly ReportedPosition[]): string {
     let token: string | null = null;
     for (const form of formsOf(first, places)) {
       token = homeToken(this.#router.everywhere.tokens, scope, form);

@@ -5,8 +5,8 @@ import { problemOf } from "../problems.ts";
 import { toJson } from "../values/json.ts";
 import { ANEW, type Form, type Texts } from "./feed-forms.ts";
 import type { Scope } from "./feed-token.ts";
-import type { ShardFeed, ShardPiece } from "./shard-feeds.ts";
-import { type Resumed, type Told, tellerMark } from "./shard-positions.ts";
+import type { ShardChunk, ShardFeed } from "./shard-feeds.ts";
+import { type ReportedPosition, type ResumePoint, tellerMark } from "./shard-positions.ts";
 
 // Fan-in of the feeds of a home's shards, with failover between holders.
 
@@ -22,8 +22,8 @@ export interface MergedOptions {
   readonly scope: Scope;
   readonly form: Form;
   readonly shards: readonly Shard[];
-  readonly open: (shard: Shard, from: Resumed) => Promise<ShardFeed>;
-  readonly tokenOf: (places: readonly Told[]) => string;
+  readonly open: (shard: Shard, from: ResumePoint) => Promise<ShardFeed>;
+  readonly tokenOf: (places: readonly ReportedPosition[]) => string;
   /** Called once. */
   readonly onEnd: () => void;
 }
@@ -33,7 +33,7 @@ interface Part {
   readonly shard: Shard;
   feed: ShardFeed | null;
   /** Null until the shard's snapshot is complete. */
-  told: Told | null;
+  told: ReportedPosition | null;
   /** True once the reader has got a record of this shard. */
   hasSent: boolean;
   isOver: boolean;
@@ -45,7 +45,7 @@ export class MergedFeed implements Texts {
   readonly #o: MergedOptions;
   #parts: readonly Part[] = [];
   /** Pieces that wait for the reader, with the holders that sent them. */
-  readonly #ready = new Map<Part, { readonly piece: ShardPiece; readonly node: string }>();
+  readonly #ready = new Map<Part, { readonly piece: ShardChunk; readonly node: string }>();
   /** Shards of which the reader may have half a group. A token comes only while there is none. */
   readonly #unfinished = new Set<Part>();
   #text = "";
@@ -64,10 +64,10 @@ export class MergedFeed implements Texts {
 
   /** Resolves when each shard has a holder that tells of it. If one has none, the stream ends and this rejects.
    *  @param from a place for each shard, or how all begin; ANEW is a snapshot for a reader that has a token */
-  async begin(from: readonly Resumed[] | "now" | "snapshot" | typeof ANEW): Promise<void> {
+  async begin(from: readonly ResumePoint[] | "now" | "snapshot" | typeof ANEW): Promise<void> {
     const isSnapshot = from === "snapshot" || from === ANEW;
     if (isSnapshot) this.#text = this.#snapshot(from === ANEW ? ANEW : null);
-    const startOf = (index: number): Resumed =>
+    const startOf = (index: number): ResumePoint =>
       (typeof from === "object" ? from[index] : undefined) ?? { start: from === "now" ? "now" : "snapshot" };
     this.#newParts();
     try {
@@ -135,7 +135,7 @@ export class MergedFeed implements Texts {
     }
   }
 
-  #passOne(part: Part, { before, text, after }: ShardPiece, teller: number): void {
+  #passOne(part: Part, { before, text, after }: ShardChunk, teller: number): void {
     // Without a text, a holder only says where it has begun: the stream may know that already.
     if (before && (text !== "" || !part.told)) part.told = { place: before, teller: part.told?.teller ?? teller };
     // Records that were read by a clock that was set must not come before a token that says so.
@@ -191,7 +191,7 @@ export class MergedFeed implements Texts {
     this.#stopWaiting();
   }
 
-  async #open(part: Part, from: Resumed): Promise<void> {
+  async #open(part: Part, from: ResumePoint): Promise<void> {
     const feed = await this.#o.open(part.shard, from);
     if (part.isOver) return feed.end();
     part.feed = feed;
@@ -212,7 +212,7 @@ export class MergedFeed implements Texts {
     else this.#beginAnew();
   }
 
-  #arrived(part: Part, piece: ShardPiece, { node }: ShardFeed): void {
+  #arrived(part: Part, piece: ShardChunk, { node }: ShardFeed): void {
     this.#ready.set(part, { piece, node });
     this.#rouse();
   }

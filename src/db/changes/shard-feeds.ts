@@ -14,18 +14,18 @@ import { joinSeen } from "../consistency/tokens.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { vectorOf } from "../records/seen.ts";
 import type { Router } from "../router/router.ts";
-import { Feed, type FeedOptions, isEmpty, type Piece } from "./feed.ts";
+import { Feed, type FeedChunk, type FeedOptions, isEmpty } from "./feed.ts";
 import { EVENTS, LINES } from "./feed-forms.ts";
-import type { FeedPlace, Scope } from "./feed-token.ts";
+import type { FeedCheckpoint, Scope } from "./feed-token.ts";
 import {
   fromFull,
   fromShort,
   isTooLong,
   placeSchema,
-  type ShardPlace,
+  type ShardPosition,
   type Start,
   seenBytes,
-  shardPlaceOf,
+  shardPositionOf,
   startSchema,
 } from "./shard-positions.ts";
 
@@ -53,7 +53,7 @@ const askedSchema = z.object({
   /** About how long a piece may be, and how much the holder may send before the asking node has passed it on. */
   pieceBytes: count,
 });
-export type FeedAsked = z.infer<typeof askedSchema>;
+export type FeedRequest = z.infer<typeof askedSchema>;
 
 const pieceHead = z.object({
   isSnapshot: z.boolean().optional(),
@@ -61,11 +61,11 @@ const pieceHead = z.object({
   after: placeSchema.optional(),
 });
 
-export type ShardPiece = Piece<ShardPlace>;
+export type ShardChunk = FeedChunk<ShardPosition>;
 
 interface Pieces {
   /** Resolves with null once the feed has ended, for whatever reason. No piece is empty. */
-  next(): Promise<ShardPiece | null>;
+  next(): Promise<ShardChunk | null>;
   end(): void;
 }
 
@@ -73,7 +73,7 @@ interface Pieces {
 export interface ShardFeed extends Pieces {
   readonly node: string;
   /** Says where the feed begins. `next` gives the pieces after it. */
-  readonly first: ShardPiece;
+  readonly first: ShardChunk;
 }
 
 /** Opens the feeds of shards, here or at a holder, and serves this node's shards to other nodes. */
@@ -88,7 +88,7 @@ export class ShardFeeds {
 
   /** Rejects with a 503 if no holder takes the reader.
    *  @param preferred the holder to ask first */
-  async open(shard: Shard, asked: FeedAsked, preferred?: string): Promise<ShardFeed> {
+  async open(shard: Shard, asked: FeedRequest, preferred?: string): Promise<ShardFeed> {
     if (preferred !== undefined)
       try {
         return await this.#openAt(shard, asked, preferred);
@@ -98,7 +98,7 @@ export class ShardFeeds {
     return this.#openAt(shard, asked, undefined);
   }
 
-  async #openAt(shard: Shard, asked: FeedAsked, node: string | undefined): Promise<ShardFeed> {
+  async #openAt(shard: Shard, asked: FeedRequest, node: string | undefined): Promise<ShardFeed> {
     const reached = await this.#router.placement.shardRpc.ask(shard, {
       kind: KIND,
       head: asked,
@@ -127,7 +127,7 @@ export class ShardFeeds {
     return (this.#open.get(held) ?? 0) >= FEEDS_MAX;
   }
 
-  async #piecesOf(held: HeldShard, asked: FeedAsked, ruleBytes: number): Promise<Pieces> {
+  async #piecesOf(held: HeldShard, asked: FeedRequest, ruleBytes: number): Promise<Pieces> {
     const { scope, isLines, start, pieceBytes } = asked;
     const local = this.#router.localShard(held);
     const from = await this.#placeOf(held, start);
@@ -142,12 +142,12 @@ export class ShardFeeds {
       stop();
     };
     stop = held.onEnd(() => feed.end());
-    const next = async (): Promise<ShardPiece | null> => {
+    const next = async (): Promise<ShardChunk | null> => {
       for (;;) {
         const piece = await feed.next().catch((error: unknown) => this.#failed(held, feed, error));
         if (!piece) return null;
         if (isEmpty(piece)) continue;
-        const [before, after] = [piece.before, piece.after].map((one) => one && shardPlaceOf(local.env.sha256, one));
+        const [before, after] = [piece.before, piece.after].map((one) => one && shardPositionOf(local.env.sha256, one));
         if (!scope.marks || !piece.after || !after) return { ...piece, before, after };
         const failed = (error: unknown): null => this.#failed(held, feed, error);
         const ofDevice = await withShown(local, scope, piece.after, after).catch(failed);
@@ -205,7 +205,7 @@ export class ShardFeeds {
 }
 
 function carriedFeed(node: string, channel: Channel, first: Message): ShardFeed {
-  const next = async (): Promise<ShardPiece | null> => {
+  const next = async (): Promise<ShardChunk | null> => {
     channel.send({});
     try {
       return pieceIn(await channel.next());
@@ -217,7 +217,7 @@ function carriedFeed(node: string, channel: Channel, first: Message): ShardFeed 
   return { node, first: pieceIn(first), next, end: () => channel.close("the reader has left") };
 }
 
-function pieceIn({ head, bytes = EMPTY_BYTES }: Message): ShardPiece {
+function pieceIn({ head, bytes = EMPTY_BYTES }: Message): ShardChunk {
   return { ...parseBody(pieceHead, head), text: fromUtf8(bytes) };
 }
 
@@ -226,9 +226,9 @@ function pieceIn({ head, bytes = EMPTY_BYTES }: Message): ShardPiece {
 async function withShown(
   local: LocalShard,
   scope: Scope,
-  { reached }: FeedPlace,
-  place: ShardPlace,
-): Promise<ShardPlace> {
+  { reached }: FeedCheckpoint,
+  place: ShardPosition,
+): Promise<ShardPosition> {
   const { bucket, prefix, ranges, marks } = scope;
   const home = local.plane.state && homeOf(local.plane.state, bucket);
   if (!marks || !home || !isTooLong(place, home.shards)) return place;

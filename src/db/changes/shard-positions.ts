@@ -4,7 +4,7 @@ import { fnv1a, type Sha256 } from "../../core/kernel/hashing.ts";
 import { dotsIn, type PartitionSeen } from "../../replica/api.ts";
 import { bytes, count } from "../../runtime/transport/frames.ts";
 import { readSeen, writeSeen } from "../consistency/vector-codec.ts";
-import type { FeedPlace } from "./feed-token.ts";
+import type { FeedCheckpoint } from "./feed-token.ts";
 
 // Pure: where a reader of changes is in each shard, and how one token holds all these places.
 //
@@ -23,12 +23,12 @@ export const placeSchema = fullSchema.extend({ ...shortSchema.shape, isAhead: z.
 export const startSchema = z.union([z.enum(["snapshot", "now"]), fullSchema, shortSchema]);
 
 type FullPlace = z.infer<typeof fullSchema>;
-export type ShortPlace = z.infer<typeof shortSchema>;
+export type ShortPosition = z.infer<typeof shortSchema>;
 /** A place in both forms, as a holder tells it. */
-export type ShardPlace = z.infer<typeof placeSchema>;
+export type ShardPosition = z.infer<typeof placeSchema>;
 export type Start = z.infer<typeof startSchema>;
 
-export function shardPlaceOf(sha256: Sha256, { reached, policies }: FeedPlace): ShardPlace {
+export function shardPositionOf(sha256: Sha256, { reached, policies }: FeedCheckpoint): ShardPosition {
   const seen = seenBytes(reached.seen);
   const vectors = new Writer().raw(seen).raw(seenBytes(reached.ahead)).finish();
   const times = { endsMs: Math.floor(reached.endsMs), latestMs: Math.ceil(reached.latestMs) };
@@ -36,13 +36,13 @@ export function shardPlaceOf(sha256: Sha256, { reached, policies }: FeedPlace): 
   return { ...times, policies, vectors, ...short, isAhead: reached.ahead.length > 0 };
 }
 
-export function fromFull({ vectors, endsMs, latestMs, policies }: FullPlace): FeedPlace {
+export function fromFull({ vectors, endsMs, latestMs, policies }: FullPlace): FeedCheckpoint {
   const input = new Reader(vectors);
   return { reached: { seen: readSeen(input), ahead: readSeen(input), endsMs, latestMs }, policies };
 }
 
 /** Null unless these are the vectors for which the place stands. */
-export function fromShort(sha256: Sha256, place: ShortPlace, seen: readonly PartitionSeen[]): FeedPlace | null {
+export function fromShort(sha256: Sha256, place: ShortPosition, seen: readonly PartitionSeen[]): FeedCheckpoint | null {
   const { hash, endsMs, latestMs, policies } = place;
   if (!equalBytes(sha256(seenBytes(seen)).subarray(0, HASH_BYTES), hash)) return null;
   return { reached: { seen, ahead: [], endsMs, latestMs }, policies };
@@ -63,13 +63,13 @@ export function tellerMark(node: string): number {
 }
 
 /** A place, and the mark of the holder that told it. */
-export interface Told {
-  readonly place: ShardPlace;
+export interface ReportedPosition {
+  readonly place: ShardPosition;
   readonly teller: number;
 }
 
 /** Where a stream goes on in one shard. `teller` is the mark of the holder to ask first. */
-export interface Resumed {
+export interface ResumePoint {
   readonly start: Start;
   readonly teller?: number;
 }
@@ -79,24 +79,28 @@ const KIND = { full: 0, short: 1, none: 2, shown: 3 } as const;
 const TOKEN_BYTES = 6_000;
 
 /** True if a token has no room for such a full place in each shard. */
-export function isTooLong({ vectors }: ShardPlace, shards: number): boolean {
+export function isTooLong({ vectors }: ShardPosition, shards: number): boolean {
   // Times and other facts take the rest.
   return (vectors.length + 32) * shards >= TOKEN_BYTES - 100;
 }
 
 /** The forms in which a token can hold these places, the most useful first. The last form fits into a token for each home.
  *  @param first the number of the home's first shard */
-export function* formsOf(first: number, all: readonly Told[]): Generator<Uint8Array, void> {
-  const fullBytes = (isFull: (place: ShardPlace) => boolean): number =>
+export function* formsOf(first: number, all: readonly ReportedPosition[]): Generator<Uint8Array, void> {
+  const fullBytes = (isFull: (place: ShardPosition) => boolean): number =>
     all.reduce((sum, { place }) => sum + (isFull(place) ? place.vectors.length : 0), 0);
   if (fullBytes(() => true) < TOKEN_BYTES) yield written(first, all, () => true);
   if (all.some(({ place }) => place.shown)) yield written(first, all, ({ shown, isAhead }) => !shown || isAhead);
   const bare = all.map(({ place: { shown: _, ...place }, teller }) => ({ place, teller }));
-  for (const isFull of [({ isAhead }: ShardPlace) => isAhead, () => false])
+  for (const isFull of [({ isAhead }: ShardPosition) => isAhead, () => false])
     if (fullBytes(isFull) < TOKEN_BYTES) yield written(first, bare, isFull);
 }
 
-function written(first: number, all: readonly Told[], isFull: (place: ShardPlace) => boolean): Uint8Array {
+function written(
+  first: number,
+  all: readonly ReportedPosition[],
+  isFull: (place: ShardPosition) => boolean,
+): Uint8Array {
   const out = new Writer().uint(first).uint(all.length);
   writeFacts(out, commonFacts(all.map(({ place }) => place)));
   for (const { place, teller } of all)
@@ -112,11 +116,11 @@ function written(first: number, all: readonly Told[], isFull: (place: ShardPlace
 }
 
 /** Returns the place in each shard. Null if the token is of another home, or has no place for some shard. */
-export function readPlaces(input: Reader, first: number): Resumed[] | null {
+export function readPlaces(input: Reader, first: number): ResumePoint[] | null {
   if (input.uint() !== first) return null;
   const shards = input.count(1);
   const common = readFacts(input);
-  const all: Resumed[] = [];
+  const all: ResumePoint[] = [];
   while (all.length < shards) {
     const kind = input.u8();
     if (kind === KIND.none) return null;
@@ -130,7 +134,7 @@ export function readPlaces(input: Reader, first: number): Resumed[] | null {
   return all;
 }
 
-type Facts = Pick<ShardPlace, keyof typeof facts>;
+type Facts = Pick<ShardPosition, keyof typeof facts>;
 
 /** Short places share their times and their policies. With a wider span of time, or unknown policies, more records are sent again. */
 function commonFacts(places: readonly Facts[]): Facts {

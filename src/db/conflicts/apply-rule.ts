@@ -11,10 +11,10 @@ import type { OpenConflict } from "./open-conflict.ts";
 
 // Turns a rule, such as "keep what shows", into the choice for one conflict.
 
-export type Take = "shown" | "proposal" | { readonly region: string };
+export type SideChoice = "shown" | "proposal" | { readonly region: string };
 
 /** Applies a rule to each place of a conflict. Throws 409 if the rule leaves a place to a person. */
-export async function choiceTaken(local: LocalShard, { row, facts }: OpenConflict, take: Take): Promise<Choice> {
+export async function choiceTaken(local: LocalShard, { row, facts }: OpenConflict, take: SideChoice): Promise<Choice> {
   const { conflicts } = facts;
   if (take === "shown") return choiceShown(facts);
   if (take !== "proposal") return chosen(conflicts.map((conflict) => dotOfRegion(local, conflict, take.region)));

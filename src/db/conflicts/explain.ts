@@ -24,7 +24,7 @@ const LOST_SHOWN = 64;
 /** Why a key shows what it shows at this node. */
 export async function explainKey(local: LocalShard, context: Context, key: RowKey): Promise<View> {
   let read = await local.replica.read(key);
-  let facts = local.factsOf(key, read);
+  let facts = local.recordViewOf(key, read);
   if (facts?.lacksDocument) ({ read, facts } = await local.loadDocuments(key, { read, facts }));
   const policy = facts?.policy ?? local.policies.of(key.bucket, key.key);
   const dots = explainRow(read.row, policy);

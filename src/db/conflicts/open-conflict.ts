@@ -32,7 +32,7 @@ export interface Outcome {
 export async function findConflict(local: LocalShard, { caller }: Context, id: string): Promise<OpenConflict> {
   const found = await local.replica.findByHash(keyHashOfConflict(bareId(id)));
   const row = found && caller.mayRecord("read", found.bucket, found.key) ? found : undefined;
-  let facts = row ? local.factsOf(row, row) : null;
+  let facts = row ? local.recordViewOf(row, row) : null;
   if (row && facts?.lacksDocument) ({ facts } = await local.loadDocuments(row, { read: row, facts }));
   if (!row || !facts || !livesHere(local, row.bucket))
     throw new ProblemError("unknown", "no record here has this conflict's key: it never had, or it was deleted");

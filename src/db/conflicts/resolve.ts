@@ -7,7 +7,7 @@ import { problemOf } from "../problems.ts";
 import { shownIn, tryWrites } from "../records/dry-run.ts";
 import type { View } from "../values/json.ts";
 import { contentFrom, shownView } from "../values/values.ts";
-import { choiceTaken, type Take } from "./apply-rule.ts";
+import { choiceTaken, type SideChoice } from "./apply-rule.ts";
 import { changed, findConflict, noteAct, type OpenConflict, type Outcome, settlingRequest } from "./open-conflict.ts";
 
 // Settles conflicts by ordinary writes that name the values which they replace.
@@ -18,7 +18,7 @@ export interface Resolution {
   readonly choose?: string | string[] | undefined;
   readonly values?: readonly { readonly path: readonly string[]; readonly value?: unknown }[] | undefined;
   readonly value?: unknown;
-  readonly take?: Take | undefined;
+  readonly take?: SideChoice | undefined;
 }
 
 export interface ResolveRequest {
@@ -96,12 +96,12 @@ interface Planned {
 
 /** How many conflicts are to be settled at once. */
 export interface Rule {
-  readonly take: Take;
+  readonly take: SideChoice;
   readonly reason?: string | undefined;
   readonly isDryRun: boolean;
 }
 
-export interface Settlings {
+export interface BulkResolution {
   readonly settled: readonly View[];
   /** The conflicts that a person must decide, and those that changed meanwhile. */
   readonly left: readonly View[];
@@ -113,7 +113,7 @@ export async function settleListed(
   context: Context,
   ids: readonly string[],
   rule: Rule,
-): Promise<Settlings> {
+): Promise<BulkResolution> {
   await mustBeReadable(local);
   const found: OpenConflict[] = [];
   for (const id of ids)
@@ -131,7 +131,7 @@ export async function settleByRule(
   context: Context,
   open: readonly OpenConflict[],
   { take, reason, isDryRun }: Rule,
-): Promise<Settlings> {
+): Promise<BulkResolution> {
   const planned: Planned[] = [];
   const settled: View[] = [];
   const left: View[] = [];
@@ -158,7 +158,7 @@ export async function settleByRule(
   return { settled, left };
 }
 
-async function planFor(local: LocalShard, found: OpenConflict, take: Take): Promise<Settling | Error> {
+async function planFor(local: LocalShard, found: OpenConflict, take: SideChoice): Promise<Settling | Error> {
   try {
     return settle(found.facts.conflicts, await choiceTaken(local, found, take));
   } catch (error) {

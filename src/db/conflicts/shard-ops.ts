@@ -20,7 +20,7 @@ import { explainKey } from "./explain.ts";
 import { type ConflictQuery, type Counts, countsOf, getConflict } from "./listing.ts";
 import { pageOfShard, type ShardPage } from "./merged-pages.ts";
 import type { Outcome } from "./open-conflict.ts";
-import { type ResolveRequest, type Rule, resolveConflict, type Settlings, settleListed } from "./resolve.ts";
+import { type BulkResolution, type ResolveRequest, type Rule, resolveConflict, settleListed } from "./resolve.ts";
 import { type Differences, linesOfDifferences, type SimulationRequest, simulateAt } from "./simulation.ts";
 import { getSettled, type UndoRequest, undoSettling } from "./undo.ts";
 
@@ -133,7 +133,7 @@ const rawViews = z.array(z.string().transform((json) => new RawJson(json)));
 const settlingsSchema = z.object({ settled: rawViews, left: rawViews });
 
 /** `query` has selected the conflicts. The holder goes only by their ids. */
-export const SETTLE: ShardOp<{ query: ConflictQuery; rule: Rule; ids: readonly string[] }, Settlings> = {
+export const SETTLE: ShardOp<{ query: ConflictQuery; rule: Rule; ids: readonly string[] }, BulkResolution> = {
   name: "conflicts-settle",
   isRead: false,
   run: (local, context, { ids, rule }) => settleListed(local, context, ids, rule),

@@ -55,13 +55,13 @@ export function waitsFor(
 }
 
 /** Which owners have some writes, and how many of each region. */
-export interface Spread {
+export interface DurabilityStatus {
   readonly durable: Readonly<Record<string, number>>;
   readonly have: readonly string[];
   readonly missing: readonly string[];
 }
 
-export function spreadOf(local: LocalShard, wrote: readonly PartitionSeen[]): Spread {
+export function durabilityStatusOf(local: LocalShard, wrote: readonly PartitionSeen[]): DurabilityStatus {
   const { durability, owners } = local.replica;
   const have = durability.holders(wrote).map(({ id }) => id);
   const missing = owners.all.map(({ id }) => id).filter((id) => !have.includes(id));
@@ -74,7 +74,7 @@ export function notMet(local: LocalShard, awaited: WriteLevel, wrote: readonly P
   return notMetAt(
     local,
     awaited,
-    spreadOf(local, wrote),
+    durabilityStatusOf(local, wrote),
     tokens.receipt(replica.notEverywhere(wrote), env.clock.wallMs()),
   );
 }
@@ -82,7 +82,7 @@ export function notMet(local: LocalShard, awaited: WriteLevel, wrote: readonly P
 export function notMetAt(
   { noteNotMet }: LocalShard,
   { name, timeoutMs }: Pick<WriteLevel, "name" | "timeoutMs">,
-  { durable, have, missing }: Spread,
+  { durable, have, missing }: DurabilityStatus,
   receipt: string | null,
 ): ProblemError {
   noteNotMet("write", levelName(name));

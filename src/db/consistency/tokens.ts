@@ -45,7 +45,7 @@ const VERSION = 1;
 const VERSION_ENDED = 2;
 
 /** What the writer had seen when it wrote with `Starling-Context` (WriteRequest.seen). */
-export type Context = { readonly dots: readonly Dot[] } | { readonly vector: VersionVector };
+export type CausalContext = { readonly dots: readonly Dot[] } | { readonly vector: VersionVector };
 
 /** Makes and reads the opaque strings that clients hand back: version, body, and a MAC. The MAC is needed because a forged
  *  context could suppress a write that is still to come. Every node can read the tokens of the others, as the MAC's key comes
@@ -128,7 +128,7 @@ export class Tokens {
   }
 
   /** Reads a context token. Throws InputError `bad-context` for anything that no node of this cluster made for this key. */
-  openContext(key: RowKey, whole: string): Context {
+  openContext(key: RowKey, whole: string): CausalContext {
     if (!this.isOfThisHome(whole)) throw new InputError("bad-context", OTHER_HOME);
     const text = whole.slice(this.#home.length);
     const markAt = text.indexOf(MARK);

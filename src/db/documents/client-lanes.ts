@@ -4,7 +4,7 @@ import type { RowKey } from "../../storage/store.ts";
 import { isServedBy } from "../router/bucket-home.ts";
 import type { LaneClient } from "./lane-sockets.ts";
 import { CLOSE, MOVED, sendBounded, WAITING_BYTES_MAX } from "./message-socket.ts";
-import type { Lane, LaneAsked, ShardLanes } from "./shard-lanes.ts";
+import type { Lane, LaneRequest, ShardLanes } from "./shard-lanes.ts";
 
 /** If a shard has no holder, its client is sent away after this time. y-websocket connects again at once. */
 const REFUSAL_MS = 1_000;
@@ -29,7 +29,7 @@ interface Opened {
  *  lacks. */
 export class ClientLanes implements ShardSockets {
   readonly #lanes: ShardLanes;
-  readonly #asked: LaneAsked;
+  readonly #asked: LaneRequest;
   readonly #socket: MessageSocket;
   readonly #client: LaneClient;
   readonly #opened = new Map<number, Opened>();
@@ -37,7 +37,7 @@ export class ClientLanes implements ShardSockets {
   #waitingBytes = 0;
   #isEnded = false;
 
-  constructor(lanes: ShardLanes, asked: LaneAsked, socket: MessageSocket) {
+  constructor(lanes: ShardLanes, asked: LaneRequest, socket: MessageSocket) {
     this.#lanes = lanes;
     this.#asked = asked;
     this.#socket = socket;

@@ -16,7 +16,7 @@ import { toBase64 } from "../values/values.ts";
 /** Memory for the JSON of documents that were asked for lately. */
 const KNOWN_BYTES = 8 * 2 ** 20;
 
-export interface Whole {
+export interface LoadedRecord {
   readonly read: ReadResult;
   /** The record's facts. Null if the record was deleted meanwhile. */
   readonly facts: RecordView | null;
@@ -26,7 +26,7 @@ export interface Whole {
 export type LoadDocuments = (
   key: RowKey,
   seen: { readonly read: ReadResult; readonly facts: RecordView },
-) => Promise<Whole>;
+) => Promise<LoadedRecord>;
 
 export function makeDocumentLoader(deps: DatabaseDeps): LoadDocuments {
   // The cache's key is the record's tag, which names its key and its live edits.

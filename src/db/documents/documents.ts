@@ -9,7 +9,7 @@ import { eventsOf } from "./events.ts";
 import { listEdits, undoEdits } from "./history.ts";
 import { untilMoved, whileOpen } from "./message-socket.ts";
 import { readDocument } from "./read.ts";
-import { type LaneAsked, type ServeLane, ShardLanes } from "./shard-lanes.ts";
+import { type LaneRequest, type ServeLane, ShardLanes } from "./shard-lanes.ts";
 import { applyUpdate, replaceText } from "./write.ts";
 
 export type { EngineName } from "../../replica/documents/engine.ts";
@@ -20,7 +20,7 @@ export type { Room, Viewer } from "../../replica/documents/room.ts";
  *  bucket, and else at the ends of lanes. */
 export type EditorConnection =
   | { readonly socket: MessageSocket; readonly hub: Hub }
-  | { readonly socket: MessageSocket; readonly hub: null; readonly lanesFor: (asked: LaneAsked) => ClientLanes };
+  | { readonly socket: MessageSocket; readonly hub: null; readonly lanesFor: (asked: LaneRequest) => ClientLanes };
 
 /** Calls about the documents of Yjs and Automerge. Those that end in `At` run at a replica to which the protocol has brought its request,
  *  as HTTP does with whole requests. Sockets are routed here. */

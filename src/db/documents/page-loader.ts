@@ -9,26 +9,26 @@ import type { RecordView } from "../values/record-view.ts";
 const DOCUMENTS_BYTES = 2 ** 20;
 const DOCUMENTS_MS = 500;
 
-export interface FactsPage {
+export interface ViewPage {
   readonly rows: readonly { readonly row: RowKey & ReadResult; readonly facts: RecordView }[];
   readonly next: RowKey | null;
 }
 
 /** The facts about a page's records that their rows tell. */
-export function factsPage(local: LocalShard, { rows, next }: Page): FactsPage {
+export function viewPage(local: LocalShard, { rows, next }: Page): ViewPage {
   const known = rows.flatMap((row) => {
-    const facts = local.factsOf(row, row);
+    const facts = local.recordViewOf(row, row);
     return facts ? [{ row, facts }] : [];
   });
   return { rows: known, next };
 }
 
 /** The same page with its documents. It may end before the given page does; its `next` says where to go on. */
-export async function wholePage(local: LocalShard, page: Page): Promise<FactsPage> {
+export async function wholePage(local: LocalShard, page: Page): Promise<ViewPage> {
   const { clock } = local.env;
   const untilMs = clock.monotonicMs() + DOCUMENTS_MS;
-  const { rows, next } = factsPage(local, page);
-  const whole: FactsPage["rows"][number][] = [];
+  const { rows, next } = viewPage(local, page);
+  const whole: ViewPage["rows"][number][] = [];
   let bytes = 0;
   for (const { row, facts } of rows) {
     if (!facts.lacksDocument) {

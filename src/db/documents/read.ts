@@ -76,7 +76,7 @@ export async function readDocument(
   const before = await meetSession(local, context, placeOf(local, key));
   if (query.atMs !== undefined) return readPast(local, key, query.atMs, query.select, before);
   const read = await local.replica.read(key);
-  const view = local.factsOf(key, read);
+  const view = local.recordViewOf(key, read);
   const engine = query.engines?.find((name) => isDocument(read.row, name)) ?? engineAt(read);
   if (view === null || engine === null) return absentAt(local, key, read, before);
   const selection = query.select(engine);

@@ -36,10 +36,10 @@ const askedSchema = z.discriminatedUnion("protocol", [
     names: z.object({ peerId: z.string(), storageId: z.string(), joinedBy: z.string() }),
   }),
 ]);
-export type LaneAsked = z.infer<typeof askedSchema>;
+export type LaneRequest = z.infer<typeof askedSchema>;
 
 /** Speaks an editor's protocol at the holder's end of a lane. It must open the socket at once. */
-export type ServeLane = (hub: Hub, asked: LaneAsked, socket: MessageSocket) => void;
+export type ServeLane = (hub: Hub, asked: LaneRequest, socket: MessageSocket) => void;
 
 /** A lane, and the holder at which it ends. */
 export interface Lane extends LaneEnd {
@@ -61,7 +61,7 @@ export class ShardLanes {
   }
 
   /** Rejects with Unavailable if no holder takes the lane. */
-  async open(shard: Shard, asked: LaneAsked, client: LaneClient): Promise<Lane> {
+  async open(shard: Shard, asked: LaneRequest, client: LaneClient): Promise<Lane> {
     const reached = await this.router.placement.shardRpc.ask(shard, { kind: KIND, head: asked, mayRepeat: true });
     const { here } = reached;
     if (here) {
@@ -80,7 +80,7 @@ export class ShardLanes {
     return Object.assign(laneOn(channel, client), { node });
   }
 
-  #serve(held: HeldShard, asked: LaneAsked, lane: MessageSocket): void {
+  #serve(held: HeldShard, asked: LaneRequest, lane: MessageSocket): void {
     const local = this.router.localShard(held);
     const gone = (): void => lane.close(CLOSE.tryAgainLater, "the document's holder has left: connect again");
     const socket = whileOpen(untilMoved(local, asked.bucket, held.shard, lane), () => held.onEnd(gone));

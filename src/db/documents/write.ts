@@ -12,7 +12,7 @@ import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { type Ack, acknowledge, ackOf, outcomeOf, type RenderAck } from "../records/ack.ts";
 import { writeDerived } from "../records/derived-write.ts";
-import type { AnswerKind } from "../records/idempotency.ts";
+import type { ResultKind } from "../records/idempotency.ts";
 import { requestOf, termsOf, type WriteOptions, type WriteTerms } from "../records/write-terms.ts";
 import { type Absent, absentAt } from "./read.ts";
 import { engineAt } from "./stored-document.ts";
@@ -62,7 +62,7 @@ interface Merged {
   readonly isMerged: boolean;
 }
 
-const TEXT_ACKS: AnswerKind<Ack & Merged> = { bytesOf: () => 0 };
+const TEXT_ACKS: ResultKind<Ack & Merged> = { bytesOf: () => 0 };
 
 /** Sets a text by changing only the parts that differ. With a causal context it compares with the text that the client had read. The
  *  replica must be readable. */

@@ -9,7 +9,7 @@ import { mustBeReadable } from "../consistency/readiness.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { fromEach, hasMoved, prefixToNote, shardsMissing, shardsOfPrefix, unlessMoved } from "../router/fan-out.ts";
-import { type Entry, pagesOver, type Scan, type Stretch } from "../router/merged-scan.ts";
+import { type Entry, pagesOver, type Scan, type ScanPage } from "../router/merged-scan.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
@@ -73,7 +73,7 @@ async function bucketsToExport(
     if (missing.size > 0) throw shardsMissing(missing, ", or export the other buckets by name");
     return { buckets: [...records.keys()].filter((name) => !owners.destroyed.has(name)), leftOut };
   }
-  const probe = (shard: Shard): Promise<Stretch> =>
+  const probe = (shard: Shard): Promise<ScanPage> =>
     router.one(shard, EXPORT_PAGE, context, { bucket, prefix, limit: 1, maxBytes: 1 });
   if (hasHomes) await readUnmoved(router, () => fromEach(shardsOfPrefix(router, bucket, prefix), probe));
   return { buckets: [bucket], leftOut: [] };
@@ -87,7 +87,7 @@ async function* pagesOf(router: Router, context: Context, { bucket, prefix }: Ke
     const scanOf =
       (shard: Shard): Scan =>
       async (from, size) => {
-        const ask = (): Promise<Stretch> =>
+        const ask = (): Promise<ScanPage> =>
           router.one(shard, EXPORT_PAGE, context, { bucket, prefix, after: from, ...size });
         return (await (state ? unlessMoved(router, state, ask) : ask())) ?? { entries: [], next: null };
       };
@@ -95,7 +95,7 @@ async function* pagesOf(router: Router, context: Context, { bucket, prefix }: Ke
     const scan: ReturnType<typeof pagesOver> = pagesOver(shards.map(scanOf), after);
     const parts = Math.min(FULL_PARTS, shards.length);
     while (after !== null) {
-      const page: Stretch = await scan.page({ limit: parts * PAGE_ROWS, maxBytes: parts * PAGE_BYTES });
+      const page: ScanPage = await scan.page({ limit: parts * PAGE_ROWS, maxBytes: parts * PAGE_BYTES });
       // The page may lack keys then: the old home deletes its copy.
       if (state && hasMoved(router, state)) break;
       if (page.entries.length > 0) yield utf8(page.entries.map(([, line]) => `${line}\n`).join(""));
@@ -106,10 +106,10 @@ async function* pagesOf(router: Router, context: Context, { bucket, prefix }: Ke
 
 // ---- at one shard
 
-export const EXPORT_PAGE: ShardOp<z.infer<typeof rangeSchema>, Stretch> = {
+export const EXPORT_PAGE: ShardOp<z.infer<typeof rangeSchema>, ScanPage> = {
   name: "export-page",
   isRead: true,
-  codec: jsonCodec(asIs(rangeSchema), asIs<Stretch>(stretchSchema)),
+  codec: jsonCodec(asIs(rangeSchema), asIs<ScanPage>(stretchSchema)),
   async run(local, { caller }, { after, ...range }) {
     caller.mustAnyRecord("read", range.bucket);
     const own = scanning(local.replica, caller.keyRanges("read", range.bucket));
@@ -134,7 +134,7 @@ export const EXPORT_PAGE: ShardOp<z.infer<typeof rangeSchema>, Stretch> = {
 
 /** The line of a row, without the line break; null if the row shows nothing. Only a document must be waited for. */
 function lineOf(local: LocalShard, row: RowKey & ReadResult): string | null | Promise<string | null> {
-  const facts = local.factsOf(row, row);
+  const facts = local.recordViewOf(row, row);
   if (!facts) return null;
   const expiry = expiryOf(facts, local.plane.state?.buckets.get(row.bucket)?.ttlMs !== undefined);
   return facts.shown.type === "document" ? documentLine(local, row, facts, expiry) : recordLine(row, facts, expiry);

@@ -11,10 +11,10 @@ import { meetSession, sessionOf } from "../consistency/session.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import { renumbered, SHARD_PARTITIONS } from "../consistency/vector-codec.ts";
 import type { Context } from "../context.ts";
-import { factsPage, wholePage } from "../documents/page-loader.ts";
+import { viewPage, wholePage } from "../documents/page-loader.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { noteMissing, type Refusal, seenFrom, seenText, shardsMissing, shardsOfPrefix } from "../router/fan-out.ts";
-import { type Entry, pagesOver, type Scan, type Stretch } from "../router/merged-scan.ts";
+import { type Entry, pagesOver, type Scan, type ScanPage } from "../router/merged-scan.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
@@ -88,7 +88,7 @@ async function gather(
   context: Context,
   { bucket, prefix, delimiter, withValues, limit, isPartial }: ScanRequest,
   from: string | undefined,
-): Promise<Stretch & { readonly parts: readonly ShardPage[]; readonly missing: string[] }> {
+): Promise<ScanPage & { readonly parts: readonly ShardPage[]; readonly missing: string[] }> {
   const shards = shardsOfPrefix(router, bucket, prefix);
   const missing = new Map<string, Refusal>();
   const parts: ShardPage[] = [];
@@ -130,7 +130,7 @@ export const stretchSchema = z.object({
 const askedSchema = rangeSchema.extend({ delimiter: z.string(), withValues: z.boolean() });
 const pageSchema = stretchSchema.extend({ seen: z.string(), staleness: z.string() });
 
-interface ShardPage extends Stretch {
+interface ShardPage extends ScanPage {
   /** With the numbers that partitions have in tokens. */
   readonly seen: readonly PartitionSeen[];
   readonly staleness: string;
@@ -155,7 +155,7 @@ export const KEY_PAGE: ShardOp<z.infer<typeof askedSchema>, ShardPage> = {
     const found: Page & Partial<FolderPage> =
       delimiter === "" ? await own.scan(from) : await scanFolder(own, from, delimiter);
     mustLiveHere(local, bucket);
-    const { rows, next } = withValues ? await wholePage(local, found) : factsPage(local, found);
+    const { rows, next } = withValues ? await wholePage(local, found) : viewPage(local, found);
     const entries = [
       ...(found.folders ?? []).map((name): Entry => [name, null]),
       ...rows.map(({ row, facts }): Entry => [row.key, toJson(itemView(row, facts, withValues))]),

@@ -11,8 +11,8 @@ import type { LocalShard } from "../local-shard.ts";
 import { etag } from "../values/etag.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { type RecordSummary, summaryOf } from "../values/record-view.ts";
-import type { Answer } from "../values/representation.ts";
-import type { AnswerKind, Outcome } from "./idempotency.ts";
+import type { Representation } from "../values/representation.ts";
+import type { Outcome, ResultKind } from "./idempotency.ts";
 import type { WriteTerms } from "./write-terms.ts";
 
 // The acknowledgement of a write. It is plain data, so that it can be kept for a repetition of the request, and can come from another node.
@@ -27,7 +27,7 @@ export interface Ack extends SessionState {
   /** The causal context for the writer's next write; null if it is too large. */
   readonly context: string | null;
   /** The new value, if it was asked for. */
-  readonly value: Answer | null;
+  readonly value: Representation | null;
   /** The owners that have the write, by region: `eu=2, us=0`. */
   readonly durable: string;
   /** True if the request had counted before. */
@@ -44,14 +44,14 @@ export const ackOrThrow: RenderAck<Ack> = (ack, unmet) => {
   return ack;
 };
 
-export const ACKS: AnswerKind<Ack> = { bytesOf: ({ value }) => value?.body.length ?? 0 };
+export const ACKS: ResultKind<Ack> = { bytesOf: ({ value }) => value?.body.length ?? 0 };
 
 export function ackOf(
   local: LocalShard,
   key: RowKey,
   written: Written,
   { requestId, before }: Pick<WriteTerms, "requestId" | "before">,
-  value: Answer | null = null,
+  value: Representation | null = null,
 ): Ack {
   const { result, facts } = written;
   const tokens = facts && tokensOfWriter(local, key, facts, written);

@@ -3,7 +3,7 @@ import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import type { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
-import { notMet, notMetAt, spreadOf } from "../consistency/durability.ts";
+import { durabilityStatusOf, notMet, notMetAt } from "../consistency/durability.ts";
 import { sessionOf } from "../consistency/session.ts";
 import { sessionAfter } from "../consistency/session-token.ts";
 import { joinSeen } from "../consistency/tokens.ts";
@@ -54,7 +54,7 @@ export const BATCH_PART: ShardOp<BatchPart, PartResult> = {
         level: { name, timeoutMs },
         isMet,
         wrote: unsettled(wrote),
-        spread: spreadOf(local, wrote),
+        spread: durabilityStatusOf(local, wrote),
       })),
       after,
       isLate,

@@ -12,7 +12,7 @@ import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
 import { meetSession, sessionOf } from "../consistency/session.ts";
 import type { SessionState } from "../consistency/session-token.ts";
 import { joinSeen } from "../consistency/tokens.ts";
-import type { Wrote } from "../consistency/write-position.ts";
+import type { WritePosition } from "../consistency/write-position.ts";
 import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import { checkBucket, checkKey, checkReason } from "../keys.ts";
@@ -164,7 +164,7 @@ export async function untilDurable(
   items: readonly BatchItem[],
   outcomes: readonly ItemOutcome[],
 ): Promise<Wait[]> {
-  const byLevel = new Map<string, { readonly level: WriteLevel; readonly wrote: Wrote[] }>();
+  const byLevel = new Map<string, { readonly level: WriteLevel; readonly wrote: WritePosition[] }>();
   for (const [i, { bucket }] of items.entries()) {
     const [outcome, level] = [outcomes[i], awaited.get(bucket)];
     if (!outcome || outcome instanceof Error || !level) continue;
@@ -362,7 +362,7 @@ class Answers {
     if (this.#isFull)
       throw new InputError("answer-too-large", "the values before this one filled the answer: ask for it by itself");
     let read = await this.#api.replica.read(item);
-    let facts = this.#api.factsOf(item, read);
+    let facts = this.#api.recordViewOf(item, read);
     if (facts?.lacksDocument) ({ read, facts } = await this.#api.loadDocuments(item, { read, facts }));
     this.seen.push({ partition: read.partition, vector: read.sessionVector });
     if (!facts) throw new InputError("unknown", `there is no record ${item.bucket}/${item.key} at this node`);

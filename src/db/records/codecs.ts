@@ -5,7 +5,7 @@ import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { Spread } from "../consistency/durability.ts";
+import type { DurabilityStatus } from "../consistency/durability.ts";
 import type { WriteLevel } from "../consistency/levels.ts";
 import { seenFrom, seenText } from "../router/fan-out.ts";
 import { asIs, type Codec, type JsonForm, jsonCodec } from "../router/wire.ts";
@@ -173,7 +173,7 @@ export interface PartResult extends Pick<BatchResult, "results" | "after" | "isL
     readonly level: Pick<WriteLevel, "name" | "timeoutMs">;
     readonly isMet: boolean;
     readonly wrote: readonly PartitionSeen[];
-    readonly spread: Spread;
+    readonly spread: DurabilityStatus;
   }[];
 }
 

@@ -4,7 +4,7 @@ import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { outcomeOf } from "./ack.ts";
-import type { AnswerKind, Outcome } from "./idempotency.ts";
+import type { Outcome, ResultKind } from "./idempotency.ts";
 
 // Read-modify-write under an idempotency key. Another node that takes the same request may derive other values, so the request itself is
 // what must count once.
@@ -15,7 +15,7 @@ export interface DerivedWrite<A> {
   readonly asked: unknown;
   /** Makes the write, with the given members added to its request. */
   readonly write: (named: Pick<WriteRequest, "mark" | "hasOwnValues">) => Promise<WriteResult>;
-  readonly kind: AnswerKind<A>;
+  readonly kind: ResultKind<A>;
   readonly answer: (result: WriteResult) => A;
 }
 

@@ -7,7 +7,7 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { WriteRequest } from "../../replica/api.ts";
 import { otherBody } from "../../replica/idempotency/deduplication.ts";
-import type { Wrote } from "../consistency/write-position.ts";
+import type { WritePosition } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 
 const NAME_CHARS_MAX = 128;
@@ -23,20 +23,20 @@ interface Write extends Pick<WriteRequest, "bucket" | "key" | "life"> {
 /** The answer to a request, and what the request wrote. */
 export interface Outcome<A> {
   readonly answer: A;
-  readonly wrote: Wrote;
+  readonly wrote: WritePosition;
   /** True if the request had counted before. */
   readonly isRepeated: boolean;
 }
 
 /** One kind of answers that are kept for repetitions. */
-export interface AnswerKind<A> {
+export interface ResultKind<A> {
   /** The memory that an answer takes besides its fixed part. */
   bytesOf(answer: A): number;
 }
 
 interface Answered {
   readonly body: string;
-  readonly kind: AnswerKind<unknown>;
+  readonly kind: ResultKind<unknown>;
   readonly outcome: Outcome<unknown>;
 }
 
@@ -99,7 +99,7 @@ export class Idempotency {
   /** Runs a request that has a mark. A repetition gets the first answer again, or 409 while the first request is still running. */
   async once<A>(
     mark: RequestMark | undefined,
-    kind: AnswerKind<A>,
+    kind: ResultKind<A>,
     run: () => Promise<Outcome<A>>,
   ): Promise<Outcome<A>> {
     if (!mark) return run();

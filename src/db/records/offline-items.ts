@@ -33,7 +33,7 @@ export async function byRevision(local: LocalShard, item: OfflineItem): Promise<
   const { request, terms, seen } = item;
   if (!terms.revision) return item;
   const read = await local.replica.read(request);
-  if (revisionOf(local.factsOf(request, read)) !== terms.revision) return item;
+  if (revisionOf(local.recordViewOf(request, read)) !== terms.revision) return item;
   const isSeen = hasSeen(seen);
   const more = [...read.row.cells.values()].map(({ dot }) => dot).filter((dot) => !isSeen(dot));
   return { ...item, seen: { ...seen, dots: [...seen.dots, ...more] }, doubt: null };
@@ -122,7 +122,7 @@ function namesSince(dots: readonly Dot[], first: Dot): boolean {
 }
 
 /** What a writer sends with its next edit of the record, until the stream has told this one. */
-export interface Known {
+export interface KnownRevision {
   /** The record's revision, if the writer knows all of it. */
   readonly revision: string | undefined;
   /** The context doesn't name all that the write has left. */
@@ -130,7 +130,12 @@ export interface Known {
 }
 
 /** @param own the dots that the answer's context names */
-export function knownAfter(local: LocalShard, item: OfflineItem, result: WriteResult, own: readonly Dot[]): Known {
+export function knownAfter(
+  local: LocalShard,
+  item: OfflineItem,
+  result: WriteResult,
+  own: readonly Dot[],
+): KnownRevision {
   const { request, seen, doubt } = item;
   // Only the mark remembers such a batch.
   if (result.isRepeated && result.dots.length === 0) return { revision: undefined, sawMore: true };

@@ -5,7 +5,7 @@ import type { RowKey } from "../../storage/store.ts";
 import { isPlain, meetSession } from "../consistency/session.ts";
 import { type SessionState, sessionAfterRead } from "../consistency/session-token.ts";
 import type { Context } from "../context.ts";
-import type { Whole } from "../documents/document-loader.ts";
+import type { LoadedRecord } from "../documents/document-loader.ts";
 import { type LocalShard, partitionOfKey } from "../local-shard.ts";
 import type { Found, RecordView } from "../values/record-view.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
@@ -50,7 +50,7 @@ export async function readRecord<T>(
   context.caller.mustRecord("read", key.bucket, key.key);
   const before = isPlain(local, context, key.bucket) ? NOTHING : await meetSession(local, context, placeOf(local, key));
   let read = await local.replica.read(key);
-  let facts = local.factsOf(key, read);
+  let facts = local.recordViewOf(key, read);
   if (facts?.lacksDocument) ({ read, facts } = await local.loadDocuments(key, { read, facts }));
   return render(readOf(local, key, { read, facts }, before, facts ? null : await absenceOf(local, key)));
 }
@@ -58,7 +58,7 @@ export async function readRecord<T>(
 export function readOf(
   local: LocalShard,
   key: RowKey,
-  { read, facts }: Whole,
+  { read, facts }: LoadedRecord,
   before: readonly PartitionSeen[],
   absence: Absence | null,
 ): Read {

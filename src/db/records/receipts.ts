@@ -3,8 +3,8 @@ import { EVERYWHERE, shardNumbered } from "../../cluster/placement/shard-map.ts"
 import { present } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
-import type { Spread } from "../consistency/durability.ts";
-import { spreadOf } from "../consistency/durability.ts";
+import type { DurabilityStatus } from "../consistency/durability.ts";
+import { durabilityStatusOf } from "../consistency/durability.ts";
 import { byShardNumber } from "../consistency/vector-codec.ts";
 import type { Context } from "../context.ts";
 import { fromEach } from "../router/fan-out.ts";
@@ -19,7 +19,7 @@ import { JSON_TYPE } from "../values/values.ts";
 /** How long to wait for owners. Those that can be reached answer sooner. */
 const ASK_MS = 1_000;
 
-export interface ReceiptStatus extends Spread {
+export interface ReceiptStatus extends DurabilityStatus {
   /** When the receipt was made (RFC 3339). */
   readonly writtenBefore: string;
 }
@@ -32,7 +32,7 @@ export const spreadSchema = z.object({
 
 /** Where writes to several shards are. A node has them if it has those of each shard that it holds. A region counts the copies of the
  *  shard that has the fewest there. */
-export function joinSpreads(spreads: readonly Spread[]): Spread {
+export function joinSpreads(spreads: readonly DurabilityStatus[]): DurabilityStatus {
   const durable = new Map<string, number>();
   for (const [region, copies] of spreads.flatMap((spread) => Object.entries(spread.durable)))
     durable.set(region, Math.min(copies, durable.get(region) ?? copies));
@@ -71,7 +71,7 @@ export const RECEIPT: ShardOp<string, ShardStatus> = {
     const { durability, owners, node, region } = local.replica;
     owners.mustServe();
     await durability.refresh(wrote, timeoutMs);
-    return { writtenBefore: rfc3339(atMs), ...spreadOf(local, wrote), by: { node, region, requestId } };
+    return { writtenBefore: rfc3339(atMs), ...durabilityStatusOf(local, wrote), by: { node, region, requestId } };
   },
 };
 

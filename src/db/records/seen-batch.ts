@@ -20,7 +20,7 @@ import {
 } from "./batch.ts";
 import { HasCounted, markRequest, marksOf } from "./device-marks.ts";
 import { byRevision, knownAfter, type OfflineItem, offlineRequest } from "./offline-items.ts";
-import { type Met, meetClaim, ownDots, type Seen, vectorOf, withoutUndone } from "./seen.ts";
+import { meetClaim, ownDots, type ResolvedClaim, type Seen, vectorOf, withoutUndone } from "./seen.ts";
 
 // Atomic batches with a token of changes as their causal context: the edits of a device. It follows changes, so results show no values.
 
@@ -87,7 +87,7 @@ function offlineItems(
   local: LocalShard,
   { items, terms }: Batch,
   requests: readonly WriteRequest[],
-  { seen, doubts, mayHaveMoved }: Met,
+  { seen, doubts, mayHaveMoved }: ResolvedClaim,
 ): Promise<(OfflineItem | null)[]> {
   const found = items.map((item, at) => {
     if (!("offline" in item) || !item.offline) return null;

@@ -9,7 +9,7 @@ import type { PartitionSeen, WriteRequest, WriteResult } from "../../replica/api
 import { covers, rangesMark } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { isUnder, openSight, type Sight, scopeFor } from "../changes/feed-token.ts";
+import { isUnder, openCoverage, scopeFor, type TokenCoverage } from "../changes/feed-token.ts";
 import { fromFull, fromShort, readPlaces } from "../changes/shard-positions.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import { readSeen } from "../consistency/vector-codec.ts";
@@ -25,7 +25,7 @@ export const SEEN_LEVEL = 3;
 const ARRIVAL_MS = 1_000;
 
 /** What a writer says about the records that it knew. */
-export interface Claim {
+export interface SeenClaim {
   /** A token of changes; "" if the writer was never told anything. */
   readonly token: string;
   /** The writer has waited long enough: the node takes the write with what it has. */
@@ -68,7 +68,7 @@ export interface Seen {
   readonly vector: VersionVector;
 }
 
-export interface Met {
+export interface ResolvedClaim {
   /** One for each target. */
   readonly seen: readonly Seen[];
   readonly doubts: readonly (Doubt | null)[];
@@ -83,12 +83,12 @@ export interface Met {
 export async function meetClaim(
   local: LocalShard,
   caller: Principal,
-  { token, isLate, after = [] }: Claim,
+  { token, isLate, after = [] }: SeenClaim,
   targets: readonly Target[],
   refusal: (at: number, error: InputError) => Error = (_, error) => error,
-): Promise<Met> {
+): Promise<ResolvedClaim> {
   needsLevel(local.plane.state, SEEN_LEVEL, "writes that name a token of changes");
-  const sight = token === "" ? null : openSight(local.tokens, token);
+  const sight = token === "" ? null : openCoverage(local.tokens, token);
   const told: Told = sight ? await toldBy(local, sight) : { seen: [], doubt: null };
   const vectors = new Map(told.seen.map(({ partition, vector }) => [partition, vector]));
   const ahead = new Set(told.ahead?.map(({ partition }) => partition));
@@ -161,7 +161,7 @@ interface Told {
 }
 
 /** Leaves out what a token only has from an earlier node (`ahead`): its reader may have been told the record without that since. */
-async function toldBy({ shard, replica, env }: LocalShard, { place }: Sight): Promise<Told> {
+async function toldBy({ shard, replica, env }: LocalShard, { place }: TokenCoverage): Promise<Told> {
   const isInHome = shard.number !== 0;
   if ("seen" in place && !isInHome) return { ...place, doubt: place.isSure ? null : "here" };
   const inShards = isInHome && "inShards" in place ? readPlaces(place.inShards, shard.number - shard.index) : null;
@@ -180,7 +180,7 @@ const BEGAN_NOW =
   "this token of changes doesn't say that its reader was told all records: begin a stream without since, and send a token of that one";
 
 /** A token covers whole partitions, but its reader was told only of the keys under its prefix that its rules covered then. */
-function wasToldOf(caller: Principal, sight: Sight, target: RowKey): boolean {
+function wasToldOf(caller: Principal, sight: TokenCoverage, target: RowKey): boolean {
   if (!isUnder(sight, target)) throw new InputError("not-seen", sight.prefixChars < 0 ? BEGAN_NOW : OTHER_SCOPE);
   if (sight.ranges === 0) return true;
   const { ranges } = scopeFor(caller, target.bucket, target.key.slice(0, sight.prefixChars));

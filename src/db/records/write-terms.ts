@@ -8,7 +8,7 @@ import type { Context } from "../context.ts";
 import { checkReason } from "../keys.ts";
 import { hashOf, type LocalShard } from "../local-shard.ts";
 import { matchesRecord, parseTags, type TagList, tagOfRow, whyTooWeak } from "../values/etag.ts";
-import { type Claim, meetClaim } from "./seen.ts";
+import { meetClaim, type SeenClaim } from "./seen.ts";
 import { lifeOf } from "./ttl.ts";
 
 // What a write says besides its operations: the causal context that it replaces, its preconditions, its TTL and its consistency level.
@@ -18,7 +18,7 @@ export interface WriteOptions extends RowKey {
   /** The context token of a read: the write replaces exactly the values that it names. Without one it replaces what the replica shows. */
   readonly causalContext?: string | undefined;
   /** For a writer that follows changes: the write replaces what its token covers. */
-  readonly claim?: Pick<Claim, "token" | "isLate"> | undefined;
+  readonly claim?: Pick<SeenClaim, "token" | "isLate"> | undefined;
   /** Lists of entity tags, or `*`. They are compared with the record of one replica. */
   readonly ifMatch?: string | undefined;
   readonly ifNoneMatch?: string | undefined;

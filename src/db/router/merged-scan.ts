@@ -7,7 +7,7 @@ import { compareUtf8 } from "../../storage/key-order.ts";
 export type Entry = readonly [name: string, text: string | null];
 
 /** Sorted entries. */
-export interface Stretch {
+export interface ScanPage {
   readonly entries: readonly Entry[];
   /** The scan has reached this key, and goes on after it. Null if nothing is left. */
   readonly next: string | null;
@@ -18,7 +18,7 @@ export interface Size {
   readonly maxBytes: number;
 }
 
-export type Scan = (after: string | undefined, size: Size) => Promise<Stretch>;
+export type Scan = (after: string | undefined, size: Size) => Promise<ScanPage>;
 
 /** A page ends early after this many rounds of questions, so that a stretch of expired records doesn't hold up its client. */
 export const ROUNDS_MAX = 10;
@@ -41,7 +41,7 @@ export class MergedScan {
     this.#after = after;
   }
 
-  async page(size: Size): Promise<Stretch> {
+  async page(size: Size): Promise<ScanPage> {
     for (let round = 0; round < ROUNDS_MAX; round++) {
       const end = this.#endOf(size);
       const behind = this.#sources.filter(({ next }) => next !== null && (end === undefined || !covers(next, end)));
@@ -94,7 +94,7 @@ export class MergedScan {
     return this.#entries.filter(([name]) => covers(reached, name));
   }
 
-  #take(size: Size): Stretch {
+  #take(size: Size): ScanPage {
     const [end, reached, certain] = [this.#endOf(size), this.#reached(), this.#certain()];
     const entries = end === undefined ? certain : certain.filter(([name]) => covers(end, name));
     this.#entries = this.#entries.slice(entries.length);

@@ -71,7 +71,7 @@ export interface TableState {
 }
 
 /** One of the nodes that keep a table of a bucket in a home. */
-export interface KeeperState extends Omit<TableState, "state"> {
+export interface TableOwnerState extends Omit<TableState, "state"> {
   readonly node: string;
   readonly state: TableState["state"] | "unreachable";
 }
@@ -79,7 +79,7 @@ export interface KeeperState extends Omit<TableState, "state"> {
 /** For a bucket in a home, the state is that of the keeper that is furthest. */
 export interface TableStatus extends AgreedTable, TableState {
   /** Only for a bucket in a home. */
-  readonly kept?: { readonly home: string; readonly keepers: readonly KeeperState[] };
+  readonly kept?: { readonly home: string; readonly keepers: readonly TableOwnerState[] };
 }
 
 /** A statement needs a table that one node can't read: the node doesn't keep the table, or the table isn't ready there. */

@@ -4,7 +4,7 @@ import type { OpeningPlace, RowKey } from "../../storage/store.ts";
 import { type Copied, type KeptTable, TableDamaged, type TableSink, type Watermark } from "./backend.ts";
 import { ChangeBatch } from "./change-batch.ts";
 import { type Found, type TableRow, tableRow } from "./rows.ts";
-import type { KeeperParts, TableMaterializer } from "./table-state.ts";
+import type { MaterializerParts, TableMaterializer } from "./table-state.ts";
 import { seenOf, UNFILLED } from "./watermarks.ts";
 
 // Incremental maintenance of a materialized view, from the replica's change feed.
@@ -28,7 +28,7 @@ const MOMENT_SIZE = 2 ** 24;
 /** Keeps one table equal to its records: reads all of them once, then follows their changes. */
 export class Materializer implements TableMaterializer {
   readonly table: KeptTable;
-  readonly #o: KeeperParts;
+  readonly #o: MaterializerParts;
   #changes: ChangedKeys;
   #file: TableSink | null = null;
   #policies = "";
@@ -57,7 +57,7 @@ export class Materializer implements TableMaterializer {
   done = 0;
   total = 0;
 
-  constructor(parts: KeeperParts, table: KeptTable) {
+  constructor(parts: MaterializerParts, table: KeptTable) {
     this.#o = parts;
     this.table = table;
     this.#changes = parts.replica.changes((key) => this.#wants(key), null);

@@ -24,7 +24,7 @@ export interface TableMaterializer extends Omit<TableState, "state"> {
 /** @param keys the only rows that have changed; absent if any may have, or the table's state */
 export type OnChange = (materializer: TableMaterializer, keys?: readonly string[]) => void;
 
-export interface KeeperParts {
+export interface MaterializerParts {
   readonly replica: Pick<ReplicaApi, "changes" | "scan" | "read" | "conflicts" | "buckets" | "owners"> & {
     readonly ends: Pick<ExpiredKeys, "nowMs" | "between">;
     /** Brings all records to their place in the file that `TableSink.copy` reads. */

@@ -10,12 +10,12 @@ import { Mutex } from "../../storage/mutex.ts";
 import type { TableStatus } from "./api.ts";
 import type { KeptTable, TableFiles } from "./backend.ts";
 import { Materializer } from "./materializer.ts";
-import { type KeeperParts, type OnChange, stateOf, type TableMaterializer } from "./table-state.ts";
+import { type MaterializerParts, type OnChange, stateOf, type TableMaterializer } from "./table-state.ts";
 
 // Reconciles this node's materialized tables with the agreed declarations.
 
 export interface TablesParts {
-  readonly replica: KeeperParts["replica"] & Pick<ReplicaApi, "subscribe">;
+  readonly replica: MaterializerParts["replica"] & Pick<ReplicaApi, "subscribe">;
   readonly policies: Pick<Policies, "of" | "markOf">;
   readonly plane: { readonly state: Pick<ControlState, "tables"> | null; onChange(listener: () => void): () => void };
   readonly env: Pick<Env, "clock" | "timers" | "log">;
@@ -25,7 +25,7 @@ export interface TablesParts {
 }
 
 /** What homes change for the tables of a node. Each method goes by the node's present state. */
-export interface TableHomes extends Required<Pick<KeeperParts, "mayHaveMoved">> {
+export interface TableHomes extends Required<Pick<MaterializerParts, "mayHaveMoved">> {
   /** The table as this node is to keep it; null if only other nodes keep it. */
   place(table: AgreedTable): KeptTable | null;
   /** Begins to keep a table of a bucket in a home. */

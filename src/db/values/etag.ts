@@ -29,7 +29,7 @@ export function recordTag(mark: string, policy: Pick<Policy, "mark">): string {
 }
 
 /** What makes the marks of one key's record. */
-export interface Marking {
+export interface MarkInputs {
   readonly sha256: Sha256;
   readonly salt: Uint8Array;
   readonly keyHash: Uint8Array;
@@ -38,13 +38,13 @@ export interface Marking {
 /** The tag that answers carry: the record's tag, then the mark of its revision, unless the dots stand for that. Caches compare all of
  *  it, because some views show dots. Conditions of writes compare the revision. Earlier releases take the revision for the name of a
  *  view, so they accept the tag while the dots are the same. */
-export function withRevision(tag: string, { sha256, salt, keyHash }: Marking, row: Row): string {
+export function withRevision(tag: string, { sha256, salt, keyHash }: MarkInputs, row: Row): string {
   const revision = revisionOf(row);
   return revision === null ? tag : `${tag}-${rowMark(digestOfDots(sha256, salt, keyHash, revision))}`;
 }
 
 /** The tag that answers carry for this row; null if the key is absent. */
-export function tagOfRow(marking: Marking, row: Row, policy: Pick<Policy, "mark">): string | null {
+export function tagOfRow(marking: MarkInputs, row: Row, policy: Pick<Policy, "mark">): string | null {
   if (row.cells.size === 0) return null;
   const { sha256, salt, keyHash } = marking;
   return withRevision(recordTag(rowMark(rowDigest(sha256, salt, keyHash, row)), policy), marking, row);

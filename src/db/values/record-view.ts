@@ -9,7 +9,7 @@ import type { RowKey } from "../../storage/store.ts";
 import { idIn } from "../conflicts/ids.ts";
 import type { Tokens } from "../consistency/tokens.ts";
 import { etag, recordTag, rowMark, withRevision } from "./etag.ts";
-import { type Answer, answerOf } from "./representation.ts";
+import { type Representation, representationOf } from "./representation.ts";
 import { rfc3339 } from "./rfc3339.ts";
 import { SetTexts } from "./set-json-cache.ts";
 import { boundsText } from "./values.ts";
@@ -54,7 +54,7 @@ export class RecordView {
   readonly #key: RowKey;
   readonly #found: Found;
   #shown: Shown | null;
-  #answer: Answer | undefined;
+  #answer: Representation | undefined;
   #mark: string | undefined;
   #revisedTag: string | undefined;
   #etag: string | undefined;
@@ -85,8 +85,8 @@ export class RecordView {
   }
 
   /** The shown value in the form in which it is sent. */
-  get answer(): Answer {
-    this.#answer ??= this.#parts.sets.answer(this.#key, this.#found.row) ?? answerOf(this.shown);
+  get answer(): Representation {
+    this.#answer ??= this.#parts.sets.answer(this.#key, this.#found.row) ?? representationOf(this.shown);
     return this.#answer;
   }
 

@@ -11,7 +11,7 @@ const PASSIVE =
 const SENDABLE = /^[\x20-\x7e]{1,300}$/;
 
 /** A value in the form in which it is sent. */
-export interface Answer {
+export interface Representation {
   readonly contentType: string;
   readonly isAttachment: boolean;
   /** The value of `Content-Length`. */
@@ -20,7 +20,7 @@ export interface Answer {
 }
 
 /** A register is sent as its own bytes, everything else as JSON. */
-export function answerOf(shown: Shown): Answer {
+export function representationOf(shown: Shown): Representation {
   if (shown.type !== "register") {
     const body = toJson(shownView(shown));
     return { contentType: JSON_TYPE, isAttachment: false, length: String(utf8(body).length), body };
@@ -35,7 +35,7 @@ const TEXT_BYTES_MAX = 4_096;
 
 /** Node.js sends headers and a short text in one write, but headers and bytes in two. That makes up a fifth of a small read's
  *  time. */
-function bodyOf(bytes: Uint8Array): Answer["body"] {
+function bodyOf(bytes: Uint8Array): Representation["body"] {
   if (bytes.length <= TEXT_BYTES_MAX)
     try {
       return fromUtf8(bytes);

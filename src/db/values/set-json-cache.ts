@@ -5,7 +5,7 @@ import { compareBytes, EMPTY_BYTES, equalBytes, utf8 } from "../../core/kernel/b
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { toJson } from "./json.ts";
-import type { Answer } from "./representation.ts";
+import type { Representation } from "./representation.ts";
 import { elementView, JSON_TYPE } from "./values.ts";
 
 /** The cells of a set, sorted by element. Concurrent writes may have added an element several times. */
@@ -31,7 +31,7 @@ export class SetTexts {
   }
 
   /** Returns null if the record isn't a large set. */
-  answer({ bucket, key }: RowKey, row: Row): Answer | null {
+  answer({ bucket, key }: RowKey, row: Row): Representation | null {
     const cells = largeCells(row);
     if (!cells || typeShown(row) !== "set") return null;
     const id = `${bucket}\0${key}`;

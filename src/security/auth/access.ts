@@ -14,9 +14,9 @@ import { fillIn } from "./key-rules.ts";
 import { Meters } from "./meters.ts";
 import { Persons, type PersonsDeps } from "./persons.ts";
 import { ANONYMOUS, EVERYBODY, Principal } from "./principal.ts";
-import type { Asked } from "./rate-limiter.ts";
+import type { MeteredRequest } from "./rate-limiter.ts";
 import { letGo } from "./rate-limiter.ts";
-import { StreamRoom } from "./stream-budget.ts";
+import { StreamBudget } from "./stream-budget.ts";
 
 /** Tokens whose holders are cached, so that the agreed state needn't be searched; the least used are forgotten. */
 const KNOWN_MAX = 4_096;
@@ -42,14 +42,14 @@ const TOKEN = /^[\w-]{4,32}\.[\w-]{16,128}$/;
 const DISK_ID = "disk";
 
 /** The parts of a call that a login needs. */
-interface Caller extends Partial<Pick<Asked, "connection">> {
+interface Caller extends Partial<Pick<MeteredRequest, "connection">> {
   /** The client's address. */
   readonly from: string;
   readonly id: string;
 }
 
 /** A request of any protocol. Admission sets its caller. */
-interface Admitted extends Asked, Pick<Caller, "from" | "id"> {
+interface Admitted extends MeteredRequest, Pick<Caller, "from" | "id"> {
   caller: Principal;
 }
 
@@ -60,7 +60,7 @@ interface Deps extends PersonsDeps {
 }
 
 /** What a lasting call has done to check its rights. */
-export interface Looked {
+export interface RecheckResult {
   /** The number of rules that it had to compare. */
   readonly compared: number;
   readonly hasEnded: boolean;
@@ -88,7 +88,7 @@ export function textOfCertificate(name: string): string {
 export class Access {
   /** True if every client must show a token. */
   readonly asks: boolean;
-  readonly room: StreamRoom;
+  readonly room: StreamBudget;
   readonly #deps: Deps;
   readonly #known = new LruMap<Credential, Holder & { readonly changes: number }>(KNOWN_MAX);
   #followed: ControlState | null = null;
@@ -112,7 +112,7 @@ export class Access {
     this.#persons = new Persons(deps, this.#meters);
     this.#pace = new Pace(deps.env, LOOKS_BUDGET);
     this.#sending = new Pace(deps.env);
-    this.room = new StreamRoom(deps.env.heapBytes);
+    this.room = new StreamBudget(deps.env.heapBytes);
   }
 
   /** Checks a JWT that this node doesn't know yet, as `admit`, `login` and `holderOf` can't wait for that. Returns null if there is nothing
@@ -256,7 +256,7 @@ export class Access {
 
   /** Calls `look` every few seconds until the returned function is called. Lasting calls use it to check again a right that they
    *  checked when they began. */
-  watch(look: () => Looked): () => void {
+  watch(look: () => RecheckResult): () => void {
     const task = (): void => {
       if (!this.#looks.has(task)) return;
       const before = this.#persons.rulesMade;

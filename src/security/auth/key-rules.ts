@@ -24,7 +24,7 @@ export interface Shortfall {
   readonly why: string;
 }
 
-export interface Filled {
+export interface ExpandedGrants {
   /** Each `keyPattern` is plain text: a key, or the beginning of keys. */
   readonly grants: Grant[];
   readonly shortfalls: Shortfall[];
@@ -37,7 +37,7 @@ interface Segments {
 }
 
 /** The grants as a Principal takes them. */
-export function fillIn(patterns: readonly Grant[], claims: Claims): Filled {
+export function fillIn(patterns: readonly Grant[], claims: Claims): ExpandedGrants {
   const known = new Map<string, Segments>();
   const read = (name: string): Segments => {
     const found = known.get(name) ?? segmentsOf(claims, name);

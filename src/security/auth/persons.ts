@@ -14,7 +14,7 @@ import { Principal } from "./principal.ts";
 
 /** The JWTs whose signatures needn't be checked again: some 20,000 usual tokens. The least used are forgotten. */
 const SIGNED_BYTES_MAX = 16 * 2 ** 20;
-/** The persons whose rules needn't be made again. Lasting calls keep theirs, and are counted in the StreamRoom. */
+/** The persons whose rules needn't be made again. Lasting calls keep theirs, and are counted in the StreamBudget. */
 const KNOWN_BYTES_MAX = 32 * 2 ** 20;
 /** A refusal is kept from the end of a check until its caller's next step. */
 const REFUSED_BYTES_MAX = 2 ** 20;

@@ -3,7 +3,7 @@ import type { Limits } from "../../core/metadata/schemas.ts";
 import type { Connection } from "../../runtime/env/env.ts";
 
 /** The parts of a request that count towards limits. */
-export interface Asked {
+export interface MeteredRequest {
   readonly method: string;
   readonly path?: string;
   readonly body: Uint8Array | undefined;
@@ -17,7 +17,7 @@ const READ_BY_POST = /^\/v1\/(?:query|policies\/[^/]+\/simulate|roles\/[^/]+\/tr
 const BATCH = "/v1/batch";
 
 /** What each batch has paid at the door, before its items were known. */
-const deposits = new WeakMap<Asked, Rate>();
+const deposits = new WeakMap<MeteredRequest, Rate>();
 
 const SAID: Readonly<Record<Rate, string>> = {
   reads: "reads a second",
@@ -49,7 +49,7 @@ export class Meter {
   }
 
   /** Counts a request. Throws 429 if it is over a limit. */
-  admit(asked: Asked, nowMs: number): void {
+  admit(asked: MeteredRequest, nowMs: number): void {
     const { path, body, connection } = asked;
     if (connection && !this.#connections.has(connection)) this.#take(connection);
     const kind = this.#kindOf(asked, nowMs);
@@ -66,7 +66,7 @@ export class Meter {
     if (path === BATCH) deposits.set(asked, kind);
   }
 
-  #kindOf({ method, path = "" }: Asked, nowMs: number): Rate {
+  #kindOf({ method, path = "" }: MeteredRequest, nowMs: number): Rate {
     if (method === "GET" || method === "HEAD" || (method === "POST" && READ_BY_POST.test(path))) return "reads";
     // A batch may have nothing but gets.
     const isRead = path === BATCH && this.#waitMs("writes", 1, nowMs) > 0 && this.#waitMs("reads", 1, nowMs) === 0;
@@ -75,7 +75,7 @@ export class Meter {
 
   /** Counts the items of a batch in place of its request. Throws 429 if a kind of them has no allowance left. Items may go into debt,
    *  because a batch with more of them than one second allows could otherwise never pass. */
-  admitItems(asked: Asked, items: readonly { readonly action: string }[], nowMs: number): void {
+  admitItems(asked: MeteredRequest, items: readonly { readonly action: string }[], nowMs: number): void {
     const reads = items.filter(({ action }) => action === "get").length;
     const counts = [["reads", reads] as const, ["writes", items.length - reads] as const];
     const deposit = deposits.get(asked);

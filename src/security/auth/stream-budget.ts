@@ -17,7 +17,7 @@ const FOLLOWED_RULE_BYTES = 56;
 const SENT_RULE_BYTES = 80;
 
 /** The memory that one lasting call has in the room. */
-export interface Seat {
+export interface StreamReservation {
   /** Counts the call's new rights. False, and nothing changes, if there is no room for them. */
   change(caller: Principal): boolean;
   leave(): void;
@@ -25,7 +25,7 @@ export interface Seat {
 
 /** Bounds the memory of the lasting calls of persons and of other callers with rules on keys. Their number says little about it: a caller
  *  may have one rule or 12,800. */
-export class StreamRoom {
+export class StreamBudget {
   readonly bytesMax: number;
   #bytes = 0;
 
@@ -55,7 +55,7 @@ export class StreamRoom {
   }
 
   /** Throws as `mustFit` does. */
-  take(caller: Principal, tokenChars: number): Seat {
+  take(caller: Principal, tokenChars: number): StreamReservation {
     this.mustFit(caller, tokenChars);
     let own = 0;
     const resize = (bytes: number): boolean => {

@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import { placeOf } from "../hash-route.ts";
+import { hrefOf } from "../hash-route.ts";
 import type { Json } from "../json.ts";
 import { nodeNowMs, type Watched } from "../node.ts";
 import { Ago, Table, Terminal } from "../parts.tsx";
@@ -22,7 +22,7 @@ const EVENTS = "/cluster/events";
 const TOLD: Readonly<Record<string, (event: Event) => Omit<News, "at" | "kind">>> = {
   member: ({ id, change, by }) => ({
     text: `${id}: ${change}${by ? `, says ${by}` : ""}`,
-    place: placeOf("nodes"),
+    place: hrefOf("nodes"),
   }),
   link: ({ peer, state, reason }) => ({ text: `link to ${peer}: ${state}${reason ? ` (${reason})` : ""}` }),
   leader: ({ leader, term }) => ({ text: leader === null ? "no leader is known" : `${leader} leads in term ${term}` }),
@@ -31,7 +31,7 @@ const TOLD: Readonly<Record<string, (event: Event) => Omit<News, "at" | "kind">>
   }),
   conflict: ({ bucket, key, open, by }) => ({
     text: `${bucket}/${key} ${open ? "is in conflict" : "is settled"}${by ? `, by what ${by} wrote` : ""}`,
-    place: placeOf("data", String(bucket), String(key)),
+    place: hrefOf("data", String(bucket), String(key)),
   }),
   damage: ({ partition, leaf, healed }) => ({
     text: `leaf ${leaf} of partition ${partition} ${healed ? "is healed" : "is damaged"}`,

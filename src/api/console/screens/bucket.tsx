@@ -1,7 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { BUCKET_TYPES } from "../../../../crdt/type-names.ts";
 import { Refusal, useAction } from "../action.tsx";
-import { placeOf } from "../hash-route.ts";
+import { hrefOf } from "../hash-route.ts";
 import { send, useAsked } from "../node.ts";
 import { Choice, Field, grouped, Terminal, Waiting } from "../parts.tsx";
 import type { TrialOf } from "../response-types.ts";
@@ -22,7 +22,7 @@ export function Bucket({ bucket }: { bucket: string }) {
   return (
     <>
       <p class="row trail">
-        <a href={placeOf("buckets")}>all buckets</a>
+        <a href={hrefOf("buckets")}>all buckets</a>
       </p>
       <h1>{bucket}</h1>
       {problem && <Waiting problem={problem} />}
@@ -40,7 +40,7 @@ function Figures({ view }: { view: BucketView }) {
   const { bucket, records, home, state, quotaBytes } = view;
   return (
     <p class="figures">
-      <a href={placeOf("data", bucket)}>
+      <a href={hrefOf("data", bucket)}>
         {records === null ? "its records" : `${grouped(records)} ${records === 1 ? "record" : "records"}`}
       </a>
       <span>

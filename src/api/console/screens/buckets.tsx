@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { placeOf } from "../hash-route.ts";
+import { hrefOf } from "../hash-route.ts";
 import { useAsked } from "../node.ts";
 import { Field, grouped, Meter, Pager, Table, Terminal, Waiting } from "../parts.tsx";
 import type { ResponseOf } from "../response-types.ts";
@@ -76,7 +76,7 @@ function Row({ view }: { view: BucketView }) {
   return (
     <tr>
       <th scope="row" class="record">
-        <a href={placeOf("buckets", bucket)}>{bucket}</a>
+        <a href={hrefOf("buckets", bucket)}>{bucket}</a>
         {state !== "open" && <span class="unsure aside">{state}</span>}
       </th>
       <td>{home}</td>

@@ -1,22 +1,22 @@
 import { useEffect, useState } from "preact/hooks";
 import type { Line } from "../compare.ts";
-import { placeOf } from "../hash-route.ts";
+import { hrefOf } from "../hash-route.ts";
 import { type Json, textOf } from "../json.ts";
 import { Problem, send, useAsked } from "../node.ts";
 import { Ago, pretty, Table, Terminal, Value, Waiting, Who } from "../parts.tsx";
 import {
+  type ChosenValue,
   commandOf,
   editable,
   type Picks,
   pickKey,
   type Resolution,
   resolution,
-  type Table as Sides,
+  type Sides,
   sideOf,
   standing,
   tableOf,
   typedValue,
-  type Wanted,
   wantedOf,
 } from "../resolution.ts";
 import type { ConflictView, PlaceView, SiblingView } from "../response-types.ts";
@@ -57,7 +57,7 @@ function Open(props: { conflict: ConflictView; known: ConflictView; onDone: (out
   return (
     <>
       <h1>
-        <a href={placeOf("data", bucket, key)}>
+        <a href={hrefOf("data", bucket, key)}>
           <bdi>{`${bucket}/${key}`}</bdi>
         </a>
       </h1>
@@ -274,7 +274,7 @@ interface DecisionProps {
   readonly onDone: (outcome: Outcome) => void;
 }
 
-function wantedOfAll({ tables, picks, typed }: DecisionProps): (readonly [Sides, Wanted])[] {
+function wantedOfAll({ tables, picks, typed }: DecisionProps): (readonly [Sides, ChosenValue])[] {
   return tables.map((table) => {
     const text = typed.get(JSON.stringify(table.place.path));
     const contentType = table.place.siblings[0]?.contentType;
@@ -288,7 +288,7 @@ function Decision(props: DecisionProps) {
   const [preview, setPreview] = useState<{ of: string; shown: Json }>();
   const [problem, setProblem] = useState("");
   let body: Resolution;
-  let wanted: (readonly [Sides, Wanted])[];
+  let wanted: (readonly [Sides, ChosenValue])[];
   try {
     wanted = wantedOfAll(props);
     body = resolution(wanted, reason);

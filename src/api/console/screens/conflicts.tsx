@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import { TYPE_NAMES } from "../../../../crdt/type-names.ts";
-import { placeOf } from "../hash-route.ts";
+import { hrefOf } from "../hash-route.ts";
 import { useAsked } from "../node.ts";
 import { Ago, Choice, Field, grouped, Pager, Table, Terminal, Value, Waiting } from "../parts.tsx";
 import { differences } from "../resolution.ts";
@@ -133,7 +133,7 @@ function Row({ conflict, isChosen, toggle }: RowProps) {
         <input type="checkbox" aria-label={`Choose ${name}`} checked={isChosen} onChange={() => toggle(id)} />
       </td>
       <th scope="row" class="record">
-        <a href={placeOf("conflicts", id)}>
+        <a href={hrefOf("conflicts", id)}>
           <bdi>{name}</bdi>
         </a>
       </th>

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { placeOf } from "../hash-route.ts";
+import { hrefOf } from "../hash-route.ts";
 import { useAsked } from "../node.ts";
 import { Field, grouped, Pager, Table, Terminal, Trail, Value, Waiting } from "../parts.tsx";
 import { quoted } from "../resolution.ts";
@@ -25,7 +25,7 @@ function Buckets() {
         {data.buckets.map(({ bucket, records }) => (
           <tr key={bucket}>
             <th scope="row">
-              <a href={placeOf("data", bucket)}>{bucket}</a>
+              <a href={hrefOf("data", bucket)}>{bucket}</a>
             </th>
             <td class="number">{grouped(records)}</td>
           </tr>
@@ -68,7 +68,7 @@ export function Folder({ bucket, within }: { bucket: string; within: string }) {
           {folders.map((folder) => (
             <tr key={folder}>
               <th scope="row" class="record">
-                <a href={placeOf("folder", bucket, folder)}>
+                <a href={hrefOf("folder", bucket, folder)}>
                   <bdi>{folder.slice(within.length)}</bdi>
                 </a>
               </th>
@@ -93,11 +93,11 @@ function Row({ bucket, within, item }: { bucket: string; within: string; item: I
   return (
     <tr>
       <th scope="row" class="record">
-        <a href={placeOf("data", bucket, key)}>
+        <a href={hrefOf("data", bucket, key)}>
           <bdi>{key.slice(within.length) || key}</bdi>
         </a>
         {conflict !== undefined && (
-          <a class="unsure aside" href={placeOf("conflicts", conflict)}>
+          <a class="unsure aside" href={hrefOf("conflicts", conflict)}>
             in conflict
           </a>
         )}

@@ -1,5 +1,5 @@
 import { Order } from "../action.tsx";
-import { placeOf } from "../hash-route.ts";
+import { hrefOf } from "../hash-route.ts";
 import { useAsked } from "../node.ts";
 import { Ago, grouped, Meter, Table } from "../parts.tsx";
 import type { ResponseOf } from "../response-types.ts";
@@ -34,7 +34,7 @@ export function Moves({ moves, again }: MoveList) {
         {moves.map((move) => (
           <tr key={move.id}>
             <th scope="row">
-              <a href={placeOf("buckets", move.bucket)}>{move.bucket}</a>
+              <a href={hrefOf("buckets", move.bucket)}>{move.bucket}</a>
             </th>
             <td>{move.from}</td>
             <td>{move.to}</td>

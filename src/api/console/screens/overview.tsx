@@ -1,5 +1,5 @@
 import { groupBy } from "../compare.ts";
-import { placeOf } from "../hash-route.ts";
+import { hrefOf } from "../hash-route.ts";
 import { useAsked, type Watched } from "../node.ts";
 import { Ago, grouped, Table, Terminal, Waiting } from "../parts.tsx";
 import type { NodeView, Reach, Status, Summary } from "../response-types.ts";
@@ -98,14 +98,14 @@ function NeedsYou({ status, summary, again }: { status: Status; summary: Summary
       <ul class="needs">
         {checks.map(({ name, detail }) => (
           <li class="bad" key={name}>
-            <a href={placeOf(SCREEN_OF[name] ?? "nodes")}>
+            <a href={hrefOf(SCREEN_OF[name] ?? "nodes")}>
               {name}: {detail}
             </a>
           </li>
         ))}
         {elsewhere.map(({ id, name, detail }) => (
           <li class="bad" key={`${id} ${name}`}>
-            <a href={placeOf("nodes")}>
+            <a href={hrefOf("nodes")}>
               {id} says {name}: {detail}
             </a>
           </li>
@@ -113,7 +113,7 @@ function NeedsYou({ status, summary, again }: { status: Status; summary: Summary
         <Warnings status={status} again={again} />
         {open > 0 && (
           <li class="unsure">
-            <a href={placeOf("conflicts")}>
+            <a href={hrefOf("conflicts")}>
               {open === 1 ? "1 conflict" : `${grouped(open)} conflicts`} to look at
               {summary?.oldest && (
                 <>

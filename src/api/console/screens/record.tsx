@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { placeOf } from "../hash-route.ts";
+import { hrefOf } from "../hash-route.ts";
 import { type Json, mergePatch, parseJson } from "../json.ts";
 import { ask, keyPath, Problem, useAsked } from "../node.ts";
 import { Ago, pretty, Table, Terminal, Trail, Value, Waiting, Who } from "../parts.tsx";
@@ -26,7 +26,7 @@ export function Record({ bucket, recordKey }: { bucket: string; recordKey: strin
       ) : (
         <p>
           A {type}. {dots.length > 1 && `Policy ${policy.name} decides what shows. `}
-          {conflict !== null && <a href={placeOf("conflicts", conflict)}>It is in conflict: settle it</a>}
+          {conflict !== null && <a href={hrefOf("conflicts", conflict)}>It is in conflict: settle it</a>}
         </p>
       )}
       {type !== null && (

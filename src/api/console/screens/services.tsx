@@ -1,4 +1,4 @@
-import { placeOf } from "../hash-route.ts";
+import { hrefOf } from "../hash-route.ts";
 import { useAsked } from "../node.ts";
 import { Table, Terminal, Waiting } from "../parts.tsx";
 import type { ResponseOf } from "../response-types.ts";
@@ -45,7 +45,7 @@ function All({ instances }: { instances: readonly Instance[] }) {
         {names.map((name) => (
           <tr key={name}>
             <th scope="row">
-              <a href={placeOf("services", name)}>{name}</a>
+              <a href={hrefOf("services", name)}>{name}</a>
             </th>
             {regions.map((region) => (
               <Health

@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import { placeOf } from "../hash-route.ts";
+import { hrefOf } from "../hash-route.ts";
 import { Problem, send, useAsked } from "../node.ts";
 import { pretty } from "../parts.tsx";
 import type { ResponseOf } from "../response-types.ts";
@@ -18,7 +18,7 @@ export function Gone({ problem }: { problem: Problem }) {
       <p class="row">
         <Next />
         {typeof bucket === "string" && typeof key === "string" && (
-          <a href={placeOf("data", bucket, key)}>See the record, and who settled it</a>
+          <a href={hrefOf("data", bucket, key)}>See the record, and who settled it</a>
         )}
       </p>
     </>
@@ -38,7 +38,7 @@ export function Settled({ outcome }: { outcome: Outcome }) {
       </div>
       <div class="row">
         <Next />
-        <a href={placeOf("data", bucket, key)}>See the record</a>
+        <a href={hrefOf("data", bucket, key)}>See the record</a>
         <Undo id={id} />
       </div>
     </>
@@ -51,16 +51,16 @@ function Next() {
   const next = data?.conflicts[0];
   if (!next)
     return (
-      <a class="button main" href={placeOf("conflicts")}>
+      <a class="button main" href={hrefOf("conflicts")}>
         To the conflicts
       </a>
     );
   return (
     <>
-      <a class="button main" href={placeOf("conflicts", next.id)}>
+      <a class="button main" href={hrefOf("conflicts", next.id)}>
         Next: <bdi>{`${next.bucket}/${next.key}`}</bdi>
       </a>
-      <a class="button" href={placeOf("conflicts")}>
+      <a class="button" href={hrefOf("conflicts")}>
         To all conflicts
       </a>
     </>
@@ -99,7 +99,7 @@ export function Undo({ id }: { id: string }) {
       {state?.kind === "done" &&
         `Undone: the values are back${state.place === "instead" ? "" : ", beside what was written since"}. `}
       {state?.kind === "done" && typeof state.conflict === "string" && (
-        <a href={placeOf("conflicts", state.conflict)}>It is in conflict again</a>
+        <a href={hrefOf("conflicts", state.conflict)}>It is in conflict again</a>
       )}
     </span>
   );

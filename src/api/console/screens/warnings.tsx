@@ -1,5 +1,5 @@
 import { Order } from "../action.tsx";
-import { placeOf } from "../hash-route.ts";
+import { hrefOf } from "../hash-route.ts";
 import type { Status } from "../response-types.ts";
 import { MoveOrders, useMoves } from "./moves.tsx";
 
@@ -36,7 +36,7 @@ function InMaintenance({ status, again }: Props) {
         .filter(({ memberState }) => memberState === "maintenance")
         .map(({ id }) => (
           <li class="unsure steered" key={id}>
-            <a href={placeOf("nodes")}>{id} is in maintenance, so balancers send it nothing</a>
+            <a href={hrefOf("nodes")}>{id} is in maintenance, so balancers send it nothing</a>
             <Order
               method="DELETE"
               path={`/cluster/nodes/${encodeURIComponent(id)}/maintenance`}
@@ -64,7 +64,7 @@ function HaltedMoves({ detail, again }: { detail: string; again: () => void }) {
     <>
       {halted.map((move) => (
         <li class="unsure steered" key={move.id}>
-          <a href={placeOf("buckets", move.bucket)}>
+          <a href={hrefOf("buckets", move.bucket)}>
             The move of {move.bucket} to {move.to} {move.state === "paused" ? "is paused" : `waits: ${move.waitsFor}`}
           </a>
           <MoveOrders move={move} again={askAll} />
@@ -77,7 +77,7 @@ function HaltedMoves({ detail, again }: { detail: string; again: () => void }) {
 export function PausedRebalancing({ again }: { again: () => void }) {
   return (
     <li class="unsure steered">
-      <a href={placeOf("homes")}>Rebalancing is paused, so no missing copy is made</a>
+      <a href={hrefOf("homes")}>Rebalancing is paused, so no missing copy is made</a>
       <Order method="POST" path="/cluster/rebalance/resume" label="Resume rebalancing" again={again}>
         Resume
       </Order>

@@ -2,7 +2,7 @@ import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { mergedText } from "../../metrics/merge-expositions.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
-import { askNode, memberIds, type NodeAnswer } from "./fan-out.ts";
+import { askNode, memberIds, type NodeReply } from "./fan-out.ts";
 
 /** Metrics that a part of `/cluster/metrics` shows, by their names. */
 const PARTS = {
@@ -13,7 +13,7 @@ const PARTS = {
 /** Makes the handlers of `GET /cluster/metrics`, which has the metrics of all members, and of its parts. Callers that ask at the same time
  *  share one round of questions, so that many of them cost the other nodes no more than one. */
 export function makeAllMetrics(api: Api): (call: HttpRequest, part?: keyof typeof PARTS) => Promise<Response> {
-  let round: Promise<ReadonlyMap<string, NodeAnswer>> | null = null;
+  let round: Promise<ReadonlyMap<string, NodeReply>> | null = null;
   return async (call, part) => {
     checkParameters(parseQuery(call.search), []);
     round ??= askAll(api, call).finally(() => {
@@ -26,13 +26,13 @@ export function makeAllMetrics(api: Api): (call: HttpRequest, part?: keyof typeo
   };
 }
 
-async function askAll(api: Api, call: HttpRequest): Promise<ReadonlyMap<string, NodeAnswer>> {
-  const ask = async (node: string): Promise<[string, NodeAnswer]> => [node, await askNode(api, call, node, "/metrics")];
+async function askAll(api: Api, call: HttpRequest): Promise<ReadonlyMap<string, NodeReply>> {
+  const ask = async (node: string): Promise<[string, NodeReply]> => [node, await askNode(api, call, node, "/metrics")];
   return new Map(await Promise.all(memberIds(api).map(ask)));
 }
 
 /** Says for each member whether its metrics are here, and if not, why. */
-function answeredText(answers: ReadonlyMap<string, NodeAnswer>): string {
+function answeredText(answers: ReadonlyMap<string, NodeReply>): string {
   const name = "starling_node_answered";
   const lines = [...answers].flatMap(([node, it]) => [
     ...("why" in it ? [`# ${node}: ${it.why.replaceAll(/\s+/g, " ")}`] : []),

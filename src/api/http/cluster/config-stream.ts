@@ -5,7 +5,7 @@ import { HEARTBEAT_MS } from "../handler/sse.ts";
 
 /** A stream of events about what is agreed, for one reader. It queues nothing for a slow reader: when the reader has room again, `news`
  *  gives the events since the last call. */
-export class AgreedStream {
+export class ConfigStream {
   readonly body: ReadableStream<Uint8Array>;
   readonly #api: Api;
   readonly #count: (change: 1 | -1) => void;

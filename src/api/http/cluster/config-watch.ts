@@ -5,7 +5,7 @@ import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from
 import { type Api, rfc3339 } from "../handler/api.ts";
 import { eventStream, eventText, MAX_STREAMS } from "../handler/sse.ts";
 import { getConfig } from "./config.ts";
-import { AgreedStream, withId } from "./config-stream.ts";
+import { ConfigStream, withId } from "./config-stream.ts";
 
 /** `GET /v1/config`. With `?watch&since=V` it sends every version after V, each once and in order (SSE). `Last-Event-ID` takes
  *  precedence over `since`. Without either the stream begins with `reset`, which has the whole configuration. */
@@ -21,7 +21,7 @@ export function makeConfigReader(api: Api): (call: HttpRequest) => Response | Pr
         "too-many-streams",
         `this node serves at most ${MAX_STREAMS} watchers: close one, or ask another node`,
       );
-    const stream = new AgreedStream(api, newsOf(api, since), (change) => {
+    const stream = new ConfigStream(api, newsOf(api, since), (change) => {
       streams += change;
     });
     return eventStream(api, call, stream.body);

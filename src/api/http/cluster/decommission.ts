@@ -6,11 +6,11 @@ import { check } from "../../../db/values/validate.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
-  type Ask,
   agree,
   checkWrite,
   elsewhere,
   mustBeCluster,
+  type ProposedChange,
   readSmallJson,
   readSmallJsonIfAny,
   stateOf,
@@ -52,7 +52,7 @@ async function beginLeaving(
   dryRun: boolean,
 ): Promise<Response> {
   const cluster = stateOf(api).cluster.name;
-  const ask: Ask = going === "drain" ? { kind: "drain", member } : { kind: "decommission", member, cluster };
+  const ask: ProposedChange = going === "drain" ? { kind: "drain", member } : { kind: "decommission", member, cluster };
   if (dryRun) {
     const outcome = `${member} would take nothing new, hand over what only it has, and ${LAST_STEP[going]}`;
     return jsonResponse(api, call, dryView(member, obstaclesNow(api, call, ask, going), { outcome }));
@@ -86,7 +86,7 @@ export async function leaveCluster(api: Api, call: HttpRequest): Promise<Respons
   const { members, version: seen } = stateOf(api);
   if (members.get(node)?.state !== "joining") return beginLeaving(api, call, "drain", node, false);
   // The condition makes sure that the member still owns nothing when that is agreed.
-  const ask: Ask = { kind: "leave", member: node, cluster };
+  const ask: ProposedChange = { kind: "leave", member: node, cluster };
   const version = await agreeToGo(api, call, ask, "leave", seen);
   return jsonResponse(api, call, { node, state: "left", version });
 }
@@ -118,7 +118,7 @@ async function remove(
   const member = check(nodeName, id, "bad-node-id");
   const cluster = await clusterOf();
   mustBeCluster(api, cluster);
-  const ask: Ask = { kind: "remove", member, cluster };
+  const ask: ProposedChange = { kind: "remove", member, cluster };
   const living = flagOf(query, "evenAlive") ? [] : livingOf(api, member);
   const mayBeLost = lossOf(api, member);
   if (flagOf(query, "dryRun")) {
@@ -169,7 +169,7 @@ function dryView(node: string, obstacles: readonly Obstacle[], more: Tree): Tree
 
 /** All obstacles to a change, including the reason for which the command itself would be refused. Throws a ProblemError if the
  *  request is wrong in itself: an unknown node, or another version. */
-function obstaclesNow(api: Api, call: HttpRequest, ask: Ask, going: Going): readonly Obstacle[] {
+function obstaclesNow(api: Api, call: HttpRequest, ask: ProposedChange, going: Going): readonly Obstacle[] {
   const { member } = ask as { readonly member: string };
   const result = api.plane.preview(wishOf(api, call, ask));
   if (!result.ok && result.status !== 409)
@@ -181,7 +181,13 @@ function obstaclesNow(api: Api, call: HttpRequest, ask: Ask, going: Going): read
 
 /** Like `agree`, but a refusal names every obstacle, not only the first. The leader also checks beforehand what only the leader
  *  knows. */
-async function agreeToGo(api: Api, call: HttpRequest, ask: Ask, going: Going, ifVersion?: number): Promise<number> {
+async function agreeToGo(
+  api: Api,
+  call: HttpRequest,
+  ask: ProposedChange,
+  going: Going,
+  ifVersion?: number,
+): Promise<number> {
   const { member } = ask as { readonly member: string };
   const leads = api.plane.status().role === "leader" && stateOf(api).members.has(member) && !isUnderWay(api, member);
   const found = leads ? api.plane.obstacles(going, member) : [];

@@ -5,7 +5,7 @@ import type { Api } from "../handler/api.ts";
 // Asks other members for their pages, so that any node can answer for the whole cluster.
 
 /** What a node says about itself, or why it doesn't. */
-export type NodeAnswer = { readonly text: string } | { readonly why: string };
+export type NodeReply = { readonly text: string } | { readonly why: string };
 
 /** Asks a node, or this one, for one of its pages. The caller needs the same rights as if it asked there.
  *  @param evenIfWrong whether an answer that isn't 200 counts, too: a node that isn't well says so */
@@ -15,7 +15,7 @@ export async function askNode(
   node: string,
   target: string,
   evenIfWrong = false,
-): Promise<NodeAnswer> {
+): Promise<NodeReply> {
   const grants = grantsText(call.caller);
   try {
     const headers = grants === null ? {} : { [GRANTS_HEADER]: grants };

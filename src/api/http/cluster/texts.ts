@@ -26,7 +26,7 @@ import {
   versionTag,
 } from "../handler/control.ts";
 import { eventStream, eventText } from "../handler/sse.ts";
-import { AgreedStream, withId } from "./config-stream.ts";
+import { ConfigStream, withId } from "./config-stream.ts";
 import { sinceOf } from "./config-watch.ts";
 import { checkSyntax } from "./text-syntax.ts";
 
@@ -65,7 +65,7 @@ export function makeTextReader(api: Api): (call: HttpRequest, id: string) => Res
     const since = sinceOf(call);
     if (watchers >= WATCHERS_MAX)
       throw new ProblemError("too-many-streams", `this node serves at most ${WATCHERS_MAX} watchers: ask another node`);
-    const stream = new AgreedStream(api, newsOf(api, name, since), (change) => {
+    const stream = new ConfigStream(api, newsOf(api, name, since), (change) => {
       watchers += change;
     });
     return eventStream(api, call, stream.body);

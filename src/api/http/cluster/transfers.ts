@@ -10,14 +10,14 @@ import { stateOf } from "../handler/control.ts";
 
 // The shards that move between nodes, as rebalances and drains show them.
 
-export interface Outlook extends RebalanceProgress {
+export interface RebalanceForecast extends RebalanceProgress {
   readonly plan: Plan;
 }
 
 const NO_PLAN: Plan = { corrections: [], transfers: [], notes: [], served: [], obsolete: [] };
 
 /** Each node has the table and the reports, so it plans as the leader does. */
-export function outlook(api: Api, isAsked: boolean): Outlook {
+export function outlook(api: Api, isAsked: boolean): RebalanceForecast {
   const state = stateOf(api);
   if (state.homes.size === 0 || !api.placement) return { plan: NO_PLAN, moving: [], bytesLeft: 0, leftMs: 0 };
   const facts = api.placement.balancer.facts(state);

@@ -3,7 +3,15 @@ import { behind, type ControlState, levelsOf, sorted } from "../../../core/metad
 import { check } from "../../../db/values/validate.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
-import { type Ask, agree, elsewhere, mustBeCluster, readSmallJsonIfAny, stateOf, wishOf } from "../handler/control.ts";
+import {
+  agree,
+  elsewhere,
+  mustBeCluster,
+  type ProposedChange,
+  readSmallJsonIfAny,
+  stateOf,
+  wishOf,
+} from "../handler/control.ts";
 import { finalizeSchema } from "../handler/schemas.ts";
 import { nodeViews } from "./cluster.ts";
 
@@ -46,7 +54,7 @@ export async function finalizeUpgrade(api: Api, call: HttpRequest): Promise<Resp
   const { cluster, level } = check(finalizeSchema, await readSmallJsonIfAny(call), "bad-finalize");
   mustBeCluster(api, cluster);
   const featureLevel = level ?? nextLevel(stateOf(api));
-  const ask: Ask = { kind: "finalize", featureLevel };
+  const ask: ProposedChange = { kind: "finalize", featureLevel };
   if (flagOf(query, "dryRun")) {
     const result = api.plane.preview(wishOf(api, call, ask));
     if (!result.ok && result.status !== 409)

@@ -9,7 +9,7 @@ import { type BodyLimit, checkType, readBody, readJson } from "../../listener/bo
 import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 import { type Api, addSessionState, baseHeaders, type HeaderMap } from "../handler/api.ts";
 import { undoSchema } from "../handler/schemas.ts";
-import { addFacts, sendAbsence } from "../records/kv-read.ts";
+import { addRecordHeaders, sendAbsence } from "../records/kv-read.ts";
 import { refuseClaim, sendAck, WRITE_PARAMETERS, writeOf } from "../records/writes.ts";
 import { contextOf, writeContextOf } from "../request/context.ts";
 import {
@@ -49,7 +49,7 @@ export async function getDocument(api: Api, call: HttpRequest, key: RowKey, quer
   if (read.etag !== null) headers.etag = read.etag;
   addSessionState(headers, read);
   if (read.isUnchanged) return { status: 304, headers, body: null };
-  if (read.view) addFacts(headers, read.view);
+  if (read.view) addRecordHeaders(headers, read.view);
   headers["starling-type"] = "document";
   if (body === null) return { status: 204, headers, body };
   headers["content-type"] = contentTypeOf(read.form, engine);

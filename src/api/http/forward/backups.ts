@@ -5,7 +5,7 @@ import { homeOf } from "../../../core/metadata/homes.ts";
 import { flagOf, parseQuery } from "../../listener/request.ts";
 import { jsonResponse } from "../handler/api.ts";
 import type { Rule, Rules } from "./rule.ts";
-import { type Answer, bufferResponse } from "./tunnel.ts";
+import { type AnyResponse, bufferResponse } from "./tunnel.ts";
 
 // Changes from backups go to their shard. Calls about a bucket's key need no rule, except the one that counts the bucket's records.
 
@@ -22,7 +22,7 @@ const destroyKey: Rule = (proxy, asked, state) => {
   if (!home || !flagOf(parseQuery(call.search), "dryRun")) return null;
   const ask = async (shard: Shard) =>
     bufferResponse(await proxy.ask(shard, asked, { mayRepeat: true, isAboutShard: true }));
-  return mapConcurrently(shardsOf(home), ask).then((answers): Answer => {
+  return mapConcurrently(shardsOf(home), ask).then((answers): AnyResponse => {
     const refused = answers.find(({ status }) => status !== 200);
     if (refused) return refused;
     const textOf = (body: (typeof answers)[number]["body"]): string =>

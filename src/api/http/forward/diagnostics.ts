@@ -13,7 +13,7 @@ import type { Api } from "../handler/api.ts";
 import { baseHeaders } from "../handler/api.ts";
 import type { Rule, Rules } from "./rule.ts";
 import type { ShardProxy } from "./shard-proxy.ts";
-import { type Addressed, type Answer, bufferResponse, callWith } from "./tunnel.ts";
+import { type AnyResponse, bufferResponse, callWith, type RoutedRequest } from "./tunnel.ts";
 
 // Forwarding of the requests by which operators look into shards: only a holder knows a shard's sync state, partitions and hot keys.
 
@@ -85,7 +85,7 @@ async function hotKeys(
   return hottest.map(({ target, shard, requests }) => ({ path: target, shard, requestsPerSecond: requests / seconds }));
 }
 
-export function hotKeysOfShard(api: Api, call: HttpRequest): Answer {
+export function hotKeysOfShard(api: Api, call: HttpRequest): AnyResponse {
   const hottest = api.placement?.shards.find(api.shard.number)?.load.hottest ?? [];
   const keys = hottest.filter(({ target }) => call.caller.may("read", target.slice(0, target.indexOf("/"))));
   return jsonAnswer(api, call, { keys: keys.map((key) => ({ ...key })) });
@@ -99,24 +99,24 @@ export const DIAGNOSTICS: Rules = {
 };
 
 /** The JSON that one replica answers. Throws the replica's problem as if it were this node's. */
-async function jsonFrom<T>(proxy: ShardProxy, shard: Shard, asked: Addressed, asking?: RouteOptions): Promise<T> {
+async function jsonFrom<T>(proxy: ShardProxy, shard: Shard, asked: RoutedRequest, asking?: RouteOptions): Promise<T> {
   const answer = await proxy.ask(shard, asked, asking);
   await mustBeAnswered(answer);
   return JSON.parse(await textOf(answer)) as T;
 }
 
-async function mustBeAnswered(answer: Answer): Promise<void> {
+async function mustBeAnswered(answer: AnyResponse): Promise<void> {
   if (answer.status < 400) return;
   const { type, title: _, status, detail, instance: __, ...members } = JSON.parse(await textOf(answer));
   throw new ProblemError(type, detail, { status, members });
 }
 
-async function textOf(answer: Answer): Promise<string> {
+async function textOf(answer: AnyResponse): Promise<string> {
   const { body } = await bufferResponse(answer);
   return typeof body === "string" ? body : fromUtf8(body ?? new Uint8Array(0));
 }
 
-function jsonAnswer(api: Api, call: HttpRequest, view: View): Answer {
+function jsonAnswer(api: Api, call: HttpRequest, view: View): AnyResponse {
   return { status: 200, headers: { ...baseHeaders(api, call), "content-type": JSON_TYPE }, body: toJson(view) };
 }
 

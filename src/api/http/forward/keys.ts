@@ -8,12 +8,12 @@ import { contextOf } from "../request/context.ts";
 import { keyOf } from "../request/target.ts";
 import type { Rule, Rules } from "./rule.ts";
 import { type ShardProxy, withBody } from "./shard-proxy.ts";
-import { type Addressed, type Answer, callWith, isStream, untilEnd } from "./tunnel.ts";
+import { type AnyResponse, callWith, isStream, type RoutedRequest, untilEnd } from "./tunnel.ts";
 
 // Forwarding by key: a request about one key goes to that key's shard as it is.
 
 /** Lets the shard that `find` returns answer. If the bucket has just moved, the call goes to its new shard. */
-export async function sendWhole(proxy: ShardProxy, asked: Addressed, find: () => Shard): Promise<Answer> {
+export async function sendWhole(proxy: ShardProxy, asked: RoutedRequest, find: () => Shard): Promise<AnyResponse> {
   const shard = find();
   const isHere = proxy.placement.shards.find(shard.number)?.isReady;
   // A body that was read can't be read again from its request.
@@ -27,7 +27,7 @@ export async function sendWhole(proxy: ShardProxy, asked: Addressed, find: () =>
   }
 }
 
-function byShard(find: (proxy: ShardProxy, asked: Addressed) => Shard): Rule {
+function byShard(find: (proxy: ShardProxy, asked: RoutedRequest) => Shard): Rule {
   return (proxy, asked) =>
     find(proxy, asked) === EVERYWHERE ? null : sendWhole(proxy, asked, () => find(proxy, asked));
 }
@@ -53,7 +53,7 @@ const ofDocument: Rule = (proxy, asked, state) =>
 const ofBatch: Rule = (proxy, asked) =>
   flagOf(parseQuery(asked.call.search), "atomic") ? sendAtomic(proxy, asked) : null;
 
-async function sendAtomic(proxy: ShardProxy, asked: Addressed): Promise<Answer> {
+async function sendAtomic(proxy: ShardProxy, asked: RoutedRequest): Promise<AnyResponse> {
   const { api } = proxy;
   const batch = await readBatch(api, asked.call);
   const find = (): Shard => api.db.records.shardOfAtomic(contextOf(asked.call), batch);

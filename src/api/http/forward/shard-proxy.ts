@@ -9,14 +9,23 @@ import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { bodyIncomplete, readBody } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { type Api, apiOfShard, problemAnswer } from "../handler/api.ts";
-import { type Addressed, type Answer, answerOn, callOn, headOf, isStream, sendAnswer, untilEnd } from "./tunnel.ts";
+import {
+  type AnyResponse,
+  answerOn,
+  callOn,
+  headOf,
+  isStream,
+  type RoutedRequest,
+  sendAnswer,
+  untilEnd,
+} from "./tunnel.ts";
 
 /** A body up to this size is read before it is sent on, so that the next holder can get it too. A larger one goes on as a stream. */
 const KEPT_BODY = { bytes: 2 ** 20, slug: "body-too-large", setting: "of a request that is sent on" } as const;
 /** Tells the asking node that this holder takes the call, and waits for its body. */
 const SEND_BODY = "send-body";
 
-export type Handler = (call: HttpRequest, named: string) => Answer | Promise<Answer>;
+export type Handler = (call: HttpRequest, named: string) => AnyResponse | Promise<AnyResponse>;
 /** The handlers of one replica, by route. */
 export type HandlersOf = (api: Api) => ReadonlyMap<string, Handler>;
 
@@ -48,7 +57,7 @@ export class ShardProxy {
 
   /** Resolves with the replica's answer, which may be a problem. Rejects if no holder gave one: 421 `lives-elsewhere`, 503 `no-holder`,
    *  Moved, 504 `outcome-unknown`. A streamed answer breaks off if its holder is lost. */
-  async ask(shard: Shard, asked: Addressed, asking: RouteOptions = {}): Promise<Answer> {
+  async ask(shard: Shard, asked: RoutedRequest, asking: RouteOptions = {}): Promise<AnyResponse> {
     if (shard.number === EVERYWHERE.number) return answerAt({ api: this.api, handlers: this.#everywhere() }, asked);
     const held = this.placement.shards.find(shard.number);
     if (held?.isReady && asking.node === undefined) return this.#answerHere(held, asked);
@@ -60,7 +69,7 @@ export class ShardProxy {
     }
   }
 
-  async #sendOn(shard: Shard, asked: Addressed, { node, ...asking }: RouteOptions): Promise<Answer> {
+  async #sendOn(shard: Shard, asked: RoutedRequest, { node, ...asking }: RouteOptions): Promise<AnyResponse> {
     const { method, headers, body, source } = asked.call;
     const stream = body === undefined ? source?.body : null;
     // A holder gets a streamed body only after its first message.
@@ -93,7 +102,7 @@ export class ShardProxy {
     await sendAnswer(channel, await this.#answerHere(held, asked));
   }
 
-  async #answerHere(held: HeldShard, asked: Addressed): Promise<Answer> {
+  async #answerHere(held: HeldShard, asked: RoutedRequest): Promise<AnyResponse> {
     const { route, call } = asked;
     held.load.note(isRead(call.method), route === "kv" || route === "ops" ? call.path : null);
     held.busy += 1;
@@ -116,7 +125,7 @@ export class ShardProxy {
 const isRead = (method: string): boolean => method === "GET" || method === "HEAD";
 
 /** Never rejects. */
-async function answerAt({ api, handlers }: Site, { call, route, named }: Addressed): Promise<Answer> {
+async function answerAt({ api, handlers }: Site, { call, route, named }: RoutedRequest): Promise<AnyResponse> {
   try {
     const handler = handlers.get(route);
     if (!handler) throw new InputError("not-found", `the holder ${api.replica.node} has no call ${route}: upgrade it`);

@@ -18,7 +18,7 @@ import type { HttpRequest } from "../../listener/request.ts";
 // HTTP over a channel between two nodes: a request and its answer travel as a head and a body, which may be a stream.
 
 /** A whole answer, or one whose body is a stream. */
-export type Answer = BufferedResponse | Response;
+export type AnyResponse = BufferedResponse | Response;
 
 /** The request headers on which an answer about data depends. Tokens and cookies stay at the node that admitted the client. */
 export const CARRIED_HEADERS: readonly string[] = [
@@ -38,14 +38,14 @@ export const CARRIED_HEADERS: readonly string[] = [
 ];
 
 /** A call and the handler that is to answer it. */
-export interface Addressed {
+export interface RoutedRequest {
   readonly call: HttpRequest;
   readonly route: string;
   /** The value of the path's `{id}` or `{bucket}`. */
   readonly named: string;
 }
 
-export function headOf({ call, route, named }: Addressed): RequestHead {
+export function headOf({ call, route, named }: RoutedRequest): RequestHead {
   const { method, path, search, id, from, caller } = call;
   const headers: Record<string, string> = {};
   for (const name of CARRIED_HEADERS) {
@@ -56,7 +56,7 @@ export function headOf({ call, route, named }: Addressed): RequestHead {
 }
 
 /** The call that a channel's first message begins. The other node has admitted the client, so only the client's rights limit the call. */
-export function callOn(channel: Channel, first: Message): Addressed {
+export function callOn(channel: Channel, first: Message): RoutedRequest {
   const { route, named, headers, caller, grants, ...rest } = parseBody(requestHead, first.head);
   // A handler that gives up a body still answers, and that answer ends the channel.
   const stream = { method: "POST", body: first.isLast ? null : streamOf(channel, () => {}), duplex: "half" } as const;
@@ -96,27 +96,27 @@ export function callWith(call: HttpRequest, { headers = {}, body, ...rest }: Cal
 
 const STREAMS = /^(?:text\/event-stream|application\/x-ndjson)/;
 
-export function isStream(answer: Answer): answer is Response & { readonly body: ReadableStream<Uint8Array> } {
+export function isStream(answer: AnyResponse): answer is Response & { readonly body: ReadableStream<Uint8Array> } {
   return !isWhole(answer) && answer.body !== null && STREAMS.test(answer.headers.get("content-type") ?? "");
 }
 
 /** By shape, because the real Env has a `Response` of its own. */
-function isWhole(answer: Answer): answer is BufferedResponse {
+function isWhole(answer: AnyResponse): answer is BufferedResponse {
   return !("arrayBuffer" in answer);
 }
 
-export function responseOf(answer: Answer): Response {
+export function responseOf(answer: AnyResponse): Response {
   return isWhole(answer) ? new Response(answer.body, { status: answer.status, headers: answer.headers }) : answer;
 }
 
 /** Reads the answer to its end. */
-export async function bufferResponse(answer: Answer): Promise<BufferedResponse> {
+export async function bufferResponse(answer: AnyResponse): Promise<BufferedResponse> {
   if (isWhole(answer)) return answer;
   const body = answer.body === null ? null : new Uint8Array(await answer.arrayBuffer());
   return { status: answer.status, headers: Object.fromEntries(answer.headers), body };
 }
 
-export async function sendAnswer(channel: Channel, answer: Answer): Promise<void> {
+export async function sendAnswer(channel: Channel, answer: AnyResponse): Promise<void> {
   if (isStream(answer)) {
     channel.send({ head: { status: answer.status, headers: Object.fromEntries(answer.headers) } });
     return sendStream(channel, answer.body);
@@ -130,7 +130,7 @@ export async function sendAnswer(channel: Channel, answer: Answer): Promise<void
 }
 
 /** The answer that this message begins. Throws LinkError if it begins none: the holder may have done what was asked. */
-export function answerOn(channel: Channel, first: Message): Answer {
+export function answerOn(channel: Channel, first: Message): AnyResponse {
   const { status, headers, body } = replyOn(channel, first);
   if (!(body instanceof Uint8Array)) return new Response(body, { status, headers });
   return { status, headers, body: WITHOUT_BODY.has(status) ? null : body };

@@ -23,13 +23,18 @@ type Said = "by" | "reason" | "ifVersion";
 type Without<W, K extends string> = W extends unknown ? Omit<W, K> : never;
 
 /** A change that a call proposes. The call's headers add who asks, why, and on what condition. */
-export type Ask = Without<CommandRequest, Said>;
+export type ProposedChange = Without<CommandRequest, Said>;
 
 export { stateOf };
 
 /** Completes a proposal with who asks, why, and on what condition.
  *  @param ifVersion the condition if the call names none */
-export function wishOf(api: Api, call: HttpRequest, ask: Ask, ifVersion: number | null = null): CommandRequest {
+export function wishOf(
+  api: Api,
+  call: HttpRequest,
+  ask: ProposedChange,
+  ifVersion: number | null = null,
+): CommandRequest {
   const reason = reasonOf(call.headers.get("starling-reason")) ?? null;
   const request = (api.plane.state?.featureLevel ?? 1) >= 2 ? { request: call.id } : {};
   return {
@@ -51,7 +56,12 @@ export function mustBeCluster(api: Api, name: string | undefined): void {
 
 /** Proposes a change to the leader, wherever it is, and returns the version that the change made. Throws a ProblemError if the
  *  change was refused. */
-export async function agree(api: Api, call: HttpRequest, ask: Ask, ifVersion: number | null = null): Promise<number> {
+export async function agree(
+  api: Api,
+  call: HttpRequest,
+  ask: ProposedChange,
+  ifVersion: number | null = null,
+): Promise<number> {
   const result = await api.plane.propose(wishOf(api, call, ask, ifVersion), timeoutOf(call));
   if (!result.ok) throw new ProblemError(result.slug, result.message, { status: result.status });
   return result.version;

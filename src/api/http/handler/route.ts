@@ -1,7 +1,7 @@
 import type { z } from "@hono/zod-openapi";
 import type { Verb } from "../../../security/auth/principal.ts";
 import type { HttpRequest } from "../../listener/request.ts";
-import type { AnswerHeader } from "../request/parameters.ts";
+import type { ResponseHeader } from "../request/parameters.ts";
 import type { SchemaName } from "../response-schemas.ts";
 
 export type Method = "get" | "put" | "post" | "patch" | "delete";
@@ -33,7 +33,7 @@ export interface Route {
    *  only when it is asked for /openapi.json. */
   readonly response?: SchemaName | Readonly<Record<number, SchemaName>>;
   /** Headers that an answer may have besides the common ones. */
-  readonly responseHeaders?: readonly AnswerHeader[];
+  readonly responseHeaders?: readonly ResponseHeader[];
   /** Content types of a 200's body; JSON if absent. */
   readonly types?: readonly string[];
   /** The route serves a file for browsers that is the same for everybody. */

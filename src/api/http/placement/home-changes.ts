@@ -24,9 +24,9 @@ import { check } from "../../../db/values/validate.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import {
-  type Ask,
   agree,
   elsewhere,
+  type ProposedChange,
   readSmallJson,
   stateOf,
   timeoutOf,
@@ -135,10 +135,15 @@ async function checked(
   state: ControlState,
   home: string,
   settings: HomeSettings,
-): Promise<{ readonly ask: Ask; readonly next: HomeMap }> {
+): Promise<{ readonly ask: ProposedChange; readonly next: HomeMap }> {
   const old = state.homes.get(home);
   mustHaveNodes(state, settings, old);
-  const ask: Ask = { kind: "set-home", home, settings, holders: old ? [] : initialPlacement(state, settings) };
+  const ask: ProposedChange = {
+    kind: "set-home",
+    home,
+    settings,
+    holders: old ? [] : initialPlacement(state, settings),
+  };
   mustBeTaken(api.plane.preview(wishOf(api, call, ask, old?.version ?? 0)));
   const after = { first: 0, holders: [], version: 0, ...old, home, ...settings };
   const next = { ...state, homes: new Map(state.homes).set(home, after) };
@@ -209,7 +214,7 @@ export async function deleteHome(api: Api, call: HttpRequest, id: string): Promi
   if (other) return other;
   const state = await api.plane.read(timeoutOf(call));
   const old = homeIn(state, id);
-  const ask: Ask = { kind: "set-home", home: old.home, settings: null, holders: [] };
+  const ask: ProposedChange = { kind: "set-home", home: old.home, settings: null, holders: [] };
   mustBeTaken(api.plane.preview(wishOf(api, call, ask)));
   mustBeEmpty(await bucketsOfAll(api, state), old);
   const withoutBuckets = settingsOf({ buckets: [] }, old);

@@ -12,10 +12,10 @@ import { checkParameters, type HttpRequest, parseQuery } from "../../listener/re
 import { keptOf } from "../buckets/drop.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
-  type Ask,
   agree,
   checkWrite,
   elsewhere,
+  type ProposedChange,
   readSmallJson,
   stateOf,
   timeoutOf,
@@ -116,7 +116,11 @@ async function startMove(api: Api, call: HttpRequest, named: string): Promise<Re
 /** A mistyped name would "move" at once, and its operator would believe that the real bucket is in the new home. The bucket of a
  *  gateway may leave a home while it is empty, because the gateway can't write to it there. Throws 404 `no-such-bucket`.
  *  @returns a warning if only members that are away could have the bucket */
-async function mustExist(api: Api, call: HttpRequest, ask: Extract<Ask, { kind: "move-bucket" }>): Promise<string[]> {
+async function mustExist(
+  api: Api,
+  call: HttpRequest,
+  ask: Extract<ProposedChange, { kind: "move-bucket" }>,
+): Promise<string[]> {
   const { bucket } = ask;
   const hasSettings = (state: ControlState): boolean => state.buckets.has(bucket) || keptOf(state, bucket).length > 0;
   if (hasSettings(stateOf(api)) || GATEWAY_BUCKETS.has(bucket)) return [];
@@ -135,7 +139,7 @@ async function mustExist(api: Api, call: HttpRequest, ask: Extract<Ask, { kind: 
   );
 }
 
-function mustBePossible(api: Api, call: HttpRequest, ask: Ask): void {
+function mustBePossible(api: Api, call: HttpRequest, ask: ProposedChange): void {
   const tried = api.plane.preview(wishOf(api, call, ask));
   if (!tried.ok) throw new ProblemError(tried.slug, tried.message, { status: tried.status });
 }

@@ -3,7 +3,7 @@ import { askedIn } from "../../../cluster/placement/balancer/planner.ts";
 import type { Order } from "../../../core/metadata/rebalancing.ts";
 import { check } from "../../../db/values/validate.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
-import { type Outlook, outlook, transferView } from "../cluster/transfers.ts";
+import { outlook, type RebalanceForecast, transferView } from "../cluster/transfers.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJsonIfAny, stateOf } from "../handler/control.ts";
 import { change, get, type Route } from "../handler/route.ts";
@@ -71,7 +71,7 @@ function agreeOn(api: Api, call: HttpRequest, order: Order): Promise<number> {
   return agree(api, call, { kind: "rebalance", order });
 }
 
-function statusView(api: Api, { plan, moving, bytesLeft, leftMs }: Outlook) {
+function statusView(api: Api, { plan, moving, bytesLeft, leftMs }: RebalanceForecast) {
   const { version, sharding, homes } = stateOf(api);
   const corrections = plan.corrections.map(({ step, shard, node, why }) =>
     step === "cancel"

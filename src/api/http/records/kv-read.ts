@@ -4,7 +4,7 @@ import type { Read } from "../../../db/records/read.ts";
 import { etag, matchesView, parseTags, type ViewName } from "../../../db/values/etag.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
 import type { Found, RecordView } from "../../../db/values/record-view.ts";
-import type { Answer } from "../../../db/values/representation.ts";
+import type { Representation } from "../../../db/values/representation.ts";
 import { hasLargeInteger, JSON_TYPE, shownView } from "../../../db/values/values.ts";
 import { recordSiblings, recordView } from "../../../db/values/views.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
@@ -39,7 +39,7 @@ function sendRead(api: Api, call: HttpRequest, read: Read, view: ViewName): Buff
   if (facts === null) return sendAbsence(api, call, read);
   const headers = baseHeaders(api, call);
   headers.etag = view === "value" ? facts.etag : etag(facts.revisedTag, view);
-  addFacts(headers, facts);
+  addRecordHeaders(headers, facts);
   addSessionState(headers, read);
   headers["starling-staleness"] = read.staleness;
   const ifNoneMatch = call.headers.get("if-none-match");
@@ -61,7 +61,7 @@ function viewOf(query: Query): ViewName {
 }
 
 /** Adds the headers that every answer about an existing record has. */
-export function addFacts(headers: HeaderMap, facts: RecordView): void {
+export function addRecordHeaders(headers: HeaderMap, facts: RecordView): void {
   addShown(headers, facts);
   addContext(headers, facts.context);
 }
@@ -90,7 +90,7 @@ function answer(
 }
 
 /** Sends the shown value: a register's own bytes, everything else as JSON. */
-export function sendValue(answer: Answer, headers: HeaderMap): BufferedResponse {
+export function sendValue(answer: Representation, headers: HeaderMap): BufferedResponse {
   headers["content-type"] = answer.contentType;
   headers["content-length"] = answer.length;
   headers["content-security-policy"] = "sandbox";

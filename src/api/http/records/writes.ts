@@ -2,7 +2,7 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import type { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { PartitionSeen } from "../../../db/consistency/session.ts";
 import { type Ack, ackOf, type Written } from "../../../db/records/ack.ts";
-import type { Claim } from "../../../db/records/seen.ts";
+import type { SeenClaim } from "../../../db/records/seen.ts";
 import { parseTtlMs } from "../../../db/records/ttl.ts";
 import type { Write } from "../../../db/records/write.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
@@ -69,7 +69,7 @@ export function writeOf(
 }
 
 /** Reads the header `Starling-Seen`: a token or `none`, and perhaps `; late`. */
-function claimIn(header: string): Claim {
+function claimIn(header: string): SeenClaim {
   const [, token, late] = /^([^\s;]+)\s*(;\s*late)?$/.exec(header) ?? [];
   if (token === undefined)
     throw new InputError("bad-feed", "Starling-Seen is a token of /v1/changes or `none`, perhaps followed by `; late`");

@@ -191,4 +191,4 @@ export const ANSWER_HEADERS = {
     "How old the data of this node can be, in ms: the time since this node last had everything that the other owners had. `unknown` until it has heard from all of them.",
   "Starling-Type": `The type of the value: ${BUCKET_TYPES.join(", ")}.`,
 } as const;
-export type AnswerHeader = keyof typeof ANSWER_HEADERS;
+export type ResponseHeader = keyof typeof ANSWER_HEADERS;

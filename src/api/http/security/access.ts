@@ -11,10 +11,10 @@ import { COOKIE } from "../../listener/credentials.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
-  type Ask,
   agree,
   checkWrite,
   elsewhere,
+  type ProposedChange,
   readSmallJson,
   readSmallJsonIfAny,
   stateOf,
@@ -109,7 +109,7 @@ export async function haveBuiltIn(api: Api, call: HttpRequest, role: string): Pr
 }
 
 /** Proposes a change that accompanies the requested one. The request's `If-Match` doesn't apply to it. */
-async function agreeBesides(api: Api, call: HttpRequest, ask: Ask): Promise<void> {
+async function agreeBesides(api: Api, call: HttpRequest, ask: ProposedChange): Promise<void> {
   const result = await api.plane.propose({ ...wishOf(api, call, ask), ifVersion: null }, 5_000);
   if (!result.ok) throw new ProblemError(result.slug, result.message, { status: result.status });
 }

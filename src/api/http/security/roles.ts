@@ -11,10 +11,10 @@ import { type Grant, grantText, type Verb } from "../../../security/auth/key-rul
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
-  type Ask,
   agree,
   checkWrite,
   elsewhere,
+  type ProposedChange,
   readSmallJson,
   stateOf,
   versionTag,
@@ -142,7 +142,7 @@ export async function putRole(api: Api, call: HttpRequest, id: string): Promise<
 }
 
 /** Throws the refusal that the change would get in this node's state. Returns the role's present version. */
-function rehearsed(api: Api, call: HttpRequest, role: string, ask: Ask): number {
+function rehearsed(api: Api, call: HttpRequest, role: string, ask: ProposedChange): number {
   const state = stateOf(api);
   const wish = wishOf(api, call, ask);
   const command = { ...wish, id: "dry-run-", basis: state.version, level: levelNeeded(wish), atMs: 0 } as Command;

@@ -42,15 +42,19 @@ const NAMED_MAX = 5;
 /** Rights that one turn of the event loop tries, over all cases. Each may make 100 rules. */
 const RIGHTS_IN_TURN = 64;
 
-export interface Tried {
+export interface CaseResult {
   readonly verdict: Verdict;
   /** All verdicts together may have megabytes, so each is written in the turn that makes it. */
   readonly json: RawJson;
 }
 
-export async function tryCases(timers: Timers, grants: readonly Grant[], cases: readonly Case[]): Promise<Tried[]> {
+export async function tryCases(
+  timers: Timers,
+  grants: readonly Grant[],
+  cases: readonly Case[],
+): Promise<CaseResult[]> {
   const casesInTurn = Math.ceil(RIGHTS_IN_TURN / grants.length);
-  const tried: Tried[] = [];
+  const tried: CaseResult[] = [];
   for (const [at, one] of cases.entries()) {
     // A long list has taken a turn to be read, so its first cases wait, too.
     if (cases.length > casesInTurn && at % casesInTurn === 0) await new Promise<void>((resume) => timers.soon(resume));

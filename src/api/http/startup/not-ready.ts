@@ -11,7 +11,7 @@ import { answerInvited } from "./invitation.ts";
 
 /** The HTTP API of a node that belongs to no cluster yet: it says that it is alive, and what it waits for.
  *  @param open absent if the node has no secret that it shares with others */
-export function makeWaitingRoom(
+export function makeStartupApi(
   { node, client }: Pick<Config, "node" | "client">,
   why: () => string,
   open?: OpenQuestion,

@@ -5,15 +5,15 @@ import type { Caller } from "../../../db/documents/documents.ts";
 import { CLOSE } from "../../../db/documents/message-socket.ts";
 import { checkBucket } from "../../../db/keys.ts";
 import type { MessageSocket, SocketHandler } from "../../../runtime/env/env.ts";
-import type { Access, Credential, Looked } from "../../../security/auth/access.ts";
+import type { Access, Credential, RecheckResult } from "../../../security/auth/access.ts";
 import type { Principal } from "../../../security/auth/principal.ts";
 import type { Meter } from "../../../security/auth/rate-limiter.ts";
-import { charsOf, type Seat } from "../../../security/auth/stream-budget.ts";
+import { charsOf, type StreamReservation } from "../../../security/auth/stream-budget.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { afterChecks } from "../../editors/auth-queue.ts";
 import { automergeKeyOf, type Editors, hocuspocusKeyOf, openEditors } from "../../editors/editors.ts";
 import { tokenIn } from "../../editors/hocuspocus.ts";
-import type { Guard } from "../../listener/host-guard.ts";
+import type { HostGuard } from "../../listener/host-guard.ts";
 import { wayOf } from "../../listener/proxies.ts";
 import { type HttpRequest, openWhole, parseQuery } from "../../listener/request.ts";
 import { type Api, problemAnswer } from "../handler/api.ts";
@@ -62,7 +62,7 @@ const PATHS = [`${Y_WEBSOCKET}/{bucket}/{key}`, `${HOCUSPOCUS}/{bucket}`, `${AUT
 
 /** Accepts WebSockets: of pages that follow records, and of editors, whose URL names the document. All pass the same guard as
  *  requests. */
-export function makeSockets(api: Api, guard: Guard, streams: ReturnType<typeof makeStreamSockets>): SocketHandler {
+export function makeSockets(api: Api, guard: HostGuard, streams: ReturnType<typeof makeStreamSockets>): SocketHandler {
   const { config, access } = api;
   const editorsOf = openEditors(api.db, config);
   let count = 0;
@@ -155,7 +155,7 @@ class EditorRights {
   #isOpen = false;
   #isKnown = false;
   /** The credentials shown so far, and the holder of each. They have seats while the socket is open. */
-  readonly #shown = new Map<Credential, { holder: Principal; seat: Seat | null }>();
+  readonly #shown = new Map<Credential, { holder: Principal; seat: StreamReservation | null }>();
 
   constructor(access: Access, bucket: string, { id }: Pick<HttpRequest, "id">) {
     this.#access = access;
@@ -189,7 +189,7 @@ class EditorRights {
   over(socket: MessageSocket): MessageSocket {
     let looks = 0;
     let isOver = false;
-    const renew = (): Looked => {
+    const renew = (): RecheckResult => {
       if (isOver) return { compared: 0, hasEnded: false };
       const looked = this.#renew();
       isOver = looked.hasEnded;
@@ -198,7 +198,7 @@ class EditorRights {
     };
     const goesOn = (): boolean => !renew().hasEnded && !isOver;
     const outbox = new Outbox(socket, (job) => this.#access.inTurn(job), goesOn);
-    const look = (): Looked => {
+    const look = (): RecheckResult => {
       looks += 1;
       const looked = renew();
       if (this.#access.asks && !this.#isKnown && looks > 1)
@@ -247,7 +247,7 @@ class EditorRights {
   }
 
   /** Takes up the present rights of each credential, as long as they cover the same keys and have room. */
-  #renew(): Looked {
+  #renew(): RecheckResult {
     let compared = 0;
     for (const [shown, one] of this.#shown) {
       const now = this.#access.holderOf(shown, one.holder);

@@ -1,8 +1,8 @@
 import { areSame } from "../../../core/kernel/key-ranges.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { Looked } from "../../../security/auth/access.ts";
+import type { RecheckResult } from "../../../security/auth/access.ts";
 import { grantsText, type Principal } from "../../../security/auth/principal.ts";
-import { charsOf, type Seat } from "../../../security/auth/stream-budget.ts";
+import { charsOf, type StreamReservation } from "../../../security/auth/stream-budget.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import type { Api } from "../handler/api.ts";
 import type { Right, Route } from "../handler/route.ts";
@@ -39,8 +39,8 @@ export async function whileAllowed(
     void reader.cancel().catch(() => {}); // the stream had ended by itself
   };
   /** Null before the first piece is read, and after the end. */
-  let seat: Seat | null = null;
-  const look = (): Looked => {
+  let seat: StreamReservation | null = null;
+  const look = (): RecheckResult => {
     if (isCut || !seat) return { compared: 0, hasEnded: false };
     const last = before;
     const goesOn = isAllowed(api, call, route, right) && readsSameKeys(last, call, route);

@@ -1,7 +1,7 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { commonType, KINDS, type Target, targetAt, typeOfCall, typeOfNumber, UNKNOWN } from "./cast-types.ts";
 import { castTo } from "./casts.ts";
-import { elementOf, firstOf, signatureOf, type Written } from "./functions.ts";
+import { elementOf, firstOf, signatureOf, type TranslatedCall } from "./functions.ts";
 import { NOT, Operators, UNARY } from "./operators.ts";
 import type { Rewriter } from "./rewriter.ts";
 import type { Scope } from "./scope.ts";
@@ -21,18 +21,18 @@ const DATED = new Set(["date", "time", "timestamp", "timestamptz", "interval"]);
 const SQLITE_TYPES = /int|char|text|clob|blob|real|floa|doub|numeric|decimal/;
 const NO_DATES = "Dates are texts in tables: compare them as texts, or use strftime and unixepoch.";
 
-export interface Facts {
+export interface FunctionTranslations {
   /** Translates functions of Postgres into SQLite's dialect. */
-  readonly writers: ReadonlyMap<string, (args: readonly string[]) => Written>;
+  readonly writers: ReadonlyMap<string, (args: readonly string[]) => TranslatedCall>;
   /** Functions that are translated only for queries of system tables, where their arguments are always empty or have one element. */
   readonly onlyOfCatalogue: ReadonlySet<string>;
 }
 
 /** Reads values: names, functions, casts, and expressions in brackets. */
 export abstract class Expressions extends Operators {
-  readonly #facts: Facts;
+  readonly #facts: FunctionTranslations;
 
-  constructor(draft: Rewriter, sent: readonly (Kind | null)[], facts: Facts) {
+  constructor(draft: Rewriter, sent: readonly (Kind | null)[], facts: FunctionTranslations) {
     super(draft, sent);
     this.#facts = facts;
   }

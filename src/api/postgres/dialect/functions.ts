@@ -59,12 +59,12 @@ export function signatureOf(name: string): Signature {
   return SIGNATURES.get(name) ?? UNKNOWN;
 }
 
-export interface Written {
+export interface TranslatedCall {
   readonly sql: string;
   readonly kind: Kind | null;
 }
 
-type Writer = (args: readonly string[]) => Written;
+type Writer = (args: readonly string[]) => TranslatedCall;
 
 const constant =
   (sql: string, kind: Kind): Writer =>
@@ -90,12 +90,12 @@ export const ONLY_OF_CATALOGUE: ReadonlySet<string> = new Set([
   ..."generate_subscripts array_upper array_lower array_length parse_ident".split(" "),
 ]);
 /** The index of a list's only element. */
-export const firstOf = (list: string): Written => ({ sql: `iif(${list} IS NULL, NULL, 1)`, kind: "integer" });
+export const firstOf = (list: string): TranslatedCall => ({ sql: `iif(${list} IS NULL, NULL, 1)`, kind: "integer" });
 /** The result of `parse_ident` is the only list with several elements. It is an array of JSON. */
 const isParsed = (list: string): boolean => /^\(*json_array\(/.test(list);
 export const elementOf = (list: string, index: string): string =>
   isParsed(list) ? `json_extract(${list}, '$[' || (${index} - 1) || ']')` : `CASE ${index} WHEN 1 THEN ${list} END`;
-const lengthOf = (list: string): Written =>
+const lengthOf = (list: string): TranslatedCall =>
   isParsed(list) ? { sql: `json_array_length(${list})`, kind: "integer" } : firstOf(list);
 /** Each table has one index, for its primary key. */
 const INDEX = "'CREATE UNIQUE INDEX pkey ON t USING btree (key)'";

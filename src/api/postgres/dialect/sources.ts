@@ -1,4 +1,4 @@
-import { Expressions, type Facts } from "./expressions.ts";
+import { Expressions, type FunctionTranslations } from "./expressions.ts";
 import type { Rewriter } from "./rewriter.ts";
 import { Scope, type Source } from "./scope.ts";
 import { refused } from "./terms.ts";
@@ -29,7 +29,7 @@ export abstract class Sources extends Expressions {
   /** True after a join with USING, which returns the common column only once. */
   protected hasUsing = false;
 
-  constructor(draft: Rewriter, sent: readonly (Kind | null)[], facts: Facts, tables: Tables) {
+  constructor(draft: Rewriter, sent: readonly (Kind | null)[], facts: FunctionTranslations, tables: Tables) {
     super(draft, sent, facts);
     this.#tables = tables;
   }

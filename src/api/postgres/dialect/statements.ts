@@ -1,6 +1,6 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { commonType } from "./cast-types.ts";
-import type { Facts } from "./expressions.ts";
+import type { FunctionTranslations } from "./expressions.ts";
 import type { Rewriter } from "./rewriter.ts";
 import { Scope } from "./scope.ts";
 import { called, Sources, type Tables } from "./sources.ts";
@@ -28,7 +28,13 @@ export class Statements extends Sources {
   /** Of the query that ended last, which in the end is the outermost one. */
   #edges: Edges | null = null;
 
-  constructor(draft: Rewriter, sent: readonly (Kind | null)[], facts: Facts, tables: Tables, isCatalogue: boolean) {
+  constructor(
+    draft: Rewriter,
+    sent: readonly (Kind | null)[],
+    facts: FunctionTranslations,
+    tables: Tables,
+    isCatalogue: boolean,
+  ) {
     super(draft, sent, facts, tables);
     this.isCatalogue = isCatalogue;
   }

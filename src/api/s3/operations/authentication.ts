@@ -2,11 +2,11 @@ import { s3SecretOf } from "../../../security/auth/s3-secret.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { s3Error } from "../wire/errors.ts";
-import type { Claim, PieceCheck } from "../wire/sigv4.ts";
+import type { ChunkVerifier, SignatureClaim } from "../wire/sigv4.ts";
 
 /** Finds the caller, and counts the request. Where clients need no token, any access key will do, as S3's clients must sign with
  *  something. Returns what checks a body's signed pieces; null if the signature is not checked. */
-export function admit(parts: GatewayParts, call: HttpRequest, claim: Claim | null): PieceCheck | null {
+export function admit(parts: GatewayParts, call: HttpRequest, claim: SignatureClaim | null): ChunkVerifier | null {
   const { access, env, plane } = parts;
   claim?.checkTime(env.clock.wallMs());
   const signer = claim && access.signerOf(claim.accessKey);

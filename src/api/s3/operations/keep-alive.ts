@@ -11,7 +11,7 @@ const SILENCE_MS = 10_000;
 
 /** Answers with the XML that some work makes. If the work takes long, the answer begins with 200 and spaces, and may end in an error. S3
  *  does the same, so its clients look for that error. */
-export async function patiently(
+export async function withKeepAlive(
   { storage, call }: RequestContext,
   work: Promise<BufferedResponse>,
 ): Promise<BufferedResponse | Response> {

@@ -75,7 +75,7 @@ class Listing<T> {
   }
 }
 
-function factsOf(object: Version): Xml {
+function versionElementsOf(object: Version): Xml {
   const common = { LastModified: isoTime(object.atMs) };
   return object.isMarker
     ? common
@@ -99,7 +99,11 @@ export async function listObjects(exchange: RequestContext): Promise<BufferedRes
   const listing = new Listing<Xml>(exchange, isSecond && token ? placeIn(token) : from, "max-keys");
   const Owner = !isSecond || query.get("fetch-owner") === "true" ? OWNER : undefined;
   for await (const entry of walk(storage, listing.scope, listing.most + 1, ([current]) => !current?.isMarker)) {
-    const item = (key: string, current: Version): Xml => ({ Key: listing.text(key), ...factsOf(current), Owner });
+    const item = (key: string, current: Version): Xml => ({
+      Key: listing.text(key),
+      ...versionElementsOf(current),
+      Owner,
+    });
     if (
       !("folder" in entry
         ? listing.add(entry.folder)
@@ -142,7 +146,7 @@ export async function listVersions(exchange: RequestContext): Promise<BufferedRe
         Key: listing.text(key),
         VersionId: version.version,
         IsLatest: isLatest,
-        ...factsOf(version),
+        ...versionElementsOf(version),
         Owner: OWNER,
       }));
   const last = listing.items.at(-1);

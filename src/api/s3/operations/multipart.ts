@@ -11,9 +11,9 @@ import { s3Error } from "../wire/errors.ts";
 import { countOf, pathEncode } from "../wire/request.ts";
 import { malformed, xmlAnswer } from "../wire/xml.ts";
 import { PARTS_MAX, partNumberOf } from "./downloads.ts";
-import { patiently } from "./keep-alive.ts";
+import { withKeepAlive } from "./keep-alive.ts";
 import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
-import { checksumNamed, Summed, UPLOAD_BYTES_MAX } from "./payload.ts";
+import { ChecksummedBody, checksumNamed, UPLOAD_BYTES_MAX } from "./payload.ts";
 import { emptyAnswer, OWNER, outcomeHeaders, type RequestContext } from "./request-context.ts";
 import { change, sourceOf } from "./writes.ts";
 
@@ -40,7 +40,12 @@ export async function createUpload(exchange: RequestContext): Promise<BufferedRe
   return xmlAnswer("InitiateMultipartUploadResult", { Bucket: bucket, Key: key, UploadId: id }, told);
 }
 
-async function storePart(exchange: RequestContext, pins: Pins, upload: Upload, bytes: Summed): Promise<Manifest> {
+async function storePart(
+  exchange: RequestContext,
+  pins: Pins,
+  upload: Upload,
+  bytes: ChecksummedBody,
+): Promise<Manifest> {
   const { storage, uploads, call, bucket } = exchange;
   const number = partNumberOf(exchange);
   if (number === undefined) throw s3Error("InvalidArgument", "a part needs a partNumber");
@@ -69,12 +74,16 @@ export async function copyPart(exchange: RequestContext): Promise<BufferedRespon
   if (to > object.body.size) throw s3Error("InvalidRange", `the source has ${object.body.size} bytes`);
   if (to - from > UPLOAD_BYTES_MAX) throw s3Error("EntityTooLarge", "a part has 5 GiB at most");
   const copy = chunks.chunkStore.pinning(async (pins) => {
-    const bytes = new Summed(parts.env.cryptography, chunks.bodies.read(pins, object.body, from, to), upload.checksum);
+    const bytes = new ChecksummedBody(
+      parts.env.cryptography,
+      chunks.bodies.read(pins, object.body, from, to),
+      upload.checksum,
+    );
     const part = await storePart(exchange, pins, upload, bytes);
     const result = { LastModified: isoTime(part.atMs), ETag: quoted(part), ...checksumXml(part.checksum, false) };
     return xmlAnswer("CopyPartResult", result, headers);
   });
-  return patiently(exchange, copy);
+  return withKeepAlive(exchange, copy);
 }
 
 export async function listParts(exchange: RequestContext): Promise<BufferedResponse> {
@@ -143,7 +152,7 @@ export async function completeUpload(exchange: RequestContext): Promise<Buffered
     throw s3Error("EntityTooSmall", "each part but the last has 5 MiB at least");
   if (parts.reduce((sum, { body }) => sum + body.size, 0) > OBJECT_BYTES_MAX)
     throw s3Error("EntityTooLarge", "an object has 1 TiB at most");
-  return patiently(
+  return withKeepAlive(
     exchange,
     storage.chunks.chunkStore.pinning((pins) => join(exchange, pins, upload, parts)),
   );

@@ -6,7 +6,7 @@ import { CHECKSUMS, type Checksum, type ChecksumName } from "../records/layout.t
 import { unframed } from "../wire/aws-chunked.ts";
 import { s3Error } from "../wire/errors.ts";
 import type { S3Request } from "../wire/request.ts";
-import type { PieceCheck } from "../wire/sigv4.ts";
+import type { ChunkVerifier } from "../wire/sigv4.ts";
 import { type Element, parseXml } from "../wire/xml.ts";
 
 /** As in S3, for one PUT or one part. */
@@ -19,7 +19,7 @@ export function checksumNamed(text: string | undefined): ChecksumName | undefine
 }
 
 /** Bytes with their MD5 and a checksum, which are known once all bytes were read. */
-export class Summed implements AsyncIterable<Uint8Array> {
+export class ChecksummedBody implements AsyncIterable<Uint8Array> {
   readonly #source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
   readonly #md5: Hasher;
   readonly #other: { readonly name: ChecksumName; readonly hasher: Hasher } | undefined;
@@ -53,12 +53,12 @@ export class Summed implements AsyncIterable<Uint8Array> {
 
 /** The body of a request, without its framing. Its last read rejects if a hash or checksum that the client sent doesn't fit. Checksums
  *  of unknown kinds are ignored, so that newer clients keep working. */
-export class Payload extends Summed {
+export class Payload extends ChecksummedBody {
   readonly #request: S3Request;
   readonly #trailers: ReadonlyMap<string, string>;
 
   /** @param name the checksum to compute; by default the one that the client sends. Null: the headers' checksums are not about the body */
-  constructor(hashing: Cryptography, request: S3Request, check: PieceCheck | null, name?: ChecksumName | null) {
+  constructor(hashing: Cryptography, request: S3Request, check: ChunkVerifier | null, name?: ChecksumName | null) {
     const { headers } = request;
     const sent = CHECKSUMS.find(
       (one) => headers.has(`x-amz-checksum-${one}`) || headers.get("x-amz-trailer") === `x-amz-checksum-${one}`,
@@ -107,7 +107,7 @@ export class Payload extends Summed {
 async function* bodyOf(
   hashing: Cryptography,
   request: S3Request,
-  check: PieceCheck | null,
+  check: ChunkVerifier | null,
   trailers: Map<string, string>,
 ): AsyncGenerator<Uint8Array> {
   const { headers } = request;

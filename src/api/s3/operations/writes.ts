@@ -4,25 +4,25 @@ import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { percentDecode } from "../../listener/request.ts";
 import { conditionsOf, failed, isWanted, writeConditions } from "../records/conditions.ts";
 import { isoTime, NULL_VERSION, quoted, type Version } from "../records/layout.ts";
-import { checkKey, type Order, type Outcome } from "../records/objects.ts";
+import { checkKey, type ObjectChange, type Outcome } from "../records/objects.ts";
 import { s3Error } from "../wire/errors.ts";
 import { xmlAnswer } from "../wire/xml.ts";
-import { patiently } from "./keep-alive.ts";
+import { withKeepAlive } from "./keep-alive.ts";
 import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
-import { checksumNamed, Summed } from "./payload.ts";
+import { ChecksummedBody, checksumNamed } from "./payload.ts";
 import { emptyAnswer, outcomeHeaders, type RequestContext } from "./request-context.ts";
 
 /** Begins the names of the conditions about a copy's source. */
 const SOURCE = "x-amz-copy-source-";
 
-export function change(exchange: RequestContext, wanted: Partial<Order>): Promise<Outcome> {
+export function change(exchange: RequestContext, wanted: Partial<ObjectChange>): Promise<Outcome> {
   const { objects, conditionalWrites, call, bucket, key, found } = exchange;
   const order = { bucket, key, versioning: found.versioning, ...wanted };
   return order.conditions ? conditionalWrites.change(call, order) : objects.change(call, order);
 }
 
 /** Stores bytes as the exchange's object. Returns the headers that say what was stored. */
-export function store(exchange: RequestContext, bytes: Summed): Promise<Record<string, string>> {
+export function store(exchange: RequestContext, bytes: ChecksummedBody): Promise<Record<string, string>> {
   const { storage, bucket } = exchange;
   const [headers, conditions] = [keptHeaders(exchange.headers), writeConditions(exchange.headers)];
   return storage.chunks.chunkStore.pinning(async (pins) => {
@@ -86,7 +86,7 @@ export async function copyObject(exchange: RequestContext): Promise<BufferedResp
     const isShared = body.key === undefined ? key === undefined : source.bucket === bucket;
     if (isShared && name === checksum?.name) await fetcher.hold(pins, body);
     else {
-      const bytes = new Summed(storage.parts.env.cryptography, bodies.read(pins, body), name);
+      const bytes = new ChecksummedBody(storage.parts.env.cryptography, bodies.read(pins, body), name);
       body = await bodies.write(pins, bytes, { key, mayInline: true });
       [etag, checksum, parts] = [toHex(bytes.md5), bytes.checksum, undefined];
     }
@@ -97,7 +97,7 @@ export async function copyObject(exchange: RequestContext): Promise<BufferedResp
     const result = { LastModified: isoTime(outcome.atMs), ETag: quoted({ etag }), ...checksumXml(checksum) };
     return xmlAnswer("CopyObjectResult", result, { ...source.headers, ...outcomeHeaders(outcome) });
   });
-  return patiently(exchange, copy);
+  return withKeepAlive(exchange, copy);
 }
 
 export async function deleteObject(exchange: RequestContext): Promise<BufferedResponse> {

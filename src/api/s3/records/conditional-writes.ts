@@ -1,17 +1,17 @@
 import { problemOf } from "../../../db/problems.ts";
 import type { Writer } from "../../../db/records/rows.ts";
 import { Principal } from "../../../security/auth/principal.ts";
-import type { Answerer } from "../../gateway/rpc.ts";
+import type { RpcHandler } from "../../gateway/rpc.ts";
 import { textAnswer } from "../../listener/gateway-port.ts";
 import { s3Error } from "../wire/errors.ts";
 import { Claims } from "./claims.ts";
 import type { ObjectStorage } from "./object-storage.ts";
-import { checkKey, type Objects, type Order, type Outcome } from "./objects.ts";
+import { checkKey, type ObjectChange, type Objects, type Outcome } from "./objects.ts";
 import type { Quorum } from "./quorum.ts";
 
 /** What a node of an earlier version sends to the node that it takes for the key's home. */
 interface Sent {
-  readonly order: Order;
+  readonly order: ObjectChange;
   readonly author: string;
   readonly id: string;
 }
@@ -32,7 +32,7 @@ export class ConditionalWrites {
   }
 
   /** Carries out an order that has conditions. */
-  async change(writer: Writer, order: Order): Promise<Outcome> {
+  async change(writer: Writer, order: ObjectChange): Promise<Outcome> {
     checkKey(order.key, this.#storage.parts.config.limits.keyBytes);
     // A node that is far behind refuses now. After the write, a refusal would leave a lock that nobody holds.
     await this.#majority.mustGather(order.bucket);
@@ -46,7 +46,7 @@ export class ConditionalWrites {
 
   /** Reads from a majority, writes to one, and reads again. Of two nodes that write at once, at least one then sees a write that it had
    *  not seen at its check, and doesn't tell its client that it has won. It asks the log, because a delete leaves no trace in a record. */
-  async #decide(writer: Writer, order: Order): Promise<Outcome> {
+  async #decide(writer: Writer, order: ObjectChange): Promise<Outcome> {
     await this.#majority.mustJoin([order]);
     const countWrites = await this.#storage.records.countingWrites(order);
     const outcome = await this.#objects.change(writer, order);
@@ -59,7 +59,7 @@ export class ConditionalWrites {
     return outcome;
   }
 
-  readonly answerOthers: Answerer = async (question) => {
+  readonly answerOthers: RpcHandler = async (question) => {
     const { order, author, id } = JSON.parse(question) as Sent;
     const { chunkStore, fetcher } = this.#storage.chunks;
     try {

@@ -46,7 +46,7 @@ export interface S3Parts extends GatewayParts {
 }
 
 /** How far a node looks for a record that it lacks. Objects are looked for in the region only, so that a miss is answered at local speed. */
-export type Reach = "region" | "everywhere";
+export type LookupScope = "region" | "everywhere";
 
 /** The gateway's records and chunks, with what S3's clients expect of them: they read their writes at any node. */
 export class ObjectStorage {
@@ -85,14 +85,14 @@ export class ObjectStorage {
   }
 
   /** The level that all live nodes in reach meet; null if there is no other one. */
-  #levelOf(reach: Reach): Level | null {
+  #levelOf(reach: LookupScope): Level | null {
     const { near, live } = this.chunks.neighbours;
     const others = (reach === "region" ? near : live).length;
     return others === 0 ? null : { among: reach === "region" ? "region" : "owners", amount: others + 1 };
   }
 
   /** Fetches what other nodes have of a record, or of all records. False if there is no node to ask. */
-  async catchUp(reach: Reach, key: RowKey | null): Promise<boolean> {
+  async catchUp(reach: LookupScope, key: RowKey | null): Promise<boolean> {
     const level = this.#levelOf(reach);
     if (level) await this.records.join(level, key && [key], ASK_MS);
     return level !== null;
@@ -120,7 +120,7 @@ export class ObjectStorage {
   }
 
   /** Looks again after it has asked other nodes, if the first look finds nothing. */
-  async find<T>(reach: Reach, key: RowKey | null, look: () => Promise<T | null | undefined>): Promise<T | null> {
+  async find<T>(reach: LookupScope, key: RowKey | null, look: () => Promise<T | null | undefined>): Promise<T | null> {
     return (await look()) ?? ((await this.catchUp(reach, key)) ? ((await look()) ?? null) : null);
   }
 
@@ -132,12 +132,16 @@ export class ObjectStorage {
   }
 
   /** Writes all changes or none. Waits until the first change has the bucket's level, with its chunks. The caller holds these chunks. */
-  async write(writer: Writer, changes: readonly [Change, ...Change[]], how: WriteWay = {}): Promise<void> {
+  async write(writer: Writer, changes: readonly [Change, ...Change[]], how: ObjectWriteOptions = {}): Promise<void> {
     await (await this.commit(writer, changes, how))();
   }
 
   /** The part of `write` that ends at this node's disk. Returns the rest. */
-  async commit(writer: Writer, changes: readonly [Change, ...Change[]], how: WriteWay): Promise<() => Promise<void>> {
+  async commit(
+    writer: Writer,
+    changes: readonly [Change, ...Change[]],
+    how: ObjectWriteOptions,
+  ): Promise<() => Promise<void>> {
     const [first] = changes;
     if (how.hasChunks) this.#mustStay();
     const awaited = this.records.levelOf(first.bucket);
@@ -149,7 +153,7 @@ export class ObjectStorage {
     first: RowKey,
     results: readonly WriteResult[],
     awaited: ReturnType<Rows["levelOf"]>,
-    how: WriteWay,
+    how: ObjectWriteOptions,
   ): Promise<void> {
     if (results.every(({ dots }) => dots.length === 0)) return;
     const wrote = results.map(wroteOf);
@@ -171,10 +175,10 @@ export class ObjectStorage {
   }
 }
 
-export interface WriteWay {
+export interface ObjectWriteOptions {
   readonly hasChunks?: boolean;
   /** A level that must be met beside the bucket's. */
   readonly level?: Level | undefined;
   /** Waits a moment for the live nodes of other regions, too. */
-  readonly reach?: Reach;
+  readonly reach?: LookupScope;
 }

@@ -28,7 +28,7 @@ const WRITES_AT_ONCE = 4;
 const MANY_VERSIONS = 100;
 
 /** A change of an object, as plain data: nodes of earlier versions send it to others. */
-export interface Order extends RowKey {
+export interface ObjectChange extends RowKey {
   readonly versioning: Versioning | undefined;
   /** The new version. Absent for a delete. */
   readonly put?: Omit<Manifest, "layout" | "order" | "atMs" | "expiresMs" | "isConditional"> | undefined;
@@ -92,7 +92,7 @@ export class Objects {
   }
 
   /** Throws 412 or 404 unless the order's conditions hold for what this node has. */
-  async mustAllow(order: Order): Promise<void> {
+  async mustAllow(order: ObjectChange): Promise<void> {
     this.#plan(order, await this.#stored(order));
   }
 
@@ -111,7 +111,7 @@ export class Objects {
    *  @param isHandedOver true if that is done */
   async #write<T>(
     writer: Writer,
-    order: Omit<Order, "versioning">,
+    order: Omit<ObjectChange, "versioning">,
     plan: (stored: readonly Version[]) => Planned<T>,
     isHandedOver = order.conditions !== undefined,
   ): Promise<T> {
@@ -146,7 +146,7 @@ export class Objects {
   }
 
   /** Carries out an order. Its conditions are compared with what this node has, so they mean something only in the key's turn. */
-  change(writer: Writer, order: Order): Promise<Outcome> {
+  change(writer: Writer, order: ObjectChange): Promise<Outcome> {
     const { chunks } = this.#storage;
     return chunks.chunkStore.pinning(async (pins) => {
       if (order.put) await chunks.fetcher.hold(pins, order.put.body);
@@ -154,7 +154,7 @@ export class Objects {
     });
   }
 
-  #plan(order: Order, stored: readonly Version[]): Planned<Outcome> {
+  #plan(order: ObjectChange, stored: readonly Version[]): Planned<Outcome> {
     const { put, version, versioning, conditions } = order;
     const { nowMs: atMs, records } = this.#storage;
     const versions = unexpired(stored, records.clocks.nowMs());

@@ -2,7 +2,7 @@ import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
 import { bodyIncomplete } from "../../listener/body.ts";
 import { s3Error } from "./errors.ts";
 import { bytesOfHeader } from "./request.ts";
-import type { PieceCheck } from "./sigv4.ts";
+import type { ChunkVerifier } from "./sigv4.ts";
 
 const LINE_BYTES_MAX = 1_024;
 /** A signed piece is held in memory until its signature is checked. Clients send 64 KiB to 1 MiB. */
@@ -14,7 +14,7 @@ const LINE_FEED = 10;
 /** Takes the framing `aws-chunked` off a body: pieces that begin with their size and maybe a signature, an empty piece, then trailers. */
 export async function* unframed(
   source: AsyncIterator<Uint8Array>,
-  check: PieceCheck | null,
+  check: ChunkVerifier | null,
   trailers: Map<string, string>,
 ): AsyncGenerator<Uint8Array> {
   const input = new Input(source);

@@ -12,19 +12,19 @@ const SKEW_MS = 15 * 60_000;
 const WEEK_SECONDS = 7 * 86_400;
 
 /** Checks the next piece of a body that comes in signed pieces. Its trailers are the last piece. */
-export type PieceCheck = (kind: "PAYLOAD" | "TRAILER", bytes: Uint8Array, signature: string) => void;
+export type ChunkVerifier = (kind: "PAYLOAD" | "TRAILER", bytes: Uint8Array, signature: string) => void;
 
 /** What a request says about its sender. */
-export interface Claim {
+export interface SignatureClaim {
   readonly accessKey: string;
   /** Throws 403 if the signature is not valid at this time. */
   checkTime(nowMs: number): void;
   /** Throws 403 unless this secret made the signature. */
-  verify(secret: string): PieceCheck | null;
+  verify(secret: string): ChunkVerifier | null;
 }
 
 /** Null if the request is not signed. */
-export function claimOf(hashing: Hashing, request: S3Request): Claim | null {
+export function claimOf(hashing: Hashing, request: S3Request): SignatureClaim | null {
   const { query, headers } = request;
   const header = headers.get("authorization");
   if (query.has("X-Amz-Signature")) return version4(hashing, request, (name) => query.get(`X-Amz-${name}`), true);
@@ -39,7 +39,7 @@ export function claimOf(hashing: Hashing, request: S3Request): Claim | null {
 }
 
 /** A form signs its policy, which says when it ends. Null if the form is not signed. */
-export function claimOfForm(hashing: Hashing, fields: ReadonlyMap<string, string>): Claim | null {
+export function claimOfForm(hashing: Hashing, fields: ReadonlyMap<string, string>): SignatureClaim | null {
   const credential = fields.get("x-amz-credential");
   const [accessKey = fields.get("awsaccesskeyid"), ...scope] = credential?.split("/") ?? [];
   if (accessKey === undefined) return null;
@@ -95,7 +95,7 @@ function version4(
   request: S3Request,
   field: (name: string) => string | undefined,
   isUrl: boolean,
-): Claim {
+): SignatureClaim {
   const { call, headers } = request;
   const [accessKey = "", ...scope] = field("Credential")?.split("/") ?? [];
   const [signed, signature] = [field("SignedHeaders")?.split(";"), field("Signature")];
@@ -111,7 +111,7 @@ function version4(
     if (!(seconds <= WEEK_SECONDS)) throw s3Error("AccessDenied", "a presigned URL lasts a week at most");
     mustNotBeOver(signedMs + 1_000 * seconds, nowMs);
   };
-  const verify = (secret: string): PieceCheck => {
+  const verify = (secret: string): ChunkVerifier => {
     const unsigned = [...headers.keys()].find((name) => /^(?:x-amz-|host$)/.test(name) && !signed.includes(name));
     if (unsigned) throw s3Error("AccessDenied", `the header ${unsigned} must be signed`);
     const pairs = request.pairs.filter(([name]) => name !== "X-Amz-Signature").map((pair) => pair.map(uriEncode));
@@ -148,7 +148,7 @@ const SIGNED_PARAMETER =
   /^(?:acl|cors|delete|lifecycle|location|partNumber|policy|response-[a-z-]+|tagging|uploadId|uploads|versionId|versioning|versions)$/;
 
 /** boto3 and s3cmd still presign URLs in this way. @param header `key:signature`; null for a URL */
-function version2(hashing: Hashing, request: S3Request, header: string | null): Claim {
+function version2(hashing: Hashing, request: S3Request, header: string | null): SignatureClaim {
   const { call, query, pairs } = request;
   const [accessKey, signature] = header?.split(":") ?? [query.get("AWSAccessKeyId"), query.get("Signature")];
   if (accessKey === undefined || signature === undefined)

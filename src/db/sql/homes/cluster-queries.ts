@@ -19,7 +19,7 @@ import { type Followed, LiveFailover } from "./live-failover.ts";
 import { mayPass, OwnerSearch, type OwnerSearchParts } from "./owner-search.ts";
 import { followAt, keysSent, type NamedState, runAt, type SentStatement, serveStatements, statesAt } from "./rpc.ts";
 import { statusesIn } from "./statuses.ts";
-import { keepersOf, mayHaveMoved } from "./table-owners.ts";
+import { mayHaveMoved, tableOwnersOf } from "./table-owners.ts";
 
 // Routes a SQL statement to a node that has all its tables.
 
@@ -148,7 +148,7 @@ function tableHomes(parts: ClusterQueriesParts): TableHomes {
       const home = state && homeOf(state, table.declaration.bucket);
       if (!home) return table;
       // The node checks its own region too, as it does before it opens a shard.
-      const isKeeper = isInside(home, region) && keepersOf(state.members, home).includes(self);
+      const isKeeper = isInside(home, region) && tableOwnersOf(state.members, home).includes(self);
       return isKeeper ? { ...table, firstShard: home.first } : null;
     },
     begin(table, onChange) {

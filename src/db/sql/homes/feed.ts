@@ -3,7 +3,7 @@ import { Mutex } from "../../../storage/mutex.ts";
 import type { KeptTable, TableSink, Watermark } from "../backend.ts";
 import { Materializer } from "../materializer.ts";
 import type { TableRow } from "../rows.ts";
-import { type KeeperParts, stateOf, type TableMaterializer } from "../table-state.ts";
+import { type MaterializerParts, stateOf, type TableMaterializer } from "../table-state.ts";
 import { markFrom, markText, seenOf } from "../watermarks.ts";
 import type { FeedMessage, Resume } from "./feed-messages.ts";
 
@@ -12,7 +12,7 @@ import type { FeedMessage, Resume } from "./feed-messages.ts";
 /** How long a holder waits for the changes up to a mark that another holder made. Without them it tells all rows anew. */
 const MARK_WAIT_MS = 2_000;
 
-export interface FeedParts extends Required<Pick<KeeperParts, "policies" | "env" | "mayHaveMoved">> {
+export interface FeedParts extends Required<Pick<MaterializerParts, "policies" | "env" | "mayHaveMoved">> {
   readonly plane: { onChange(listener: () => void): () => void };
 }
 

@@ -7,7 +7,7 @@ import type { Env } from "../../../runtime/env/env.ts";
 import { within } from "../../../runtime/env/timeout.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";
 import { LivesElsewhere, type Reads, sees, TableMissing } from "../api.ts";
-import { keepersOf } from "./table-owners.ts";
+import { tableOwnersOf } from "./table-owners.ts";
 
 // Finds the node for a statement by trial, without parsing SQL, and keeps values inside their home's regions.
 
@@ -100,7 +100,7 @@ export class OwnerSearch {
     if (!state || homes.length === 0) return null;
     const walled = homes.find(({ home }) => !mayPass(home, this.#o.region));
     if (walled) throw livesElsewhere(walled.table, walled.home);
-    const all = homes.map(({ table, home }) => ({ table, home, keepers: keepersOf(state.members, home) }));
+    const all = homes.map(({ table, home }) => ({ table, home, keepers: tableOwnersOf(state.members, home) }));
     const common = all.map(({ keepers }) => keepers).reduce((a, b) => a.filter((node) => b.includes(node)));
     if (common.length > 0 || all.some(({ keepers }) => keepers.length === 0)) return common;
     const where = all.map(({ table, home, keepers }) => `${table} of home ${home.home} is at ${keepers.join(", ")}`);

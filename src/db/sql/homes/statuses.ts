@@ -1,14 +1,14 @@
 import { homeOf } from "../../../core/metadata/homes.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import type { AgreedTable } from "../../../core/metadata/tables.ts";
-import { type KeeperState, type Reads, sees, type TableStatus } from "../api.ts";
+import { type Reads, sees, type TableOwnerState, type TableStatus } from "../api.ts";
 import { stateOf } from "../table-state.ts";
 import type { NamedState } from "./rpc.ts";
-import { keepersOf } from "./table-owners.ts";
+import { tableOwnersOf } from "./table-owners.ts";
 
 // Gathers the status of tables from the nodes that keep them.
 
-const FURTHEST_FIRST: readonly KeeperState["state"][] = ["ready", "building", "failed", "unreachable"];
+const FURTHEST_FIRST: readonly TableOwnerState["state"][] = ["ready", "building", "failed", "unreachable"];
 
 /** Returns the tables that a node keeps; null if it can't be reached. */
 export type StatesAt = (node: string) => Promise<readonly NamedState[] | null>;
@@ -20,7 +20,7 @@ export function statusesIn(
   statesAt: StatesAt,
 ): Promise<TableStatus[]> {
   const asked = new Map<string, ReturnType<StatesAt>>();
-  const stateAt = async (node: string, { table, version }: AgreedTable): Promise<KeeperState> => {
+  const stateAt = async (node: string, { table, version }: AgreedTable): Promise<TableOwnerState> => {
     if (!asked.has(node)) asked.set(node, statesAt(node));
     const states = await asked.get(node);
     if (!states) return { node, ...stateOf(null), state: "unreachable" };
@@ -36,10 +36,10 @@ export function statusesIn(
   };
   const statusOf = async (table: AgreedTable): Promise<TableStatus> => {
     const home = homeOf(state, table.declaration.bucket);
-    const nodes = home ? keepersOf(state.members, home) : [self];
+    const nodes = home ? tableOwnersOf(state.members, home) : [self];
     const keepers = await Promise.all(nodes.map((node) => stateAt(node, table)));
     const kept = home && { kept: { home: home.home, keepers } };
-    const rank = (keeper: KeeperState): number => FURTHEST_FIRST.indexOf(keeper.state);
+    const rank = (keeper: TableOwnerState): number => FURTHEST_FIRST.indexOf(keeper.state);
     const [best] = [...keepers].sort((a, b) => rank(a) - rank(b) || b.done - a.done);
     if (!best || best.state === "unreachable")
       return { ...table, ...stateOf(null), state: "failed", problem: "no keeper can be reached", ...kept };

@@ -12,7 +12,10 @@ type Held = Pick<Home, "home" | "regions" | "holders">;
 
 /** The nodes that keep all tables of a home: two in each of its regions, sorted. Nodes that hold some of its shards go first, then the
  *  nodes that have been members for longest. So newcomers, however many, never take the place of both keepers. */
-export function keepersOf(members: ReadonlyMap<string, Readonly<Candidate>>, home: Readonly<Held>): readonly string[] {
+export function tableOwnersOf(
+  members: ReadonlyMap<string, Readonly<Candidate>>,
+  home: Readonly<Held>,
+): readonly string[] {
   const holders = new Set(home.holders.flatMap(({ holds }) => holds));
   const lot = ({ id }: Candidate): number => fnv1a(utf8(`${id} ${home.home}`));
   // Only owners have the tables without a home, which statements may join.
