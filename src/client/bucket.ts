@@ -7,6 +7,9 @@ import type { ReadOptions, Transport } from "./transport.ts";
 import type { ChangesOptions, RecordOptions, WriteOptions } from "./types.ts";
 import { conditionOf, WITHOUT_VALUE, write } from "./write.ts";
 
+// A handle for one bucket: atomic batches, reads of many keys, and scans that follow cursors. It is untyped here; types.ts has what callers
+// see.
+
 type Change = (at: (key: string, options?: RecordOptions) => object) => unknown;
 
 export function bucketOf(transport: Transport, bucket: string): unknown {

@@ -4,6 +4,8 @@ import { checkLine, toJson } from "./json.ts";
 import { type Ask, newName, type Transport } from "./transport.ts";
 import type { TypeName } from "./types.ts";
 
+// Bulk import in batches, with exponential backoff. They carry an idempotency key, so that a batch that is sent again counts once.
+
 /** One record of an import, as in a line of `/v1/import`. */
 export interface ImportRow {
   readonly bucket: string;

@@ -5,6 +5,8 @@ import type { Ask, ReadOptions, Transport } from "./transport.ts";
 import type { EditOptions, Snapshot, WriteOptions } from "./types.ts";
 import { WITHOUT_VALUE, write } from "./write.ts";
 
+// A handle for one record. A read keeps its causal context, so that a write based on it replaces only the siblings that it saw.
+
 const SIBLINGS_TYPE = "application/vnd.starling.siblings+json";
 
 // A record's view, as nodes answer it.

@@ -14,6 +14,8 @@ import { identityOf, nameIn, type Search, searchOf } from "./search.ts";
 import { type Signature, TYPE } from "./signatures.ts";
 import type { Steps, Throttle } from "./throttle.ts";
 
+// The read side of HKP: parses a lookup of either version of the protocol, and answers with certificates or with their index.
+
 /** A request for certificates. It travels as JSON to a node that is ready. */
 export interface Lookup {
   readonly search: Search;

@@ -34,6 +34,9 @@ import { makeSockets } from "./streams/sockets.ts";
 import { whileAllowed, whileCounted } from "./streams/stream-guard.ts";
 import { makeStreamSockets } from "./streams/stream-socket.ts";
 
+// The composition root of the HTTP API: it checks, routes and counts each request. Requests about one key take a fast path beside the
+// router.
+
 /** A node's HTTP API as functions of requests. It uses no socket, and takes time and random numbers only from the Env. Callers
  *  in the same process name this machine in the URL (`http://localhost/…`), as clients of a loopback listener must. `fetch` and
  *  `answer` never reject. */

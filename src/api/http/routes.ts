@@ -45,6 +45,9 @@ import { accessRoutes } from "./security/routes.ts";
 import { serviceRoutes } from "./services/routes.ts";
 import { queryRoutes } from "./sql/routes.ts";
 
+// The route table. A route is declared once, with its right, its response and its handler, so that routing and the OpenAPI document can't
+// drift apart.
+
 const JSON_BODY = "application/json";
 const anything = z.unknown();
 const bytes = z.string().openapi({ format: "binary" });

@@ -1,3 +1,5 @@
+// Prometheus alerting rules as data, each with the reason for its threshold.
+
 /** One rule for Prometheus. Its entry in docs/operate/alarms.md has the same name, and says what to do. */
 export interface Alarm {
   /** The alarm is on while this has a result. */

@@ -2,6 +2,8 @@ import type { RaftStatus } from "../../cluster/control-plane/api.ts";
 import type { Value } from "./metric.ts";
 import { gauge, type Metrics, oldCounter, type Read, samples } from "./sources.ts";
 
+// The metrics of Raft and the autopilot, read from their status at each scrape.
+
 const ofRaft =
   (read: (raft: RaftStatus) => Value): Read =>
   ({ raft }) =>

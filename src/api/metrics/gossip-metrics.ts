@@ -2,6 +2,8 @@ import type { GossipFigures } from "../../../gossip/drivers/gossip-host.ts";
 import type { Sample } from "./metric.ts";
 import { counter, gauge, type Metrics, oldCounter, type Read, samples } from "./sources.ts";
 
+// The metrics of membership and failure detection. Labels that come from outside are capped, which bounds their cardinality.
+
 const ofGossip =
   (read: (figures: GossipFigures) => number): Read =>
   ({ gossip }) =>

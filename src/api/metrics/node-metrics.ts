@@ -2,6 +2,8 @@ import type { GrayReason, PeerSync } from "../../replica/api.ts";
 import type { Value } from "./metric.ts";
 import { counter, gauge, histogram, type Metrics, oldCounter, type Read, type Scrape } from "./sources.ts";
 
+// The metrics of one node: its health checks, requests, storage, clock, and replication with each peer.
+
 export const HEALTH_METRICS: Metrics = {
   starling_health_check_status: gauge(
     "For each check of GET /cluster/health: 0 it passes, 1 it warns, 2 it fails.",

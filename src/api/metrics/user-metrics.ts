@@ -1,5 +1,7 @@
 import { counter, gauge, type KeysOfIssuer, type Metrics, type Read, samples } from "./sources.ts";
 
+// The metrics of sign-in with OpenID Connect: the issuers' keys, and the checks of JWTs.
+
 const ofIssuers =
   (read: (keys: KeysOfIssuer) => number): Read =>
   ({ issuers }) =>

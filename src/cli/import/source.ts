@@ -7,6 +7,8 @@ import { createGunzip } from "node:zlib";
 import { encodingOf } from "../../core/kernel/text-encoding.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 
+// Opens the input of an import as a stream. It detects gzip and the format from the first bytes, and bounds the ratio of decompression.
+
 /** Exports shrink to a tenth or a fiftieth. A file that grows more than this was probably made to fill a disk: gzip can reach 1,000. */
 const RATIO_MAX = 250;
 /** Up to this size, a file may have any ratio. */

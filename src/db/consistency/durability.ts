@@ -4,6 +4,8 @@ import type { LocalShard } from "../local-shard.ts";
 import type { WriteLevel } from "./levels.ts";
 import { wroteOf } from "./write-position.ts";
 
+// Write consistency levels: counts the owners that have a write, by region, and waits until they are enough. A timeout undoes nothing.
+
 /** The number of owners that have a write, for every region with owners: `eu=2, us=0`. */
 export function durableText(local: LocalShard, wrote: readonly PartitionSeen[]): string {
   return [...durableByRegion(local, wrote)].map(([region, owners]) => `${region}=${owners}`).join(", ");

@@ -7,6 +7,8 @@ import { toJson } from "../values/json.ts";
 import { readLevel, usualLevel } from "./levels.ts";
 import type { Tokens } from "./tokens.ts";
 
+// Session guarantees (read your writes, monotonic reads). A token names what a client has seen, and a read waits until this replica has it.
+
 /** Tokens in one answer. More would cover larger batches, but proxies have some 4 KiB for all headers of an answer. */
 export const ANSWER_SESSIONS_MAX = 4;
 

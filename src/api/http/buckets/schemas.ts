@@ -1,6 +1,8 @@
 import { z } from "@hono/zod-openapi";
 import { BUCKET_TYPES } from "../../../../crdt/index.ts";
 
+// Schemas of the responses about buckets.
+
 const count = z.int().min(0);
 const names = z.array(z.string());
 

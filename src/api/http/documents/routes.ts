@@ -24,6 +24,9 @@ import {
 } from "./documents.ts";
 import { TEXT_TYPE, UPDATE_TYPES } from "./formats.ts";
 
+// The routes of documents. They share one dispatcher, because a key may have slashes, and only the end of a path names the part that is
+// meant.
+
 const PATH = `${DOCUMENTS}/{bucket}/{key}`;
 
 type Handler = (call: HttpRequest, key: RowKey, query: Query) => Response | Promise<Response>;

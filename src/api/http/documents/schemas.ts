@@ -1,5 +1,7 @@
 import { z } from "@hono/zod-openapi";
 
+// Schemas of the responses about documents and their history.
+
 const time = z.string().openapi({ format: "date-time" });
 const count = z.int().min(0);
 

@@ -11,6 +11,8 @@ import { LoadSampler } from "../../metrics/load-sampler.ts";
 import { RequestStats } from "../../metrics/request-stats.ts";
 import type { HttpDeps } from "../deps.ts";
 
+// The dependencies that each handler gets, and the helpers with which it builds a response.
+
 export { rfc3339 } from "../../../db/values/rfc3339.ts";
 export { baseHeaders, type HeaderMap, noteAct, problemAnswer, toResponse } from "../../listener/responses.ts";
 

@@ -22,6 +22,8 @@ import { contextOf } from "../request/context.ts";
 import { MINIMAL } from "../request/prefer.ts";
 import { sendValue } from "./kv-read.ts";
 
+// What the handlers of writes share: reading a write's headers and parameters, and answering it. Receipts tell later where it has arrived.
+
 export const WRITE_PARAMETERS = ["key64", "w", "timeoutMs"];
 /** The parameters of writes that leave a record. */
 export const VALUE_PARAMETERS: readonly string[] = [...WRITE_PARAMETERS, "ttl"];

@@ -1,5 +1,7 @@
 import { z } from "@hono/zod-openapi";
 
+// Schemas of the responses about services, locks and leases.
+
 const status = z.enum(["passing", "warning", "critical"]);
 
 const instance = z.object({

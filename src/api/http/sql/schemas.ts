@@ -1,6 +1,8 @@
 import { z } from "@hono/zod-openapi";
 import { columnSchema, tableSchema } from "../../../core/metadata/tables.ts";
 
+// Schemas of the responses about SQL tables and queries.
+
 const count = z.int().min(0);
 const agreed = { table: z.string(), version: count, ...tableSchema.shape };
 

@@ -7,6 +7,8 @@ import { checkParameters, type HttpRequest, parseQuery } from "../../listener/re
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../handler/control.ts";
 
+// The handlers that declare, show and delete SQL tables. Declarations are agreed in Raft; a caller sees only tables that it may read.
+
 /** The longest declaration of a table, with spaces. */
 const BODY_BYTES = 65_536;
 

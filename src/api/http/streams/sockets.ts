@@ -20,6 +20,8 @@ import { type Api, problemAnswer } from "../handler/api.ts";
 import { keyOf, targetOf } from "../request/target.ts";
 import { type makeStreamSockets, STREAM_SOCKET } from "./stream-socket.ts";
 
+// The WebSocket endpoints. Each editor's socket has a bounded outbox, so that the fan-out of one edit doesn't block the event loop.
+
 /** Messages that wait for one socket. With one more, all are sent at once: a sender that is faster than the turns must not fill the memory. */
 const WAITING_MAX = 16;
 

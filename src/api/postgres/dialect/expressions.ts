@@ -8,6 +8,8 @@ import type { Scope } from "./scope.ts";
 import { openIn, refused, type Term, term } from "./terms.ts";
 import type { Kind } from "./type-inference.ts";
 
+// The primary expressions of the recursive-descent parser. It infers each one's type, and rewrites it for SQLite while it reads.
+
 /** Schemas that Postgres allows before a name. SQLite doesn't have them. */
 const SCHEMAS = new Set(["public", "pg_catalog", "information_schema"]);
 /** Words that end an expression. Without quotes none of them can be a column's name. */

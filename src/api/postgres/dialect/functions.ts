@@ -4,6 +4,8 @@ import { refused } from "./terms.ts";
 import { quoted } from "./tokens.ts";
 import type { Kind } from "./type-inference.ts";
 
+// The signatures of SQLite's functions, which type inference needs, and the translations of functions that only Postgres has.
+
 /** The result type of a SQLite function. "all" and "number": the common type of its arguments; "first": the type of the first
  *  one. */
 export interface Signature {

@@ -9,6 +9,8 @@ import { type Element, malformed, type Xml, xmlAnswer } from "../wire/xml.ts";
 import type { RequestContext } from "./request-context.ts";
 import { change } from "./writes.ts";
 
+// S3's DeleteObjects, with bounded concurrency. Each item succeeds or fails alone.
+
 const DELETES_MAX = 1_000;
 /** Keys that wait for other nodes at a time. */
 const KEYS_AT_ONCE = 100;

@@ -10,6 +10,8 @@ import { countOf, pathEncode } from "../wire/request.ts";
 import { type Xml, xmlAnswer } from "../wire/xml.ts";
 import { OWNER, type RequestContext } from "./request-context.ts";
 
+// S3's listings of objects, versions and multipart uploads: pages in the order of keys, with common prefixes for a delimiter.
+
 const ENTRIES_MAX = 1_000;
 
 /** What all listings share: their parameters, and one page of keys and folders. */

@@ -12,6 +12,9 @@ import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
 import { ChecksummedBody, checksumNamed } from "./payload.ts";
 import { emptyAnswer, outcomeHeaders, type RequestContext } from "./request-context.ts";
 
+// S3's PutObject, CopyObject and DeleteObject. Chunks are written first, and stay pinned until the record names them, so that garbage
+// collection can't take them.
+
 /** Begins the names of the conditions about a copy's source. */
 const SOURCE = "x-amz-copy-source-";
 

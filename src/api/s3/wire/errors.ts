@@ -3,6 +3,8 @@ import type { Problem } from "../../../db/problems.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { type Xml, xmlAnswer } from "./xml.ts";
 
+// Maps errors to S3's codes, statuses and XML. Clients decide by these whether they retry.
+
 /** The status of each code that is not a plain 400. */
 const STATUS: Readonly<Record<string, number>> = {
   AccessDenied: 403,

@@ -2,6 +2,8 @@ import { utf8 } from "../../../core/kernel/bytes.ts";
 import { type HttpRequest, percentDecode } from "../../listener/request.ts";
 import { s3Error } from "./errors.ts";
 
+// Parses an HTTP request into S3's bucket, key, parameters and headers.
+
 /** A request in path style: `/bucket/key`. */
 export interface S3Request {
   readonly call: HttpRequest;
