@@ -2,10 +2,11 @@ import { readdirSync, readFileSync } from "node:fs";
 import { expect, it } from "vitest";
 import { CARRIED_HEADERS } from "../../src/api/http/forward/tunnel.ts";
 
-const HTTP = new URL("../../src/api/http/", import.meta.url);
+const API = new URL("../../src/api/", import.meta.url);
 
 /** The code that runs only at the node that a client has asked: it admits the client, or answers about the cluster. */
-const AT_THE_DOOR = /^(?:auth\/|security\/|cluster\/|placement\/|app\.ts|request\/proxies\.ts|handler\/control\.ts)/;
+const AT_ENTRY =
+  /^(?:http\/(?:startup\/|security\/|cluster\/|placement\/|app\.ts|handler\/control\.ts)|listener\/(?!body\.ts|request\.ts))/;
 /** Headers that other code reads, and that a holder must not get. */
 const NOT_CARRIED = [
   // The node that a device has asked compresses what all holders tell.
@@ -24,9 +25,9 @@ function headersReadIn(source: string): string[] {
 }
 
 it("a holder gets each request header that handlers of data read, and no other", () => {
-  const files = readdirSync(HTTP, { recursive: true, encoding: "utf8" }).filter(
-    (file) => file.endsWith(".ts") && !AT_THE_DOOR.test(file),
+  const files = readdirSync(API, { recursive: true, encoding: "utf8" }).filter(
+    (file) => /^(?:http|listener)\/.*\.ts$/.test(file) && !AT_ENTRY.test(file),
   );
-  const read = new Set(files.flatMap((file) => headersReadIn(readFileSync(new URL(file, HTTP), "utf8"))));
+  const read = new Set(files.flatMap((file) => headersReadIn(readFileSync(new URL(file, API), "utf8"))));
   expect([...read].sort()).toEqual([...CARRIED_HEADERS, ...NOT_CARRIED].sort());
 });
