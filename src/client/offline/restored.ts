@@ -80,6 +80,7 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
   const spanned = new Set(
     offered.flatMap(({ refusal, repeats }) => repeats.map(({ spans }) => `${spans?.at(-1)?.[0]} ${refusal.key}`)),
   );
+  const offers: Promise<void>[] = [];
   const behind = new Set(offered.map(({ refusal }) => refusal.key));
   for (const { key, own, forgotten, revision } of [...copy.records.values(), ...departed]) {
     if (!own) continue;
@@ -90,19 +91,17 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
     let lost = own.filter((one) => !isSame && !isKept(one) && !spanned.has(`${one.n} ${key}`));
     // Marks belong to the name under which the cluster knows the person. If there are none, that name may have changed.
     const why =
-      now?.type && (lasts.length === 0 || lost.some(({ n }) => lasts.some((last) => last >= n))) ? MAY_LACK : LACKS;
+      (now?.type && lasts.length === 0) || lost.some(({ n }) => lasts.some((last) => last >= n)) ? MAY_LACK : LACKS;
     if (lost.length > 0) behind.add(key);
     lost = lost.map((one) => ({ ...one, n: Infinity, spans: [...(one.spans ?? []), [one.n, counted]] }));
     const isCut = forgotten && !isKept({ n: forgotten });
     // A delete can't share an edit with other operations of its record.
-    await offer(key, now?.type ? lost.filter(isDelete) : [], why);
+    offers.push(offer(key, now?.type ? lost.filter(isDelete) : [], why));
     const rest = lost.filter((one) => !isDelete(one));
-    await offer(
-      key,
-      rest,
-      isCut ? { ...why, detail: `${why.detail}, of which only the last ${OWN_MAX} operations are here` } : why,
-    );
+    const detail = isCut ? `${why.detail}, of which only the last ${OWN_MAX} operations are here` : why.detail;
+    offers.push(offer(key, rest, { ...why, detail }));
   }
+  await Promise.all(offers);
   for (const old of offered) {
     const [key, kept] = [old.refusal.key as string, old.repeats.filter(isKept)];
     if (kept.length === 0) continue;
@@ -118,7 +117,8 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
     );
   }
   return copy.unsent.flatMap((edit) => {
-    if (!edit.parts.some(({ key }) => behind.has(key))) return [];
+    // An edit that is still on its way to the disk has no number under which its refusal could be stored.
+    if (edit.n === Infinity || !edit.parts.some(({ key }) => behind.has(key))) return [];
     for (const { key } of edit.parts) behind.add(key);
     return { ...edit, refusal: BUILDS_ON };
   });

@@ -91,6 +91,8 @@ export class MemoryDevice {
     const keys = changes.map(([table, key, value]) => {
       const store: Map<string | number, unknown> = this[table];
       if (!value) return key === undefined ? store.clear() : store.delete(key);
+      // IndexedDB would take this key, and never give a number again.
+      if (key === Infinity) throw new Error("an edit without a number was stored");
       const at = key ?? ++this.#lastNumber;
       store.set(at, table === "queue" ? { ...value, n: at } : value);
       return at;

@@ -122,7 +122,7 @@ it("through restores of older and newer backups, a device offers exactly the wor
   ));
 
 it.each([
-  { isHealed: false, offered: ["dev-title outcome-unknown"] },
+  { isHealed: false, offered: ["dev-page-1 outcome-unknown", "dev-title outcome-unknown"] },
   { isHealed: true, offered: [] },
 ])("a later batch at another node doesn't vouch for an earlier one behind a cut: %j", ({ isHealed, offered }) =>
   withBackups(
@@ -147,7 +147,7 @@ it.each([
         await c.until(() => copy.status === "live" && copy.unsent.length === 0, 300_000, "all is sent");
         await c.kernel.sleep(3_000);
       };
-      await copy.at("dev-title").edit((it) => it.increment(10));
+      await copy.edit((at) => [at("dev-title").increment(10), at("dev-page-1").note.set("new")]);
       await reconnect();
       reachable = "eu1";
       phone.disconnect();
@@ -165,7 +165,7 @@ it.each([
       await c.kernel.sleep(3_000);
       request = await restoredNode(c);
       await reconnect();
-      expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`)).toEqual(offered);
+      expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual(offered);
       phone.kill();
     },
     { everyMs: 3_600_000, tuning: () => ({}) },
