@@ -59,13 +59,13 @@ test("a line stays while a test file of its client didn't run, while nothing wor
   record("one", ["edits", "more"]);
   record("two", []);
   expect(written()).toEqual(before);
-  expect(failures()).toHaveLength(1);
+  expect(failures()).toContainEqual(expect.stringContaining("nothing of pen worked in two"));
   rmSync(join(folder, "dist/clients/two.json"));
   expect(written()).toEqual(before);
   record("one", [], { version: null });
   record("two", [], { version: null });
   expect(written()).toEqual(before);
-  expect(failures()).toEqual([]);
+  expect(failures()).toEqual([expect.stringContaining("pen is not installed")]);
   for (const file of ["one", "two"]) rmSync(join(folder, `dist/clients/${file}.json`));
   expect(written()).toEqual(before);
 });
