@@ -25,8 +25,10 @@ export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number): T
   const departed = new Map(copy.place.departed?.map((record) => [record.key, record]));
   const before = (key: string): Told => copy.records.get(key) ?? departed.get(key) ?? { key };
   for (const [key, record] of told) {
-    const { own, forgotten } = before(key);
-    if (own) told.set(key, { ...record, own: record.own ?? own, forgotten });
+    const { own, forgotten, expires } = before(key);
+    // Work on a record that has expired must not come back, nor end a new record at its key.
+    const hasExpired = copy.hides(key) || (expires && !record.type);
+    if (own && !hasExpired) told.set(key, { ...record, own: record.own ?? own, forgotten });
   }
   for (const { n, atMs, parts, refusal, saw, repeats } of counted > copy.place.counted ? copy.queue : [])
     for (const { key, ops, ttl } of saw && !refusal && n > copy.place.counted && n <= counted ? parts : []) {
@@ -83,7 +85,7 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
   const offers: Promise<void>[] = [];
   const behind = new Set(offered.map(({ refusal }) => refusal.key));
   for (const { key, own, forgotten, revision } of [...copy.records.values(), ...departed]) {
-    if (!own) continue;
+    if (!own || copy.hides(key)) continue;
     const now = told.get(key);
     const isSame = revision && revision === now?.revision;
     keep(key, isSame ? own : own.filter(isKept));

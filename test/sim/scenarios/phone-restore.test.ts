@@ -251,3 +251,33 @@ it("an edit that waits goes after the lost work of its record, and hides none of
     },
     { everyMs: 3_600_000, tuning: () => ({}) },
   ));
+
+it("work on a record that has expired is not offered with that on a new record at its key", () =>
+  withBackups(
+    1,
+    { eu: 1 },
+    async (c) => {
+      let request: SimCluster["request"] = c.request.bind(c);
+      const way: typeof request = (...asked) => request(...asked);
+      const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request: way });
+      await c.kernel.sleep(5_000);
+      await backUpNow(c, "eu1");
+      phone.connect();
+      await phone.load();
+      const { copy } = phone;
+      await copy.at("dev-title").edit((it) => it.increment(10), { ttl: "2s" });
+      await c.kernel.sleep(5_000);
+      await copy.at("dev-title").edit((it) => it.increment(1));
+      await c.kernel.sleep(3_000);
+      phone.disconnect();
+      await c.until(() => copy.status === "offline", 10_000, "the phone is offline");
+      request = await restoredNode(c);
+      phone.connect();
+      await c.until(() => copy.status === "live", 60_000, "the snapshot of the restored cluster");
+      for (const edit of copy.refused) await edit.again();
+      await c.kernel.sleep(10_000);
+      expect(copy.entries()).toEqual([["dev-title", 1]]);
+      phone.kill();
+    },
+    { everyMs: 3_600_000, tuning: () => ({}) },
+  ));
