@@ -25,7 +25,7 @@ const CLIENTS = {
   },
   "Node.js (`node:http2`)": {
     of: "HTTP/2",
-    triedIn: ["world-http2", "world-clients"],
+    triedIn: ["env-http2", "env-clients"],
     version: () => process.versions.node,
   },
 } satisfies Record<string, Tried>;
