@@ -1,4 +1,4 @@
-import type { RunSums, Sums } from "./content.ts";
+import type { RunSums, SeenSums, Sums } from "./content.ts";
 import { baseOf, runsOf, sumsKey } from "./counter.ts";
 import type { DotKey } from "./dot.ts";
 import type { CopiedCount } from "./duplicate-types.ts";
@@ -17,6 +17,24 @@ interface LeftOut extends Sums {
 /** Returns the row as readers see it: each request counts once. */
 export function onceOf(row: Row): Row {
   return row.copies ? countOnce(withoutCopies(row)) : row;
+}
+
+/** Does this stretch of a run's sums repeat an increment of which a delete has removed another copy? Sums that a later run has taken
+ *  over don't count as deleted. */
+export function isDeletedDuplicate(row: Row, path: readonly string[], stretch: SeenSums): boolean {
+  const at = JSON.stringify(path);
+  const cells = [...row.cells.values()].filter((cell) => JSON.stringify(cell.path) === at);
+  const runs = new Set(runsOf(cells, null).map(sumsKey));
+  const pasts = cells.filter(({ content }) => content.kind === "past");
+  if (runsOf(pasts, null).some((run) => sumsKey(run) === sumsKey(stretch))) return false;
+  const isIt = (one: SeenSums): boolean =>
+    sumsKey(one) === sumsKey(stretch) && one.plus === stretch.plus && one.minus === stretch.minus;
+  return (row.copies?.counts ?? []).some(
+    (count) =>
+      JSON.stringify(count.path) === at &&
+      count.stretches.some(isIt) &&
+      count.stretches.some((one) => !runs.has(sumsKey(one))),
+  );
 }
 
 /** Writers go on with the sums as they are. */
@@ -78,7 +96,13 @@ function countSlotOnce(
 /** By run, what of its sums doesn't count. */
 function leftOut(counts: readonly CopiedCount[], runs: ReadonlyMap<string, RunSums>): Map<string, LeftOut> {
   const out = new Map<string, LeftOut>();
-  for (const { plus, minus, stretches } of counts) {
+  // An undo may bring back the sums that a run had before the request.
+  const isReached = (stretch: SeenSums): boolean => {
+    const run = runs.get(sumsKey(stretch));
+    return !run || (run.plus >= stretch.plus && run.minus >= stretch.minus);
+  };
+  for (const { plus, minus, stretches: all } of counts) {
+    const stretches = all.filter(isReached);
     const counting = stretches.filter((stretch) => {
       const run = runs.get(sumsKey(stretch));
       if (!run) return false;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { Op, RequestMark } from "../../crdt/index.ts";
-import { encodeElement, VersionVector } from "../../crdt/index.ts";
+import { COPIES_LEVEL, encodeElement, VersionVector } from "../../crdt/index.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import type { PartitionSeen, WriteRequest } from "../../src/replica/api.ts";
 import { del, ReplicaCluster, valuesOf, write } from "./cluster.ts";
@@ -66,6 +66,43 @@ describe("a request that names itself", () => {
       cluster.kernel.heal();
       await cluster.converged();
       expect(await Promise.all(NODES.map((name) => counterAt(cluster, name)))).toEqual([2n, 2n, 2n]);
+    });
+  });
+
+  describe("that eu and us count during a cut, before us deletes the counter,", () => {
+    const both = async (cluster: ReplicaCluster, n: number): Promise<void> => {
+      for (const name of ["eu", "us"]) await cluster.at(name).write(write("n", by(1), { mark: markOf(n) }));
+    };
+    const atEu = (cluster: ReplicaCluster, n: number): Promise<unknown> => cluster.at("eu").write(write("n", by(n)));
+    const cases: [string, (cluster: ReplicaCluster) => Promise<unknown>, bigint | null][] = [
+      ["brings back nothing that eu had counted before the cut", (cluster) => both(cluster, 1), null],
+      ["does so neither after several such requests", (cluster) => both(cluster, 1).then(() => both(cluster, 2)), null],
+      // The delete has not seen these two, so all that eu alone has counted stays.
+      ["keeps an unseen increment before it", (cluster) => atEu(cluster, 10).then(() => both(cluster, 1)), 15n],
+      ["keeps an unseen increment after it", (cluster) => both(cluster, 1).then(() => atEu(cluster, 10)), 15n],
+    ];
+    const deletes = [del("n"), { ...del("n"), mark: markOf(9) }];
+    it.each(cases)("%s", async (_, duringCut, expected) => {
+      for (const deletion of deletes) {
+        const cluster = new ReplicaCluster(8, NODES);
+        cluster.featureLevel = COPIES_LEVEL;
+        const shown = (): Promise<(bigint | null)[]> => Promise.all(NODES.map((name) => counterAt(cluster, name)));
+        await cluster.kernel.run(async () => {
+          await cluster.startAll();
+          await atEu(cluster, 5);
+          await cluster.converged();
+          for (const other of ["us", "ap"]) cluster.kernel.cut("eu", other);
+          await duringCut(cluster);
+          await cluster.at("us").write(deletion);
+          cluster.kernel.heal();
+          await cluster.converged();
+          expect(await shown()).toEqual([expected, expected, expected]);
+          await atEu(cluster, 100);
+          await cluster.converged();
+          expect(await shown()).toEqual(NODES.map(() => (expected ?? 0n) + 100n));
+        });
+        expect(cluster.failures).toEqual([]);
+      }
     });
   });
 

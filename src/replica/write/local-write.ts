@@ -224,14 +224,23 @@ function groupsOf(log: readonly LogRecord[]): ReadonlyMap<number, Group> {
 
 /** Takes back what this node wrote for a request that counts at another node, too. */
 export function takeBack(batch: Transaction, working: WorkingRow, { copy, after }: Doubled, author: Author): void {
-  const { actor, stampOf, mayCountFor } = author;
-  const { bucket, key, partition } = working.place;
-  const plan = planCompensation(working.row, copy, actor, mayCountFor);
+  const plan = planCompensation(working.row, copy, author.actor, author.mayCountFor);
+  writeOwn(batch, working, { ...plan, after }, author);
+}
+
+/** Writes a change that the node has planned by itself. No limit refuses it. */
+export function writeOwn(
+  batch: Transaction,
+  working: WorkingRow,
+  plan: Pick<Entry, "adds" | "removes" | "after">,
+  { actor, stampOf }: Author,
+): void {
   if (plan.adds.length === 0 && plan.removes.length === 0) return;
+  const { bucket, key, partition } = working.place;
   const stamp = stampOf(batch.hlc);
   batch.hlc = stamp.hlc;
   const first = batch.state(partition).vector.seq(actor) + 1;
-  applyInParts(batch, working, { actor, first, bucket, key, ...plan, stamp, after }, []);
+  applyInParts(batch, working, { actor, first, bucket, key, ...plan, stamp }, []);
 }
 
 /** An entry removes at most MAX_REMOVES dots: a larger removal becomes several entries of one transaction. Returns the last entry, which

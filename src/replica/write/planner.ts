@@ -1,6 +1,8 @@
 import type { Dot, Entry, Hlc, PartitionState, Partitions, Stamp } from "../../../crdt/index.ts";
 import {
+  compareDots,
   copyPartition,
+  decodeEntry,
   firstMissing,
   includes,
   lastSeq,
@@ -18,6 +20,7 @@ import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { joinReceipts, requestAt } from "../idempotency/deduplication.ts";
 import { RECEIPTS_MAX, resolveDuplicateCycles } from "../idempotency/duplicate-cycles.ts";
+import { outlivedDeletes } from "../idempotency/duplicate-deletes.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import { keysOfCopies, keysOfRequest, oldBuckets, readReceipt, receiptBuckets } from "../idempotency/receipts.ts";
 import { auxPrefix } from "../rows/aux-rows.ts";
@@ -28,13 +31,14 @@ import { RefusedItem } from "../types/records.ts";
 import type { Traces } from "../types/traces.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Accepted, BatchJob, Job, Received } from "./jobs.ts";
-import { type Author, takeBack, together, write } from "./local-write.ts";
+import { type Author, takeBack, together, write, writeOwn } from "./local-write.ts";
 import type { OwnActors } from "./own-actors.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
 
 // The planning stage of the write pipeline: it prefetches rows, and applies jobs to them in memory.
 
 const TAKEN_BACK = { author: "starling", reason: "a repeated request counts once" };
+const DELETED = { author: "starling", reason: "a delete had seen this repeated increment" };
 
 /** For how many records the planner remembers the last request that another node took. More: an entry that comes long after such a
  *  request still waits for it elsewhere; each record takes some 200 bytes. */
@@ -108,7 +112,9 @@ export class Planner {
   async resolveDuplicateCycles(batch: Transaction): Promise<void> {
     for (const id of batch.returned) {
       const working = batch.rowOf(id);
-      batch.noteAgain(working, (await this.#receiptsOf(batch, working)) ?? []);
+      const receipts = (await this.#receiptsOf(batch, working)) ?? [];
+      batch.noteAgain(working, receipts);
+      if (!this.#options.isReplaying) await this.#completeDeletes(batch, working, receipts);
     }
     batch.returned.clear();
     for (const working of batch.rows.values()) {
@@ -117,6 +123,14 @@ export class Planner {
       resolveDuplicateCycles(row, await this.#receiptsOf(batch, working));
       batch.changeRow(working, row);
     }
+  }
+
+  async #completeDeletes(batch: Transaction, working: WorkingRow, receipts: readonly Receipt[]): Promise<void> {
+    if (!working.row.copies?.counts.length) return;
+    const deletion = await this.#options.store.readDeletion(working.place);
+    const dots = outlivedDeletes(working.row, receipts, deletion?.length ? decodeEntry(deletion).removes : []);
+    const author = this.#author(DELETED, batch.context.expiryFilter.nowMs());
+    writeOwn(batch, working, { adds: [], removes: dots.sort(compareDots) }, author);
   }
 
   async #receiptsOf(batch: Transaction, { id, place }: WorkingRow): Promise<Receipt[] | null> {
