@@ -1,6 +1,8 @@
+import { decodeRow, type Row } from "../../../crdt/index.ts";
 import { utf8Length } from "../../core/kernel/bytes.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowRead, Store } from "../../storage/store.ts";
+import { bodiesIn, mayHaveBodies } from "../chunks/manifest.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import { partsBucket } from "../rows/document-parts.ts";
 import type { BucketRules } from "../types/bucket-rules.ts";
@@ -39,9 +41,14 @@ function addedTo(before: ReadonlySet<string>, after: ReadonlySet<string>): reado
   return added;
 }
 
-/** Knows the bytes of each bucket with a quota in one replica: keys, rows, and the edits of documents that exist. A count reads the whole
- *  bucket, and each commit changes the number afterwards. A commit can't tell what the deletion of a document frees, and knows the size
- *  of a large row only roughly, so a bucket that changes is counted again from time to time. */
+/** The bytes of a record's objects that lie in chunks. Equal chunks count each time, so that the figure is the one that clients see. */
+function fileBytesOf(row: Row): number {
+  return mayHaveBodies(row) ? bodiesIn(row).reduce((sum, { size }) => sum + size, 0) : 0;
+}
+
+/** Knows the bytes of each bucket with a quota in one replica: keys, rows, the files of objects, and the edits of documents that exist.
+ *  A count reads the whole bucket, and each commit changes the number afterwards. A commit can't tell what the deletion of a document
+ *  frees, and knows the size of a large row only roughly, so a bucket that changes is counted again from time to time. */
 export class BucketBytes {
   readonly #o: BucketBytesOptions;
   readonly #tallies = new Map<string, Tally>();
@@ -69,10 +76,11 @@ export class BucketBytes {
   committed({ rows, edits }: Published): void {
     const { withQuota } = this.#o.rules;
     if (withQuota.size === 0) return;
-    for (const { place, beforeBytes, committedBytes } of rows) {
+    for (const { place, before, row, beforeBytes, committedBytes } of rows) {
       if (!withQuota.has(place.bucket)) continue;
       const keys = Number(committedBytes > 0) - Number(beforeBytes > 0);
-      this.#add(place.bucket, committedBytes - beforeBytes + keys * utf8Length(place.key));
+      const files = fileBytesOf(row) - fileBytesOf(before);
+      this.#add(place.bucket, committedBytes - beforeBytes + files + keys * utf8Length(place.key));
     }
     for (const { place, part } of edits) if (withQuota.has(place.bucket)) this.#add(place.bucket, part.update.length);
   }
@@ -107,7 +115,8 @@ export class BucketBytes {
     const { store } = this.#o;
     let bytes = 0;
     for await (const rows of pagesOf(store, { bucket, prefix: "", ...STEP })) {
-      for (const { key, body } of rows) bytes += utf8Length(key) + (body?.length ?? 0);
+      for (const { key, body } of rows)
+        bytes += utf8Length(key) + (body ? body.length + fileBytesOf(decodeRow(body)) : 0);
       await this.#pause();
     }
     for await (const parts of pagesOf(store, { bucket: partsBucket, prefix: `${bucket}/`, ...STEP })) {
