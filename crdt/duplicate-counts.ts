@@ -1,9 +1,8 @@
 import type { RunSums, SeenSums, Sums } from "./content.ts";
 import { baseOf, runsOf, sumsKey } from "./counter.ts";
 import type { DotKey } from "./dot.ts";
-import type { CopiedCount } from "./duplicate-types.ts";
 import { withoutCopies } from "./duplicates.ts";
-import type { Cell, Row } from "./row.ts";
+import type { Cell, CopiedCount, Row } from "./row.ts";
 
 // Deduplication of increments. An increment is a stretch of its run's sums. If several runs counted one request, only one of their
 // stretches counts when the counter is read. None counts if a reset or a delete had seen any of them. The stored sums stay as each run

@@ -2,10 +2,9 @@ import type { SeenSums } from "./content.ts";
 import { baseOf, counter } from "./counter.ts";
 import { type DotKey, dotKey } from "./dot.ts";
 import { onceOf } from "./duplicate-counts.ts";
-import type { CopiedCount } from "./duplicate-types.ts";
 import { compareHlc, HLC_ZERO, type Stamp } from "./hlc.ts";
 import { samePath } from "./path.ts";
-import type { Cell, Row } from "./row.ts";
+import type { Cell, CopiedCount, Row } from "./row.ts";
 
 // Reconstructs what a client may have read of a duplicated request. If several nodes took one request, a client may have read the record
 // before all copies had met (duplicates.ts). A copy that arrives later is nothing new to that client.

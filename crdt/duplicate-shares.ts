@@ -3,7 +3,6 @@ import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
 import { parseActorId } from "../src/core/kernel/ids.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { compareDots, dotKey } from "./dot.ts";
-import type { CopiedChange, ShareChange } from "./duplicate-types.ts";
 import type { Add } from "./entry.ts";
 import {
   type Amounts,
@@ -13,7 +12,7 @@ import {
   waitingFor,
   writeAmounts,
 } from "./escrow-share.ts";
-import type { Cell, Row } from "./row.ts";
+import type { Cell, CopiedChange, Row, ShareChange } from "./row.ts";
 
 // Deduplication in escrow counters. Several nodes may take one request that counts in a counter with bounds. Each of them then counts in
 // its own shares. Only one of these copies counts: the others are left out wherever shares are read or checked. No copy counts if a

@@ -6,10 +6,9 @@ import { type Content, IS_COPIED, type SeenSums } from "./content.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { compareDots, dotKey, readDots, writeDots } from "./dot.ts";
 import { leftOf, readCopied, withChange, withUncounted, writeCopied } from "./duplicate-shares.ts";
-import type { CopiedChange, CopiedCount, CopiedValue, Copies } from "./duplicate-types.ts";
 import type { Entry } from "./entry.ts";
 import { readPath, writePath } from "./path.ts";
-import type { Cell, OpenRow, Row } from "./row.ts";
+import type { Cell, CopiedChange, CopiedCount, CopiedValue, Copies, OpenRow, Row } from "./row.ts";
 
 // Deduplication of requests by merging (I14). Two nodes that can't reach each other may both take a request that its client repeats. What
 // they wrote are copies of one value. If a removal had seen one copy, it counts for all copies, though each dot is added and removed as

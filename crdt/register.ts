@@ -1,8 +1,7 @@
 import { assert } from "../src/core/kernel/assert.ts";
 import { compareBytes, compareText, equalBytes } from "../src/core/kernel/bytes.ts";
-import type { RegisterContent } from "./content.ts";
+import type { Origin, RegisterContent } from "./content.ts";
 import type { CrdtType } from "./contract.ts";
-import type { Origin } from "./origin.ts";
 import type { Cell } from "./row.ts";
 
 // The multi-value register, which keeps concurrent writes as siblings (I4).

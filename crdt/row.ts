@@ -1,13 +1,14 @@
 import { copyMap } from "../src/core/kernel/copy-map.ts";
 import type { Blocks, Look } from "./blocks.ts";
-import type { Content } from "./content.ts";
+import type { Content, SeenSums, Sums } from "./content.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { compareDots, dotKey } from "./dot.ts";
 import { DotMap } from "./dot-map.ts";
-import type { Copies } from "./duplicate-types.ts";
+import type { Amounts } from "./escrow-share.ts";
 import type { Stamp } from "./hlc.ts";
 
-// The state of one key. Its causal context is the partition's version vector, so a deleted key needs no tombstone.
+// The state of one key. Its causal context is the partition's version vector, so a deleted key needs no tombstone. A row also records
+// which of its values are copies from one request; duplicates.ts has the rules for those.
 
 /** One live value: its dot, where in the row it stands, what it is and who wrote it. */
 export interface Cell {
@@ -40,6 +41,42 @@ interface OpenCells extends ReadonlyMap<DotKey, Cell> {
   set(key: DotKey, cell: Cell): unknown;
   delete(key: DotKey): boolean;
 }
+
+/** What a row knows of requests that several nodes took. */
+export interface Copies {
+  /** Sorted by their first dots. */
+  readonly values: readonly CopiedValue[];
+  /** Sorted by their paths, then by their first stretches. */
+  readonly counts: readonly CopiedCount[];
+  /** Changes of counters with bounds. Absent if there are none. */
+  readonly changes?: readonly CopiedChange[];
+}
+
+/** A register's value, an element of a set or a flag that several nodes wrote for one request. */
+export interface CopiedValue {
+  /** The dots of its live copies, in order. */
+  readonly dots: readonly Dot[];
+  /** True if another copy was removed or replaced. The value is then hidden, unless `stands` is true. */
+  readonly isOver: boolean;
+  /** True if the value shows although it is over: two requests replaced each other, each on another node, and nobody removed both. */
+  readonly stands: boolean;
+}
+
+/** An increment that several nodes counted for one request. */
+export interface CopiedCount extends Sums {
+  readonly path: readonly string[];
+  /** The sums of each run right after it had counted the request. They are in order, and there are at least two. */
+  readonly stretches: readonly SeenSums[];
+}
+
+/** How much a request changed a share, and which version of the share it left. */
+export interface ShareChange extends Amounts {
+  readonly share: Dot;
+  readonly version: number;
+}
+
+/** What one request changed in one counter: a list for each node that took the request, so at least two. Sorted by their first shares. */
+export type CopiedChange = readonly (readonly ShareChange[])[];
 
 export const EMPTY_ROW: Row = { cells: new Map(), stubs: new Map() };
 

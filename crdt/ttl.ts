@@ -4,10 +4,9 @@ import { compareSeen } from "./content.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { dotKey } from "./dot.ts";
 import { DotMap } from "./dot-map.ts";
-import type { CopiedValue } from "./duplicate-types.ts";
 import type { Add } from "./entry.ts";
 import { MAX_DEPTH } from "./path.ts";
-import type { Cell, Row } from "./row.ts";
+import type { Cell, CopiedValue, Row } from "./row.ts";
 import { EMPTY_ROW, hasKind, largeCells } from "./row.ts";
 
 // TTLs as a CRDT. A record's end is a cell of its row like any other: one dot, which a later write replaces. It is a removal that takes

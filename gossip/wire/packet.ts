@@ -1,11 +1,10 @@
 import { InputError } from "../../src/core/kernel/assert.ts";
 import { concatBytes } from "../../src/core/kernel/bytes.ts";
-import { crc32 } from "./crc32.ts";
 import { type Envelope, readCompressed } from "./envelope.ts";
 import { decodeMessage, encodeMessage, type Message, TYPE } from "./messages.ts";
 import { MsgpackReader, reject } from "./msgpack.ts";
 
-// The codec of memberlist's UDP packets, which bundle several messages.
+// The codec of memberlist's UDP packets, which bundle several messages and may carry a CRC-32.
 
 /** Memberlist's UDPBufferSize: it fits in an Ethernet frame and leaves room for tunnels. Larger packets are fragmented, and one
  *  lost fragment loses the whole packet. Smaller ones spread news more slowly. */
@@ -18,6 +17,20 @@ const COMPOUND_HEAD_BYTES = 2;
 const MAX_PARTS = 255;
 /** Largest size after decompression: no packet can have been larger before. */
 const UNPACKED_BYTES_MAX = 65_535;
+
+/** The checksum is written out here, because pure code can't import zlib. */
+const CRC_TABLE = Uint32Array.from({ length: 256 }, (_, byte) => {
+  let value = byte;
+  for (let bit = 0; bit < 8; bit++) value = value & 1 ? (value >>> 1) ^ 0xedb88320 : value >>> 1;
+  return value;
+});
+
+/** CRC-32 as in IEEE 802.3 (Go's `crc32.ChecksumIEEE`). Finds damage, not forgery. */
+export function crc32(bytes: Uint8Array): number {
+  let crc = 0xffffffff;
+  for (const byte of bytes) crc = (CRC_TABLE[(crc ^ byte) & 255] as number) ^ (crc >>> 8);
+  return (crc ^ 0xffffffff) >>> 0;
+}
 
 export interface DecodedPacket {
   readonly messages: readonly Message[];

@@ -1,9 +1,8 @@
-import { crc32 } from "../../gossip/wire/crc32.ts";
 import type { Envelope } from "../../gossip/wire/envelope.ts";
 import { compress, decompress } from "../../gossip/wire/lzw.ts";
 import { encodeMessage, MAX_META_BYTES, TYPE } from "../../gossip/wire/messages.ts";
 import { REJECT_KINDS } from "../../gossip/wire/msgpack.ts";
-import { decodePacket, encodePacket } from "../../gossip/wire/packet.ts";
+import { crc32, decodePacket, encodePacket } from "../../gossip/wire/packet.ts";
 import { encodeStream, StreamDecoder, type StreamMessage } from "../../gossip/wire/stream.ts";
 import { decodeTags, encodeTags } from "../../gossip/wire/tags.ts";
 import { concatBytes, EMPTY_BYTES, equalBytes, toHex, utf8 } from "../../src/core/kernel/bytes.ts";

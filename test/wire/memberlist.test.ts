@@ -1,10 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { canonicalHost, ipToBytes, ipToText, isLoopback, isWildcard } from "../../gossip/wire/address.ts";
-import { crc32 } from "../../gossip/wire/crc32.ts";
 import type { Envelope } from "../../gossip/wire/envelope.ts";
 import { decodeMessage, encodeMessage, type Message } from "../../gossip/wire/messages.ts";
 import { MsgpackReader, MsgpackWriter } from "../../gossip/wire/msgpack.ts";
-import { decodePacket, encodePacket, PACKET_BYTES, roomForMessages } from "../../gossip/wire/packet.ts";
+import { crc32, decodePacket, encodePacket, PACKET_BYTES, roomForMessages } from "../../gossip/wire/packet.ts";
 import { encodeStream, StreamDecoder, type StreamMessage } from "../../gossip/wire/stream.ts";
 import { decodeTags, encodeTags } from "../../gossip/wire/tags.ts";
 import { concatBytes, fromHex, toHex, utf8 } from "../../src/core/kernel/bytes.ts";
