@@ -264,7 +264,7 @@ describe("lists that are written several times name the same", () => {
   });
 
   it("each setting is read somewhere", () => {
-    const readers = product.filter(({ path }) => !/^src\/runtime\/config\/(?:gateway-)?settings\.ts$/.test(path));
+    const readers = product.filter(({ path }) => path !== "src/runtime/config/settings.ts");
     const isRead = (name: string): boolean => readers.some(({ text }) => text.includes(`"${name}"`));
     expect(SETTING_NAMES.filter((name) => !isRead(name))).toEqual([]);
   });

@@ -1,4 +1,4 @@
-import type { Setting } from "../../src/runtime/config/setting.ts";
+import type { Setting } from "../../src/runtime/config/settings.ts";
 import { environmentName, SETTING_NAMES, SETTINGS, type SettingName } from "../../src/runtime/config/settings.ts";
 
 const INTRODUCTION = `# All settings

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { nearestName } from "../../src/runtime/config/did-you-mean.ts";
+import { nearestName } from "../../src/runtime/config/resolve.ts";
 import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "../../src/runtime/config/units.ts";
 
 describe("durations", () => {

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { expect, test } from "vitest";
-import { writeText } from "../../src/runtime/env/real/direct-write.ts";
+import { writeText } from "../../src/runtime/env/real/http-fast-path.ts";
 
 async function connected(): Promise<{ readonly client: Socket; readonly served: Socket }> {
   const server = createServer().listen(0, "127.0.0.1");

@@ -2,7 +2,7 @@ import { utf8 } from "../../src/core/kernel/bytes.ts";
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import { makeConfig } from "../../src/runtime/config/config.ts";
 import { resolveSettings, type Sources } from "../../src/runtime/config/resolve.ts";
-import type { Setting } from "../../src/runtime/config/setting.ts";
+import type { Setting } from "../../src/runtime/config/settings.ts";
 import { environmentName, SETTING_NAMES, SETTINGS } from "../../src/runtime/config/settings.ts";
 import { pick } from "./mutate.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";

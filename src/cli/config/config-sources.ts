@@ -5,8 +5,7 @@ import { addressesToTell, type MachineAddress } from "../../runtime/config/adver
 import type { OwnCluster } from "../../runtime/config/config.ts";
 import { joinsByItself, problemsOf } from "../../runtime/config/config.ts";
 import { badConfig, type Effective, resolveSettings, type Sources } from "../../runtime/config/resolve.ts";
-import type { Setting } from "../../runtime/config/setting.ts";
-import type { SettingName, Values } from "../../runtime/config/settings.ts";
+import type { Setting, SettingName, Values } from "../../runtime/config/settings.ts";
 import { SETTING_NAMES, SETTINGS } from "../../runtime/config/settings.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { bytesIfThere, tomlOf } from "../framework/text-file.ts";

@@ -11,12 +11,13 @@ import {
   mustKnowLevel,
 } from "./codec.ts";
 import type { Command } from "./commands.ts";
-import { validateHomes } from "./home-validation.ts";
-import { type ControlState, LEVEL_KNOWN } from "./state.ts";
+import { nodesOf } from "./homes.ts";
+import { type ControlState, LEVEL_KNOWN, sorted } from "./state.ts";
 import { decodeStateTransfer, encodeStateTransfer } from "./state-transfer.ts";
 import { WatchFeed } from "./watch-feed.ts";
 
-// The replicated state machine of the cluster's metadata, with monotonic reads at each node.
+// The replicated state machine of the cluster's metadata, with monotonic reads at each node. It validates the homes of each state that
+// didn't come from applying commands here.
 
 /** The state machine to which the Raft driver applies committed entries, and the state that this node shows. It shows the newest
  *  state that it has from its log or from peers. A member outside the group only gets states from peers; one in the group may
@@ -186,4 +187,26 @@ function ageOfOther(theirs: ControlState, mine: ControlState): 1 {
     `cluster ${theirs.cluster.name} was founded twice: a data directory was emptied. Stop the node that founded it anew, and ` +
       "start it with an empty directory where it reaches the others",
   );
+}
+
+/** Returns the state. Throws InputError `bad-state` if no command can have made its homes: a node that followed them would stop. */
+export function validateHomes(state: ControlState): ControlState {
+  const why = whyHomesUnsound(state);
+  if (why !== null) throw new InputError("bad-state", why);
+  return state;
+}
+
+function whyHomesUnsound({ homes, members }: Pick<ControlState, "homes" | "members">): string | null {
+  let next = 1;
+  for (const { home, first, shards, holders } of sorted(homes).sort((a, b) => a.first - b.first)) {
+    if (holders.length !== shards) return `home ${home} has ${shards} shards, and holders for ${holders.length}`;
+    if (first < next) return `the shards of home ${home} have the numbers of other shards`;
+    next = first + shards;
+    for (const nodes of holders.map(nodesOf)) {
+      if (new Set(nodes).size < nodes.length) return `a shard of home ${home} names a holder twice`;
+      const stranger = nodes.find((node) => !members.has(node));
+      if (stranger !== undefined) return `${stranger} holds a shard of home ${home}, and is no member`;
+    }
+  }
+  return null;
 }

@@ -1,7 +1,7 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { configOfNode } from "./config.ts";
 import { badConfig } from "./resolve.ts";
-import type { Setting } from "./setting.ts";
+import type { Setting } from "./settings.ts";
 import { SETTING_NAMES, SETTINGS, type SettingName, toldValue, type Values } from "./settings.ts";
 import type { Changed, Config, Reloaded } from "./types.ts";
 

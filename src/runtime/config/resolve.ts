@@ -1,12 +1,11 @@
 import { parse as parseToml, TomlError } from "smol-toml";
 import { InputError } from "../../core/kernel/assert.ts";
 import { settingsElsewhere, whatKeyIs } from "./aliases-in-use.ts";
-import { nearestName } from "./did-you-mean.ts";
-import type { Setting } from "./setting.ts";
-import type { SettingName, Values } from "./settings.ts";
+import type { Setting, SettingName, Values } from "./settings.ts";
 import { environmentName, SETTING_NAMES, SETTINGS, shownValue } from "./settings.ts";
 
-// Layered configuration: it merges all sources by precedence, and remembers where each value came from.
+// Layered configuration: it merges all sources by precedence, and remembers where each value came from. For a misspelled name it suggests
+// the nearest one by edit distance.
 
 /** The sources of settings. Later ones win: the platform, the machine, variables as other systems have them, the data directory, the
  *  file, the environment, the flags. */
@@ -140,4 +139,31 @@ function readEnvironment(
         `environment: ${variable} is no setting; the nearest is ${nearestName(variable, [...names.keys()])}`,
       );
   }
+}
+
+/** The known name that needs the fewest edits to become `name` (Levenshtein). `known` must not be empty. */
+export function nearestName(name: string, known: readonly string[]): string {
+  let best = known[0] ?? "";
+  let bestDistance = Number.POSITIVE_INFINITY;
+  for (const candidate of known) {
+    const distance = editDistance(name, candidate);
+    if (distance < bestDistance) {
+      best = candidate;
+      bestDistance = distance;
+    }
+  }
+  return best;
+}
+
+function editDistance(a: string, b: string): number {
+  let row = Array.from({ length: b.length + 1 }, (_, j) => j);
+  for (let i = 1; i <= a.length; i++) {
+    const next = [i];
+    for (let j = 1; j <= b.length; j++) {
+      const change = (row[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1);
+      next.push(Math.min(change, (row[j] ?? 0) + 1, (next[j - 1] ?? 0) + 1));
+    }
+    row = next;
+  }
+  return row[b.length] ?? 0;
 }

@@ -1,5 +1,3 @@
-import { GATEWAY_SETTINGS } from "./gateway-settings.ts";
-import { live, optional, type Setting, setting } from "./setting.ts";
 import type { ValueParser } from "./value-parsers.ts";
 import {
   address,
@@ -29,12 +27,39 @@ import {
 
 // The table of all settings: the one source of their names, types, defaults and help texts.
 
+/** One key of the configuration. `fallback` is written as a user would write it. It is null if the value is derived from others
+ *  (`derived` says how). */
+export interface Setting<T> {
+  readonly kind: ValueParser<T>;
+  readonly fallback: string | null;
+  readonly about: string;
+  readonly derived?: string;
+  /** A running node takes over a new value (src/runtime/config/reload.ts). All other settings need a restart. */
+  readonly isLive?: true;
+}
+
+function setting<T>(kind: ValueParser<T>, fallback: string, about: string): Setting<T> {
+  return { kind, fallback, about };
+}
+
+/** Only for settings that every part of a node reads each time it needs them. */
+function live<T>(kind: ValueParser<T>, fallback: string, about: string): Setting<T> {
+  return { kind, fallback, about, isLive: true };
+}
+
+function optional<T>(kind: ValueParser<T>, about: string, derived: string): Setting<T | null> {
+  const { parse, show } = kind;
+  return { kind: { parse, show: (value) => (value === null ? "" : show(value)) }, fallback: null, about, derived };
+}
+
 function ofProfile<T>(kind: ValueParser<T>, about: string): Setting<T | null> {
   return optional(kind, about, "gossip.profile");
 }
 
 /** The most founders that the control plane accepts. */
 const FOUNDERS_MAX = 128;
+
+const PRIVATE_NETWORKS = "127.0.0.0/8,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,::1";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -150,7 +175,47 @@ export const SETTINGS = {
   "peer.advertise": optional(address, "address at which other nodes reach this node", "peer.bind"),
   "peer.advertise_to": setting(regionAddresses, "", "address for the nodes of other regions: region=host:port"),
 
-  ...GATEWAY_SETTINGS,
+  "postgres.bind": optional(address, "address for SQL queries of Postgres' clients (TCP)", "off"),
+
+  "hkp.bind": optional(address, "address of the OpenPGP key server (TCP); its usual port is 11371", "off"),
+  "hkp.without_token": live(
+    oneOf("nothing", "read", "add"),
+    "read",
+    "with security.clients = tokens: what clients of the key server may do without a token",
+  ),
+  // gpg skips a certificate without a name, unless it has the key already.
+  "hkp.show_names": setting(
+    oneOf("all", "confirmed"),
+    "all",
+    "confirmed: show only addresses that `starling pgp confirm` named; gpg can't receive a new key without one",
+  ),
+  "hkp.uploads_per_minute": live(
+    integer(1, 1_000_000),
+    "60",
+    "most certificates that one address may upload in a minute without a token; loopback has no limit",
+  ),
+
+  "consul.bind": optional(
+    address,
+    "address for Consul's clients, which register and find services (TCP); its usual port is 8500",
+    "off",
+  ),
+  // Clouds serve the secrets of a machine at link-local addresses, and at some of fd00::/8.
+  "consul.check_networks": live(
+    networks,
+    PRIVATE_NETWORKS,
+    "networks that the HTTP and TCP checks of services may connect to",
+  ),
+  "dns.bind": optional(
+    address,
+    "address for questions of DNS about services (UDP and TCP); its usual port is 8600",
+    "off",
+  ),
+  "dns.networks": live(networks, PRIVATE_NETWORKS, "networks that may ask DNS, which has no tokens"),
+
+  "s3.bind": optional(address, "address of the object store for S3's clients (TCP); its usual port is 9000", "off"),
+  "s3.keep": live(duration(0), "24h", "how long a node keeps the files of a deleted object, for undo"),
+  "s3.sweep_every": live(duration(1000), "24h", "how often a node looks for files that no object needs"),
 
   "cluster.id": optional(text(64), "the cluster's id", "made at the first start, kept in cluster.json"),
   "cluster.name": optional(text(64), "the cluster's name, for people", "starling, or as cluster.json says"),

@@ -1,3 +1,5 @@
+import { InputError } from "../../core/kernel/assert.ts";
+
 // The interface of backup storage, so that backups work alike on a directory, on S3 and in a simulation.
 
 /** What backups need of the machine: places for their files, and compression. */
@@ -35,4 +37,9 @@ export interface TargetFile {
 /** A place for backups can't be reached, is full, or refuses. Nothing is wrong with what is stored there. */
 export class TargetError extends Error {
   override name = "TargetError";
+}
+
+/** The error for a text that names no usable place, whatever the kind of target. */
+export function badPlace(place: string, advice: string): InputError {
+  return new InputError("bad-backup-place", `${JSON.stringify(place)} is no place for backups: ${advice}`);
 }

@@ -4,9 +4,8 @@ import { request as secure } from "node:https";
 import { setTimeout as pause } from "node:timers/promises";
 import { InputError } from "../../../../core/kernel/assert.ts";
 import { concatBytes } from "../../../../core/kernel/bytes.ts";
-import { type Target, TargetError, type TargetFile } from "../../backup-target.ts";
+import { badPlace, type Target, TargetError, type TargetFile } from "../../backup-target.ts";
 import { type AwsSettings, awsSettingsOf, type Environment, RoleError } from "./aws-settings.ts";
-import { badPlace } from "./errors.ts";
 import { digestsOf, type S3Request, signS3 } from "./s3-signature.ts";
 
 // The backup target for S3 and compatible servers: a small client with only the calls that backups need.

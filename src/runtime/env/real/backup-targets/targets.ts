@@ -3,8 +3,8 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { constants, gunzip, gzip } from "node:zlib";
 import type { Archives, Target } from "../../backup-target.ts";
+import { badPlace } from "../../backup-target.ts";
 import { directoryTarget } from "./directory.ts";
-import { badPlace } from "./errors.ts";
 import { s3PlaceOf, s3Target } from "./s3.ts";
 
 // Chooses the backup target for a location, and supplies the compression of backups.
