@@ -3,7 +3,7 @@ import type { RunNode } from "../src/cli/node/node-command.ts";
 import { runProgram } from "../src/cli/run.ts";
 import { startNode } from "../src/node/node.ts";
 import { VERSION } from "../src/package.ts";
-import { SNAPSHOT_SIZES } from "../src/replica/sync/snapshot-sizes.ts";
+import { SNAPSHOT_SIZES } from "../src/replica/sync/snapshot-reader.ts";
 import { makeRealEnv } from "../src/runtime/env/real/env.ts";
 import { makeLog } from "../src/runtime/logging/log.ts";
 

@@ -25,7 +25,7 @@ import { MerkleRepair } from "./repair/merkle-repair.ts";
 import type { Partition } from "./rows/partitions.ts";
 import { CatchUp } from "./snapshot/catch-up.ts";
 import { SnapshotServer } from "./snapshot/server.ts";
-import { SNAPSHOT_SIZES, type SnapshotSizes } from "./sync/snapshot-sizes.ts";
+import { SNAPSHOT_SIZES, type SnapshotSizes } from "./sync/snapshot-reader.ts";
 import { WanCompression } from "./sync/wan-compression.ts";
 import type { PeerHint } from "./types/records.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";

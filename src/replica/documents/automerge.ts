@@ -1,12 +1,13 @@
 import * as A from "@automerge/automerge";
 import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes, fromHex, toBase64Url } from "../../core/kernel/bytes.ts";
+import { concatBytes, fromHex, toBase64Url, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { changesOf, chunksOf, headsOf, NOBODY } from "./automerge-changes.ts";
-import { rewriteText } from "./automerge-text.ts";
 import { undo } from "./automerge-undo.ts";
 import type { Engine, OpenDocument, Rewriting } from "./engine.ts";
+import { textEdits } from "./text-diff.ts";
 
-// The document engine for Automerge: an adapter from that library to the interface in engine.ts.
+// The document engine for Automerge: an adapter from that library to the interface in engine.ts. It also turns a whole new text into a
+// change, for clients that run no Automerge.
 
 type Doc = A.Doc<Record<string, unknown>>;
 
@@ -185,4 +186,32 @@ function plain(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(plain);
   if (typeof value !== "object" || value === null) return value;
   return Object.fromEntries(Object.entries(value).map(([name, inside]) => [name, plain(inside)]));
+}
+
+/** The change that gives a field this text; null if it has the text already. The document itself doesn't change. */
+function rewriteText(
+  doc: A.Doc<Record<string, unknown>>,
+  text: string,
+  { field, sha256 }: Rewriting,
+): Uint8Array | null {
+  const fields = Object.entries(A.toJS(doc));
+  const texts = fields.filter(([, value]) => typeof value === "string").map(([name]) => name);
+  const name = field ?? (fields.length === 0 ? "text" : texts[0]);
+  if (name === undefined || (field === undefined && texts.length > 1))
+    throw new InputError("no-such-field", `name the field to write; there are ${texts.join(", ") || "no texts"}`);
+  const before = fields.find(([known]) => known === name)?.[1] ?? "";
+  if (typeof before !== "string")
+    throw new InputError("wrong-type", `field ${JSON.stringify(name)} of this document holds no text: send changes`);
+  const edits = textEdits(before, text);
+  if (edits.length === 0) return null;
+  // The author's name is a hash of everything from which the edit follows (see the end of engine.ts).
+  const from = [...A.getHeads(doc).map(fromHex), utf8(name), utf8(text)].map((bytes) => sha256(bytes));
+  const copy = A.clone(doc, { actor: toHex(sha256(concatBytes(from))) });
+  const changed = A.change(copy, { time: 0 }, (draft) => {
+    if (fields.every(([known]) => known !== name)) draft[name] = "";
+    for (const { at, removed, inserted } of edits.reverse()) A.splice(draft, [name], at, removed.length, inserted);
+  });
+  const change = A.getLastLocalChange(changed) ?? null;
+  A.free(changed);
+  return change;
 }

@@ -1,10 +1,12 @@
 import * as Y from "yjs";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { Engine, OpenDocument, Rewriting } from "./engine.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import type { Engine, OpenDocument, PastEdit, Rewriting } from "./engine.ts";
+import { editOf, nameAuthor } from "./yjs-author.ts";
 import { fieldOf, jsonOf, rewriteText, textOf } from "./yjs-fields.ts";
-import { undo } from "./yjs-undo.ts";
 
-// The document engine for Yjs: an adapter from that library to the interface in engine.ts, with limits on what an update may do.
+// The document engine for Yjs: an adapter from that library to the interface in engine.ts, with limits on what an update may do. Selective
+// undo replays the document's history.
 
 /** `Y.mergeUpdates` takes time by the square of the number of updates. So updates are merged in groups of this size, and the
  *  results again. */
@@ -188,4 +190,42 @@ function decode(update: Uint8Array): ReturnType<typeof Y.decodeUpdate> {
 
 function noBase(): InputError {
   return new InputError("no-base", "this update builds on edits that are not here: send what the state vector lacks");
+}
+
+/** Replays a document's edits and undoes some of them, as their author's own editor would: what they inserted goes, and what they
+ *  deleted comes back unless others deleted it as well. */
+function undo(edits: readonly PastEdit[], sha256: Sha256): Uint8Array | null {
+  // Deleted content must still be there, so that it can come back.
+  const doc = new Y.Doc({ gc: false });
+  const undone = { name: "undone" };
+  const manager = new Y.UndoManager(doc, { trackedOrigins: new Set([undone]), captureTimeout: 0 });
+  for (const run of runsOf(edits))
+    doc.transact(
+      () => {
+        for (const { update } of run) Y.applyUpdate(doc, update);
+      },
+      run[0]?.isUndone ? undone : null,
+    );
+  const [first, ...others] = manager.undoStack;
+  if (!first) return null;
+  // Undone as one step, because text that these edits inserted and deleted again must not come back.
+  first.insertions = Y.mergeDeleteSets([first.insertions, ...others.map(({ insertions }) => insertions)]);
+  first.deletions = Y.mergeDeleteSets([first.deletions, ...others.map(({ deletions }) => deletions)]);
+  manager.undoStack = [first];
+  const flags = Uint8Array.from(edits, ({ isUndone }) => Number(isUndone));
+  nameAuthor(doc, sha256, [...edits.map(({ update }) => update), flags]);
+  const edit = editOf(doc, () => void manager.undo());
+  doc.destroy();
+  return edit;
+}
+
+/** Groups successive edits that are all undone or all kept. */
+function runsOf(edits: readonly PastEdit[]): PastEdit[][] {
+  const runs: PastEdit[][] = [];
+  for (const edit of edits) {
+    const last = runs.at(-1);
+    if (last && last[0]?.isUndone === edit.isUndone) last.push(edit);
+    else runs.push([edit]);
+  }
+  return runs;
 }

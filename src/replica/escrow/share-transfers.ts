@@ -14,16 +14,18 @@ import { isAuxRow } from "../rows/aux-rows.ts";
 import { shareBody, shareReply, takeBody } from "../sync/messages.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { WriteRequest } from "../types/records.ts";
+import { RefusedItem } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
+import { NOBODY } from "../types/share-owners.ts";
 import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
 import type { Accepted } from "../write/jobs.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
 import { OrphanShares } from "./orphan-shares.ts";
 import { type Counter, EscrowHandoff, type Passed } from "./share-handoff.ts";
-import { explained, shortageIn, sumOf, waitingIn } from "./shortage.ts";
 
-// Escrow transfers for counters with bounds (crdt/escrow-counter.ts). A node may use only its own share, so it asks others for more.
+// Escrow transfers for counters with bounds (crdt/escrow-counter.ts). A node may use only its own share, so it asks others for more. If
+// that fails, the refusal tells the client where the rest is.
 
 /** How long a write waits for what other nodes hold. Longer: more is sold while links are slow; shorter: refused clients know sooner. */
 const FIND_MS = 2_000;
@@ -393,4 +395,51 @@ function heldAt(row: Row, path: readonly string[]): readonly Held[] {
 
 function asked({ bucket, key }: RowKey, op: Op): WriteRequest {
   return { bucket, key, ops: [op], seen: "blind", author: "starling", reason: "nodes share a counter's bounds" };
+}
+
+/** A write was refused because this node lacks some of a counter with bounds. */
+interface Shortage {
+  /** The index of the refused request among those that were made together. */
+  readonly at: number;
+  readonly refusal: OutOfBounds;
+}
+
+function shortageIn(results: readonly (Accepted | Error)[]): Shortage | null {
+  for (const [at, result] of results.entries()) {
+    if (result instanceof OutOfBounds) return { at, refusal: result };
+    if (result instanceof RefusedItem && result.refusal instanceof OutOfBounds)
+      return { at: result.at, refusal: result.refusal };
+  }
+  return null;
+}
+
+/** Adds to a refusal who holds the rest, and why that couldn't be had.
+ *  @param isOwn may the writer use that share? */
+function explained(
+  result: Accepted | Error,
+  isOwn: (share: Held) => boolean,
+  whyNot: (node: NodeId) => string,
+): Accepted | Error {
+  if (result instanceof RefusedItem) {
+    const refusal = explained(result.refusal, isOwn, whyNot);
+    return refusal instanceof Error ? new RefusedItem(result.at, refusal) : result;
+  }
+  if (!(result instanceof OutOfBounds)) return result;
+  const { held, side } = result;
+  const names = held.flatMap((share) => {
+    const waits = sumOf(share.waiting, side);
+    const amount = isOwn(share) ? waits : (share[side] ?? 1n);
+    if (amount <= 0n) return [];
+    if (share.run === NOBODY) return `nobody ${amount} (it may have been sold already)`;
+    return `${share.node} ${amount}${waits > 0n ? " until all nodes have heard of it" : whyNot(share.node)}`;
+  });
+  return names.length === 0 ? result : new OutOfBounds(result, `; the rest is held by ${names.join(", ")}`);
+}
+
+function waitingIn(held: readonly Held[], side: Side): GivenSince[] {
+  return held.flatMap(({ waiting }) => waiting.filter((rights) => rights[side] > 0n));
+}
+
+function sumOf(held: readonly Partial<Record<Side, bigint | null>>[], side: Side): bigint {
+  return held.reduce((sum, { [side]: amount }) => sum + (amount ?? 0n), 0n);
 }

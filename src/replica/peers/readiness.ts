@@ -1,3 +1,4 @@
+import type { VersionVector } from "../../../crdt/index.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Partition } from "../rows/partitions.ts";
@@ -6,10 +7,10 @@ import type { LocalState } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { Ready } from "../types/status.ts";
 import { CatchUpProgress } from "./catch-up-progress.ts";
-import { CatchUpTarget } from "./catch-up-target.ts";
 import { NewOwnerBarrier } from "./new-owner-barrier.ts";
 
-// The readiness check of a replica, which keeps a restarted node from serving stale reads.
+// The readiness check of a replica, which keeps a restarted node from serving stale reads. Its catch-up target is fixed, so that a node
+// becomes ready although writes never stop.
 
 /** Nodes that start together come up within this time, and a peer that does so may know more than this node. A peer that comes up later
  *  does so because a network cut heals, and both sides go on answering. */
@@ -243,5 +244,38 @@ export class Readiness {
     this.#downSinceMs.set(node, sinceMs);
     if (this.hearsay.isAlive(node)) return nowMs - sinceMs >= AWAY_THOUGH_ALIVE_MS;
     return nowMs - sinceMs >= AWAY_MS || (shownAtStart === null && failedDials >= DIALS_UNTIL_AWAY);
+  }
+}
+
+/** A peer's vectors at a fixed moment, as far as this node hasn't reached them. While others write, there may never be a moment at which
+ *  nothing is missing. But what had been written by a past moment can always be caught up with. */
+class CatchUpTarget {
+  readonly #peer: NodeId;
+  readonly #left: Map<Partition, VersionVector>;
+
+  constructor(peer: NodeId, partitions: readonly Partition[]) {
+    this.#peer = peer;
+    this.#left = new Map(
+      partitions.flatMap((partition) => {
+        const shown = partition.acks.get(peer);
+        return shown ? [[partition, shown.copy()]] : [];
+      }),
+    );
+  }
+
+  isReached(): boolean {
+    for (const [partition, vector] of this.#left) {
+      if (!partition.state.vector.reaches(vector)) return false;
+      this.#left.delete(partition);
+    }
+    return true;
+  }
+
+  /** To be called when the peer showed anew what it has. Its disk may have gone back, and then perhaps nobody has the rest. */
+  shownAnew(): void {
+    for (const [partition, vector] of this.#left) {
+      const shown = partition.acks.get(this.#peer);
+      if (shown && !shown.reaches(vector)) this.#left.set(partition, shown.copy());
+    }
   }
 }

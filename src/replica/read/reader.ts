@@ -1,4 +1,13 @@
-import { decodeEntry, decodeRow, hashKey, type Row, slotOf, VersionVector } from "../../../crdt/index.ts";
+import {
+  type Dot,
+  decodeEntry,
+  decodeRow,
+  type Entry,
+  hashKey,
+  type Row,
+  slotOf,
+  VersionVector,
+} from "../../../crdt/index.ts";
 import { equalBytes } from "../../core/kernel/bytes.ts";
 import { isMarkKey, PAST_MARKS } from "../../core/kernel/device-mark-keys.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
@@ -17,7 +26,8 @@ import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import type { TransactionContext } from "../write/transaction.ts";
 
-// The read path: point reads and scans of committed rows, with read repair of damaged ones.
+// The read path: point reads and scans of committed rows, with read repair of damaged ones, and lookups of log entries by their dots, for
+// the history of a record and the ancestors of a conflict.
 
 export interface RowReaderOptions extends TransactionContext {
   readonly env: Env;
@@ -271,4 +281,18 @@ function scanWithoutMarks(store: Pick<Store, "scanKeys">, range: KeyRange): Prom
     if (first !== 0) return first < 0 ? reads : reads.slice(0, first);
     return store.scanKeys({ ...range, after: PAST_MARKS });
   });
+}
+
+/** The entries that wrote these dots of a partition, in their order; null where the log doesn't reach back so far. */
+export function readWrites(
+  store: Pick<Store, "readLogOf">,
+  partition: number,
+  dots: readonly Dot[],
+): Promise<(Entry | null)[]> {
+  return Promise.all(
+    dots.map(async ({ actor, seq }) => {
+      const [record] = await store.readLogOf(partition, actor, seq, 1, 1);
+      return record && record.first <= seq ? decodeEntry(record.body) : null;
+    }),
+  );
 }

@@ -5,9 +5,22 @@ import { parseBody } from "../../runtime/transport/frames.ts";
 import type { Link } from "../../runtime/transport/link.ts";
 import type { CopiedRows, CopyOpen, CopyOpened, WireRow } from "./messages.ts";
 import { copyOpenReply, copyReadReply } from "./messages.ts";
-import type { SnapshotSizes } from "./snapshot-sizes.ts";
 
-// The client side of snapshot transfer: it reads the pages that snapshot/server.ts serves.
+// The client side of snapshot transfer: it reads the pages that snapshot/server.ts serves. The batch sizes of a transfer bound its memory.
+
+const MIB = 2 ** 20;
+
+/** How much of a copy is handled at a time. */
+export interface SnapshotSizes {
+  /** The size of one part on the sender's disk. More: the part stays there for longer; less: more snapshots. */
+  readonly partBytes: number;
+  /** The most bytes in one answer. A larger row comes in several answers. */
+  readonly answerBytes: number;
+  /** How much is staged, or adopted, in one transaction; at least one leaf. More: writers wait longer; less: more commits. */
+  readonly stepBytes: number;
+}
+
+export const SNAPSHOT_SIZES: SnapshotSizes = { partBytes: 64 * MIB, answerBytes: 8 * MIB, stepBytes: MIB / 4 };
 
 /** A peer first copies its rows to a file, which takes a while for a large partition. A peer that is gone closes its link much earlier. */
 const OPEN_TIMEOUT_MS = 10 * 60_000;

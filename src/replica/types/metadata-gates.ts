@@ -1,6 +1,7 @@
 import { Unavailable } from "./unavailable.ts";
 
-// A gate that holds back replication until this node knows which buckets are encrypted.
+// Gates that keep a node from serving until it has the metadata that its peers report: which buckets are encrypted, and where buckets
+// live. Without it, the node would store values in plain text, or in the wrong regions.
 
 /** Compares how many bucket keys this node has with how many its peers report. Until this node has all of them, it takes no data: it
  *  would store some in plain text, not knowing that their bucket is encrypted. */
@@ -43,5 +44,28 @@ export class AwaitedKeys {
    *  while it gets one more. */
   mustHaveSome(): void {
     if (this.here === 0) this.mustBeHere();
+  }
+}
+
+/** A node with a new data directory has no agreed state yet. Once a peer has said that the cluster has homes, the node serves no client
+ *  until it knows them: it would spread a home's records to all regions, and say that existing ones are missing. */
+export class AwaitedHomes {
+  /** True once this node has a state in which some home was made. */
+  areKnown = false;
+  readonly #toldBy = new Set<string>();
+
+  told(peer: string, hasHomes = false): void {
+    if (hasHomes) this.#toldBy.add(peer);
+    else this.#toldBy.delete(peer);
+  }
+
+  get areLacking(): boolean {
+    return this.#toldBy.size > 0 && !this.areKnown;
+  }
+
+  /** Throws Unavailable while this node lacks the homes. */
+  mustBeKnown(): void {
+    if (this.areLacking)
+      throw new Unavailable("not-serving", "this node waits to hear where buckets live; ask again, or another node");
   }
 }
