@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { LogGrowth } from "../../src/cluster/backup/create/log-growth.ts";
+import { LogGrowth } from "../../src/cluster/backup/create/scheduler.ts";
 
 const MAX_BYTES = 6_400;
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { BackupThrottle } from "../../src/cluster/backup/create/throttle.ts";
+import { BackupThrottle } from "../../src/cluster/backup/create/backup.ts";
 
 /** Rests after a number of reads of 256 KiB, in ms, while each turn of the event loop takes so long. */
 async function restsOf(reads: number, turnMs: number): Promise<number[]> {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { coalesced } from "../../src/cluster/raft-driver/coalesce.ts";
+import { coalesced } from "../../src/cluster/raft-driver/sender.ts";
 import { sizeOf } from "../../src/core/raft/log.ts";
 import type { Append, AppendReply, Message } from "../../src/core/raft/messages.ts";
 

@@ -1,8 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import * as Y from "yjs";
 import { jsonOf } from "../../src/api/http/openapi.ts";
-import { markOf } from "../../src/cluster/placement/buckets/home-bytes.ts";
-import { Quotas, SUM_EVERY_MS } from "../../src/cluster/placement/buckets/quotas.ts";
+import { markOf, Quotas, SUM_EVERY_MS } from "../../src/cluster/placement/buckets/quotas.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { dropOf } from "../../src/core/metadata/drops.ts";
 import type { Config } from "../../src/runtime/config/types.ts";

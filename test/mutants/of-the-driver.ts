@@ -17,7 +17,6 @@ const records = inFile("src/storage/raft-records.ts");
 const sqlite = inFile("src/storage/sqlite/raft-store.ts");
 const save = inFile("src/storage/sqlite/raft-store.ts");
 
-const coalesce = inFile("src/cluster/raft-driver/coalesce.ts");
 const sender = inFile("src/cluster/raft-driver/sender.ts");
 
 const BY_GROUP: Finder = { tests: "test/consensus/driver.test.ts", named: /./ };
@@ -61,8 +60,8 @@ export const ofTheDriver: readonly Mutant[] = [
     "    await new Promise<void>((resolve) => env.timers.soon(resolve));\n",
     "    void env;\n",
   ]),
-  coalesce("driver-joins-over-a-gap", BY_JOINS, ["after.prevIndex !== last.index || ", ""]),
-  coalesce("driver-joins-refusals", BY_JOINS, ["before.accepted && after.accepted && ", ""]),
+  sender("driver-joins-over-a-gap", BY_JOINS, ["after.prevIndex !== last.index || ", ""]),
+  sender("driver-joins-refusals", BY_JOINS, ["before.accepted && after.accepted && ", ""]),
   sender("driver-lets-who-waits-wait", BY_WORD, [
     "if (awaited === undefined) return true;",
     "if (awaited !== 0) return true;",

@@ -1,11 +1,11 @@
 import { toHex } from "../../core/kernel/bytes.ts";
-import type { Address, Env } from "../../runtime/env/env.ts";
-import { BootstrapBackoff } from "./backoff.ts";
+import type { Address, Clock, Env } from "../../runtime/env/env.ts";
 import { decide, type Situation } from "./decision.ts";
 import { type BootstrapRequest, type BootstrapResponse, NONCE_BYTES } from "./messages.ts";
 import { SharedSecret } from "./shared-secret.ts";
 
-// The driver of automatic bootstrap; decision.ts has its rules.
+// The driver of automatic bootstrap; decision.ts has its rules. Attempts to join or found a cluster are costly, so they repeat with
+// exponential backoff.
 
 export interface Expected {
   readonly name: string;
@@ -125,5 +125,40 @@ export class ClusterDiscovery {
     const question: BootstrapRequest = { node: self, nonce, atMs: Math.floor(env.clock.wallMs()), wants };
     const sealed = await ways.ask(to, shared.sign(question), ASK_MS[wants]);
     return sealed && shared.open(question, sealed);
+  }
+}
+
+const BACKOFF_FIRST_MS = 2_000;
+/** An operator who has removed the cause waits at most this long. */
+const BACKOFF_LONGEST_MS = 60_000;
+
+/** The pauses between attempts that are costly and keep failing. Each pause is twice as long as the one before it. */
+class BootstrapBackoff {
+  readonly #clock: Clock;
+  #nextMs = BACKOFF_FIRST_MS;
+  #pause: { readonly untilMs: number; readonly reason: string } | null = null;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Why the last attempt failed, while its pause lasts. Null if the next attempt may begin. */
+  get reason(): string | null {
+    return this.#pause && this.#clock.monotonicMs() < this.#pause.untilMs ? this.#pause.reason : null;
+  }
+
+  begin(reason: string): void {
+    this.#pause = { untilMs: this.#clock.monotonicMs() + this.#nextMs, reason };
+    this.#nextMs = Math.min(2 * this.#nextMs, BACKOFF_LONGEST_MS);
+  }
+
+  /** Ends like the attempt, and begins a pause if the attempt rejects. */
+  async afterFailure<T>(attempt: Promise<T>): Promise<T> {
+    try {
+      return await attempt;
+    } catch (error) {
+      if (error instanceof Error) this.begin(error.message);
+      throw error;
+    }
   }
 }

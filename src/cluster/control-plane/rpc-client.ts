@@ -8,11 +8,11 @@ import { LinkError } from "../../runtime/transport/link.ts";
 import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
 import type { RaftStatus, Suffrage } from "../raft-driver/status.ts";
 import { compareTags, leaderAmong, newestAmong, type PeerTags, type StateTag, worthAsking } from "./gossip-tags.ts";
-import { PeerPicker } from "./peer-picker.ts";
 import { decodeLetGoAnswer, decodeOutcome, encodeSeen, type Op, type ProposeOutcome } from "./rpc-messages.ts";
 import { WaitLog } from "./wait-log.ts";
 
-// The client side of the control plane's RPC: state transfer and the forwarding of proposals.
+// The client side of the control plane's RPC: state transfer and the forwarding of proposals. It fails over to other peers, because gossip
+// can't tell which of them this node reaches.
 
 export interface ControlRpcClientOptions {
   readonly self: string;
@@ -263,3 +263,35 @@ function outcomeIn(answer: Uint8Array, from: string): ProposeOutcome {
 }
 
 const RETRY_MS = 1_000;
+
+/** Chooses which node to ask next. Gossip says which nodes are alive, but only a request shows whether this node reaches them:
+ *  the connection to a single node may be cut, and that node may be the leader. */
+class PeerPicker {
+  readonly #clock: Env["clock"];
+  /** When each node last failed to answer. */
+  readonly #failedAtMs = new Map<string, number>();
+
+  constructor(clock: Env["clock"]) {
+    this.#clock = clock;
+  }
+
+  failed(node: string): void {
+    this.#failedAtMs.set(node, this.#clock.monotonicMs());
+  }
+
+  answered(node: string): void {
+    this.#failedAtMs.delete(node);
+  }
+
+  /** Keeps the given order, but moves nodes that failed to the end; the latest failure comes last. */
+  sorted(neighbours: readonly PeerTags[]): PeerTags[] {
+    const failedAtMs = ({ id }: PeerTags): number => this.#failedAtMs.get(id) ?? -1;
+    return [...neighbours].sort((a, b) => failedAtMs(a) - failedAtMs(b));
+  }
+
+  /** Forgets the failures of nodes that died, so that they start afresh when they return. */
+  keepOnly(neighbours: readonly PeerTags[]): void {
+    const living = new Set(neighbours.filter(({ isAlive }) => isAlive).map(({ id }) => id));
+    for (const id of this.#failedAtMs.keys()) if (!living.has(id)) this.#failedAtMs.delete(id);
+  }
+}

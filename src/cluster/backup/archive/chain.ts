@@ -3,9 +3,9 @@ import { InputError, present } from "../../../core/kernel/assert.ts";
 import { fromBase64 } from "../../../core/kernel/bytes.ts";
 import { type ActorId, nodeOfActor, startOfActor } from "../../../core/kernel/ids.ts";
 import type { BackupFile, Manifest } from "./manifest.ts";
-import { newestConfigured } from "./newest-config.ts";
 
-// Backup chains: which full and incremental backups make up the data of a point in time, and where the log has gaps.
+// Backup chains: which full and incremental backups make up the data of a point in time, and where the log has gaps. The ends of the
+// chains say which configuration is the latest, because the nodes' clocks can't.
 
 /** The files from which the data of one moment can be made. */
 export interface Chain {
@@ -297,4 +297,19 @@ function entriesOf({ partitions }: Manifest, node: string): number {
   return partitions
     .flatMap(({ to }) => VersionVector.decode(fromBase64(to)).entries())
     .reduce((sum, [actor, seq]) => sum + (nodeOfActor(actor) === node ? seq : 0), 0);
+}
+
+/** Returns the place of the backup with the newest configuration. Times don't tell: a node whose clock was ahead made a backup that seems to
+ *  be the newest for a long time. So the version of the configuration decides among the backups that no other one goes on from. Only among
+ *  these, because versions go back when a cluster is recovered from a node that was behind.
+ *  @param manifests sorted by time */
+export function newestConfigured(manifests: readonly (Manifest & { readonly name?: string })[]): number {
+  const continued = new Set(manifests.map(({ before }) => before));
+  const ends = [...manifests.entries()].filter(([, { name }]) => name === undefined || !continued.has(name));
+  let newest = ends.at(-1)?.[0] ?? manifests.length - 1;
+  let known = manifests[newest]?.configuration;
+  for (const [at, { configuration }] of ends.reverse())
+    if (known && configuration?.founding === known.founding && configuration.version > known.version)
+      [newest, known] = [at, configuration];
+  return newest;
 }

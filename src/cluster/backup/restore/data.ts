@@ -14,9 +14,9 @@ import { type Commit, commitOf, type RowKey } from "../../../storage/store.ts";
 import { decodeLog, decodeRows, type LoggedEntry } from "../archive/contents.ts";
 import { replay } from "./log-replay.ts";
 import type { Plan } from "./plan.ts";
-import { PointInTime } from "./point-in-time.ts";
 
-// Point-in-time recovery of one replica: it loads a snapshot of the rows, then replays the log.
+// Point-in-time recovery of one replica: it loads a snapshot of the rows, then replays the log. The cutoff keeps a prefix of each actor's
+// log (I8).
 
 /** Rows that one transaction writes. */
 const ROWS_AT_ONCE = 2_000;
@@ -176,4 +176,26 @@ function settingsOf({ bucketKeys }: Plan, sinceMs: number, withoutSecrets: boole
   const keys = JSON.parse(bucketKeys) as readonly object[];
   const kept = withoutSecrets ? keys.map((key) => ({ ...key, wrapped: null })) : keys;
   return [...settings, { name: "bucket.keys", value: JSON.stringify(kept) }];
+}
+
+/** Tells the log entries of one moment from later ones. An entry's time doesn't always say that: a move writes values again with their old
+ *  times. But an actor's entries in a partition are written in order, so whatever follows a later entry is later, too. */
+class PointInTime {
+  readonly #atMs: number;
+  /** By partition and actor: the first entry that is known to be later. */
+  readonly #laterFrom = new Map<string, number>();
+
+  constructor(atMs: number) {
+    this.#atMs = atMs;
+  }
+
+  /** The answer can change from true to false when more entries have been asked about. */
+  has({ partition, atMs, body }: LoggedEntry): boolean {
+    if (atMs <= this.#atMs && this.#laterFrom.size === 0) return true;
+    const { actor, first } = decodeEntry(body);
+    const name = `${partition} ${actor}`;
+    if (first >= (this.#laterFrom.get(name) ?? Number.POSITIVE_INFINITY)) return false;
+    if (atMs > this.#atMs) this.#laterFrom.set(name, first);
+    return atMs <= this.#atMs;
+  }
 }
