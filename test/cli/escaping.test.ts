@@ -141,7 +141,5 @@ test("no code of the CLI prints past Output", () => {
     "output/progress.ts",
     // Readline must print the question itself, which is escaped in the same way.
     "output/prompt.ts",
-    // Opens the stream for Output.
-    "output/standard-output.ts",
   ]);
 });

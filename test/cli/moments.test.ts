@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { momentMsOf, understood } from "../../src/cli/framework/time-options.ts";
+import { momentMsOf, understood } from "../../src/cli/framework/arguments.ts";
 import { Output } from "../../src/cli/output/output.ts";
 import { type Precision, parseTimeMs, withPlusSign } from "../../src/core/kernel/parse-time.ts";
 import { parseExpiresMs } from "../../src/db/records/ttl.ts";

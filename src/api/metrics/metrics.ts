@@ -5,12 +5,10 @@ import type { Env } from "../../runtime/env/env.ts";
 import { PLANE_METRICS } from "./control-plane-metrics.ts";
 import { GOSSIP_METRICS } from "./gossip-metrics.ts";
 import { CONTENT_TYPE, textOf, withSeconds } from "./metric.ts";
-import { HEALTH_METRICS, NODE_METRICS } from "./node-metrics.ts";
+import { HEALTH_METRICS, NODE_METRICS, SHARD_METRICS, USER_METRICS } from "./node-metrics.ts";
 import { PROCESS_METRICS } from "./process-metrics.ts";
 import type { RequestStats } from "./request-stats.ts";
-import { SHARD_METRICS } from "./shard-metrics.ts";
 import type { BackupFigures, CheckFigures, HomeFigures, Metrics, Scrape } from "./sources.ts";
-import { USER_METRICS } from "./user-metrics.ts";
 import { vectorSizesOf } from "./vector-sizes.ts";
 
 /** All that `/metrics` shows. Alarms and panels may name nothing else. */

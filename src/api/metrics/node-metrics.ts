@@ -1,8 +1,19 @@
 import type { GrayReason, PeerSync } from "../../replica/api.ts";
 import type { Value } from "./metric.ts";
-import { counter, gauge, histogram, type Metrics, oldCounter, type Read, type Scrape } from "./sources.ts";
+import {
+  counter,
+  gauge,
+  histogram,
+  type KeysOfIssuer,
+  type Metrics,
+  oldCounter,
+  type Read,
+  type Scrape,
+  samples,
+} from "./sources.ts";
 
-// The metrics of one node: its health checks, requests, storage, clock, and replication with each peer.
+// The metrics of one node, read at each scrape: its health checks, requests, storage, clock, replication with each peer, shards and
+// sign-in.
 
 export const HEALTH_METRICS: Metrics = {
   starling_health_check_status: gauge(
@@ -188,5 +199,46 @@ export const NODE_METRICS: Metrics = {
   starling_copies_refused_total: counter(
     "Peers that wanted a copy while this node served as many as it may. They ask again.",
     ({ status }) => status.copies.refused,
+  ),
+};
+
+// Absent in a cluster without homes. No metric has a label for each shard: a cluster may have a thousand.
+export const SHARD_METRICS: Metrics = {
+  starling_shards_held: gauge("Shards of which this node has a folder.", ({ homes }) => homes?.held ?? null),
+  starling_shards_not_ready: gauge(
+    "Shards that this node holds and can't serve yet.",
+    ({ homes }) => homes?.notReady ?? null,
+  ),
+  starling_shards_short_of_copies: gauge(
+    "Shards of all homes with fewer ready holders than their home asks for, as this node has heard.",
+    ({ homes }) => homes?.shortOfCopies ?? null,
+  ),
+  starling_shards_changing: gauge(
+    "Shards of all homes at which a holder comes or goes.",
+    ({ homes }) => homes?.changing ?? null,
+  ),
+  starling_homes_needing_nodes: gauge(
+    "Homes that need another node now or soon. GET /cluster/homes says where.",
+    ({ homes }) => homes?.needingNodes ?? null,
+  ),
+};
+
+const ofIssuers =
+  (read: (keys: KeysOfIssuer) => number): Read =>
+  ({ issuers }) =>
+    [...(issuers?.keys ?? [])].map(([issuer, keys]) => ({ labels: { issuer }, value: read(keys) }));
+
+/** Sign-in with OpenID Connect: the issuers' keys, and the checks of JWTs. */
+export const USER_METRICS: Metrics = {
+  starling_issuer_keys: gauge(
+    "Keys of an issuer that this node has. With none, its persons can't sign in here.",
+    ofIssuers(({ keys }) => keys.length),
+  ),
+  starling_issuer_reachable: gauge(
+    "0 if this node's last fetch of an issuer's keys has failed.",
+    ofIssuers(({ problem }) => Number(problem === null)),
+  ),
+  starling_jwt_checks_total: counter("Checks of JWTs by outcome. An accepted token is checked once.", ({ issuers }) =>
+    issuers && issuers.keys.size > 0 ? samples("outcome", issuers.checks) : [],
   ),
 };

@@ -1,8 +1,34 @@
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Precision } from "../../core/kernel/parse-time.ts";
+import { parseTimeMs } from "../../core/kernel/parse-time.ts";
+import { parseDurationMs } from "../../runtime/config/units.ts";
+import type { Output } from "../output/output.ts";
 import { CliError, EXIT } from "./exit.ts";
+
+// Parsers for the numbers and times in options, so that all commands accept the same forms and name the option in their errors.
 
 /** A whole number from 1 to `max`. Throws a CliError that names the option. */
 export function positive(text: string, name: string, max: number): number {
   const value = Number(text);
   if (/^\d+$/.test(text) && value >= 1 && value <= max) return value;
   throw new CliError(EXIT.usage, `${name} must be a whole number from 1 to ${max}`);
+}
+
+/** Reads an option that is a time, or how long ago it was: `2026-11-30T09:00:00Z`, `90m`. Throws InputError. */
+export function momentMsOf(flag: string, text: string, nowMs: number, least: Precision = "time"): number {
+  try {
+    if (!/^[\d.]+[a-z]/.test(text)) return parseTimeMs(text, least, "the value");
+    return Math.max(0, nowMs - parseDurationMs(text));
+  } catch (error) {
+    if (!(error instanceof InputError)) throw error;
+    throw new InputError(error.slug, `${flag} ${text}: ${error.message}. For twenty minutes ago, write 20m`);
+  }
+}
+
+/** Like `momentMsOf`, and prints the moment, so that a wrong zone shows. Returns it in the form that nodes of all releases read. */
+export function understood(out: Output, flag: string, text: string | undefined, least?: Precision): string | undefined {
+  if (text === undefined) return undefined;
+  const moment = new Date(momentMsOf(flag, text, Date.now(), least)).toISOString();
+  if (!out.json) out.note(`${flag} is ${moment}`);
+  return moment;
 }

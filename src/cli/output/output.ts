@@ -2,8 +2,11 @@ import { randomUUID } from "node:crypto";
 import pc from "picocolors";
 import stringWidth from "string-width";
 import { exactText } from "../framework/exact-json.ts";
+import { EXIT } from "../framework/exit.ts";
+import { end } from "../framework/signals.ts";
 import { escapedData, escapedLine } from "./escaping.ts";
-import { standardOutput } from "./standard-output.ts";
+
+// The output of all commands. It is escaped in one place, so that no user's text can control a terminal.
 
 /** A stream for the text of a command, such as `process.stdout`. */
 export interface TextStream {
@@ -167,4 +170,24 @@ export function stateText(out: Output, state: string): string {
   if (["alive", "healthy", "up", "reachable"].includes(state)) return out.color.green(state);
   if (["dead", "unavailable", "refused", "unreachable"].includes(state)) return out.color.red(state);
   return out.color.yellow(state);
+}
+
+let isWatched = false;
+
+/** Returns the stream for everything except a node's log. Call this only when needed: a node writes its log to the same file descriptor,
+ *  and this stream would make it non-blocking. */
+function standardOutput(): NodeJS.WriteStream {
+  if (!isWatched) {
+    process.stdout.on("error", onError);
+    // With `2>&1 | head` nobody is left to tell. What there is to tidy up goes on.
+    process.stderr.on("error", () => end(EXIT.unread));
+  }
+  isWatched = true;
+  return process.stdout;
+}
+
+/** Ends the program when its reader, such as `head`, has closed the pipe. SIGPIPE does this for other tools, but Node.js ignores it. */
+function onError(error: NodeJS.ErrnoException): void {
+  if (error.code !== "EPIPE") process.stderr.write(`starling: cannot write to standard output: ${error.message}\n`);
+  end(error.code === "EPIPE" ? EXIT.unread : EXIT.failed);
 }

@@ -4,9 +4,9 @@ import type { ObjectRecord, SendRequest } from "../../cluster/backup/restore/obj
 import type { BackupRestorer } from "../../cluster/backup/restore/restorer.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import type { Values } from "../../runtime/config/settings.ts";
+import { momentMsOf } from "../framework/arguments.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
-import { momentMsOf } from "../framework/time-options.ts";
 import { type Output, preview } from "../output/output.ts";
 
 // The options of `starling restore`, and the point in time that they name.

@@ -4,12 +4,11 @@ import { basename, join } from "node:path";
 import { Command } from "commander";
 import { type ReadLine, readLine } from "../../security/audit/line.ts";
 import { type Finding, Verifier } from "../../security/audit/verify.ts";
-import { positive } from "../framework/arguments.ts";
+import { positive, understood } from "../framework/arguments.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
-import { understood } from "../framework/time-options.ts";
 
 const sha256 = (bytes: Uint8Array): Uint8Array => new Uint8Array(createHash("sha256").update(bytes).digest());
 

@@ -1,11 +1,10 @@
 import { CliError, EXIT } from "../../../framework/exit.ts";
 import { preview } from "../../../output/output.ts";
-import { Crc64 } from "./crc64.ts";
 import { ENTRY_BYTES_MAX, Input, NeedsMore, Unreadable } from "./input.ts";
 import { readValue, skipModule, type Value } from "./values.ts";
 
 // Reads the snapshots of Redis and Valkey, one key at a time. A file is a series of items that each begin with a byte: an opcode, or the
-// type of a key's value.
+// type of a key's value. A CRC-64 at the file's end detects damage.
 
 export interface Entry {
   readonly db: number;
@@ -157,4 +156,35 @@ function skipHint(input: Input, code: number): unknown {
   if (code === OPCODE.idle) return input.length();
   if (code === OPCODE.frequency) return input.byte();
   throw new Unreadable(`the opcode ${code} is unknown`);
+}
+
+/** The Jones polynomial, with its bits reversed. */
+const POLYNOMIAL = 0x95ac9329ac4bc9b5n;
+
+const CRC_TABLE = Array.from({ length: 256 }, (_, byte) => {
+  let crc = BigInt(byte);
+  for (let bit = 0; bit < 8; bit++) crc = crc & 1n ? (crc >> 1n) ^ POLYNOMIAL : crc >> 1n;
+  return crc;
+});
+const CRC_HIGH = Int32Array.from(CRC_TABLE, (crc) => Number(crc >> 32n));
+const CRC_LOW = Int32Array.from(CRC_TABLE, (crc) => Number(crc & 0xffffffffn));
+
+/** The checksum of RDB files. It is kept in two halves, because a bigint for each byte would be slow. */
+class Crc64 {
+  #high = 0;
+  #low = 0;
+
+  add(bytes: Uint8Array): void {
+    let [high, low] = [this.#high, this.#low];
+    for (const byte of bytes) {
+      const at = (low ^ byte) & 0xff;
+      low = ((low >>> 8) | (high << 24)) ^ (CRC_LOW[at] as number);
+      high = (high >>> 8) ^ (CRC_HIGH[at] as number);
+    }
+    [this.#high, this.#low] = [high, low];
+  }
+
+  get value(): bigint {
+    return (BigInt(this.#high >>> 0) << 32n) | BigInt(this.#low >>> 0);
+  }
 }
