@@ -1,8 +1,8 @@
 import { changesOf, watch } from "./changes.ts";
 import { StarlingError } from "./errors.ts";
-import { checkReturned, toJson } from "./json.ts";
+import { toJson } from "./json.ts";
 import { Record } from "./record.ts";
-import { recorder } from "./recorder.ts";
+import { record } from "./recorder.ts";
 import type { ReadOptions, Transport } from "./transport.ts";
 import type { ChangesOptions, RecordOptions, WriteOptions } from "./types.ts";
 import { conditionOf, WITHOUT_VALUE, write } from "./write.ts";
@@ -19,12 +19,13 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
     at: (key: string) => new Record(transport, bucket, key),
     edit: async (change: Change, { ttl, ...options }: WriteOptions = {}) => {
       const items: object[] = [];
-      const returned = change((key, { onlyIf, ttl: own = ttl } = {}) => {
-        const { ops, edit } = recorder();
-        items.push({ action: "ops", bucket, key, ops, ...(own && { ttl: own }), ...conditionOf(onlyIf) });
-        return edit;
-      });
-      checkReturned(returned);
+      record((begin) =>
+        change((key, { onlyIf, ttl: own = ttl } = {}) => {
+          const { ops, edit } = begin();
+          items.push({ action: "ops", bucket, key, ops, ...(own && { ttl: own }), ...conditionOf(onlyIf) });
+          return edit;
+        }),
+      );
       const ask = { method: "POST", path: "/v1/batch?atomic&", body: toJson({ items }), headers: WITHOUT_VALUE };
       await write(transport, ask, options);
     },

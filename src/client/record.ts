@@ -1,6 +1,6 @@
 import { base64 } from "./headers.ts";
-import { checkReturned, checkValue, toJson } from "./json.ts";
-import { type Op, recorder, takenBy } from "./recorder.ts";
+import { checkValue, toJson } from "./json.ts";
+import { type Op, recorded, takenBy } from "./recorder.ts";
 import type { Ask, ReadOptions, Transport } from "./transport.ts";
 import type { EditOptions, Snapshot, WriteOptions } from "./types.ts";
 import { WITHOUT_VALUE, write } from "./write.ts";
@@ -104,12 +104,6 @@ export class Record {
     const response = await this.#write({ method: "POST", body: toJson(body), headers }, options, family);
     return response.status === 204 ? undefined : response.json();
   }
-}
-
-function recorded(change: Change): readonly Op[] {
-  const { ops, edit } = recorder();
-  checkReturned(change(edit as never));
-  return ops;
 }
 
 function base64Url(text: string): string {

@@ -1,4 +1,4 @@
-import { recorder } from "../../src/client/recorder.ts";
+import { recorded } from "../../src/client/recorder.ts";
 import { startPrivately } from "../../src/cluster/backup/restore/private-node.ts";
 import { configFor } from "../../src/cluster/backup/restore/restorer.ts";
 import type { PolicyName } from "../../src/core/conflicts/policy-names.ts";
@@ -231,8 +231,7 @@ class Twins {
   }
 
   async #send(node: string, key: string, buckets: readonly string[], change: Change): Promise<void> {
-    const { ops, edit } = recorder();
-    change?.(edit as never);
+    const ops = recorded((edit) => change?.(edit));
     this.#log.push(`${key} ${node} ${buckets} ${change ? JSON.stringify(ops) : "delete"}`);
     for (const bucket of buckets)
       await this.#must(

@@ -1,8 +1,8 @@
 // What applications call.
 
 import { StarlingError } from "../errors.ts";
-import { checkReturned, refused, toJson } from "../json.ts";
-import { recorder } from "../recorder.ts";
+import { refused, toJson } from "../json.ts";
+import { record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { NamedBucket } from "../types.ts";
 import { applied, checkSizes } from "./apply.ts";
@@ -125,14 +125,15 @@ class OfflineCopy {
       .sort();
   }
 
-  async edit(change: Change): Promise<void> {
+  async edit(change: Change, options: OfflineEditOptions = {}): Promise<void> {
+    checkNoOptions(options);
     const parts: Part[] = [];
-    checkReturned(
-      change((key, { ttl, ...others } = {}) => {
+    record((begin) =>
+      change((key, { ttl = options.ttl, ...others } = {}) => {
         checkNoOptions(others);
-        const { ops, edit } = recorder();
+        const { ops, edit } = begin();
         parts.push({ key, ops, ttl });
-        return edit as never;
+        return edit;
       }),
     );
     // Through JSON, so that the values show as nodes will have them, whatever the application does with its objects.

@@ -33,9 +33,11 @@ export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number): T
   for (const { n, atMs, parts, refusal, saw, repeats } of counted > copy.place.counted ? copy.queue : [])
     for (const { key, ops, ttl } of saw && !refusal && n > copy.place.counted && n <= counted ? parts : []) {
       const record = told.get(key) ?? before(key);
-      let own = record.own ?? [];
+      let own = [...(record.own ?? [])];
       for (const [at, op] of ops.entries()) own = [...outlasting(own, op), { ...repeats?.[at], n, atMs, op, ttl }];
-      told.set(key, { ...record, own: own.slice(-OWN_MAX), forgotten: own.at(-OWN_MAX - 1)?.n ?? record.forgotten });
+      // A delete comes first and stays: without it, the later operations would count on top of the deleted record.
+      const cut = own.splice(Number(own.some(isDelete)), own.length - OWN_MAX);
+      told.set(key, { ...record, own, forgotten: cut.at(-1)?.n ?? record.forgotten });
     }
   for (const { key, type, own } of told.values()) {
     departed.delete(key);

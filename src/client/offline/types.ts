@@ -91,6 +91,7 @@ export interface Offline<S> extends Sync {
   /** Changes several records: all changes count, or none. */
   edit(
     change: (at: <K extends keyof S & string>(key: K, options?: OfflineEditOptions) => EditOf<S[K]>) => AtOnce,
+    options?: OfflineEditOptions,
   ): Promise<void>;
   /** Resolves when nodes have taken all edits that wait now, which may take weeks. Rejects if one of them is refused. */
   arrived(): Promise<void>;

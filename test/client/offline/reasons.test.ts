@@ -158,7 +158,18 @@ test("an edit that would do something else than it says rejects", async () => {
   await expect(cart.edit((it) => void Reflect.deleteProperty(it, "note"))).rejects.toThrow("note.drop(");
   await expect(cart.edit((it) => it.milk.increment(1.5))).rejects.toThrow("whole numbers");
   await expect(copy.at("note/1").set(1, condition)).rejects.toThrow("onlyIf needs the online client");
+  await expect(copy.edit((at) => at("note/1").set(1), condition)).rejects.toThrow("onlyIf needs the online client");
+  const late: (() => void)[] = [];
+  await cart.edit((it) => void late.push(() => it.milk.increment()));
+  expect(late[0]).toThrow("this edit has ended");
   expect(copy.unsent).toEqual([]);
+});
+
+test("the ttl of an edit holds for each of its records that has none of its own", async () => {
+  const copy = await (await deviceKit()).opened();
+  const setBoth = (at) => [at("note/1").set(1), at("note/2", { ttl: "2h" }).set(2)];
+  await copy.edit(setBoth, { ttl: "1h" });
+  expect(copy.unsent[0]?.parts.map(({ ttl }) => ttl)).toEqual(["1h", "2h"]);
 });
 
 test("a value that looks like exact text and names no content type is refused", async () => {

@@ -6,120 +6,129 @@ import { Phone } from "../phone.ts";
 import { restoredNode } from "../twins.ts";
 import { ops, put } from "./kit.ts";
 
-it("work that nodes confirmed after the backup stands among the refused edits, and only the device's own counts again", () =>
-  withBackups(
-    1,
-    { eu: 1 },
-    async (c) => {
-      let request: SimCluster["request"] = c.request.bind(c);
-      const way: typeof request = (...asked) => request(...asked);
-      const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request: way });
-      phone.connect();
-      await phone.load();
-      const { copy } = phone;
-      await copy.edit((at) => [at("dev-status").set("kept"), at("dev-title").increment(2)]);
-      await c.kernel.sleep(2_000);
-      await backUpNow(c, "eu1");
-      await copy.edit((at) => [at("dev-page-1").note.set("new"), at("dev-title").increment(3)]);
-      await put(c, "eu1", "dev-status", "of somebody else");
-      await ops(c, "eu1", "dev-title", [{ op: "increment", by: 10 }]);
-      await copy.edit((at) => [at("dev-page-2").note.set("older"), at("dev-page-2").tags.add("a", "b")]);
-      await c.kernel.sleep(2_000);
-      phone.disconnect();
-      await copy.edit((at) => [at("dev-page-2").note.set("newer"), at("dev-page-2").tags.remove("a")]);
+interface Scene {
+  readonly c: SimCluster;
+  readonly phone: Phone;
+  /** From now on the phone reaches a new cluster, which has the backup. */
+  restoreCluster(atMs?: number, name?: string): Promise<void>;
+  /** The same while the phone is offline. Resolves when it has the new cluster's snapshot. */
+  reconnectAfterRestore(atMs?: number, name?: string): Promise<void>;
+}
 
-      request = await restoredNode(c);
+/** Runs with one node that makes a backup only when it is asked to, and a phone that is not connected yet. */
+function withPhone(run: (scene: Scene) => Promise<void>): Promise<void> {
+  const withCluster = async (c: SimCluster): Promise<void> => {
+    let request: SimCluster["request"] = c.request.bind(c);
+    const way: typeof request = (...asked) => request(...asked);
+    const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request: way });
+    const restoreCluster: Scene["restoreCluster"] = async (atMs, name) => {
+      request = await restoredNode(c, atMs, name);
+    };
+    const reconnectAfterRestore: Scene["restoreCluster"] = async (atMs, name) => {
+      phone.disconnect();
+      await c.until(() => phone.copy.status === "offline", 10_000, "the phone is offline");
+      await restoreCluster(atMs, name);
       phone.connect();
-      await c.until(() => copy.at("dev-status").now === "kept", 60_000, "the snapshot of the restored cluster");
-      await c.until(() => copy.unsent.length === 0, 120_000, "the edit that waited has its answer");
-      await phone.load();
-      const { refused } = phone.copy;
-      expect(refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual([
-        "dev-page-1 restored",
-        "dev-page-2 restored",
-        "dev-page-2 restored",
-        "dev-title restored",
-      ]);
-      expect(phone.copy.unsent).toEqual([]);
-      for (const edit of refused) await edit.again();
-      await phone.copy.arrived();
-      await c.kernel.sleep(2_000);
-      expect(phone.copy.entries()).toEqual([
-        ["dev-page-1", { note: "new" }],
-        ["dev-page-2", { note: "newer", tags: ["b"] }],
-        ["dev-status", "kept"],
-        ["dev-title", 5],
-      ]);
-      phone.kill();
-    },
-    { everyMs: 3_600_000, tuning: () => ({}) },
-  ));
+      await c.until(() => phone.copy.status === "live", 60_000, "the snapshot of the restored cluster");
+    };
+    await run({ c, phone, restoreCluster, reconnectAfterRestore });
+    phone.kill();
+  };
+  return withBackups(1, { eu: 1 }, withCluster, { everyMs: 3_600_000, tuning: () => ({}) });
+}
+
+it("work that nodes confirmed after the backup stands among the refused edits, and only the device's own counts again", () =>
+  withPhone(async ({ c, phone, restoreCluster }) => {
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    await copy.edit((at) => [at("dev-status").set("kept"), at("dev-title").increment(2)]);
+    await c.kernel.sleep(2_000);
+    await backUpNow(c, "eu1");
+    await copy.edit((at) => [at("dev-page-1").note.set("new"), at("dev-title").increment(3)]);
+    await put(c, "eu1", "dev-status", "of somebody else");
+    await ops(c, "eu1", "dev-title", [{ op: "increment", by: 10 }]);
+    await copy.edit((at) => [at("dev-page-2").note.set("older"), at("dev-page-2").tags.add("a", "b")]);
+    await c.kernel.sleep(2_000);
+    phone.disconnect();
+    await copy.edit((at) => [at("dev-page-2").note.set("newer"), at("dev-page-2").tags.remove("a")]);
+
+    await restoreCluster();
+    phone.connect();
+    await c.until(() => copy.at("dev-status").now === "kept", 60_000, "the snapshot of the restored cluster");
+    await c.until(() => copy.unsent.length === 0, 120_000, "the edit that waited has its answer");
+    await phone.load();
+    const { refused } = phone.copy;
+    expect(refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual([
+      "dev-page-1 restored",
+      "dev-page-2 restored",
+      "dev-page-2 restored",
+      "dev-title restored",
+    ]);
+    expect(phone.copy.unsent).toEqual([]);
+    for (const edit of refused) await edit.again();
+    await phone.copy.arrived();
+    await c.kernel.sleep(2_000);
+    expect(phone.copy.entries()).toEqual([
+      ["dev-page-1", { note: "new" }],
+      ["dev-page-2", { note: "newer", tags: ["b"] }],
+      ["dev-status", "kept"],
+      ["dev-title", 5],
+    ]);
+  }));
 
 it("through restores of older and newer backups, a device offers exactly the work that each one lacks", () =>
-  withBackups(
-    1,
-    { eu: 1 },
-    async (c) => {
-      let request: SimCluster["request"] = c.request.bind(c);
-      const way: typeof request = (...asked) => request(...asked);
-      const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request: way });
-      phone.connect();
-      await phone.load();
-      const { copy } = phone;
-      const told = (): Promise<void> => c.kernel.sleep(3_000);
-      const count = (by: number): Promise<void> => copy.at("dev-title").edit((it) => it.increment(by));
-      let restores = 0;
-      /** Returns the operations that the device offers afterwards. */
-      const restore = async (atMs: number): Promise<unknown[]> => {
-        phone.disconnect();
-        await c.until(() => copy.status === "offline", 10_000, "the phone is offline");
-        request = await restoredNode(c, atMs, `restorer${++restores}`);
-        phone.connect();
-        await c.until(() => copy.status === "live", 60_000, "the snapshot of the restored cluster");
-        return copy.refused.flatMap(({ ops }) => ops.map(({ op, by }) => by ?? op)).sort();
-      };
-      const repeatAll = async (): Promise<void> => {
-        for (const edit of copy.refused) await edit.again();
-        await told();
-      };
-      // These edits have the same time, and the mark names only the last one.
-      await Promise.all([
-        count(1),
-        copy.at("dev-status").set("draft"),
-        copy.at("dev-page-1").edit((it) => it.e1?.increment(5)),
-      ]);
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    const told = (): Promise<void> => c.kernel.sleep(3_000);
+    const count = (by: number): Promise<void> => copy.at("dev-title").edit((it) => it.increment(by));
+    let restores = 0;
+    /** Returns the operations that the device offers afterwards. */
+    const restore = async (atMs: number): Promise<unknown[]> => {
+      await reconnectAfterRestore(atMs, `restorer${++restores}`);
+      return copy.refused.flatMap(({ ops }) => ops.map(({ op, by }) => by ?? op)).sort();
+    };
+    const repeatAll = async (): Promise<void> => {
+      for (const edit of copy.refused) await edit.again();
       await told();
-      const olderMs = c.member("eu1").node?.clock.wallMs() ?? 0;
-      await told();
-      await count(10);
-      await copy.at("dev-status").delete();
-      await copy.at("dev-page-1").delete();
-      await told();
-      await copy.at("dev-page-1").edit((it) => it.e1?.increment(2));
-      await told();
-      await backUpNow(c, "eu1");
+    };
+    // These edits have the same time, and the mark names only the last one.
+    await Promise.all([
+      count(1),
+      copy.at("dev-status").set("draft"),
+      copy.at("dev-page-1").edit((it) => it.e1?.increment(5)),
+    ]);
+    await told();
+    const olderMs = c.member("eu1").node?.clock.wallMs() ?? 0;
+    await told();
+    await count(10);
+    await copy.at("dev-status").delete();
+    await copy.at("dev-page-1").delete();
+    await told();
+    await copy.at("dev-page-1").edit((it) => it.e1?.increment(2));
+    await told();
+    await backUpNow(c, "eu1");
 
-      expect(await restore(olderMs)).toEqual([10, "delete", "delete", "update"]);
-      await count(100);
-      await told();
-      expect(await restore(olderMs)).toEqual([10, 100, "delete", "delete", "update"]);
-      expect(await restore(Infinity)).toEqual([100]);
-      expect(await restore(olderMs)).toEqual([10, 100, "delete", "delete", "update"]);
-      await repeatAll();
-      const all = [
-        ["dev-page-1", { e1: 2 }],
-        ["dev-title", 111],
-      ];
-      expect(copy.entries()).toEqual(all);
-      expect(await restore(olderMs)).toEqual([10, 100, "delete", "delete", "update"]);
-      await repeatAll();
-      expect(await restore(Infinity)).toEqual([100]);
-      await repeatAll();
-      expect(copy.entries()).toEqual(all);
-      phone.kill();
-    },
-    { everyMs: 3_600_000, tuning: () => ({}) },
-  ));
+    expect(await restore(olderMs)).toEqual([10, "delete", "delete", "update"]);
+    await count(100);
+    await told();
+    expect(await restore(olderMs)).toEqual([10, 100, "delete", "delete", "update"]);
+    expect(await restore(Infinity)).toEqual([100]);
+    expect(await restore(olderMs)).toEqual([10, 100, "delete", "delete", "update"]);
+    await repeatAll();
+    const all = [
+      ["dev-page-1", { e1: 2 }],
+      ["dev-title", 111],
+    ];
+    expect(copy.entries()).toEqual(all);
+    expect(await restore(olderMs)).toEqual([10, 100, "delete", "delete", "update"]);
+    await repeatAll();
+    expect(await restore(Infinity)).toEqual([100]);
+    await repeatAll();
+    expect(copy.entries()).toEqual(all);
+  }));
 
 it.each([
   { isHealed: false, offered: ["dev-page-1 outcome-unknown", "dev-title outcome-unknown"] },
@@ -173,111 +182,100 @@ it.each([
 );
 
 it("without a mark in the backup, work is offered as unsure, also that on a record which others have deleted since", () =>
-  withBackups(
-    1,
-    { eu: 1 },
-    async (c) => {
-      let request: SimCluster["request"] = c.request.bind(c);
-      const way: typeof request = (...asked) => request(...asked);
-      const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request: way });
-      await ops(c, "eu1", "dev-title", [{ op: "increment", by: 1 }]);
-      await c.kernel.sleep(5_000);
-      await backUpNow(c, "eu1");
-      phone.connect();
-      await phone.load();
-      const { copy } = phone;
-      await copy.edit((at) => [at("dev-title").increment(10), at("dev-status").set("new")]);
-      await c.kernel.sleep(3_000);
-      await c.request("eu1", { method: "DELETE", path: "/v1/kv/b/dev-title" });
-      await c.until(() => copy.at("dev-title").now === undefined, 10_000, "the delete is told");
-      phone.disconnect();
-      await c.until(() => copy.status === "offline", 10_000, "the phone is offline");
-      request = await restoredNode(c);
-      phone.connect();
-      await c.until(() => copy.at("dev-title").now === 1, 60_000, "the snapshot of the restored cluster");
-      expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual([
-        "dev-status restored",
-        "dev-title outcome-unknown",
-      ]);
-      phone.kill();
-    },
-    { everyMs: 3_600_000, tuning: () => ({}) },
-  ));
+  withPhone(async ({ c, phone, restoreCluster }) => {
+    await ops(c, "eu1", "dev-title", [{ op: "increment", by: 1 }]);
+    await c.kernel.sleep(5_000);
+    await backUpNow(c, "eu1");
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    await copy.edit((at) => [at("dev-title").increment(10), at("dev-status").set("new")]);
+    await c.kernel.sleep(3_000);
+    await c.request("eu1", { method: "DELETE", path: "/v1/kv/b/dev-title" });
+    await c.until(() => copy.at("dev-title").now === undefined, 10_000, "the delete is told");
+    phone.disconnect();
+    await c.until(() => copy.status === "offline", 10_000, "the phone is offline");
+    await restoreCluster();
+    phone.connect();
+    await c.until(() => copy.at("dev-title").now === 1, 60_000, "the snapshot of the restored cluster");
+    expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual([
+      "dev-status restored",
+      "dev-title outcome-unknown",
+    ]);
+  }));
 
 it("an edit that waits goes after the lost work of its record, and hides none of it", () =>
-  withBackups(
-    1,
-    { eu: 1 },
-    async (c) => {
-      let request: SimCluster["request"] = c.request.bind(c);
-      const way: typeof request = (...asked) => request(...asked);
-      const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request: way });
-      phone.connect();
-      await phone.load();
-      const { copy } = phone;
-      const [count, page] = [copy.at("dev-title"), copy.at("dev-page-1")];
-      await copy.edit((at) => [at("dev-title").increment(5), at("dev-page-1").tags.add("old")]);
-      await c.kernel.sleep(5_000);
-      await backUpNow(c, "eu1");
-      await count.edit((it) => it.increment(10));
-      await page.delete();
-      await c.kernel.sleep(3_000);
-      phone.disconnect();
-      await c.until(() => copy.status === "offline", 10_000, "the phone is offline");
-      await count.delete();
-      await page.edit((it) => it.note.set("new"));
-      const arrived = copy.arrived().catch(({ slug }) => slug);
-      request = await restoredNode(c);
-      phone.connect();
-      await c.until(
-        () => copy.status === "live" && copy.unsent.length === 0,
-        60_000,
-        "the snapshot of the restored cluster",
-      );
-      expect([await arrived, ...copy.refused.map(({ key, ops }) => `${key} ${ops[0]?.op}`)]).toEqual([
-        "restored",
-        "dev-title increment",
-        "dev-page-1 delete",
-        "dev-title delete",
-        "dev-page-1 update",
-      ]);
-      for (const [at, edit] of copy.refused.entries()) await (at === 2 ? edit.dismiss() : edit.again());
-      await c.kernel.sleep(5_000);
-      expect(copy.entries()).toEqual([
-        ["dev-page-1", { note: "new" }],
-        ["dev-title", 15],
-      ]);
-      phone.kill();
-    },
-    { everyMs: 3_600_000, tuning: () => ({}) },
-  ));
+  withPhone(async ({ c, phone, restoreCluster }) => {
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    const [count, page] = [copy.at("dev-title"), copy.at("dev-page-1")];
+    await copy.edit((at) => [at("dev-title").increment(5), at("dev-page-1").tags.add("old")]);
+    await c.kernel.sleep(5_000);
+    await backUpNow(c, "eu1");
+    await count.edit((it) => it.increment(10));
+    await page.delete();
+    await c.kernel.sleep(3_000);
+    phone.disconnect();
+    await c.until(() => copy.status === "offline", 10_000, "the phone is offline");
+    await count.delete();
+    await page.edit((it) => it.note.set("new"));
+    const arrived = copy.arrived().catch(({ slug }) => slug);
+    await restoreCluster();
+    phone.connect();
+    await c.until(
+      () => copy.status === "live" && copy.unsent.length === 0,
+      60_000,
+      "the snapshot of the restored cluster",
+    );
+    expect([await arrived, ...copy.refused.map(({ key, ops }) => `${key} ${ops[0]?.op}`)]).toEqual([
+      "restored",
+      "dev-title increment",
+      "dev-page-1 delete",
+      "dev-title delete",
+      "dev-page-1 update",
+    ]);
+    for (const [at, edit] of copy.refused.entries()) await (at === 2 ? edit.dismiss() : edit.again());
+    await c.kernel.sleep(5_000);
+    expect(copy.entries()).toEqual([
+      ["dev-page-1", { note: "new" }],
+      ["dev-title", 15],
+    ]);
+  }));
 
 it("work on a record that has expired is not offered with that on a new record at its key", () =>
-  withBackups(
-    1,
-    { eu: 1 },
-    async (c) => {
-      let request: SimCluster["request"] = c.request.bind(c);
-      const way: typeof request = (...asked) => request(...asked);
-      const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request: way });
-      await c.kernel.sleep(5_000);
-      await backUpNow(c, "eu1");
-      phone.connect();
-      await phone.load();
-      const { copy } = phone;
-      await copy.at("dev-title").edit((it) => it.increment(10), { ttl: "2s" });
-      await c.kernel.sleep(5_000);
-      await copy.at("dev-title").edit((it) => it.increment(1));
-      await c.kernel.sleep(3_000);
-      phone.disconnect();
-      await c.until(() => copy.status === "offline", 10_000, "the phone is offline");
-      request = await restoredNode(c);
-      phone.connect();
-      await c.until(() => copy.status === "live", 60_000, "the snapshot of the restored cluster");
-      for (const edit of copy.refused) await edit.again();
-      await c.kernel.sleep(10_000);
-      expect(copy.entries()).toEqual([["dev-title", 1]]);
-      phone.kill();
-    },
-    { everyMs: 3_600_000, tuning: () => ({}) },
-  ));
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    await c.kernel.sleep(5_000);
+    await backUpNow(c, "eu1");
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    await copy.at("dev-title").edit((it) => it.increment(10), { ttl: "2s" });
+    await c.kernel.sleep(5_000);
+    await copy.at("dev-title").edit((it) => it.increment(1));
+    await c.kernel.sleep(3_000);
+    await reconnectAfterRestore();
+    for (const edit of copy.refused) await edit.again();
+    await c.kernel.sleep(10_000);
+    expect(copy.entries()).toEqual([["dev-title", 1]]);
+  }));
+
+it("a delete is offered however many operations have followed it", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    await c.kernel.sleep(5_000);
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    await copy.at("dev-title").edit((it) => it.increment(1_000));
+    await c.kernel.sleep(3_000);
+    await backUpNow(c, "eu1");
+    await copy.at("dev-title").delete();
+    for (let i = 0; i < 200; i++) await copy.at("dev-title").edit((it) => it.increment(1));
+    await c.kernel.sleep(5_000);
+    await reconnectAfterRestore();
+    expect(copy.refused.map(({ ops }) => [ops[0]?.op, ops.length])).toEqual([
+      ["delete", 1],
+      ["increment", 199],
+    ]);
+    expect(copy.refused[1]?.detail).toContain("only the last 200 operations");
+  }));
