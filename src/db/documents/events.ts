@@ -1,6 +1,8 @@
 import { nodeOfActor } from "../../core/kernel/ids.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
+import { EventQueue, MAX_STREAMS } from "../event-queue.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { onLeaving } from "../router/bucket-home.ts";
 import type { View } from "../values/json.ts";
@@ -10,19 +12,27 @@ import { rfc3339 } from "../values/rfc3339.ts";
 
 type Push = (name: "open" | "edit" | "deleted", view: View) => void;
 
-/** Returns the function that ends the subscription.
- *  @param onMoved is called when the bucket gets another home */
-export type Subscribe = (push: Push, onMoved: () => void) => () => void;
+/** The open streams of each replica. */
+const streams = new WeakMap<LocalShard["replica"], number>();
 
-/** Checks the caller's right at once. Nothing is subscribed until the returned function is called. */
-export function eventsOf(local: LocalShard, { caller }: Context, key: RowKey): Subscribe {
+/** The events of a document, as server-sent events. They end when the bucket gets another home. Throws `too-many-streams`. */
+export function eventsOf(local: LocalShard, { caller }: Context, key: RowKey): ReadableStream<Uint8Array> {
+  const open = (): number => streams.get(local.replica) ?? 0;
+  if (open() >= MAX_STREAMS)
+    throw new ProblemError(
+      "too-many-streams",
+      `this node serves at most ${MAX_STREAMS} streams of documents' edits: close one, or ask another node`,
+    );
   caller.mustRecord("read", key.bucket, key.key);
-  return (push, onMoved) => {
-    const stops = [subscribe(local, key, push), onLeaving(local, key.bucket, local.shard, onMoved)];
-    return () => {
-      for (const stop of stops) stop();
-    };
-  };
+  const queue: EventQueue = new EventQueue(local.env.timers, (push) => {
+    streams.set(local.replica, open() + 1);
+    return [
+      subscribe(local, key, push),
+      onLeaving(local, key.bucket, local.shard, () => queue.end()),
+      () => void streams.set(local.replica, open() - 1),
+    ];
+  });
+  return queue.body;
 }
 
 function subscribe({ replica }: LocalShard, { bucket, key }: RowKey, push: Push): () => void {

@@ -57,7 +57,7 @@ export async function applyUpdate(
   return acknowledgeEdit(local, key, null, terms);
 }
 
-interface Merged {
+export interface Merged {
   /** True if the document now contains what others wrote and the writer hasn't seen. The writer gets no context and no tag then. */
   readonly isMerged: boolean;
 }

@@ -12,6 +12,7 @@ import type { Context } from "../context.ts";
 import { checkBucket, checkKey } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { asRefusal, isWorthRepeating, type Refusal } from "../router/fan-out.ts";
+import { atOneShard } from "../router/one-shard.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import type { View } from "../values/json.ts";
@@ -28,7 +29,6 @@ import {
 } from "./batch.ts";
 import { BATCH_CODEC, type PartResult } from "./codecs.ts";
 import { mustBeTogether } from "./colocation.ts";
-import { atOneShard } from "./one-shard.ts";
 import { joinSpreads } from "./receipts.ts";
 import { checkSeenBatch, runSeenBatch, seenTermsOf } from "./seen-batch.ts";
 

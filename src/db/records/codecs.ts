@@ -30,7 +30,7 @@ const path = z.array(text);
 const rowKey = { bucket: text, key: text };
 
 /** Makes JSON of a value that may have bytes and bigints. `schema` turns them back. */
-function withBytes<T>(schema: z.ZodType<T>): JsonForm<T> {
+export function withBytes<T>(schema: z.ZodType<T>): JsonForm<T> {
   // A Buffer has made JSON of itself before a replacer sees it, so this reads the member again.
   function replacer(this: Record<string, unknown>, name: string, value: unknown): unknown {
     const given = this[name];
@@ -52,7 +52,7 @@ const slot = z.discriminatedUnion("op", [
 ]);
 const op: z.ZodType<Op> = z.union([z.object({ path, slot }), z.object({ path, removeAll: z.literal(true) })]);
 
-const options = {
+export const WRITE_OPTIONS = {
   ...rowKey,
   causalContext: text.optional(),
   claim: z.object({ token: text, isLate: z.boolean() }).optional(),
@@ -88,7 +88,7 @@ const ackJson = z.object({
   isRepeated: z.boolean(),
 });
 
-const ack: JsonForm<Ack> = {
+export const ACK_FORM: JsonForm<Ack> = {
   // A value is text or bytes. Bytes stand in a list, to tell them apart.
   encode: ({ value, ...rest }) => ({
     ...rest,
@@ -100,8 +100,8 @@ const ack: JsonForm<Ack> = {
 const change = z.union([z.array(op), z.object({ mergePatch: z.unknown() })]);
 
 export const WRITE_CODEC: Codec<Write, Ack> = jsonCodec(
-  withBytes<Write>(z.object({ ...options, change, returnsValue: z.boolean().optional() })),
-  ack,
+  withBytes<Write>(z.object({ ...WRITE_OPTIONS, change, returnsValue: z.boolean().optional() })),
+  ACK_FORM,
 );
 
 const integer = z.union([z.number(), text]).optional();
@@ -110,14 +110,20 @@ const action = z.union([
   z.object({ op: z.enum(["keep", "giveBack"]) }),
 ]);
 
-export const HOLD_CODEC: Codec<HoldRequest, Ack> = jsonCodec(asIs<HoldRequest>(z.object({ ...options, action })), ack);
+export const HOLD_CODEC: Codec<HoldRequest, Ack> = jsonCodec(
+  asIs<HoldRequest>(z.object({ ...WRITE_OPTIONS, action })),
+  ACK_FORM,
+);
 
 // ---- reads
 
 /** A view travels as JSON text, so that each digit of a number stays. */
-const view: JsonForm<View> = { encode: toJson, decode: (json) => new RawJson(parseBody(text, json)) };
+export const VIEW_FORM: JsonForm<View> = { encode: toJson, decode: (json) => new RawJson(parseBody(text, json)) };
 
-export const HISTORY_CODEC: Codec<HistoryQuery, View> = jsonCodec(asIs(z.object({ ...rowKey, limit: z.int() })), view);
+export const HISTORY_CODEC: Codec<HistoryQuery, View> = jsonCodec(
+  asIs(z.object({ ...rowKey, limit: z.int() })),
+  VIEW_FORM,
+);
 
 const readJson = z.object({
   ...session,
@@ -137,31 +143,37 @@ const readJson = z.object({
 /** A read travels as its row, and the asking node makes the view of it.
  *  @param viewsOf makes views with the tokens of a shard */
 export function readCodec(viewsOf: (shard: Shard) => ViewOf): Codec<RowKey, Read> {
-  return jsonCodec<RowKey, Read>(
-    { encode: ({ bucket, key }) => ({ bucket, key }), decode: (json) => parseBody(z.object(rowKey), json) },
-    {
-      encode: ({ view, found: { row, keyHash, digest, expiresMs }, ...rest }) => ({
-        ...rest,
-        found: {
-          row: toBase64Url(encodeRow(row)),
-          keyHash: toBase64Url(keyHash),
-          digest: digest && toBase64Url(digest),
-          expiresMs,
-        },
-        documents: view?.documents && [...view.documents],
-      }),
-      decode(json) {
-        const {
-          documents,
-          found: { row, keyHash, digest, expiresMs },
-          ...rest
-        } = parseBody(readJson, json);
-        const found = { row: decodeRow(row), keyHash, digest, expiresMs };
-        const view = rest.absence ? null : viewsOf(rest.shard)(rest.key, found);
-        return { ...rest, found, view: view && documents ? view.withDocuments(new Map(documents)) : view };
+  return jsonCodec(KEY_FORM, readForm(viewsOf));
+}
+
+export const KEY_FORM: JsonForm<RowKey> = {
+  encode: ({ bucket, key }) => ({ bucket, key }),
+  decode: (json) => parseBody(z.object(rowKey), json),
+};
+
+export function readForm(viewsOf: (shard: Shard) => ViewOf): JsonForm<Read> {
+  return {
+    encode: ({ view, found: { row, keyHash, digest, expiresMs }, ...rest }) => ({
+      ...rest,
+      found: {
+        row: toBase64Url(encodeRow(row)),
+        keyHash: toBase64Url(keyHash),
+        digest: digest && toBase64Url(digest),
+        expiresMs,
       },
+      documents: view?.documents && [...view.documents],
+    }),
+    decode(json) {
+      const {
+        documents,
+        found: { row, keyHash, digest, expiresMs },
+        ...rest
+      } = parseBody(readJson, json);
+      const found = { row: decodeRow(row), keyHash, digest, expiresMs };
+      const view = rest.absence ? null : viewsOf(rest.shard)(rest.key, found);
+      return { ...rest, found, view: view && documents ? view.withDocuments(new Map(documents)) : view };
     },
-  );
+  };
 }
 
 // ---- batches

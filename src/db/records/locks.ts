@@ -17,11 +17,11 @@ import type { Context } from "../context.ts";
 import { checkKey } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { livesHere, partitionOfKey } from "../local-shard.ts";
+import { atOneShard } from "../router/one-shard.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
-import { atOneShard } from "./one-shard.ts";
 
 // A lock is a map of claims. A client writes its claim to a quorum, then reads a quorum, and has the lock if it finds no other claim.
 // Of two clients, at least one reads after the other has written, so at most one succeeds. No leader is needed (I10).

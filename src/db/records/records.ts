@@ -4,8 +4,8 @@ import type { RowKey } from "../../storage/store.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
 import { Tokens } from "../consistency/tokens.ts";
 import type { Context } from "../context.ts";
-import { checkBucket, checkKey } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
+import { atKey, rejecting } from "../router/one-shard.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import type { View } from "../values/json.ts";
@@ -16,7 +16,6 @@ import { ATOMIC_BATCH, BATCH_PART, batchAt, routeBatch, shardOfAtomic } from "./
 import { HISTORY_CODEC, HOLD_CODEC, readCodec, WRITE_CODEC } from "./codecs.ts";
 import { type HistoryQuery, readHistory } from "./history.ts";
 import { changeHold, type HoldRequest } from "./holds.ts";
-import { atOneShard } from "./one-shard.ts";
 import { type Read, readRecord } from "./read.ts";
 import { checkReceipt, RECEIPT, type ReceiptStatus } from "./receipts.ts";
 import { type Write, writeRecord } from "./write.ts";
@@ -75,20 +74,20 @@ export class Records {
 
   /** An absent key is no error: its read has no view. */
   get(context: Context, key: RowKey): Promise<Read> {
-    return this.#route(this.#read, context, key);
+    return atKey(this.#router, this.#read, context, key);
   }
 
   /** Rejects with `level-not-met` if the write was made, and is not as durable as it should be. */
   write(context: Context, write: Write): Promise<Ack> {
-    return this.#route(WRITE, context, write);
+    return atKey(this.#router, WRITE, context, write);
   }
 
   hold(context: Context, request: HoldRequest): Promise<Ack> {
-    return this.#route(HOLD, context, request);
+    return atKey(this.#router, HOLD, context, request);
   }
 
   history(context: Context, query: HistoryQuery): Promise<View> {
-    return this.#route(HISTORY, context, query);
+    return atKey(this.#router, HISTORY, context, query);
   }
 
   batch(context: Context, batch: Batch): Promise<BatchResult> {
@@ -111,17 +110,6 @@ export class Records {
   readonly historyAt: typeof readHistory = readHistory;
   readonly batchAt: typeof batchAt = batchAt;
 
-  #route<I extends RowKey, O>(op: ShardOp<I, O>, context: Context, input: I): Promise<O> {
-    const router = this.#router;
-    return rejecting(() => {
-      checkBucket(input.bucket);
-      checkKey(input.key, router.everywhere.config.limits.keyBytes);
-      // The holder checks this, too. A caller without the right must not learn where the bucket lives.
-      context.caller.mustRecord(op.isRead ? "read" : "write", input.bucket, input.key);
-      return atOneShard(router, () => router.shardOf(input), op, context, input);
-    });
-  }
-
   #viewsOf(shard: Shard): ViewOf {
     const known = this.#views.get(shard.number);
     if (known) return known;
@@ -142,13 +130,4 @@ export class Records {
 function readWhenReady(local: LocalShard, context: Context, key: RowKey): Promise<Read> {
   const read = (): Promise<Read> => readRecord(local, context, key, (result) => result);
   return rejecting(() => (isReadable(local) ? read() : mustBeReadable(local).then(read)));
-}
-
-/** Turns a throw into a rejection. Unlike an async function it adds no promise. */
-function rejecting<T>(run: () => Promise<T>): Promise<T> {
-  try {
-    return run();
-  } catch (error) {
-    return Promise.reject(error);
-  }
 }

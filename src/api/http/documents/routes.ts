@@ -1,14 +1,12 @@
 import { z } from "@hono/zod-openapi";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { mustBeReadable } from "../../../db/consistency/readiness.ts";
-import { EventQueue } from "../../../db/event-queue.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { checkParameters, type HttpRequest, type Query } from "../../listener/request.ts";
 import { type Api, baseHeaders, toResponse } from "../handler/api.ts";
 import { readOr } from "../handler/read-forwarding.ts";
 import { HEADERS, type Method, type Route } from "../handler/route.ts";
 import { undoSchema } from "../handler/schemas.ts";
-import { MAX_STREAMS } from "../handler/sse.ts";
 import { deleteKey } from "../records/kv-write.ts";
 import { WRITE_PARAMETERS } from "../records/writes.ts";
 import { contextOf } from "../request/context.ts";
@@ -56,7 +54,7 @@ export function documentRoutes(api: Api): Route[] {
     },
     history: { GET: read(answer(getHistory)) },
     undo: { POST: current(answer(postUndo)) },
-    events: { GET: makeDocumentEvents(api) },
+    events: { GET: (...rest) => getEvents(api, ...rest) },
   };
   const handle = (call: HttpRequest): Response | Promise<Response> => {
     const { part, path } = cutDocumentPath(call);
@@ -177,25 +175,8 @@ function describedParts(): Omit<Route, "handle">[] {
 
 /** `GET …/events`: a document's edits, as soon as they are on this node's disk (SSE). The stream ends when the bucket gets
  *  another home. */
-function makeDocumentEvents(api: Api): (call: HttpRequest, key: RowKey, query: Query) => Response {
-  let streams = 0;
-  return (call, key, query) => {
-    checkParameters(query, ["key64"]);
-    if (streams >= MAX_STREAMS)
-      throw new ProblemError(
-        "too-many-streams",
-        `this node serves at most ${MAX_STREAMS} streams of documents' edits: close one, or ask another node`,
-      );
-    const subscribe = api.db.documents.eventsAt(api, contextOf(call), key);
-    const stream: EventQueue = new EventQueue(api.env.timers, (push) => {
-      streams += 1;
-      const stop = subscribe(push, () => stream.end());
-      const end = (): void => {
-        streams -= 1;
-      };
-      return [stop, end];
-    });
-    const headers = { ...baseHeaders(api, call), "content-type": "text/event-stream", "cache-control": "no-store" };
-    return new Response(stream.body, { headers });
-  };
+function getEvents(api: Api, call: HttpRequest, key: RowKey, query: Query): Response {
+  checkParameters(query, ["key64"]);
+  const headers = { ...baseHeaders(api, call), "content-type": "text/event-stream", "cache-control": "no-store" };
+  return new Response(api.db.documents.eventsAt(api, contextOf(call), key), { headers });
 }

@@ -1,9 +1,11 @@
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { needsLevel } from "../../core/metadata/state.ts";
+import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
-import type { RouteOptions, Router } from "../router/router.ts";
-import type { ShardOp } from "../router/shard-op.ts";
+import { checkBucket, checkKey } from "../keys.ts";
+import type { RouteOptions, Router } from "./router.ts";
+import type { ShardOp } from "./shard-op.ts";
 
 // Routing of calls that need exactly one shard: those about one key, and atomic batches. Nodes of earlier releases take such calls only as
 // whole HTTP requests.
@@ -31,4 +33,24 @@ export function atOneShard<I, O>(
     return router.one(shard, op, { ...context, session }, input, options);
   };
   return send(first).catch((error: unknown) => (error instanceof Moved ? send(find()) : Promise.reject(error)));
+}
+
+/** Checks the key and the caller's right, and runs the operation on the key's shard. */
+export function atKey<I extends RowKey, O>(router: Router, op: ShardOp<I, O>, context: Context, input: I): Promise<O> {
+  return rejecting(() => {
+    checkBucket(input.bucket);
+    checkKey(input.key, router.everywhere.config.limits.keyBytes);
+    // The holder checks this, too. A caller without the right must not learn where the bucket lives.
+    context.caller.mustRecord(op.isRead ? "read" : "write", input.bucket, input.key);
+    return atOneShard(router, () => router.shardOf(input), op, context, input);
+  });
+}
+
+/** Turns a throw into a rejection. Unlike an async function it adds no promise. */
+export function rejecting<T>(run: () => Promise<T>): Promise<T> {
+  try {
+    return run();
+  } catch (error) {
+    return Promise.reject(error);
+  }
 }
