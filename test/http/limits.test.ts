@@ -13,8 +13,12 @@ const as = (token: string, init: Json = {}): RequestInit => ({
   headers: { ...init.headers, authorization: `Bearer ${token}` },
 });
 
-async function nodeWith(limits: Json, roles = ["writer"]): Promise<{ node: Node; till: string; other: string }> {
-  const node = makeNode(0, { config: { clients: "tokens" }, deps: { diskTokenHash } });
+async function nodeWith(
+  limits: Json,
+  roles = ["writer"],
+  home: { shards?: number; holds?: boolean } = {},
+): Promise<{ node: Node; till: string; other: string }> {
+  const node = makeNode(0, { config: { clients: "tokens" }, deps: { diskTokenHash }, ...home });
   const tokenFor = async (label: string): Promise<string> =>
     ((await (await node.call("POST", "/v1/tokens", as(DISK, body({ roles, label })))).json()) as Json).secret;
   const [till, other] = [await tokenFor("till"), await tokenFor("other")];
@@ -56,6 +60,17 @@ test("a role's limits hold for each who has it, unless the label has its own", a
   const put = (token: string) => () => node.call("PUT", "/v1/kv/b/k", as(token, { body: "x" }));
   expect((await taken(10, put(till)))[0]).toBe(3);
   expect((await taken(10, put(other)))[0]).toBe(6);
+});
+
+test.each([
+  ["without a home", { shards: 0 }],
+  ["in a local shard", { shards: 1, holds: true }],
+  ["in a remote shard", { shards: 1 }],
+])("each item of an atomic batch %s counts once", async (_, home) => {
+  const { node, till } = await nodeWith({ till: { writes: 10 } }, ["writer"], home);
+  const items = ["j", "k"].map((key) => ({ action: "put", bucket: "b", key, value: 1 }));
+  expect((await node.call("POST", "/v1/batch?atomic=true", as(till, body({ items })))).status).toBe(200);
+  expect((await taken(10, () => node.call("PUT", "/v1/kv/b/k", as(till, { body: "x" }))))[0]).toBe(8);
 });
 
 test("bytes are counted once they came, and what is too much is waited for", async () => {

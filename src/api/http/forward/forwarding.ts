@@ -6,6 +6,7 @@ import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import type { Api } from "../handler/api.ts";
 import type { Route } from "../handler/route.ts";
+import { forwardedBatch } from "../records/batch.ts";
 import { KV, kv, mustReach, OPS, ops } from "../records/kv.ts";
 import { targetOf } from "../request/target.ts";
 import { BACKUPS } from "./backups.ts";
@@ -98,6 +99,7 @@ function handlersOf(api: Api, routes: readonly Route[]): ReadonlyMap<string, Han
     ...routes.map((route) => [nameOf(route), route.handle] as const),
     ["kv", (call) => kv(api, call)],
     ["ops", (call) => ops(api, call)],
+    ["post /v1/batch", (call) => forwardedBatch(api, call)],
     [HOT_KEYS, (call) => hotKeysOfShard(api, call)],
   ]);
 }

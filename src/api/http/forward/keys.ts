@@ -3,7 +3,7 @@ import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts"
 import { onLeaving } from "../../../db/router/bucket-home.ts";
 import { flagOf, parseQuery } from "../../listener/request.ts";
 import { documentKeyOf } from "../documents/routes.ts";
-import { answerBatch, readBatch } from "../records/batch.ts";
+import { admitBatch, answerBatch } from "../records/batch.ts";
 import { contextOf } from "../request/context.ts";
 import { keyOf } from "../request/target.ts";
 import type { Rule, Rules } from "./rule.ts";
@@ -55,7 +55,7 @@ const ofBatch: Rule = (proxy, asked) =>
 
 async function sendAtomic(proxy: ShardProxy, asked: RoutedRequest): Promise<AnyResponse> {
   const { api } = proxy;
-  const batch = await readBatch(api, asked.call);
+  const batch = await admitBatch(api, asked.call);
   const find = (): Shard => api.db.records.shardOfAtomic(contextOf(asked.call), batch);
   if (find() === EVERYWHERE) return answerBatch(api, asked.call, batch);
   const body = JSON.stringify({ ...batch.terms, items: batch.items });

@@ -13,7 +13,14 @@ import { writeContextOf } from "../request/context.ts";
 import { MINIMAL, wantsMinimal } from "../request/prefer.ts";
 import { refuseClaim } from "./writes.ts";
 
-export async function readBatch(api: Api, call: HttpRequest): Promise<Batch> {
+/** Reads a client's batch, and counts its items against the caller's rate limit. */
+export async function admitBatch(api: Api, call: HttpRequest): Promise<Batch> {
+  const asked = await readBatch(api, call);
+  call.caller.meter?.admitItems(call, asked.items, api.env.clock.monotonicMs());
+  return asked;
+}
+
+async function readBatch(api: Api, call: HttpRequest): Promise<Batch> {
   const query = parseQuery(call.search);
   checkParameters(query, ["atomic", "w", "r", "timeoutMs"]);
   checkType(call, ["application/json"]);
@@ -21,13 +28,17 @@ export async function readBatch(api: Api, call: HttpRequest): Promise<Batch> {
   const { bodyBytes, batchItems } = api.config.limits;
   const body = await readList(call, bodyBytes, batchItems, () => tooManyItems(batchItems));
   const { items, ...terms } = check(batchSchema, body, "bad-item");
-  call.caller.meter?.admitItems(call, items, api.env.clock.monotonicMs());
   const isMinimal = wantsMinimal(call) && items.some(({ action }) => action === "ops");
   return { items, terms, isAtomic: flagOf(query, "atomic"), isMinimal };
 }
 
 /** `POST /v1/batch`. */
 export async function batch(api: Api, call: HttpRequest): Promise<Response> {
+  return answerBatch(api, call, await admitBatch(api, call));
+}
+
+/** The same at the replica to which it was forwarded. The node that took it has counted its items, and may be this one. */
+export async function forwardedBatch(api: Api, call: HttpRequest): Promise<Response> {
   return answerBatch(api, call, await readBatch(api, call));
 }
 
