@@ -78,6 +78,12 @@ describe("imports point one way", () => {
     ["an import of a higher layer", "src/replica/replica.ts", "src/api/http/app.ts", wrongImports],
     ["an import of the HTTP API by a gateway", "src/api/hkp/uploads.ts", "src/api/http/app.ts", wrongImports],
     ["an import of the replica by a handler", "src/api/http/records/kv.ts", "src/replica/api.ts", wrongImports],
+    [
+      "an import of the placement by a handler",
+      "src/api/http/buckets/drop.ts",
+      "src/cluster/placement/placement.ts",
+      wrongImports,
+    ],
     ["an import of a driver", "src/replica/replica.ts", "src/storage/sqlite/store.ts", wrongImports],
     ["an import of the real environment", "src/node/node.ts", "src/runtime/env/real/env.ts", wrongImports],
     ["an import of a test", "src/node/node.ts", "test/sim/cluster.ts", wrongImports],

@@ -3,6 +3,7 @@ import { Conflicts } from "./conflicts/conflicts.ts";
 import type { DatabaseDeps } from "./deps.ts";
 import { Documents } from "./documents/documents.ts";
 import { openEverywhere } from "./local-shard.ts";
+import { Drops } from "./ranges/drops.ts";
 import { Ranges } from "./ranges/ranges.ts";
 import { Locks } from "./records/locks.ts";
 import { Records } from "./records/records.ts";
@@ -17,6 +18,7 @@ export interface Database {
   readonly records: Records;
   /** Calls about all keys of a bucket or a prefix. */
   readonly ranges: Ranges;
+  readonly drops: Drops;
   readonly conflicts: Conflicts;
   readonly changes: Changes;
   readonly documents: Documents;
@@ -34,6 +36,7 @@ export function openDatabase(deps: DatabaseDeps): Database {
   return {
     records: new Records(router),
     ranges: new Ranges(router),
+    drops: new Drops(router.everywhere),
     conflicts: new Conflicts(router),
     changes: new Changes(router),
     documents: new Documents(router),

@@ -6,10 +6,10 @@ import { EVERYWHERE_NAME, homeOf, isInside } from "../../../core/metadata/homes.
 import type { EndedMove, Move } from "../../../core/metadata/moves.ts";
 import { bucketName, name } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel, sorted } from "../../../core/metadata/state.ts";
+import { keptOf } from "../../../db/ranges/drops.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
-import { keptOf } from "../buckets/drop.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   agree,

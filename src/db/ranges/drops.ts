@@ -1,0 +1,103 @@
+import type { DropSurvey } from "../../cluster/placement/buckets/drops.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { type Drop, dropOf, type EndedDrop } from "../../core/metadata/drops.ts";
+import { type ControlState, sorted } from "../../core/metadata/state.ts";
+import { type LocalShard, stateOf } from "../local-shard.ts";
+import type { View } from "../values/json.ts";
+import { rfc3339 } from "../values/rfc3339.ts";
+
+/** Surveys all members for the drop of a bucket: what it would delete, whether it can end, and how far it is. The drop itself begins and
+ *  ends by a change of the agreed state. Callers check rights. */
+export class Drops {
+  readonly #local: LocalShard;
+
+  constructor(everywhere: LocalShard) {
+    this.#local = everywhere;
+  }
+
+  /** What a drop would do. Throws `no-such-bucket`. */
+  async preview(state: ControlState, bucket: string): Promise<View> {
+    const { records, away } = await this.#surveyExisting(state, bucket);
+    return { dryRun: true, bucket, records, away: [...away.keys()], kept: keptOf(state, bucket) };
+  }
+
+  /** Throws `no-such-bucket`, and 409 `members-away`. */
+  async mustBeAbleToEnd(state: ControlState, bucket: string): Promise<void> {
+    const { away } = await this.#surveyExisting(state, bucket);
+    if (away.size > 0) throw membersAway(away);
+  }
+
+  /** The drop that runs, or else the last one. Throws 404 `no-such-drop`. */
+  async status(bucket: string): Promise<View> {
+    const state = stateOf(this.#local);
+    const running = dropOf(state, bucket);
+    if (running) return this.progress(running);
+    const last = state.endedDrops?.findLast((one) => one.bucket === bucket);
+    if (last) return endedView(state, last);
+    throw new ProblemError("no-such-drop", `bucket ${bucket} is not being dropped, and was not dropped lately`, {
+      status: 404,
+    });
+  }
+
+  async progress(drop: Drop): Promise<View> {
+    const { records, away, stuck } = await this.#survey(stateOf(this.#local), drop.bucket, drop.since);
+    // The drop may have ended during the survey.
+    const state = stateOf(this.#local);
+    const ended = state.endedDrops?.find(({ since }) => since === drop.since);
+    if (ended) return endedView(state, ended);
+    const hasLeader = this.#local.plane.status().leader !== null;
+    const waitsFor = [...(hasLeader ? [] : ["the cluster has no leader"]), ...away.values(), ...stuck];
+    return { ...begunView(state, drop), state: "running", finished: null, recordsLeft: records, waitsFor };
+  }
+
+  async #surveyExisting(state: ControlState, bucket: string): Promise<DropSurvey> {
+    const survey = await this.#survey(state, bucket, null);
+    if (survey.records > 0 || survey.away.size > 0 || dropOf(state, bucket) || state.buckets.has(bucket)) return survey;
+    throw new ProblemError("no-such-bucket", `there is no bucket ${bucket}: it has neither records nor settings`);
+  }
+
+  #survey(state: ControlState, bucket: string, since: number | null): Promise<DropSurvey> {
+    const { placement } = this.#local;
+    if (placement) return placement.buckets.drops.survey(state, bucket, since);
+    throw new ProblemError("not-found", "this API serves one replica alone, and drops no buckets");
+  }
+}
+
+/** The drop could not end without these members, and the bucket would take no writes until they are back. */
+function membersAway(away: DropSurvey["away"]): ProblemError {
+  const why = [...away.values()].slice(0, 5).join("; ");
+  const detail = `a drop needs every member, since each may have acknowledged writes that no other has (${why}): bring them back, or remove them from the cluster`;
+  return new ProblemError("members-away", detail, { status: 409, members: { away: [...away.keys()] } });
+}
+
+/** What belongs to the bucket's name, and applies to a later bucket of that name too. */
+export function keptOf({ bucketKeys, policies, pins, tables }: ControlState, bucket: string): string[] {
+  const hasPolicy = [...policies.values()].some((one) => one.bucket === bucket && one.policy !== null);
+  return [
+    ...(bucketKeys.has(bucket) ? ["key"] : []),
+    ...(hasPolicy ? ["policy"] : []),
+    ...(pins.has(bucket) ? ["pin"] : []),
+    ...sorted(tables).flatMap(({ table, declaration }) => (declaration.bucket === bucket ? [`table ${table}`] : [])),
+  ];
+}
+
+function endedView(state: ControlState, drop: EndedDrop): View {
+  const recordsLeft = drop.outcome === "done" ? 0 : null;
+  return {
+    ...begunView(state, drop),
+    state: drop.outcome,
+    finished: rfc3339(drop.endedAtMs),
+    recordsLeft,
+    waitsFor: [],
+  };
+}
+
+function begunView(state: ControlState, { bucket, since, startedAtMs }: Drop | EndedDrop): Record<string, View> {
+  return {
+    id: `drop-${since}`,
+    kind: "drop",
+    bucket,
+    started: rfc3339(startedAtMs),
+    kept: keptOf(state, bucket),
+  };
+}
