@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
 import { AwsV4Signer } from "aws4fetch";
-import { CHUNK_BYTES, MANIFEST_TYPE } from "../src/replica/chunks/manifest.ts";
+import { CHUNK_BYTES, MANIFEST_TYPE } from "../src/storage/blobs/manifest.ts";
 import { flag } from "./flags.ts";
 import { type Figure, machineLine, median, percentile, type Report } from "./machine.ts";
 import { answers, sleep, somePort } from "./member.ts";

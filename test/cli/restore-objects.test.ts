@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { ExportLine } from "../../src/cli/restore/export-diff.ts";
 import { additionsFor } from "../../src/cli/restore/versions.ts";
-import { MANIFEST_TYPE } from "../../src/replica/chunks/manifest.ts";
+import { MANIFEST_TYPE } from "../../src/storage/blobs/manifest.ts";
 
 /** `field:id` in the order of the uploads. The id is also the content, and one that begins with a dash is a delete marker. */
 function lineOf(...versions: string[]): ExportLine {

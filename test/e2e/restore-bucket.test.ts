@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { BUCKET_KEY } from "../../src/replica/chunks/manifest.ts";
+import { BUCKET_KEY } from "../../src/storage/blobs/manifest.ts";
 import { freePorts, json, MAIN, RealCluster, until } from "./cluster.ts";
 import { starlingWith } from "./command.ts";
 

@@ -13,7 +13,7 @@ import {
 } from "@aws-sdk/client-s3";
 import { getSignedUrl } from "@aws-sdk/s3-request-presigner";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { CHUNK_BYTES } from "../../src/replica/chunks/manifest.ts";
+import { CHUNK_BYTES } from "../../src/storage/blobs/manifest.ts";
 import { ClientRecord } from "./client-record.ts";
 import { freePorts, json, RealCluster, until } from "./cluster.ts";
 import { missing } from "./faults.ts";

@@ -6,7 +6,7 @@ import type { SendRequest } from "../../src/cluster/backup/restore/objects.ts";
 import { configFor } from "../../src/cluster/backup/restore/restorer.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { toBase64, toHex } from "../../src/core/kernel/bytes.ts";
-import { CHUNK_BYTES } from "../../src/replica/chunks/manifest.ts";
+import { CHUNK_BYTES } from "../../src/storage/blobs/manifest.ts";
 import { DAY_MS } from "../backup/archives.ts";
 import { withPorts } from "../gateways/ports.ts";
 import { backUpNow, Restorer } from "../homes/backups-kit.ts";

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { VERSIONS_MAX } from "../../src/api/s3/records/objects.ts";
 import { present } from "../../src/core/kernel/assert.ts";
-import { CHUNK_BYTES } from "../../src/replica/chunks/manifest.ts";
+import { CHUNK_BYTES } from "../../src/storage/blobs/manifest.ts";
 import { sendJson, setHome } from "../sim/homes.ts";
 import { withBox } from "./box.ts";
 import { type Client, content, md5, outcomeOf, settled, textsOf } from "./client.ts";

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { objectsFinding } from "../../src/api/health/checks.ts";
 import { present } from "../../src/core/kernel/assert.ts";
-import { MANIFEST_TYPE, piecesIn } from "../../src/replica/chunks/manifest.ts";
+import { MANIFEST_TYPE, piecesIn } from "../../src/storage/blobs/manifest.ts";
 import { withPorts } from "../gateways/ports.ts";
 import type { Json } from "../http/harness.ts";
 import type { SimCluster } from "../sim/cluster.ts";

@@ -42,10 +42,10 @@ const DRIVERS: Readonly<Record<string, readonly string[]>> = {
 /** These share the listener with the HTTP API, and nothing else. */
 const BESIDE_HTTP = /^src\/api\/(?:s3|hkp|consul|postgres|editors|gateway|listener)\//;
 
-/** These reach data through src/db alone. S3 also has chunks, which are no records. */
+/** These reach data through src/db alone. */
 const ADAPTERS =
   /^src\/api\/(?:s3|hkp|consul|postgres|editors|http\/(?:records|buckets|conflicts|documents|services|sql))\//;
-const BELOW_DB = /^src\/(?:replica\/(?!chunks\/)|cluster\/placement\/)/;
+const BELOW_DB = /^src\/(?:replica|cluster\/placement)\//;
 
 const isUnder = (path: string, name: string): boolean => path === name || path.startsWith(`${name}/`);
 

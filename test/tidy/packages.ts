@@ -129,6 +129,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     insteadOf: "valibot (thinner OpenAPI bridge)",
     where: [
       "src/db",
+      "src/storage/blobs/manifest.ts",
       "src/replica/chunks",
       "src/api/s3",
       "src/runtime/transport/channels.ts",

@@ -1,5 +1,5 @@
+import type { ObjectBodies } from "../../db/object-bodies.ts";
 import type { ReadRequest } from "../../replica/api.ts";
-import type { Chunks } from "../../replica/chunks/chunks.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import { Services } from "../consul/services.ts";
@@ -14,12 +14,12 @@ export class Gateways {
   readonly #all: ReadonlyMap<string, Gateway>;
   readonly #answerers: ReadonlyMap<string, RpcHandler>;
 
-  constructor(parts: GatewayParts, chunks: Chunks) {
+  constructor(parts: GatewayParts, bodies: ObjectBodies) {
     this.services = new Services(parts);
     this.#all = new Map<string, Gateway>([
       ["hkp", new KeyServer(parts)],
       ["services", this.services],
-      ["s3", new ObjectStore({ ...parts, chunks })],
+      ["s3", new ObjectStore({ ...parts, bodies })],
     ]);
     this.#answerers = new Map([...this.#all].map(([name, gateway]) => [name, gateway.answerOthers]));
   }

@@ -1,5 +1,5 @@
-import { BUCKET_KEY } from "../../replica/chunks/manifest.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
+import { BUCKET_KEY } from "../../storage/blobs/manifest.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import type { Gateway } from "../gateway/gateway.ts";
 import type { RpcHandler } from "../gateway/rpc.ts";

@@ -5,7 +5,7 @@ import type { ResponseOf } from "../../api/http/response-types.ts";
 import type { ObjectRecord } from "../../cluster/backup/restore/objects.ts";
 import type { BackupRestorer, Past, Scope } from "../../cluster/backup/restore/restorer.ts";
 import type { UncertainSettings } from "../../cluster/backup/restore/uncertain-config.ts";
-import { BUCKET_KEY, OWN_KEYS } from "../../replica/chunks/manifest.ts";
+import { BUCKET_KEY, OWN_KEYS } from "../../storage/blobs/manifest.ts";
 import { type OpenedArchive, openArchive } from "../backup/archive-options.ts";
 import { backUp } from "../backup/backup-now.ts";
 import { effectiveSettings } from "../config/config-sources.ts";

@@ -1,4 +1,4 @@
-import { OWN_KEYS } from "../../replica/chunks/manifest.ts";
+import { OWN_KEYS } from "../../storage/blobs/manifest.ts";
 import { SealedLines } from "../framework/temporary.ts";
 import { preview } from "../output/output.ts";
 import { CounterWrites, hasBounds, hasCounters } from "./counters.ts";

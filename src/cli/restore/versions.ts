@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { compareText } from "../../core/kernel/bytes.ts";
-import { MANIFEST_TYPE } from "../../replica/chunks/manifest.ts";
+import { MANIFEST_TYPE } from "../../storage/blobs/manifest.ts";
 import type { ExportLine } from "./export-diff.ts";
 
 // Pure: what a restore adds to an object that has versions. All versions of a key are fields of one record (docs/protocols/object-store.md, Records

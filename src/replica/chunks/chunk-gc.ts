@@ -1,10 +1,10 @@
 import { z } from "zod";
 import type { Env } from "../../runtime/env/env.ts";
+import type { Body } from "../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { ReplicaApi } from "../api.ts";
 import { type ChunkStore, failed } from "./chunk-store.ts";
 import { type ChunkFetcher, ChunkMissing } from "./fetch.ts";
-import type { Body } from "./manifest.ts";
 import { type SurveyParts, scanReferences } from "./reference-scan.ts";
 
 // Garbage collection of chunks by mark and sweep. Deleting an object removes only its record, so its files would stay for ever.

@@ -1,9 +1,9 @@
 import { concatBytes, EMPTY_BYTES, fromBase64, toBase64 } from "../../core/kernel/bytes.ts";
 import type { Env, Timers } from "../../runtime/env/env.ts";
+import { type Body, CHUNK_BYTES, type Piece, packPieces } from "../../storage/blobs/manifest.ts";
 import { Unavailable } from "../api.ts";
 import type { ChunkStore, Pins } from "./chunk-store.ts";
 import { AT_ONCE, type ChunkFetcher } from "./fetch.ts";
-import { type Body, CHUNK_BYTES, type Piece, packPieces } from "./manifest.ts";
 import type { ChunkPeers } from "./peers.ts";
 
 // Chunking of object bodies, so that an object of any size is streamed in bounded memory.

@@ -1,6 +1,7 @@
 import type { Config } from "../../runtime/config/types.ts";
 import type { BufferedResponse, Env, Timer } from "../../runtime/env/env.ts";
 import { BLOB_NAME, type BlobStore } from "../../storage/blobs/blob-store.ts";
+import { bodiesIn, mayHaveBodies } from "../../storage/blobs/manifest.ts";
 import { Mutex } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isTransient, type ReadRequest, type ReplicaApi, type ReplicaEvent } from "../api.ts";
@@ -10,7 +11,6 @@ import { Chunker } from "./chunker.ts";
 import { ChunkDurability } from "./durability.ts";
 import { ChunkFetcher } from "./fetch.ts";
 import { ChunkHandoff } from "./handoff.ts";
-import { bodiesIn, mayHaveBodies } from "./manifest.ts";
 import { type AskNode, ChunkPeers, PREFIX } from "./peers.ts";
 import { ChunkRestore } from "./restore.ts";
 import { ChunkResync } from "./resync.ts";

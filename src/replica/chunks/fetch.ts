@@ -1,7 +1,7 @@
 import { concatBytes } from "../../core/kernel/bytes.ts";
+import { type Body, type Piece, piecesIn, unpackPieces } from "../../storage/blobs/manifest.ts";
 import { Unavailable } from "../api.ts";
 import type { ChunkStore, Pins } from "./chunk-store.ts";
-import { type Body, type Piece, piecesIn, unpackPieces } from "./manifest.ts";
 import type { ChunkPeers } from "./peers.ts";
 
 // Read-through access to chunks, with read repair: a record may arrive before its chunks, and a file may be damaged.

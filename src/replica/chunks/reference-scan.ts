@@ -1,7 +1,7 @@
 import type { Env } from "../../runtime/env/env.ts";
+import { type Body, BUCKET_KEY, bodiesIn, mayHaveBodies } from "../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { type ReplicaApi, Unavailable } from "../api.ts";
-import { type Body, BUCKET_KEY, bodiesIn, mayHaveBodies } from "./manifest.ts";
 
 // A scan for references to chunks. There are no reference counts, so only the records tell which chunks are needed.
 

@@ -1,10 +1,10 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { BLOB_NAME } from "../../storage/blobs/blob-store.ts";
+import { type Body, bodiesIn } from "../../storage/blobs/manifest.ts";
 import type { ReplicaApi } from "../api.ts";
 import type { ChunkStore, Pins } from "./chunk-store.ts";
 import { type ChunkFetcher, ChunkMissing } from "./fetch.ts";
-import { type Body, bodiesIn } from "./manifest.ts";
 import type { ChunkResync } from "./resync.ts";
 
 // The receiving end of a restore of objects into a running cluster.

@@ -1,9 +1,9 @@
 import type { Env, Timer } from "../../runtime/env/env.ts";
+import { type Body, bodiesIn } from "../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isTransient, type ReplicaApi } from "../api.ts";
 import type { ChunkStore } from "./chunk-store.ts";
 import type { ChunkFetcher } from "./fetch.ts";
-import { type Body, bodiesIn } from "./manifest.ts";
 import { type Buckets, type SurveyParts, scanReferences } from "./reference-scan.ts";
 
 // Background resync of chunks. Replication brings only records, so each node pulls the chunks itself.

@@ -1,6 +1,6 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { GATEWAY_BUCKETS, GATEWAY_HOMES_LEVEL, type Gateway } from "../../../core/metadata/gateway-buckets.ts";
-import { BUCKET_KEY } from "../../../replica/chunks/manifest.ts";
+import { BUCKET_KEY } from "../../../storage/blobs/manifest.ts";
 import type { Api } from "../handler/api.ts";
 
 /** Throws 409 if a gateway needs this bucket, which lives everywhere now, to stay there.

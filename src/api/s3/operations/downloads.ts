@@ -1,6 +1,6 @@
 import { concatBytes } from "../../../core/kernel/bytes.ts";
-import { CHUNK_BYTES } from "../../../replica/chunks/manifest.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { CHUNK_BYTES } from "../../../storage/blobs/manifest.ts";
 import { isWanted } from "../records/conditions.ts";
 import { NULL_VERSION, partSizesOf, quoted, type Version } from "../records/layout.ts";
 import { s3Error } from "../wire/errors.ts";
@@ -95,18 +95,17 @@ async function bytesOf(
   from: number,
   to: number,
 ): Promise<Uint8Array | ReadableStream<Uint8Array>> {
-  const { chunkStore, bodies } = storage.chunks;
   if (to - from <= CHUNK_BYTES)
-    return chunkStore.pinning(async (pins) => {
+    return storage.bodies.withLease(async (lease) => {
       const parts: Uint8Array[] = [];
-      for await (const part of bodies.read(pins, body, from, to)) parts.push(part);
+      for await (const part of lease.read(body, from, to)) parts.push(part);
       return parts.length === 1 ? (parts[0] as Uint8Array) : concatBytes(parts);
     });
-  const pins = chunkStore.pins();
-  const parts = bodies.read(pins, body, from, to);
+  const lease = storage.bodies.lease();
+  const parts = lease.read(body, from, to);
   const next = (): Promise<IteratorResult<Uint8Array>> =>
     parts.next().catch((error: unknown) => {
-      pins.release();
+      lease.release();
       throw error;
     });
   let first: IteratorResult<Uint8Array> | null = await next();
@@ -115,10 +114,10 @@ async function bytesOf(
       const { done, value } = first ?? (await next());
       first = null;
       if (!done) return controller.enqueue(value);
-      pins.release();
+      lease.release();
       controller.close();
     },
-    cancel: () => pins.release(),
+    cancel: () => lease.release(),
   });
 }
 

@@ -1,7 +1,6 @@
 import { fromBase64, fromHex, toBase64, toHex } from "../../../core/kernel/bytes.ts";
+import type { BodyLease } from "../../../db/object-bodies.ts";
 import { ignoreTransient } from "../../../db/records/rows.ts";
-import type { Pins } from "../../../replica/chunks/chunk-store.ts";
-import type { Piece } from "../../../replica/chunks/manifest.ts";
 import { hashOf } from "../../../runtime/env/cryptography.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { writeConditions } from "../records/conditions.ts";
@@ -42,14 +41,14 @@ export async function createUpload(exchange: RequestContext): Promise<BufferedRe
 
 async function storePart(
   exchange: RequestContext,
-  pins: Pins,
+  lease: BodyLease,
   upload: Upload,
   bytes: ChecksummedBody,
 ): Promise<Manifest> {
   const { storage, uploads, call, bucket } = exchange;
   const number = partNumberOf(exchange);
   if (number === undefined) throw s3Error("InvalidArgument", "a part needs a partNumber");
-  const body = await storage.chunks.bodies.write(pins, bytes, { key: upload.sealedBy, mayInline: false });
+  const body = await lease.write(bytes, { key: upload.sealedBy, mayInline: false });
   const [id, atMs, { checksum }] = [storage.newId(), storage.nowMs, bytes];
   const part: Manifest = { layout: 1, id, atMs, order: 0, etag: toHex(bytes.md5), body, headers: {}, checksum };
   await uploads.putPart(call, bucket, upload, number, part);
@@ -59,12 +58,12 @@ async function storePart(
 export async function putPart(exchange: RequestContext): Promise<BufferedResponse> {
   const upload = await uploadOf(exchange);
   const bytes = exchange.payload(upload.checksum);
-  const part = await exchange.storage.chunks.chunkStore.pinning((pins) => storePart(exchange, pins, upload, bytes));
+  const part = await exchange.storage.bodies.withLease((lease) => storePart(exchange, lease, upload, bytes));
   return emptyAnswer(200, { etag: quoted(part), ...checksumHeaders(part.checksum) });
 }
 
 export async function copyPart(exchange: RequestContext): Promise<BufferedResponse | Response> {
-  const { chunks, parts } = exchange.storage;
+  const { bodies, parts } = exchange.storage;
   const [upload, { object, headers }] = [await uploadOf(exchange), await sourceOf(exchange)];
   const range = exchange.headers.get("x-amz-copy-source-range");
   const [, first, last] = /^bytes=(\d+)-(\d+)$/.exec(range ?? "") ?? [];
@@ -73,13 +72,9 @@ export async function copyPart(exchange: RequestContext): Promise<BufferedRespon
     throw s3Error("InvalidArgument", "x-amz-copy-source-range is bytes=first-last");
   if (to > object.body.size) throw s3Error("InvalidRange", `the source has ${object.body.size} bytes`);
   if (to - from > UPLOAD_BYTES_MAX) throw s3Error("EntityTooLarge", "a part has 5 GiB at most");
-  const copy = chunks.chunkStore.pinning(async (pins) => {
-    const bytes = new ChecksummedBody(
-      parts.env.cryptography,
-      chunks.bodies.read(pins, object.body, from, to),
-      upload.checksum,
-    );
-    const part = await storePart(exchange, pins, upload, bytes);
+  const copy = bodies.withLease(async (lease) => {
+    const bytes = new ChecksummedBody(parts.env.cryptography, lease.read(object.body, from, to), upload.checksum);
+    const part = await storePart(exchange, lease, upload, bytes);
     const result = { LastModified: isoTime(part.atMs), ETag: quoted(part), ...checksumXml(part.checksum, false) };
     return xmlAnswer("CopyPartResult", result, headers);
   });
@@ -154,7 +149,7 @@ export async function completeUpload(exchange: RequestContext): Promise<Buffered
     throw s3Error("EntityTooLarge", "an object has 1 TiB at most");
   return withKeepAlive(
     exchange,
-    storage.chunks.chunkStore.pinning((pins) => join(exchange, pins, upload, parts)),
+    storage.bodies.withLease((lease) => join(exchange, lease, upload, parts)),
   );
 }
 
@@ -167,12 +162,11 @@ async function chosen({ uploads, bucket }: RequestContext, upload: Upload, named
 
 async function join(
   exchange: RequestContext,
-  pins: Pins,
+  lease: BodyLease,
   upload: Upload,
   parts: readonly Manifest[],
 ): Promise<BufferedResponse> {
   const { storage, uploads, call, bucket, headers } = exchange;
-  const { fetcher, bodies } = storage.chunks;
   const { cryptography } = storage.parts.env;
   const conditions = writeConditions(headers);
   const sums = parts.flatMap(({ checksum }) => (checksum ? [fromBase64(checksum.value)] : []));
@@ -184,15 +178,16 @@ async function join(
   const sent = name && headers.get(`x-amz-checksum-${name}`);
   if (sent !== undefined && sent.split("-")[0] !== checksum?.value.split("-")[0])
     throw s3Error("BadDigest", "the checksums of the parts don't fit that of the object");
-  const pieces: Piece[][] = [];
   const runs: [number, number][] = [];
   for (const { body } of parts) {
-    pieces.push(await fetcher.piecesOf(pins, body));
     const last = runs.at(-1);
     if (last?.[0] === body.size) last[1] += 1;
     else runs.push([body.size, 1]);
   }
-  const body = await bodies.of(pins, pieces.flat(), upload.sealedBy);
+  const body = await lease.concat(
+    parts.map((part) => part.body),
+    upload.sealedBy,
+  );
   const etag = `${toHex(hashOf(cryptography, "md5", ...parts.map((part) => fromHex(part.etag))))}-${parts.length}`;
   const put = { id: upload.id, etag, body, headers: upload.headers, checksum, parts: runs };
   const { version } = await change(exchange, { put, conditions, ends: UPLOADS + upload.id });

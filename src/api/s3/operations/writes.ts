@@ -1,6 +1,6 @@
 import { toHex } from "../../../core/kernel/bytes.ts";
-import { BUCKET_KEY } from "../../../replica/chunks/manifest.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { BUCKET_KEY } from "../../../storage/blobs/manifest.ts";
 import { percentDecode } from "../../listener/request.ts";
 import { conditionsOf, failed, isWanted, writeConditions } from "../records/conditions.ts";
 import { isoTime, NULL_VERSION, quoted, type Version } from "../records/layout.ts";
@@ -28,8 +28,8 @@ export function change(exchange: RequestContext, wanted: Partial<ObjectChange>):
 export function store(exchange: RequestContext, bytes: ChecksummedBody): Promise<Record<string, string>> {
   const { storage, bucket } = exchange;
   const [headers, conditions] = [keptHeaders(exchange.headers), writeConditions(exchange.headers)];
-  return storage.chunks.chunkStore.pinning(async (pins) => {
-    const body = await storage.chunks.bodies.write(pins, bytes, { key: storage.newKey(bucket), mayInline: true });
+  return storage.bodies.withLease(async (lease) => {
+    const body = await lease.write(bytes, { key: storage.newKey(bucket), mayInline: true });
     const put = { id: storage.newId(), etag: toHex(bytes.md5), body, headers, checksum: bytes.checksum };
     const outcome = await change(exchange, { put, conditions });
     return { etag: quoted(put), ...checksumHeaders(put.checksum), ...outcomeHeaders(outcome) };
@@ -74,23 +74,22 @@ export async function sourceOf(exchange: RequestContext): Promise<Source> {
 
 export async function copyObject(exchange: RequestContext): Promise<BufferedResponse | Response> {
   const { storage, bucket } = exchange;
-  const { chunkStore, bodies, fetcher } = storage.chunks;
   const source = await sourceOf(exchange);
   const isReplaced = exchange.headers.get("x-amz-metadata-directive") === "REPLACE";
   if (source.isItself && !isReplaced)
     throw s3Error("InvalidRequest", "a copy of an object onto itself must replace its metadata");
   const headers = isReplaced ? keptHeaders(exchange.headers) : source.object.headers;
   const conditions = writeConditions(exchange.headers);
-  const copy = chunkStore.pinning(async (pins) => {
+  const copy = storage.bodies.withLease(async (lease) => {
     let { body, etag, checksum, parts } = source.object;
     const key = storage.newKey(bucket);
     const name = checksumNamed(exchange.headers.get("x-amz-checksum-algorithm")) ?? checksum?.name;
     // Chunks are shared unless a bucket's key says otherwise: a copy must outlive the key of its source, and end with its own.
     const isShared = body.key === undefined ? key === undefined : source.bucket === bucket;
-    if (isShared && name === checksum?.name) await fetcher.hold(pins, body);
+    if (isShared && name === checksum?.name) await lease.hold(body);
     else {
-      const bytes = new ChecksummedBody(storage.parts.env.cryptography, bodies.read(pins, body), name);
-      body = await bodies.write(pins, bytes, { key, mayInline: true });
+      const bytes = new ChecksummedBody(storage.parts.env.cryptography, lease.read(body), name);
+      body = await lease.write(bytes, { key, mayInline: true });
       [etag, checksum, parts] = [toHex(bytes.md5), bytes.checksum, undefined];
     }
     const outcome = await change(exchange, {

@@ -1,5 +1,5 @@
 import { type Change, REMOVE_ALL, storedIn } from "../../../db/records/rows.ts";
-import { BUCKET_KEY, OWN_KEYS } from "../../../replica/chunks/manifest.ts";
+import { BUCKET_KEY, OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { noteAct } from "../../listener/responses.ts";
 import { s3Error } from "../wire/errors.ts";

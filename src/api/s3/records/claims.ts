@@ -1,7 +1,7 @@
 import type { Cell, Op } from "../../../../crdt/index.ts";
 import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
 import { type Change, ignoreTransient, REMOVE_ALL } from "../../../db/records/rows.ts";
-import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
+import { OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { KeyedSemaphore } from "./keyed-semaphore.ts";
 import type { ObjectStorage } from "./object-storage.ts";

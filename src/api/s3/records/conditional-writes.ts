@@ -61,12 +61,11 @@ export class ConditionalWrites {
 
   readonly answerOthers: RpcHandler = async (question) => {
     const { order, author, id } = JSON.parse(question) as Sent;
-    const { chunkStore, fetcher } = this.#storage.chunks;
     try {
       await this.#storage.mustBeReady();
-      const outcome = await chunkStore.pinning(async (pins) => {
+      const outcome = await this.#storage.bodies.withLease(async (lease) => {
         // Fetching a large object would outlast a claim.
-        if (order.put) await fetcher.hold(pins, order.put.body);
+        if (order.put) await lease.hold(order.put.body);
         return this.change({ caller: new Principal(author, null), id }, order);
       });
       return textAnswer(200, JSON.stringify(outcome));

@@ -1,5 +1,5 @@
 import { MAX_CHARACTER } from "../../../core/kernel/max-character.ts";
-import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
+import { OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import { unexpired, type Version } from "./layout.ts";
 import type { ObjectStorage } from "./object-storage.ts";
 

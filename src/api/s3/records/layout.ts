@@ -11,7 +11,7 @@ import {
   manifestIn,
   OWN_KEYS,
   remembering,
-} from "../../../replica/chunks/manifest.ts";
+} from "../../../storage/blobs/manifest.ts";
 
 // How objects stand in records (docs/protocols/object-store.md, Records and files).
 

@@ -2,9 +2,9 @@ import type { Row } from "../../../../crdt/index.ts";
 import { toBase64, toHex } from "../../../core/kernel/bytes.ts";
 import { joinSeen } from "../../../db/consistency/tokens.ts";
 import { wroteOf } from "../../../db/consistency/write-position.ts";
+import type { ObjectBodies } from "../../../db/object-bodies.ts";
 import type { Change, Level, PartitionSeen, Rows, WriteResult, Writer } from "../../../db/records/rows.ts";
-import type { Chunks } from "../../../replica/chunks/chunks.ts";
-import { MANY_CELLS, OWN_KEYS } from "../../../replica/chunks/manifest.ts";
+import { MANY_CELLS, OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import { finishInTurns, Mutex } from "../../../storage/mutex.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
@@ -42,7 +42,7 @@ interface LastUpload {
 }
 
 export interface S3Parts extends GatewayParts {
-  readonly chunks: Chunks;
+  readonly bodies: ObjectBodies;
 }
 
 /** How far a node looks for a record that it lacks. Objects are looked for in the region only, so that a miss is answered at local speed. */
@@ -52,7 +52,7 @@ export type LookupScope = "region" | "everywhere";
 export class ObjectStorage {
   readonly parts: S3Parts;
   readonly records: Rows;
-  readonly chunks: Chunks;
+  readonly bodies: ObjectBodies;
   /** Lets other requests run. */
   readonly pause = (): Promise<void> => new Promise((resume) => this.parts.env.timers.soon(resume));
   readonly versions: Versions = new Versions(this.pause);
@@ -61,7 +61,7 @@ export class ObjectStorage {
   constructor(parts: S3Parts) {
     this.parts = parts;
     this.records = parts.db.rows;
-    this.chunks = parts.chunks;
+    this.bodies = parts.bodies;
   }
 
   get nowMs(): number {
@@ -86,9 +86,7 @@ export class ObjectStorage {
 
   /** The level that all live nodes in reach meet; null if there is no other one. */
   #levelOf(reach: LookupScope): Level | null {
-    const { near, live } = this.chunks.neighbours;
-    const others = (reach === "region" ? near : live).length;
-    return others === 0 ? null : { among: reach === "region" ? "region" : "owners", amount: others + 1 };
+    return this.bodies.levelOfLive(reach === "region" ? "region" : "owners");
   }
 
   /** Fetches what other nodes have of a record, or of all records. False if there is no node to ask. */
@@ -107,7 +105,7 @@ export class ObjectStorage {
   /** Waits until enough nodes for a level have the chunks of this node's last uploads to a bucket, or until the time is over. */
   async spreadUploads(bucket: string, level: Level, timeoutMs: number): Promise<void> {
     const spread = async (upload: LastUpload): Promise<void> => {
-      if (await this.chunks.durability.reach(upload.key, upload.wrote, { level, timeoutMs }, true))
+      if (await this.bodies.spread(upload.key, upload.wrote, { level, timeoutMs }, true))
         this.#lastUploads.delete(upload);
     };
     await Promise.all([...this.#lastUploads].filter(({ key }) => key.bucket === bucket).map(spread));
@@ -161,7 +159,7 @@ export class ObjectStorage {
     if (how.hasChunks) this.#noteUpload(first, ofFirst);
     const everywhere = how.reach === "everywhere" && this.#levelOf("everywhere");
     const reach = (level: typeof awaited.level): Promise<boolean> =>
-      this.chunks.durability.reach(first, ofFirst, { ...awaited, level }, how.hasChunks ?? false);
+      this.bodies.spread(first, ofFirst, { ...awaited, level }, how.hasChunks ?? false);
     const met = await Promise.all([
       reach(awaited.level),
       how.level === undefined || reach(how.level),

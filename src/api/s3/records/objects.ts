@@ -1,7 +1,7 @@
 import type { Dot, Op, Row } from "../../../../crdt/index.ts";
 import { utf8Length } from "../../../core/kernel/bytes.ts";
 import { type Change, REMOVE_ALL, type Writer } from "../../../db/records/rows.ts";
-import { OWN_KEYS } from "../../../replica/chunks/manifest.ts";
+import { OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { s3Error } from "../wire/errors.ts";
 import type { Versioning } from "./buckets.ts";
@@ -147,9 +147,8 @@ export class Objects {
 
   /** Carries out an order. Its conditions are compared with what this node has, so they mean something only in the key's turn. */
   change(writer: Writer, order: ObjectChange): Promise<Outcome> {
-    const { chunks } = this.#storage;
-    return chunks.chunkStore.pinning(async (pins) => {
-      if (order.put) await chunks.fetcher.hold(pins, order.put.body);
+    return this.#storage.bodies.withLease(async (lease) => {
+      if (order.put) await lease.hold(order.put.body);
       return this.#write(writer, order, (stored) => this.#plan(order, stored));
     });
   }

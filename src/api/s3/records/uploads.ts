@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { Row } from "../../../../crdt/index.ts";
 import type { Page } from "../../../db/records/rows.ts";
 import { REMOVE_ALL, type Writer } from "../../../db/records/rows.ts";
-import { keySchema, MANIFEST_TYPE, manifestIn } from "../../../replica/chunks/manifest.ts";
+import { keySchema, MANIFEST_TYPE, manifestIn } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { s3Error } from "../wire/errors.ts";
 import {

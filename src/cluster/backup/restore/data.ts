@@ -2,13 +2,13 @@ import { decodeEntry, includes, VersionVector } from "../../../../crdt/index.ts"
 import { Policies } from "../../../core/conflicts/policy.ts";
 import { fromBase64, toBase64 } from "../../../core/kernel/bytes.ts";
 import { type NodeId, nodeOfActor, type Region, startOfActor } from "../../../core/kernel/ids.ts";
-import { BUCKET_KEY } from "../../../replica/chunks/manifest.ts";
 import { BucketKeys } from "../../../replica/encryption/bucket-keys.ts";
 import { Replica } from "../../../replica/replica.ts";
 import { isAuxRow, recordOfAuxRow } from "../../../replica/rows/aux-rows.ts";
 import { ReplicaSet } from "../../../replica/types/replica-set.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
+import { BUCKET_KEY } from "../../../storage/blobs/manifest.ts";
 import { closeAll } from "../../../storage/close-all.ts";
 import { type Commit, commitOf, type RowKey } from "../../../storage/store.ts";
 import { decodeLog, decodeRows, type LoggedEntry } from "../archive/contents.ts";

@@ -1,9 +1,9 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
-import { type Body, piecesIn, unpackPieces } from "../../../replica/chunks/manifest.ts";
 import { scanReferences } from "../../../replica/chunks/reference-scan.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import type { Env } from "../../../runtime/env/env.ts";
+import { type Body, piecesIn, unpackPieces } from "../../../storage/blobs/manifest.ts";
 import { mapConcurrently } from "../archive/map-concurrently.ts";
 import type { RestoreSource } from "./plan.ts";
 
