@@ -15,7 +15,7 @@ import type { Context } from "../context.ts";
 import { type LocalShard, livesHere } from "../local-shard.ts";
 import { shardsOfPrefix, whileUnmoved } from "../router/fan-out.ts";
 import { MergedScan, type Scan } from "../router/merged-scan.ts";
-import type { Router } from "../router/router.ts";
+import { type Router, retryIfMoved } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, type JsonForm, jsonCodec } from "../router/wire.ts";
 import { Rows, type SeenDots, type Writer } from "./rows.ts";
@@ -117,7 +117,7 @@ export class RoutedRows {
       if (others.length > 0) await Promise.all(others.map(writeAt));
       if (last) await writeAt(last);
     };
-    await once().catch((error: unknown) => (error instanceof Moved ? once() : Promise.reject(error)));
+    await retryIfMoved(once);
   }
 
   async #reading<T>(bucket: string, read: () => Promise<T>): Promise<T> {

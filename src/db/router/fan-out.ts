@@ -9,7 +9,7 @@ import { type PartitionSeen, Unavailable } from "../../replica/api.ts";
 import { readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../consistency/vector-codec.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { problemOf } from "../problems.ts";
-import type { Router } from "./router.ts";
+import { type Router, retryIfMoved } from "./router.ts";
 
 // Scatter-gather: which shards a call about many keys needs, and what it does if one is missing or its bucket moves.
 
@@ -99,7 +99,7 @@ export async function whileUnmoved<T>(router: Router, read: (state: ControlState
     if (hasMoved(router, state)) throw new Moved();
     return result;
   };
-  return once().catch((error: unknown) => (error instanceof Moved ? once() : Promise.reject(error)));
+  return retryIfMoved(once);
 }
 
 /** The shards that can have keys with this prefix: only one, if the prefix contains the home's `together`. */

@@ -1,10 +1,9 @@
-import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { needsLevel } from "../../core/metadata/state.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { checkBucket, checkKey } from "../keys.ts";
-import type { RouteOptions, Router } from "./router.ts";
+import { type RouteOptions, type Router, retryIfMoved } from "./router.ts";
 import type { ShardOp } from "./shard-op.ts";
 
 // Routing of calls that need exactly one shard: those about one key, and atomic batches. Nodes of earlier releases take such calls only as
@@ -22,8 +21,7 @@ export function atOneShard<I, O>(
   input: I,
   options?: RouteOptions,
 ): Promise<O> {
-  const isHere = (shard: Shard): boolean =>
-    shard.number === EVERYWHERE.number || router.placement.shards.find(shard.number)?.isReady === true;
+  const isHere = (shard: Shard): boolean => shard.number === EVERYWHERE.number || router.readyHere(shard) !== undefined;
   const first = find();
   if (isHere(first)) return router.one(first, op, context, input, options);
   const send = async (shard: Shard): Promise<O> => {
@@ -32,7 +30,7 @@ export function atOneShard<I, O>(
     const session = (await router.sessions.shortened(context.session)) ?? context.session;
     return router.one(shard, op, { ...context, session }, input, options);
   };
-  return send(first).catch((error: unknown) => (error instanceof Moved ? send(find()) : Promise.reject(error)));
+  return retryIfMoved(() => send(find()));
 }
 
 /** Checks the key and the caller's right, and runs the operation on the key's shard. */

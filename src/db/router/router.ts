@@ -1,5 +1,5 @@
 import type { Placement } from "../../cluster/placement/placement.ts";
-import { NoAnswer } from "../../cluster/placement/rpc/shard-rpc.ts";
+import { Moved, NoAnswer, type ShardRpcRequest } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
 import { present } from "../../core/kernel/assert.ts";
@@ -38,6 +38,16 @@ export interface RouteOptions {
   /** True if no key and no value travels, so that `outside: refuse` doesn't apply. */
   readonly isAboutShard?: boolean;
 }
+
+/** A request on its way to a holder: an operation, or a client's request that travels whole. */
+export interface Delivery<O> {
+  /** Answers it at this node, which may have become a holder after `pack`. */
+  here(held: HeldShard): Promise<O>;
+  pack(): Packed | Promise<Packed>;
+  /** Reads the answer of another node. */
+  unpack(channel: Channel, first: Message): O | Promise<O>;
+}
+type Packed = Omit<ShardRpcRequest, "kind" | "node">;
 
 /** Takes a client's request that another node has sent on whole. */
 export type Forwarded = (held: HeldShard, channel: Channel, first: Message) => Promise<void>;
@@ -89,11 +99,40 @@ export class Router {
    *  Moved, or 504 `outcome-unknown`. */
   one<I, O>(shard: Shard, op: ShardOp<I, O>, context: Context, input: I, options: RouteOptions = {}): Promise<O> {
     if (shard.number === EVERYWHERE.number) return op.run(this.everywhere, context, input);
-    const held = this.placement.shards.find(shard.number);
-    if (held?.isReady && options.node === undefined) return this.#runHere(held, op, context, input);
-    return this.#send(shard, op, context, input, options).catch((error: unknown) =>
+    const delivery: Delivery<O> = {
+      here: (held) => this.#runHere(held, op, context, input),
+      pack() {
+        const request = op.codec.request(input);
+        const { mayRepeat = op.isRead || context.idempotencyKey !== undefined } = options;
+        return { head: headOf(op, context, request), bytes: bytesOf(request.body), isLast: true, mayRepeat };
+      },
+      unpack(channel, first) {
+        const reply = replyOn(channel, first);
+        if (reply.status >= 400) throw errorIn(reply);
+        return op.codec.output(reply);
+      },
+    };
+    return this.deliver(shard, context, delivery, options);
+  }
+
+  /** Brings a request to a holder of a home's shard: this node if it is ready, else the first other one that takes it. Rejects like `one`. */
+  deliver<O>(
+    shard: Shard,
+    context: Pick<Context, "isSecure">,
+    delivery: Delivery<O>,
+    options: Omit<RouteOptions, "mayRepeat">,
+  ): Promise<O> {
+    const held = options.node === undefined ? this.readyHere(shard) : undefined;
+    if (held) return delivery.here(held);
+    return this.#send(shard, context, delivery, options).catch((error: unknown) =>
       Promise.reject(asUnknownOutcome(error)),
     );
+  }
+
+  /** This node's replica of a home's shard, if it may answer. */
+  readyHere(shard: Shard): HeldShard | undefined {
+    const held = this.placement.shards.find(shard.number);
+    return held?.isReady ? held : undefined;
   }
 
   /** Throws 421 `lives-elsewhere` if no value of the shard's home may pass through this node. */
@@ -127,16 +166,15 @@ export class Router {
     }
   }
 
-  async #send<I, O>(shard: Shard, op: ShardOp<I, O>, context: Context, input: I, options: RouteOptions): Promise<O> {
-    const { node, isAboutShard, mayRepeat = op.isRead || context.idempotencyKey !== undefined } = options;
+  async #send<O>(
+    shard: Shard,
+    context: Pick<Context, "isSecure">,
+    delivery: Delivery<O>,
+    { node, isAboutShard }: RouteOptions,
+  ): Promise<O> {
     if (!isAboutShard) this.mustBeAllowed(shard, context);
-    const request = op.codec.request(input);
-    const message = { kind: KIND, head: headOf(op, context, request), bytes: bytesOf(request.body), isLast: true };
-    const reached = await this.placement.shardRpc.ask(shard, { ...message, mayRepeat, node });
-    if (reached.here) return this.#runHere(reached.here, op, context, input);
-    const reply = replyOn(reached.channel, reached.first);
-    if (reply.status >= 400) throw errorIn(reply);
-    return op.codec.output(reply);
+    const reached = await this.placement.shardRpc.ask(shard, { ...(await delivery.pack()), kind: KIND, node });
+    return reached.here ? delivery.here(reached.here) : delivery.unpack(reached.channel, reached.first);
   }
 
   async #take(held: HeldShard, channel: Channel, first: Message): Promise<void> {
@@ -172,8 +210,13 @@ export class Router {
   }
 }
 
+/** Makes a second attempt if a bucket has got another home during the first. Each attempt must find its shards anew. */
+export function retryIfMoved<T>(attempt: () => Promise<T>): Promise<T> {
+  return attempt().catch((error: unknown) => (error instanceof Moved ? attempt() : Promise.reject(error)));
+}
+
 /** After a broken link, nobody knows whether the holder has run the operation. */
-export function asUnknownOutcome(error: unknown): unknown {
+function asUnknownOutcome(error: unknown): unknown {
   if (!(error instanceof NoAnswer || error instanceof LinkError)) return error;
   const advice = "the write may have been made or not. Send it again with an Idempotency-Key, so that it counts once";
   return new ProblemError("outcome-unknown", `${error.message}: ${advice}`, { status: 504 });

@@ -1,6 +1,6 @@
-import { Moved } from "../../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
 import { onLeaving } from "../../../db/router/bucket-home.ts";
+import { retryIfMoved } from "../../../db/router/router.ts";
 import { flagOf, parseQuery } from "../../listener/request.ts";
 import { documentKeyOf } from "../documents/routes.ts";
 import { admitBatch, answerBatch } from "../records/batch.ts";
@@ -15,16 +15,11 @@ import { type AnyResponse, callWith, isStream, type RoutedRequest, untilEnd } fr
 /** Lets the shard that `find` returns answer. If the bucket has just moved, the call goes to its new shard. */
 export async function sendWhole(proxy: ShardProxy, asked: RoutedRequest, find: () => Shard): Promise<AnyResponse> {
   const shard = find();
-  const isHere = proxy.placement.shards.find(shard.number)?.isReady;
+  const isHere = proxy.router.readyHere(shard) !== undefined;
   // A body that was read can't be read again from its request.
   if (!isHere) proxy.router.mustBeAllowed(shard, asked.call);
   const kept = isHere || asked.call.body ? asked : { ...asked, call: await withBody(asked.call) };
-  try {
-    return await proxy.ask(find(), kept);
-  } catch (error) {
-    if (!(error instanceof Moved)) throw error;
-    return proxy.ask(find(), kept);
-  }
+  return retryIfMoved(() => proxy.ask(find(), kept));
 }
 
 function byShard(find: (proxy: ShardProxy, asked: RoutedRequest) => Shard): Rule {

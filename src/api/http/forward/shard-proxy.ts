@@ -3,8 +3,8 @@ import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts"
 import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
-import { asUnknownOutcome, type RouteOptions, type Router } from "../../../db/router/router.ts";
-import { KIND, sendStream } from "../../../db/router/wire.ts";
+import type { Delivery, RouteOptions, Router } from "../../../db/router/router.ts";
+import { sendStream } from "../../../db/router/wire.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { bodyIncomplete, readBody } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";
@@ -59,41 +59,23 @@ export class ShardProxy {
    *  Moved, 504 `outcome-unknown`. A streamed answer breaks off if its holder is lost. */
   async ask(shard: Shard, asked: RoutedRequest, asking: RouteOptions = {}): Promise<AnyResponse> {
     if (shard.number === EVERYWHERE.number) return answerAt({ api: this.api, handlers: this.#everywhere() }, asked);
-    const held = this.placement.shards.find(shard.number);
-    if (held?.isReady && asking.node === undefined) return this.#answerHere(held, asked);
-    if (!asking.isAboutShard) this.router.mustBeAllowed(shard, asked.call);
-    try {
-      return await this.#sendOn(shard, { ...asked, call: await withBody(asked.call) }, asking);
-    } catch (error) {
-      throw asUnknownOutcome(error);
-    }
-  }
-
-  async #sendOn(shard: Shard, asked: RoutedRequest, { node, ...asking }: RouteOptions): Promise<AnyResponse> {
-    const { method, headers, body, source } = asked.call;
-    const stream = body === undefined ? source?.body : null;
-    // A holder gets a streamed body only after its first message.
-    const mayRepeat = stream ? true : (asking.mayRepeat ?? (isRead(method) || headers.has("idempotency-key")));
-    const question = {
-      kind: KIND,
-      head: headOf(asked),
-      bytes: body,
-      isLast: !stream,
-      mayRepeat,
-      node,
-      isRead: asked.route === "kv" && isRead(method),
+    let kept = asked;
+    const delivery: Delivery<AnyResponse> = {
+      here: (held) => this.#answerHere(held, kept),
+      async pack() {
+        kept = { ...asked, call: await withBody(asked.call) };
+        const { method, headers, body } = kept.call;
+        const isLast = !streamedBodyOf(kept.call);
+        // A holder gets a streamed body only after its first message.
+        const mayRepeat = !isLast || (asking.mayRepeat ?? (isRead(method) || headers.has("idempotency-key")));
+        return { head: headOf(kept), bytes: body, isLast, mayRepeat, isRead: kept.route === "kv" && isRead(method) };
+      },
+      unpack(channel, first) {
+        const stream = streamedBodyOf(kept.call);
+        return stream ? answerAfter(stream, channel) : answerOn(channel, first);
+      },
     };
-    const reached = await this.placement.shardRpc.ask(shard, question);
-    if (reached.here) return this.#answerHere(reached.here, asked);
-    const { channel, first } = reached;
-    if (!stream) return answerOn(channel, first);
-    let isBroken = false;
-    void sendStream(channel, stream, () => {
-      isBroken = true;
-    });
-    // If the client's body breaks off, the client is at fault, and not the holder.
-    const answer = channel.next().catch((error: unknown) => Promise.reject(isBroken ? bodyIncomplete() : error));
-    return answerOn(channel, await answer);
+    return this.router.deliver(shard, asked.call, delivery, asking);
   }
 
   async #take(held: HeldShard, channel: Channel, first: Message): Promise<void> {
@@ -123,6 +105,20 @@ export class ShardProxy {
 }
 
 const isRead = (method: string): boolean => method === "GET" || method === "HEAD";
+
+const streamedBodyOf = ({ body, source }: HttpRequest): ReadableStream<Uint8Array> | null | undefined =>
+  body === undefined ? source?.body : null;
+
+/** Sends a streamed body to the holder that has asked for it, and reads its answer. */
+async function answerAfter(body: ReadableStream<Uint8Array>, channel: Channel): Promise<AnyResponse> {
+  let isBroken = false;
+  void sendStream(channel, body, () => {
+    isBroken = true;
+  });
+  // If the client's body breaks off, the client is at fault, and not the holder.
+  const answer = channel.next().catch((error: unknown) => Promise.reject(isBroken ? bodyIncomplete() : error));
+  return answerOn(channel, await answer);
+}
 
 /** Never rejects. */
 async function answerAt({ api, handlers }: Site, { call, route, named }: RoutedRequest): Promise<AnyResponse> {
