@@ -1,5 +1,4 @@
-import type { GossipHost } from "../../gossip/drivers/gossip-host.ts";
-import { startGossip } from "../../gossip/drivers/gossip-host.ts";
+import { type GossipHost, startGossip } from "../../gossip/drivers/gossip-host.ts";
 import { Gateways } from "../api/gateway/gateways.ts";
 import { conditionOf } from "../api/health/checks.ts";
 import { type App, makeApp, serveClients } from "../api/http/app.ts";
@@ -32,10 +31,10 @@ import { ReadForwarder } from "../replica/status/read-forwarding.ts";
 import { ReplicaSet } from "../replica/types/replica-set.ts";
 import type { ReplicaOptions, Tuning } from "../replica/wiring.ts";
 import { electionTimes } from "../runtime/config/election.ts";
+import { takeOver } from "../runtime/config/reload.ts";
 import type { Values } from "../runtime/config/settings.ts";
-import type { Config, Reloaded } from "../runtime/config/types.ts";
-import type { Address, Env, LineFiles } from "../runtime/env/env.ts";
-import { formatAddress } from "../runtime/env/env.ts";
+import type { Changed, Config, Reloaded } from "../runtime/config/types.ts";
+import { type Address, type Env, formatAddress, type LineFiles, type Log } from "../runtime/env/env.ts";
 import { type ShapedNetwork, shapeEnv } from "../runtime/env/network-shaping.ts";
 import { within } from "../runtime/env/timeout.ts";
 import { listen } from "../security/audit/cluster-events.ts";
@@ -49,7 +48,6 @@ import { dispatchGossipEvents, hearsayOf } from "./gossip-events.ts";
 import { GossipState } from "./gossip-state.ts";
 import { publishTags, watchElectionTimes } from "./gossip-tags.ts";
 import { gossipConfig, Members, metaOf, neighboursOf, peerAddressOf, Regions } from "./member-meta.ts";
-import { type ReloadRequester, reloadOf } from "./reload.ts";
 
 // The composition root of a node, and the order of its startup and shutdown.
 
@@ -68,7 +66,7 @@ export interface RunningNode {
   readonly gone: Promise<string>;
   /** Resolves with a reason when the node had to stop by itself (storage failed, or a state was impossible). */
   readonly failed: Promise<string>;
-  /** Reads the settings again (src/node/reload.ts). */
+  /** Reads the settings again (src/node/node.ts). */
   readonly reload: (asking: ReloadRequester) => Reloaded;
   /** Leaves the pool, ends all connections, saves what the next start would have to compute, and releases the disk. */
   stop(): Promise<void>;
@@ -374,4 +372,37 @@ function keepSecurity(
   rotation.start();
   closers.push(async () => rotation.stop());
   return rotation;
+}
+
+// Hot reload of the configuration, without a restart.
+
+/** Who asked for a reload. */
+export interface ReloadRequester {
+  readonly by: string;
+  readonly from?: string;
+  readonly request?: string;
+}
+
+export interface ReloadParts {
+  readonly config: Config;
+  /** Reads and checks the settings again. Without it there is nothing new. */
+  readonly reread: (() => Values) | undefined;
+  readonly audit: Pick<AuditLog, "note">;
+  readonly log: Log;
+}
+
+/** Returns the function that reads a node's settings again and takes over what can change while it runs. It throws InputError `bad-config`
+ *  and changes nothing if a value is wrong. */
+export function reloadOf({ config, reread, audit, log }: ReloadParts): (asking: ReloadRequester) => Reloaded {
+  return (asking) => {
+    const reloaded = takeOver(config, reread?.() ?? config.settings);
+    const said = { changed: reloaded.changed.map(lineOf), waiting: reloaded.waiting.map(lineOf) };
+    log.info("node.reloaded", said);
+    audit.note({ what: "settings.reload", ...asking, ...said });
+    return reloaded;
+  };
+}
+
+function lineOf({ name, before, after }: Changed): string {
+  return `${name}: ${before || "none"} → ${after || "none"}`;
 }

@@ -1,11 +1,10 @@
 import { expect, it, vi } from "vitest";
 import { BlockingQueries } from "../../src/api/consul/blocking-queries.ts";
 import { Catalog, judged, type Listed, withTags } from "../../src/api/consul/catalog.ts";
-import { CatalogSync } from "../../src/api/consul/catalog-sync.ts";
+import { CatalogSync, SingleFlight } from "../../src/api/consul/catalog-sync.ts";
 import type { Instance } from "../../src/api/consul/instance.ts";
 import { LISTS } from "../../src/api/consul/lists.ts";
 import { arrayOf, ResponseCache, SLICE_CHARS } from "../../src/api/consul/response-cache.ts";
-import { SingleFlight } from "../../src/api/consul/single-flight.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { fromUtf8 } from "../../src/core/kernel/bytes.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";

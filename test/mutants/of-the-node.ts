@@ -141,7 +141,7 @@ const ofSessionsAndAnswers: readonly Mutant[] = [
     ["?? []) if (waiter.isSo()) this.#end(waiter, true);", "?? []) this.#end(waiter, true);"],
     ["    return this.#missing(seen);", "    return [];"],
   ),
-  inFile("src/db/consistency/session-token.ts")("sessions-forget-what-they-saw", BY_SIM, [
+  inFile("src/db/consistency/session.ts")("sessions-forget-what-they-saw", BY_SIM, [
     "isFirst ? now : joinSeen([...before, ...now]);",
     "isFirst ? now : joinSeen(before.length > 99 ? before : now);",
   ]),

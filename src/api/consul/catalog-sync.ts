@@ -4,13 +4,11 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
-import type { GatewayRpc } from "../gateway/rpc.ts";
-import { ANSWER_BYTES_MAX } from "../gateway/rpc.ts";
+import { ANSWER_BYTES_MAX, type GatewayRpc } from "../gateway/rpc.ts";
 import { BlockingQueries } from "./blocking-queries.ts";
 import { Catalog, type Listed } from "./catalog.ts";
 import { BUCKET, instanceIn, isSameInstance, sharingWith } from "./instance.ts";
 import { NodeList } from "./node-list.ts";
-import { SingleFlight } from "./single-flight.ts";
 
 const LOOK_EVERY_MS = 250;
 /** How many instances the lists have together that are kept for the next client. */
@@ -178,5 +176,31 @@ export class CatalogSync {
   async wait(subject: CatalogFilter, index: number, waitMs: number, left: AbortSignal | undefined): Promise<void> {
     await this.loaded();
     if (!this.#isStopped) await this.#indexes.wait(textOf(subject), index, waitMs, left);
+  }
+}
+
+interface Line<T> {
+  readonly running: Promise<T>;
+  next?: Promise<T>;
+}
+
+/** Lets callers with the same question share the work. Each gets the result of a run that began after its call, so no result is too old. */
+export class SingleFlight<T> {
+  readonly #lines = new Map<string, Line<T>>();
+
+  run(question: string, work: () => Promise<T>): Promise<T> {
+    const line = this.#lines.get(question);
+    if (!line) return this.#begin(question, work);
+    const begin = (): Promise<T> => this.#begin(question, work);
+    line.next ??= line.running.then(begin, begin);
+    return line.next;
+  }
+
+  #begin(question: string, work: () => Promise<T>): Promise<T> {
+    const line: Line<T> = { running: work() };
+    const end = (): void => void (line.next || this.#lines.delete(question));
+    this.#lines.set(question, line);
+    line.running.then(end, end);
+    return line.running;
   }
 }

@@ -3,8 +3,7 @@ import { questionSchema } from "../../cluster/bootstrap/messages.ts";
 import { autopilotSchema, policySchema } from "../../core/metadata/schemas.ts";
 import type { HttpRequest } from "../listener/request.ts";
 import { bucketRoutes } from "./buckets/routes.ts";
-import { putAutopilot } from "./cluster/config.ts";
-import { makeConfigReader } from "./cluster/config-watch.ts";
+import { makeConfigReader, putAutopilot } from "./cluster/config.ts";
 import { getConsensus, getLeader, setMaintenance, takeSnapshot } from "./cluster/consensus.ts";
 import {
   cancelDrain,

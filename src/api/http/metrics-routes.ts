@@ -1,5 +1,5 @@
 import { makeAllMetrics, nodeMetrics } from "./cluster/all-metrics.ts";
-import { debugPage, debugPageOf } from "./cluster/debug.ts";
+import { debugPage, debugPageOf } from "./cluster/health.ts";
 import { lastHour, load, performance } from "./cluster/performance.ts";
 import type { Api } from "./handler/api.ts";
 import type { Route, RouteBase } from "./handler/route.ts";

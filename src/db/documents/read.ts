@@ -5,8 +5,7 @@ import type { EngineName, OpenDocument } from "../../replica/documents/engine.ts
 import { asOf } from "../../replica/documents/history.ts";
 import { inspectDocument } from "../../replica/documents/inspect.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { meetSession } from "../consistency/session.ts";
-import { type SessionState, sessionAfterRead } from "../consistency/session-token.ts";
+import { meetSession, type SessionState, sessionAfterRead } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { absenceOf, placeOf, type Read, readOf } from "../records/read.ts";

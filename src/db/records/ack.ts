@@ -5,7 +5,7 @@ import type { WriteRequest, WriteResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { durableAtOnce, durableText, notMet, waitsFor } from "../consistency/durability.ts";
 import type { WriteLevel } from "../consistency/levels.ts";
-import { type SessionState, sessionAfter } from "../consistency/session-token.ts";
+import { type SessionState, sessionAfter } from "../consistency/session.ts";
 import { wroteOf } from "../consistency/write-position.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { etag } from "../values/etag.ts";

@@ -1,8 +1,11 @@
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { autopilotSchema } from "../../../core/metadata/schemas.ts";
 import { viewOf } from "../../../core/metadata/view.ts";
+import type { VersionEvent } from "../../../core/metadata/watch-feed.ts";
+import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
-import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
-import { type Api, jsonResponse } from "../handler/api.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
+import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
   agree,
   checkWrite,
@@ -15,6 +18,8 @@ import {
   timeoutOf,
   versionTag,
 } from "../handler/control.ts";
+import { eventStream, eventText, MAX_STREAMS } from "../handler/sse.ts";
+import { ConfigStream, withId } from "./config-stream.ts";
 
 // The handlers that read the agreed configuration, and set autopilot.
 
@@ -43,4 +48,55 @@ export async function putAutopilot(api: Api, call: HttpRequest): Promise<Respons
   const settings = check(autopilotSchema, await readSmallJson(call), "bad-autopilot");
   const version = await agree(api, call, { kind: "set-autopilot", settings });
   return jsonResponse(api, call, { version, autopilot: { ...settings } }, { headers: { etag: versionTag(version) } });
+}
+
+/** `GET /v1/config`. With `?watch&since=V` it sends every version after V, each once and in order (SSE). `Last-Event-ID` takes
+ *  precedence over `since`. Without either the stream begins with `reset`, which has the whole configuration. */
+export function makeConfigReader(api: Api): (call: HttpRequest) => Response | Promise<Response> {
+  let streams = 0;
+  return (call) => {
+    const query = parseQuery(call.search);
+    if (!flagOf(query, "watch")) return getConfig(api, call);
+    checkParameters(query, ["watch", "since"]);
+    const since = sinceOf(call);
+    if (streams >= MAX_STREAMS)
+      throw new ProblemError(
+        "too-many-streams",
+        `this node serves at most ${MAX_STREAMS} watchers: close one, or ask another node`,
+      );
+    const stream = new ConfigStream(api, newsOf(api, since), (change) => {
+      streams += change;
+    });
+    return eventStream(api, call, stream.body);
+  };
+}
+
+/** Null means: from the beginning. */
+export function sinceOf({ headers, search }: HttpRequest): number | null {
+  const last = headers.get("last-event-id");
+  const query = last === null ? parseQuery(search) : new Map([["Last-Event-ID", last]]);
+  const name = last === null ? "since" : "Last-Event-ID";
+  if (!query.has(name)) return null;
+  return integerOf(query, name, { min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 });
+}
+
+/** Returns a function that gives the events since its last call; "" if there are none. A reader that falls further behind than the
+ *  feed goes gets a `reset`. */
+function newsOf(api: Api, since: number | null): () => string {
+  let seen = since;
+  return () => {
+    const news = api.plane.feed.since(seen);
+    if (news.kind === "reset") {
+      seen = news.version;
+      return withId(news.version, eventText("reset", { version: news.version, config: news.view }));
+    }
+    seen = news.events.at(-1)?.version ?? seen;
+    return news.events.map((event) => withId(event.version, eventText("version", versionView(event)))).join("");
+  };
+}
+
+/** A change without `before` adds a place; one without `after` removes it. */
+function versionView({ version, previous, kind, by, atMs, reason, request, changes }: VersionEvent): View {
+  const diff = changes.map(({ path, before, after }): View => ({ path, before, after }));
+  return { version, previous, kind, by, at: rfc3339(atMs), reason, request, changes: diff };
 }

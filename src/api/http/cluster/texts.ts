@@ -26,8 +26,8 @@ import {
   versionTag,
 } from "../handler/control.ts";
 import { eventStream, eventText } from "../handler/sse.ts";
+import { sinceOf } from "./config.ts";
 import { ConfigStream, withId } from "./config-stream.ts";
-import { sinceOf } from "./config-watch.ts";
 import { checkSyntax } from "./text-syntax.ts";
 
 // Texts of applications that the cluster agrees on. Each is stored and sent as it came.

@@ -11,7 +11,7 @@ import { type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { loadView } from "../cluster/performance.ts";
 import type { Api } from "../handler/api.ts";
 import { baseHeaders } from "../handler/api.ts";
-import type { Rule, Rules } from "./rule.ts";
+import type { Rule, Rules } from "./rules.ts";
 import type { ShardProxy } from "./shard-proxy.ts";
 import { type AnyResponse, bufferResponse, callWith, type RoutedRequest } from "./tunnel.ts";
 

@@ -9,13 +9,9 @@ import type { Route } from "../handler/route.ts";
 import { forwardedBatch } from "../records/batch.ts";
 import { KV, kv, mustReach, OPS, ops } from "../records/kv.ts";
 import { targetOf } from "../request/target.ts";
-import { BACKUPS } from "./backups.ts";
-import { CONFLICTS } from "./conflicts.ts";
 import { DIAGNOSTICS, HOT_KEYS, hotKeysOfShard } from "./diagnostics.ts";
-import { KEYS, sendWhole } from "./keys.ts";
-import type { Rule } from "./rule.ts";
+import { BACKUPS, CONFLICTS, KEYS, QUERIES, type Rule, sendWhole } from "./rules.ts";
 import { type Handler, ShardProxy } from "./shard-proxy.ts";
-import { QUERIES } from "./sql.ts";
 import { bufferResponse, callWith, responseOf } from "./tunnel.ts";
 
 // A reverse proxy inside the node: a request about one key travels whole to a holder of its shard, and the holder's handler answers. So its

@@ -1,4 +1,4 @@
-import type { SessionState } from "../../../db/consistency/session-token.ts";
+import type { SessionState } from "../../../db/consistency/session.ts";
 import { type Database, openDatabase } from "../../../db/database.ts";
 import type { LocalShard } from "../../../db/local-shard.ts";
 import { toJson, type View } from "../../../db/values/json.ts";

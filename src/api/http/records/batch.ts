@@ -9,8 +9,7 @@ import { checkType, readList } from "../../listener/body.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, addSessionState, baseHeaders, type HeaderMap } from "../handler/api.ts";
 import { batchSchema } from "../handler/schemas.ts";
-import { writeContextOf } from "../request/context.ts";
-import { MINIMAL, wantsMinimal } from "../request/prefer.ts";
+import { MINIMAL, wantsMinimal, writeContextOf } from "../request/context.ts";
 import { refuseClaim } from "./writes.ts";
 
 /** Reads a client's batch, and counts its items against the caller's rate limit. */

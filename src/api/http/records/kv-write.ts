@@ -10,8 +10,7 @@ import { bodyAtHand, checkType, readBody, readJson, readList } from "../../liste
 import { checkParameters, type HttpRequest, type Query } from "../../listener/request.ts";
 import type { Api } from "../handler/api.ts";
 import { opsSchema } from "../handler/op-schemas.ts";
-import { writeContextOf } from "../request/context.ts";
-import { wantsMinimal } from "../request/prefer.ts";
+import { wantsMinimal, writeContextOf } from "../request/context.ts";
 import { sendAck, VALUE_PARAMETERS, WRITE_PARAMETERS, writeOf } from "./writes.ts";
 
 export const OPS_TYPE = "application/vnd.starling.ops+json";

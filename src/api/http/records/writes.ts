@@ -18,8 +18,7 @@ import {
   jsonResponse,
   problemAnswer,
 } from "../handler/api.ts";
-import { contextOf } from "../request/context.ts";
-import { MINIMAL } from "../request/prefer.ts";
+import { contextOf, MINIMAL } from "../request/context.ts";
 import { sendValue } from "./kv-read.ts";
 
 // What the handlers of writes share: reading a write's headers and parameters, and answering it. Receipts tell later where it has arrived.

@@ -2,6 +2,7 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { type Context, TIMEOUT_MS_MAX } from "../../../db/context.ts";
 import { checkReason } from "../../../db/keys.ts";
+import { prefersMinimal } from "../../../db/records/codecs.ts";
 import { type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 
 /** The terms of a request, as the database takes them. Throws InputError `bad-parameter`.
@@ -51,4 +52,12 @@ export function reasonOf(header: string | null): string | undefined {
     throw new InputError("bad-reason", "Starling-Reason must be UTF-8");
   }
   return checkReason(reason);
+}
+
+/** The value of the header `Preference-Applied` if the new value is left out of an answer. */
+export const MINIMAL = "return=minimal";
+
+/** Does the client want an answer without the new value (RFC 7240)? */
+export function wantsMinimal({ headers }: Pick<HttpRequest, "headers">): boolean {
+  return prefersMinimal(headers.get("prefer") ?? "");
 }

@@ -9,7 +9,7 @@ import { checkParameters, type HttpRequest, parseQuery } from "../../listener/re
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../handler/control.ts";
 import { haveBuiltIn } from "./access.ts";
-import { mustStayApart } from "./issuer-overlap.ts";
+import { mustStayApart } from "./roles.ts";
 
 // The handlers that manage the issuers whose JWTs sign persons in.
 

@@ -3,6 +3,8 @@ import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { versionOfRole } from "../../../core/metadata/access-commands.ts";
 import { apply } from "../../../core/metadata/apply.ts";
 import { type Command, levelNeeded } from "../../../core/metadata/commands.ts";
+import { newlyShared, type Rights } from "../../../core/metadata/issuer-overlap.ts";
+import { REFUSALS } from "../../../core/metadata/refusals.ts";
 import { type AccessRole, accessRoleSchema, name } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
@@ -20,7 +22,6 @@ import {
   versionTag,
   wishOf,
 } from "../handler/control.ts";
-import { mustStayApart } from "./issuer-overlap.ts";
 import { casesSchema, tryCases } from "./rule-tests.ts";
 
 // The handlers that manage roles, which say what a token or a person may do.
@@ -166,4 +167,12 @@ function ownRole(id: string): string {
       status: 409,
     });
   return role;
+}
+
+const SLUG = "issuers-share-records";
+
+/** Throws if the change would let persons of two issuers get the same records. */
+export function mustStayApart(before: Rights, change: Partial<Rights>): void {
+  const why = newlyShared(before, { ...before, ...change });
+  if (why !== null) throw new ProblemError(SLUG, why, { status: REFUSALS[SLUG] });
 }

@@ -8,7 +8,7 @@ import { checkType, readJson } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { get, type Route } from "../handler/route.ts";
-import { linesResponse } from "../records/export.ts";
+import { linesResponse } from "../records/import-export.ts";
 import { contextOf } from "../request/context.ts";
 
 const LOCK = "/v1/locks/{id}";

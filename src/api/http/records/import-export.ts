@@ -1,8 +1,27 @@
 import type { Context } from "../../../db/context.ts";
 import { checkBucket } from "../../../db/keys.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
-import { type Api, baseHeaders, type HeaderMap } from "../handler/api.ts";
-import { contextOf } from "../request/context.ts";
+import { checkEncoding, checkType } from "../../listener/body.ts";
+import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
+import { type Api, baseHeaders, type HeaderMap, jsonResponse } from "../handler/api.ts";
+import { contextOf, writeContextOf } from "../request/context.ts";
+import { linesOf } from "../request/lines.ts";
+
+export const NDJSON_TYPES = ["application/x-ndjson", "application/ndjson", "application/jsonl"];
+
+/** `POST /v1/import`: takes one record a line. If a file is sent in parts, `firstLine` says with which of its lines a part begins. */
+export async function importRecords(api: Api, call: HttpRequest): Promise<Response> {
+  const query = parseQuery(call.search);
+  checkParameters(query, ["firstLine", "dryRun"]);
+  const firstLine = integerOf(query, "firstLine", { min: 1, max: 2 ** 32, otherwise: 1 });
+  const isDryRun = flagOf(query, "dryRun");
+  checkType(call, NDJSON_TYPES);
+  checkEncoding(call);
+  const context = writeContextOf(call);
+  const body = call.source?.body;
+  const lines = body ? linesOf(body, api.config.limits.lineBytes) : [];
+  const summary = await api.db.ranges.import(context, { lines, linesBefore: firstLine - 1, isDryRun });
+  return jsonResponse(api, call, { ...summary, ...(isDryRun && { dryRun: true }) });
+}
 
 /** `GET /v1/export?bucket`: one line for each record. Without a bucket it exports all buckets. */
 export async function exportRecords(api: Api, call: HttpRequest): Promise<Response> {

@@ -1,0 +1,161 @@
+import { mapConcurrently } from "../../../cluster/backup/archive/map-concurrently.ts";
+import { EVERYWHERE, holdersOf, type Shard, shardNumbered, shardsOf } from "../../../cluster/placement/shard-map.ts";
+import { fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { homeOf } from "../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { shardOfConflict } from "../../../db/conflicts/scope.ts";
+import { onLeaving } from "../../../db/router/bucket-home.ts";
+import { retryIfMoved } from "../../../db/router/router.ts";
+import { LivesElsewhere } from "../../../db/sql/api.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import { flagOf, parseQuery } from "../../listener/request.ts";
+import { documentKeyOf } from "../documents/routes.ts";
+import { jsonResponse } from "../handler/api.ts";
+import { admitBatch, answerBatch } from "../records/batch.ts";
+import { contextOf } from "../request/context.ts";
+import { keyOf } from "../request/target.ts";
+import { postQuery } from "../sql/query.ts";
+import { type ShardProxy, withBody } from "./shard-proxy.ts";
+import { type AnyResponse, bufferResponse, callWith, isStream, type RoutedRequest, untilEnd } from "./tunnel.ts";
+
+// A route that may need a holder has a forwarding rule. All other routes run at the node that was asked, and the database finds their shards.
+
+/** Brings a request to its replica. Returns null, having done nothing, if the route's own handler is to answer.
+ *  @param state the state by which to choose shards */
+export type Rule = (proxy: ShardProxy, asked: RoutedRequest, state: ControlState) => Promise<AnyResponse> | null;
+
+/** By route, as `get /v1/history/{bucket}/{key}`. */
+export type Rules = Readonly<Record<string, Rule>>;
+
+// Forwarding by key: a request about one key goes to that key's shard as it is.
+
+/** Lets the shard that `find` returns answer. If the bucket has just moved, the call goes to its new shard. */
+export async function sendWhole(proxy: ShardProxy, asked: RoutedRequest, find: () => Shard): Promise<AnyResponse> {
+  const shard = find();
+  const isHere = proxy.router.readyHere(shard) !== undefined;
+  // A body that was read can't be read again from its request.
+  if (!isHere) proxy.router.mustBeAllowed(shard, asked.call);
+  const kept = isHere || asked.call.body ? asked : { ...asked, call: await withBody(asked.call) };
+  return retryIfMoved(() => proxy.ask(find(), kept));
+}
+
+function byShard(find: (proxy: ShardProxy, asked: RoutedRequest) => Shard): Rule {
+  return (proxy, asked) =>
+    find(proxy, asked) === EVERYWHERE ? null : sendWhole(proxy, asked, () => find(proxy, asked));
+}
+
+function byKeyUnder(family: string): Rule {
+  return byShard(({ api, placement }, { call }) =>
+    placement.shardOf(keyOf(call, family, api.config.limits.keyBytes).key),
+  );
+}
+
+const toDocument = byShard(({ api, placement }, { call }) => placement.shardOf(documentKeyOf(api, call)));
+
+/** A stream of a document's events breaks off when its home no longer lets it pass through this node. */
+const ofDocument: Rule = (proxy, asked, state) =>
+  toDocument(proxy, asked, state)?.then((answer) => {
+    if (!isStream(answer)) return answer;
+    const key = documentKeyOf(proxy.api, asked.call);
+    const shard = proxy.placement.shardOf(key);
+    return untilEnd(answer, (listener) => onLeaving(proxy.api, key.bucket, shard, listener));
+  }) ?? null;
+
+/** An atomic batch has one shard, too. The database cuts any other batch into parts. */
+const ofBatch: Rule = (proxy, asked) =>
+  flagOf(parseQuery(asked.call.search), "atomic") ? sendAtomic(proxy, asked) : null;
+
+async function sendAtomic(proxy: ShardProxy, asked: RoutedRequest): Promise<AnyResponse> {
+  const { api } = proxy;
+  const batch = await admitBatch(api, asked.call);
+  const find = (): Shard => api.db.records.shardOfAtomic(contextOf(asked.call), batch);
+  if (find() === EVERYWHERE) return answerBatch(api, asked.call, batch);
+  const body = JSON.stringify({ ...batch.terms, items: batch.items });
+  return sendWhole(proxy, { ...asked, call: callWith(asked.call, { body }) }, find);
+}
+
+const DOCUMENT = "/v1/documents/{bucket}/{key}";
+
+export const KEYS: Rules = {
+  "post /v1/ops/{bucket}/{key}": byKeyUnder("/v1/ops"),
+  "post /v1/batch": ofBatch,
+  "post /v1/holds/{bucket}/{key}": byKeyUnder("/v1/holds"),
+  "get /v1/explain/{bucket}/{key}": byKeyUnder("/v1/explain"),
+  "get /v1/history/{bucket}/{key}": byKeyUnder("/v1/history"),
+  ...Object.fromEntries(["get", "post", "put", "delete"].map((method) => [`${method} ${DOCUMENT}`, ofDocument])),
+  [`get ${DOCUMENT}/history`]: ofDocument,
+  [`post ${DOCUMENT}/undo`]: ofDocument,
+  [`get ${DOCUMENT}/events`]: ofDocument,
+};
+
+// A request that names one conflict is about one key, so it goes whole to the shard that its id names.
+
+const byId: Rule = (proxy, asked) => {
+  const shard = shardOfConflict(proxy.router, asked.named);
+  return shard === EVERYWHERE ? null : sendWhole(proxy, asked, () => shard);
+};
+
+/** If a settling reached a holder before the values did, that holder's journal has no record of it, but others have. */
+const byJournal: Rule = (proxy, asked, state) => {
+  const shard = shardOfConflict(proxy.router, asked.named);
+  if (shard === EVERYWHERE) return null;
+  proxy.router.mustBeAllowed(shard, asked.call);
+  return withBody(asked.call).then(async (call) => {
+    const first = await proxy.ask(shard, { ...asked, call });
+    for (const node of first.status === 404 && call.body ? (holdersOf(state, shard)?.holds ?? []) : []) {
+      const other = await proxy.ask(shard, { ...asked, call }, { node }).catch((error: unknown) => {
+        if (!(error instanceof Unavailable)) throw error;
+        return first;
+      });
+      if (other.status !== 404) return other;
+    }
+    return first;
+  });
+};
+
+function rulesUnder(path: string): [string, Rule][] {
+  return [
+    [`get ${path}/{id}`, byId],
+    [`get ${path}/{id}/settled`, byJournal],
+    [`post ${path}/{id}/resolve`, byId],
+    [`post ${path}/{id}/undo`, byJournal],
+  ];
+}
+
+export const CONFLICTS: Rules = Object.fromEntries(["/v1/conflicts", "/cluster/conflicts"].flatMap(rulesUnder));
+
+/** Statements find their keepers below the HTTP API (src/db/sql/homes). This rule adds the addresses of the nodes inside to a 421. */
+const query: Rule = (proxy, { call }) =>
+  postQuery(proxy.api, call).catch((error: unknown) => {
+    if (error instanceof LivesElsewhere) proxy.router.mustBeAllowed(error, call);
+    throw error;
+  });
+
+export const QUERIES: Rules = { "post /v1/query": query };
+
+// Changes from backups go to their shard. Calls about a bucket's key need no rule, except the one that counts the bucket's records.
+
+const offer: Rule = (proxy, asked, state) => {
+  const shard = shardNumbered(state, Number(parseQuery(asked.call.search).get("shard") ?? EVERYWHERE.number));
+  // An entry that a holder has already changes nothing.
+  return shard && shard !== EVERYWHERE ? proxy.ask(shard, asked, { mayRepeat: true }) : null;
+};
+
+/** Each shard answers the dry run for itself. */
+const destroyKey: Rule = (proxy, asked, state) => {
+  const { call, named: bucket } = asked;
+  const home = homeOf(state, bucket);
+  if (!home || !flagOf(parseQuery(call.search), "dryRun")) return null;
+  const ask = async (shard: Shard) =>
+    bufferResponse(await proxy.ask(shard, asked, { mayRepeat: true, isAboutShard: true }));
+  return mapConcurrently(shardsOf(home), ask).then((answers): AnyResponse => {
+    const refused = answers.find(({ status }) => status !== 200);
+    if (refused) return refused;
+    const textOf = (body: (typeof answers)[number]["body"]): string =>
+      body instanceof Uint8Array ? fromUtf8(body) : String(body);
+    const counts = answers.map(({ body }) => (JSON.parse(textOf(body)) as { readonly records: number }).records);
+    return jsonResponse(proxy.api, call, { bucket, dryRun: true, records: counts.reduce((sum, one) => sum + one, 0) });
+  });
+};
+
+export const BACKUPS: Rules = { "post /cluster/offer": offer, "delete /v1/buckets/{bucket}/key": destroyKey };
