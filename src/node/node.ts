@@ -34,7 +34,7 @@ import { electionTimes } from "../runtime/config/election.ts";
 import { takeOver } from "../runtime/config/reload.ts";
 import type { Values } from "../runtime/config/settings.ts";
 import type { Changed, Config, Reloaded } from "../runtime/config/types.ts";
-import { type Address, type Env, formatAddress, type LineFiles, type Log } from "../runtime/env/env.ts";
+import { type Address, type Env, formatAddress, type LineFiles, type Listener, type Log } from "../runtime/env/env.ts";
 import { type ShapedNetwork, shapeEnv } from "../runtime/env/network-shaping.ts";
 import { within } from "../runtime/env/timeout.ts";
 import { listen } from "../security/audit/cluster-events.ts";
@@ -96,7 +96,21 @@ export interface NodeExtras {
   readonly reread?: () => Values;
 }
 
-/** The only place where all parts are connected: (configuration, world) → node. The simulator runs the same function. */
+/** Opens the replica of the data without a home, and the port at which peers reach it. */
+async function openReplica(
+  options: ReplicaOptions,
+  { tuning }: NodeExtras,
+  closers: Closer[],
+): Promise<{ readonly replica: Replica; readonly peer: Listener }> {
+  const replica = await Replica.open({ ...options, ...(tuning && { tuning }) });
+  closers.push(() => replica.stop());
+  const { env, config } = options;
+  const peer = await env.network.listen(config.peer.bind, (stream) => replica.peerListener.accept(stream), "peers");
+  closers.push(() => peer.close());
+  return { replica, peer };
+}
+
+/** The only place where all parts are connected: (configuration, Env) → node. The simulator runs the same function. */
 export async function startNode(config: Config, outerEnv: Env, extras: NodeExtras = {}): Promise<RunningNode> {
   const owners = new ReplicaSet(config.node.id, config.cluster.owners);
   const store = new DeltaRowStore(await outerEnv.disk.openStore(config.node.dataDir), owners);
@@ -113,21 +127,19 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
     const policies = new Policies(() => null);
     const memoryBudget = new MemoryBudget(config);
     const reach = reachBy(() => gossip, shaped);
-    const replica = await Replica.open({
-      ...{ config: memoryBudget.everywhere, owners, policies, env, ...reach, onFailure: fail },
-      store: bucketKeys.over(store),
-      ...(extras.tuning && { tuning: extras.tuning }),
-    });
-    closers.push(() => replica.stop());
-    const peer = await env.network.listen(config.peer.bind, (stream) => replica.peerListener.accept(stream), "peers");
-    closers.push(() => peer.close());
+    const ofReplica = { config: memoryBudget.everywhere, owners, policies, env, ...reach, onFailure: fail };
+    const { replica, peer } = await openReplica({ ...ofReplica, store: bucketKeys.over(store) }, extras, closers);
     const members = new Members(() => gossip, env, regions);
     const onGone = (why: string): void => void finalHandoff(env, replica, why).then(leave);
     const askNode: PeerNodes["askNode"] = (...asked) => app.api.others.askNode(...asked);
     const chunks = new Chunks({ config, env, replica, askNode, blobs: env.disk.openBlobs(config.node.dataDir) });
     closers.push(async () => chunks.stop());
     const plane = await openPlane(config, env, {
-      ...{ replica, chunks, extras, fail, onGone },
+      replica,
+      chunks,
+      extras,
+      fail,
+      onGone,
       gossip: () => gossip,
       addresses: () => reached(),
       hasShards: () => !served.placement.shards.isEmpty,
