@@ -1,6 +1,6 @@
 import { base64 } from "./headers.ts";
 import { checkValue, toJson } from "./json.ts";
-import { type Op, recorded, takenBy } from "./recorder.ts";
+import { recorded, takenBy } from "./recorder.ts";
 import type { Ask, ReadOptions, Transport } from "./transport.ts";
 import type { EditOptions, Snapshot, WriteOptions } from "./types.ts";
 import { WITHOUT_VALUE, write } from "./write.ts";

@@ -1,8 +1,8 @@
 import { decodeRow, type Row } from "../../../crdt/index.ts";
 import { utf8Length } from "../../core/kernel/bytes.ts";
 import type { Env } from "../../runtime/env/env.ts";
+import { bodiesIn, mayHaveBodies } from "../../storage/blobs/manifest.ts";
 import type { RowRead, Store } from "../../storage/store.ts";
-import { bodiesIn, mayHaveBodies } from "../chunks/manifest.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import { partsBucket } from "../rows/document-parts.ts";
 import type { BucketRules } from "../types/bucket-rules.ts";

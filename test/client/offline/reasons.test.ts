@@ -167,9 +167,8 @@ test("an edit that would do something else than it says rejects", async () => {
 
 test("the ttl of an edit holds for each of its records that has none of its own", async () => {
   const copy = await (await deviceKit()).opened();
-  const setBoth = (at) => [at("note/1").set(1), at("note/2", { ttl: "2h" }).set(2)];
-  await copy.edit(setBoth, { ttl: "1h" });
-  expect(copy.unsent[0]?.parts.map(({ ttl }) => ttl)).toEqual(["1h", "2h"]);
+  await copy.edit((at) => [at("note/1").set(1), at("note/2", { ttl: "2h" }).set(2)], { ttl: "1h" });
+  expect(copy.unsent[0]?.parts).toMatchObject([{ ttl: "1h" }, { ttl: "2h" }]);
 });
 
 test("a value that looks like exact text and names no content type is refused", async () => {
