@@ -54,6 +54,9 @@ function looksBesideItself(path: string): boolean {
 
 const QUICK_ISOLATED = QUICK.filter((glob) => /^test\/(?:e2e|contract)\//.test(glob));
 
+/** CI runs the other quick files again, since `quick` tries few cases of each law. */
+const QUICK_WITHOUT_LAWS = QUICK.filter((glob) => !/^test\/(?:property|control)\//.test(glob));
+
 function project(
   name: string,
   include: readonly string[],
@@ -74,8 +77,7 @@ export default defineConfig({
       project("parts", ["test/**/*.test.ts"], [...QUICK, ...ISOLATED, ...CAMPAIGNS, ...SIMULATIONS, ...PURE], {
         isolate: false,
       }),
-      // With the files of `quick` again, since that tries few cases of each law.
-      project("pure", PURE, SIMULATIONS, { isolate: false }),
+      project("pure", PURE, [...SIMULATIONS, ...QUICK_WITHOUT_LAWS], { isolate: false }),
       // A process simulates several times as fast once V8 has compiled the nodes' code.
       project("simulations", SIMULATIONS, [...QUICK, ...CAMPAIGNS], { isolate: false }),
       project("campaigns", CAMPAIGNS, []),
