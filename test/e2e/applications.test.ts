@@ -6,12 +6,14 @@ import { gzipSync } from "node:zlib";
 import { build } from "rolldown";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { RealCluster } from "./cluster.ts";
+import { starlingNow } from "./command.ts";
 
 // docs/start/first-application.md, as its reader would follow it: all pieces one after the other in one program.
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const PAGE = readFileSync(join(ROOT, "docs/start/first-application.md"), "utf8");
 const CLIENT = {
+  "starlingdb/client/query": join(ROOT, "src/client/query.ts"),
   "starlingdb/client/react": join(ROOT, "src/client/react.ts"),
   "starlingdb/client": join(ROOT, "src/client/index.ts"),
 };
@@ -35,7 +37,7 @@ afterAll(async () => {
 
 /** The page's program, with the cluster's addresses in place of those of `npm start`. */
 function writeProgram(): string {
-  const pieces = [...PAGE.matchAll(/^```tsx?\n(.*?)^```$/gms)].map(([, code = ""]) => code);
+  const pieces = [...PAGE.matchAll(/^```[jt]sx?\n(.*?)^```$/gms)].map(([, code = ""]) => code);
   const end = `import { renderToString } from "react-dom/server";\nconsole.log(renderToString(<Shelf />)); // <p>One moment …</p>\n`;
   const program = [...pieces, end]
     .join("\n")
@@ -66,6 +68,8 @@ test("each piece of the guide has right types, runs, and prints what stands behi
   const tsc = join(ROOT, "node_modules/typescript/bin/tsc");
   expect(spawnSync(process.execPath, [tsc, "-p", folder], { encoding: "utf8" }).stdout).toBe("");
 
+  const [, declaration = ""] = /^npx starling (table set .*)$/m.exec(PAGE) ?? [];
+  expect(starlingNow({ STARLING_NODE: cluster.node("eu").url }, declaration.split(" ")).code).toBe(0);
   const file = join(folder, "shop.mjs");
   await build({
     cwd: ROOT,

@@ -1,6 +1,6 @@
 import { type ChildProcess, execFile, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
+import { statSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import { connect } from "node:net";
 import { join } from "node:path";
@@ -313,11 +313,16 @@ describe.skipIf(lacking)("services (skipped without dig and haproxy)", () => {
       ),
     );
     expect(spawnSync("cat", [file], { encoding: "utf8" }).stdout).toBe("in\nout\nin\nout\n");
-    const kill = `kill -9 ${cluster.node("us1").process?.pid}; exec sleep 60`;
+    // The script's command outlives the script, and ignores SIGTERM.
+    const work = `sh -c 'trap "" TERM; exec >/dev/null 2>&1; for i in $(seq 300); do echo >> ${file}; sleep 0.1; done'`;
+    const kill = `kill -9 ${cluster.node("us1").process?.pid}; ${work}; true`;
     await expect(lock("us1", "--ttl", "4s", "--", "sh", "-c", kill)).rejects.toMatchObject({
       code: 6,
       stderr: expect.stringContaining("could not be renewed"),
     });
+    const { size } = statSync(file);
+    await pause(500);
+    expect(statSync(file).size).toBe(size);
   });
 });
 

@@ -177,9 +177,10 @@ describe.skipIf(lacking)("the key server (skipped without gpg, sq and debian-key
     await gpg("gus", ...at("eu"), "--send-keys", gus);
     const { out: body } = await tryGpg("gus", ["--armor", "--detach-sign"], `forget ${gus}\n`);
     expect((await fetch(`${urlOf("eu")}/pks/forget?search=0x${gus}`, { method: "POST", body })).status).toBe(200);
-    expect(starlingNow({ STARLING_NODE: cluster.node("eu").url }, ["pgp", "forget", ann]).stdout).toContain(
-      "is forgotten",
-    );
+    const pgp = (...args: string[]) => starlingNow({ STARLING_NODE: cluster.node("eu").url }, ["pgp", ...args]);
+    expect(pgp("forget", ann, "--undo").stdout).toContain("was not deleted, and is served again");
+    expect(pgp("forget", "0".repeat(40)).stderr).toContain("there is no certificate");
+    expect(pgp("forget", ann)).toMatchObject({ stdout: expect.stringContaining("is forgotten"), stderr: "" });
     await cluster.converged();
     for (const [person, key] of [
       ["gus", gus],

@@ -54,6 +54,10 @@ it("keys stay through a move, a cut gives 503 and not 404, and an operator's fla
   withNodes(async (c) => {
     await add(c, "us1", ann.certificate(ann.name(NAME)));
     await setHome(c, "eu", { ...HOME, buckets: ["pgp-forgotten"] });
+    const tried = await clientAt(c, "us1")("POST /v1/buckets/pgp/move", { to: "eu", dryRun: true });
+    expect(tried.json.warnings).toEqual([
+      "the key server also keeps data in pgp-confirmed, pgp-index: move these, too",
+    ]);
     await moved(c, "us1", "eu", "pgp");
     expect((await lookUp(c, "us1", "ann@example.org")).status).toBe(200);
     const flag = { ops: [{ op: "enable" }] };

@@ -13,6 +13,7 @@ it("a lock has one holder until its lease ends, and any node renews and releases
     const named = { "idempotency-key": "first" };
     const { lease } = (await eu("POST /v1/locks/job", { ...TTL, holder: "ann" }, named)).json;
     expect((await us("POST /v1/locks/job", { ...TTL, holder: "ann" }, named)).json.lease).toBe(lease);
+    expect((await ap("POST /v1/locks/job", { ...TTL, holder: "bob" }, named)).json.type).toBe("other-body");
     for (const node of [us, ap, eu]) {
       await c.kernel.sleep(6_000);
       expect((await node("PUT /v1/locks/job", { ...TTL, lease })).status).toBe(200);

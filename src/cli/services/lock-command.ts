@@ -8,6 +8,7 @@ import { parseDurationMs } from "../../runtime/config/units.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient, Problem } from "../framework/http-client.ts";
+import { ProcessTree } from "./process-tree.ts";
 
 interface LockOptions {
   readonly ttl: string;
@@ -106,22 +107,28 @@ class Lease {
 
 async function runUnder(lease: Lease, [program = "", ...args]: readonly string[]): Promise<void> {
   const child = spawn(program, args, { stdio: "inherit" });
-  const passOn = (signal: NodeJS.Signals): void => void child.kill(signal);
-  let isLost = false;
-  const renewing = setInterval(() => void (isLost || lease.renew()), lease.ttlMs / 5);
-  const watching = setInterval(
-    () => {
-      const leftMs = lease.untilMs - performance.now();
-      if (leftMs <= 0) child.kill("SIGKILL");
-      else if (leftMs <= ENDING_PART * lease.ttlMs && !isLost) child.kill("SIGTERM");
-      isLost ||= leftMs <= ENDING_PART * lease.ttlMs;
-    },
-    Math.min(RETRY_MS, lease.ttlMs / 20),
-  );
-  process.on("SIGINT", passOn).on("SIGTERM", passOn);
-  const ended = await new Promise<Error | number | string>((resolve) => {
+  const exited = new Promise<Error | number | string>((resolve) => {
     child.once("error", resolve).once("exit", (code, signal) => resolve(code ?? String(signal)));
   });
+  const tree = child.pid === undefined ? null : new ProcessTree(child.pid);
+  const pollMs = Math.min(RETRY_MS, lease.ttlMs / 20);
+  let [isLost, isInterrupted] = [false, false];
+  const passOn = (signal: NodeJS.Signals): void => {
+    // A terminal sends SIGINT to all of them by itself, and many programs take a second one for "don't clean up".
+    tree?.kill(signal, signal === "SIGINT" ? "root" : "all");
+    isInterrupted = true;
+  };
+  const renewing = setInterval(() => void (isLost || lease.renew()), lease.ttlMs / 5);
+  const watching = setInterval(() => {
+    const leftMs = lease.untilMs - performance.now();
+    if (leftMs <= 0) tree?.kill("SIGKILL");
+    else if (leftMs <= ENDING_PART * lease.ttlMs && !isLost) tree?.kill("SIGTERM");
+    isLost ||= leftMs <= ENDING_PART * lease.ttlMs;
+  }, pollMs);
+  process.on("SIGINT", passOn).on("SIGTERM", passOn);
+  const ended = await exited;
+  // The work of a program that was ended goes on until its commands have ended, too.
+  while ((isLost || isInterrupted) && tree?.living().length) await sleep(pollMs);
   process.off("SIGINT", passOn).off("SIGTERM", passOn);
   clearInterval(renewing);
   clearInterval(watching);

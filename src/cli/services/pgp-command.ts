@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "commander";
 import { packetBytesOf, secretSent } from "../../api/hkp/armor.ts";
 import { encodePacket, packetsOf, TAG } from "../../api/hkp/packets.ts";
@@ -12,6 +13,9 @@ import { preview } from "../output/output.ts";
 
 const UPLOAD_CERTIFICATES = 50;
 const UPLOAD_BYTES = 4 * 2 ** 20;
+/** Outside a home, a node with the key server deletes a forgotten certificate within this time. */
+const DELETION_MS = 2_000;
+const POLL_MS = 100;
 
 /** `starling pgp`: what the operator of an OpenPGP key server does. */
 export function pgpCommand(): Command {
@@ -91,7 +95,7 @@ async function upload(server: NodeClient, body: Uint8Array): Promise<Report> {
     if (response.headers.get("content-type") === "application/json") return JSON.parse(text) as Report;
     if (response.status !== 429)
       throw new CliError(EXIT.refused, `${server.url} refused an upload: ${preview(text.trim(), 300)}`);
-    await new Promise((resolve) => setTimeout(resolve, 1_000 * Number(response.headers.get("retry-after") ?? 1)));
+    await sleep(1_000 * Number(response.headers.get("retry-after") ?? 1));
   }
 }
 
@@ -102,18 +106,24 @@ function fingerprintOf(text: string): string {
   return digits;
 }
 
+/** Sets a flag about a certificate, or with `--undo` clears it.
+ *  @param say returns what was done */
 async function setFlag(
   self: Command,
-  bucket: string,
-  key: string,
-  said: readonly [on: string, off: string],
+  { bucket, key, fingerprint }: { readonly bucket: string; readonly key: string; readonly fingerprint: string },
+  say: (isOn: boolean, isStored: () => Promise<boolean>) => Promise<string>,
 ): Promise<void> {
   const { out, client } = contextOf(self);
   const isOn = self.opts<{ undo?: true }>().undo !== true;
+  const statusOfCertificate = async (): Promise<number> =>
+    (await client.request("HEAD", keyPath("/v1/kv", "pgp", fingerprint), { allow: [403, 404] })).status;
+  // A certificate may be forgotten or confirmed before it is uploaded, so this is no error.
+  if (isOn && (await statusOfCertificate()) === 404) out.note(`there is no certificate ${fingerprint} at this node`);
   const body = JSON.stringify({ ops: [{ op: isOn ? "enable" : "disable" }] });
   const headers = { "content-type": "application/json" };
   await (await client.request("POST", keyPath("/v1/ops", bucket, key), { body, headers })).arrayBuffer();
-  out.result({ bucket, key, isOn }, () => out.line(said[isOn ? 0 : 1]));
+  const said = await say(isOn, async () => (await statusOfCertificate()) === 200);
+  out.result({ bucket, key, isOn }, () => out.line(said));
 }
 
 function forgetCommand(): Command {
@@ -123,7 +133,15 @@ function forgetCommand(): Command {
     .option("--undo", "take uploads of the certificate again")
     .action((text: string, _: unknown, self: Command) => {
       const key = fingerprintOf(text);
-      return setFlag(self, "pgp-forgotten", key, [`${key} is forgotten`, `${key} can be uploaded again`]);
+      return setFlag(self, { bucket: "pgp-forgotten", key, fingerprint: key }, async (isOn, isStored) => {
+        if (!isOn) return `${key} ${(await isStored()) ? "was not deleted, and is served" : "can be uploaded"} again`;
+        for (let waitedMs = 0; await isStored(); waitedMs += POLL_MS) {
+          if (waitedMs >= DELETION_MS)
+            return `${key} is forgotten, and no longer served. It is still stored: a node with hkp.bind deletes it within 10 minutes`;
+          await sleep(POLL_MS);
+        }
+        return `${key} is forgotten`;
+      });
     });
   return withExamples(command, ["when its owner asks for it", "pgp forget 0123456789ABCDEF0123456789ABCDEF01234567"]);
 }
@@ -137,8 +155,9 @@ function confirmCommand(): Command {
     .action((text: string, address: string, _: unknown, self: Command) => {
       if (!/^[^\s<>@]+@[^\s<>@]+$/.test(address))
         throw new CliError(EXIT.usage, "write the address as ann@example.org");
-      const key = `${fingerprintOf(text)}/${address.toLowerCase()}`;
-      return setFlag(self, "pgp-confirmed", key, [`${address} is confirmed`, `${address} is no longer confirmed`]);
+      const fingerprint = fingerprintOf(text);
+      const flag = { bucket: "pgp-confirmed", key: `${fingerprint}/${address.toLowerCase()}`, fingerprint };
+      return setFlag(self, flag, async (isOn) => `${address} is ${isOn ? "" : "no longer "}confirmed`);
     });
   return withExamples(command, [
     "after its owner has answered your mail",

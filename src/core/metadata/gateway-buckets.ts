@@ -35,3 +35,12 @@ export const GATEWAY_BUCKETS: ReadonlyMap<string, Gateway> = new Map([
 export function gatewayBucketsTaken(before: HomeMap, after: HomeMap): string[] {
   return [...GATEWAY_BUCKETS.keys()].filter((bucket) => !homeOf(before, bucket) && homeOf(after, bucket));
 }
+
+/** The other buckets of this bucket's gateway that don't live in that home.
+ *  @param home null stands for everywhere */
+export function gatewayBucketsOutside(homes: HomeMap, bucket: string, home: string | null): string[] {
+  const gateway = GATEWAY_BUCKETS.get(bucket);
+  return [...GATEWAY_BUCKETS]
+    .filter(([other, its]) => its === gateway && other !== bucket && (homeOf(homes, other)?.home ?? null) !== home)
+    .map(([other]) => other);
+}

@@ -6,6 +6,7 @@ import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
 import type { WriteRequest } from "../../replica/api.ts";
 import { Unavailable } from "../../replica/api.ts";
+import { otherBody } from "../../replica/idempotency/deduplication.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { notMet, waitsFor } from "../consistency/durability.ts";
@@ -166,7 +167,10 @@ class Lock {
   async acquire(own: string, holder: string, ttlMs: number): Promise<LockView> {
     const claim = { lease: own, holder, untilMs: this.#nowMs + ttlMs };
     const mustBeFree = (row: Row): void => {
-      const other = claimsIn(row).find((one) => one.lease !== claim.lease && this.#blocks(one));
+      const live = claimsIn(row).filter((one) => this.#blocks(one));
+      // Two clients that use one Idempotency-Key would have one lease.
+      if (live.some((one) => one.lease === claim.lease && one.holder !== holder)) throw otherBody();
+      const other = live.find((one) => one.lease !== claim.lease);
       if (!other) return;
       const members = viewOf(other);
       throw new ProblemError(
@@ -184,8 +188,10 @@ class Lock {
       mustBeFree(await this.#read());
       if (this.#nowMs >= claim.untilMs) throw leaseLost();
     } catch (error) {
-      // A claim that failed would keep others out. But the first try of a repeated request may have got the lock.
-      if (!isRepeated) await this.#local.replica.write(this.#requestOf([removalOf(claim.lease)], "blind"));
+      // A claim that failed would keep others out. But the first try of a repeated request may have got the lock, and so may
+      // another client with the same key.
+      const isShared = isRepeated || (error instanceof InputError && error.slug === "other-body");
+      if (!isShared) await this.#local.replica.write(this.#requestOf([removalOf(claim.lease)], "blind"));
       throw error;
     }
     return this.#leaseView(claim);

@@ -262,7 +262,7 @@ export const SETTINGS = {
     "",
     "the nodes that found the cluster, in the same order on all: name=host:port, where their clients' API is; needs cluster.secret_file",
   ),
-  "cluster.owners": optional(owners, "all nodes that hold the data", "this node alone"),
+  "cluster.owners": optional(owners, "all nodes that hold the data, each as ID/REGION@PEER_ADDRESS", "this node alone"),
 
   // Shorter: changes that a push missed are found sooner, but each time costs a round of vectors per peer (some kB for 64
   // partitions).

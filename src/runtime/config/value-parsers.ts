@@ -297,7 +297,8 @@ const OWNER_FIELDS = ["id", "region", "peer"];
 function parseOwner(raw: unknown): Owner {
   if (typeof raw === "string") {
     const match = /^([^/@]+)\/([^/@]+)(?:@(.+))?$/.exec(raw);
-    if (!match) throw expected(`an owner such as eu/eu@127.0.0.1:7003, not ${JSON.stringify(raw)}`);
+    if (!match)
+      throw expected(`an owner as ID/REGION@PEER_ADDRESS, such as n1/eu@127.0.0.1:7003, not ${JSON.stringify(raw)}`);
     return makeOwner(match[1], match[2], match[3]);
   }
   if (typeof raw !== "object" || raw === null) throw expected('an owner such as { id = "eu", region = "eu" }');

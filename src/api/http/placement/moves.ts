@@ -1,7 +1,7 @@
 import { z } from "@hono/zod-openapi";
 import { regionChangesOfMove } from "../../../cluster/placement/balancer/residency.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { GATEWAY_BUCKETS } from "../../../core/metadata/gateway-buckets.ts";
+import { GATEWAY_BUCKETS, gatewayBucketsOutside } from "../../../core/metadata/gateway-buckets.ts";
 import { EVERYWHERE_NAME, homeOf, isInside } from "../../../core/metadata/homes.ts";
 import type { EndedMove, Move } from "../../../core/metadata/moves.ts";
 import { bucketName, name } from "../../../core/metadata/schemas.ts";
@@ -94,6 +94,9 @@ async function startMove(api: Api, call: HttpRequest, named: string): Promise<Re
   const key = state.bucketKeys.get(bucket);
   if (dryRun || key) mustBePossible(api, call, ask);
   const warnings = await mustExist(api, call, ask);
+  const left = gatewayBucketsOutside(state, bucket, to === EVERYWHERE_NAME ? null : to);
+  if (left.length > 0)
+    warnings.push(`${GATEWAY_BUCKETS.get(bucket)?.name} also keeps data in ${left.join(", ")}: move these, too`);
   // A node without the wrapping key stops when it is given the bucket's key, so this is found out first.
   const home = state.homes.get(to);
   const mayHold = sorted(state.members).filter(({ region }) => !home || isInside(home, region));
