@@ -4,7 +4,7 @@ import { type Ask, type Link, OTHER_RIGHTS } from "./connection.ts";
 import type { Copy } from "./copy.ts";
 import type { News, Status, Told } from "./device.ts";
 import { makeSave, type Save } from "./persistence.ts";
-import { noteOwn, offerLost } from "./restored.ts";
+import { noteOwn, offerDormant, offerLost } from "./restored.ts";
 import { Sender } from "./sender.ts";
 
 // Nodes send a sign of life every 15 s.
@@ -202,7 +202,7 @@ export class Leader {
         if (isWhole && !this.#copy.place.token) {
           const edits = await offerLost(this.#copy, records, marks);
           await this.#save(() => ({ edits }));
-        }
+        } else await offerDormant(this.#copy, records);
         await this.#keep(records, marks, isWhole, token);
         [records, marks, isWhole] = [new Map(), [], false];
         onLive();

@@ -12,6 +12,10 @@ const BUILDS_ON = {
   slug: "restored",
   detail: "this edit builds on work that a restore may have lost: decide on that first",
 };
+const IS_BACK = {
+  slug: "outcome-unknown",
+  detail: "a restore has lost this delete, and somebody has written a record at its key since",
+};
 /** The operations that a device remembers of each record, and of all records that have left the copy. Those that a later one has replaced
  *  don't count. */
 const OWN_MAX = 200;
@@ -20,15 +24,24 @@ type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly Ow
 
 const isDelete = ({ op }: OwnOp): boolean => op.op === "delete";
 
+/** A lost delete of a record that the backup lacks, too. It is offered only if another device brings the record back. */
+const isDormant = ({ n }: OwnOp): boolean => n === Infinity;
+
+/** What is left of a device's work on a record that has expired. The work must not come back, nor end a new record at its key. But if the
+ *  device has set the TTL, it has deleted the record by that. */
+function afterExpiry(own: readonly OwnOp[]): OwnOp[] {
+  const last = own.find(({ ttl }) => ttl) ?? own.find(isDelete);
+  return last ? [{ ...last, op: { op: "delete" }, ttl: undefined }] : [];
+}
+
 /** Notes in each record that the feed tells what this device has done to it. Returns these notes for records that have left the copy. */
 export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number): Told[] {
   const departed = new Map(copy.place.departed?.map((record) => [record.key, record]));
   const before = (key: string): Told => copy.records.get(key) ?? departed.get(key) ?? { key };
   for (const [key, record] of told) {
     const { own, forgotten, expires } = before(key);
-    // Work on a record that has expired must not come back, nor end a new record at its key.
     const hasExpired = copy.hides(key) || (expires && !record.type);
-    if (own && !hasExpired) told.set(key, { ...record, own: record.own ?? own, forgotten });
+    if (own) told.set(key, { ...record, own: record.own ?? (hasExpired ? afterExpiry(own) : own), forgotten });
   }
   for (const { n, atMs, parts, refusal, saw, repeats } of counted > copy.place.counted ? copy.queue : [])
     for (const { key, ops, ttl } of saw && !refusal && n > copy.place.counted && n <= counted ? parts : []) {
@@ -72,48 +85,44 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
     const record = told.get(key);
     told.set(key, { ...record, key, own: [...(record?.own ?? []), ...own] });
   };
-  const offer = async (key: string, repeats: readonly OwnOp[], why: Refusal, old?: Edit): Promise<void> => {
-    const parts = [{ key, ops: repeats.map(({ op }) => op), ttl: repeats.findLast(({ ttl }) => ttl)?.ttl }];
-    const refusal = { ...why, key };
-    const name = copy.device.newName();
-    const edits = repeats.slice(-1).map(({ atMs }) => ({ name, parts, seen: "", counted: 0, atMs, refusal, repeats }));
-    // A full disk must not stop the snapshot: only edits that are sent make room.
-    await copy.change(edits, old).catch(() => copy.share({ edits: edits.map((edit) => ({ ...edit, n: Infinity })) }));
-  };
   const offered = copy.queue.filter(({ refusal, repeats }) => refusal && repeats) as Offered[];
   const spanned = new Set(
     offered.flatMap(({ refusal, repeats }) => repeats.map(({ spans }) => `${spans?.at(-1)?.[0]} ${refusal.key}`)),
   );
   const offers: Promise<void>[] = [];
   const behind = new Set(offered.map(({ refusal }) => refusal.key));
-  for (const { key, own, forgotten, revision } of [...copy.records.values(), ...departed]) {
-    if (!own || copy.hides(key)) continue;
+  const asKept = (one: OwnOp): OwnOp => (isDormant(one) ? { ...one, n: counted + 1 } : one);
+  for (const { key, own: all, forgotten, revision } of [...copy.records.values(), ...departed]) {
+    if (!all) continue;
+    const own = copy.hides(key) ? afterExpiry(all) : all;
     const now = told.get(key);
     const isSame = revision && revision === now?.revision;
-    keep(key, isSame ? own : own.filter(isKept));
+    keep(key, isSame ? own : own.filter(isKept).map(asKept));
     // The tab may have ended between an offer and its snapshot.
     let lost = own.filter((one) => !isSame && !isKept(one) && !spanned.has(`${one.n} ${key}`));
     // Marks belong to the name under which the cluster knows the person. If there are none, that name may have changed.
     const why =
       (now?.type && lasts.length === 0) || lost.some(({ n }) => lasts.some((last) => last >= n)) ? MAY_LACK : LACKS;
-    if (lost.length > 0) behind.add(key);
     lost = lost.map((one) => ({ ...one, n: Infinity, spans: [...(one.spans ?? []), [one.n, counted]] }));
+    const rest = lost.filter((one) => !isDelete(one));
+    if (!now?.type && rest.length === 0) {
+      keep(key, lost);
+      continue;
+    }
+    if (lost.length > 0) behind.add(key);
     const isCut = forgotten && !isKept({ n: forgotten });
     // A delete can't share an edit with other operations of its record.
-    offers.push(offer(key, now?.type ? lost.filter(isDelete) : [], why));
-    const rest = lost.filter((one) => !isDelete(one));
+    offers.push(offer(copy, key, lost.filter(isDelete), why));
     const detail = isCut ? `${why.detail}, of which only the last ${OWN_MAX} operations are here` : why.detail;
-    offers.push(offer(key, rest, { ...why, detail }));
+    offers.push(offer(copy, key, rest, { ...why, detail }));
   }
   await Promise.all(offers);
   for (const old of offered) {
     const [key, kept] = [old.refusal.key as string, old.repeats.filter(isKept)];
     if (kept.length === 0) continue;
-    keep(
-      key,
-      kept.map((one) => ({ ...one, n: counted + 1 })),
-    );
+    keep(key, kept.map(asKept));
     await offer(
+      copy,
       key,
       old.repeats.filter((one) => !isKept(one)),
       old.refusal,
@@ -126,6 +135,28 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
     for (const { key } of edit.parts) behind.add(key);
     return { ...edit, refusal: BUILDS_ON };
   });
+}
+
+/** Offers the dormant deletes of records that the feed tells again, unless this device has written them itself. */
+export async function offerDormant(copy: Copy, told: Map<string, Told>): Promise<void> {
+  for (const { key, own = [] } of copy.place.departed ?? []) {
+    const record = told.get(key);
+    if (!record?.type || !own.some(isDormant)) continue;
+    told.set(key, { ...record, own: [] });
+    // The tab may have ended between an offer and its record.
+    if (!copy.queue.some(({ parts }) => parts.some((part) => part.key === key))) await offer(copy, key, own, IS_BACK);
+  }
+}
+
+/** Adds these operations on one record to the refused edits, if there are any.
+ *  @param old a refused edit that they replace */
+async function offer(copy: Copy, key: string, repeats: readonly OwnOp[], why: Refusal, old?: Edit): Promise<void> {
+  const parts = [{ key, ops: repeats.map(({ op }) => op), ttl: repeats.findLast(({ ttl }) => ttl)?.ttl }];
+  const refusal = { ...why, key };
+  const name = copy.device.newName();
+  const edits = repeats.slice(-1).map(({ atMs }) => ({ name, parts, seen: "", counted: 0, atMs, refusal, repeats }));
+  // A full disk must not stop the snapshot: only edits that are sent make room.
+  await copy.change(edits, old).catch(() => copy.share({ edits: edits.map((edit) => ({ ...edit, n: Infinity })) }));
 }
 
 /** Returns what still has an effect of these operations after a later one. */

@@ -9,6 +9,8 @@ import { ops, put } from "./kit.ts";
 interface Scene {
   readonly c: SimCluster;
   readonly phone: Phone;
+  /** Asks the cluster that the phone reaches. */
+  readonly request: SimCluster["request"];
   /** From now on the phone reaches a new cluster, which has the backup. */
   restoreCluster(atMs?: number, name?: string): Promise<void>;
   /** The same while the phone is offline. Resolves when it has the new cluster's snapshot. */
@@ -31,7 +33,7 @@ function withPhone(run: (scene: Scene) => Promise<void>): Promise<void> {
       phone.connect();
       await c.until(() => phone.copy.status === "live", 60_000, "the snapshot of the restored cluster");
     };
-    await run({ c, phone, restoreCluster, reconnectAfterRestore });
+    await run({ c, phone, request: way, restoreCluster, reconnectAfterRestore });
     phone.kill();
   };
   return withBackups(1, { eu: 1 }, withCluster, { everyMs: 3_600_000, tuning: () => ({}) });
@@ -278,4 +280,46 @@ it("a delete is offered however many operations have followed it", () =>
       ["increment", 199],
     ]);
     expect(copy.refused[1]?.detail).toContain("only the last 200 operations");
+  }));
+
+it("a lost delete of a record that the backup lacks is offered when somebody else brings the record back", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore, request }) => {
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    await copy.at("dev-title").edit((it) => it.increment(1));
+    await c.kernel.sleep(3_000);
+    await backUpNow(c, "eu1");
+    for (const key of ["dev-status", "dev-page-1"]) await put(c, "eu1", key, "of somebody else");
+    await c.kernel.sleep(3_000);
+    for (const key of ["dev-status", "dev-page-1"] as const) await copy.at(key).delete();
+    await c.kernel.sleep(3_000);
+    await reconnectAfterRestore();
+    expect(copy.refused).toEqual([]);
+
+    await copy.at("dev-page-1").edit((it) => it.note.set("its own"));
+    await request("eu1", { method: "PUT", path: "/v1/kv/b/dev-status", body: "again" });
+    await c.kernel.sleep(3_000);
+    expect(copy.refused.map(({ key, slug, ops }) => [key, slug, ops])).toEqual([
+      ["dev-status", "outcome-unknown", [{ op: "delete" }]],
+    ]);
+    await copy.refused[0]?.again();
+    await c.kernel.sleep(3_000);
+    expect([copy.entries().map(([key]) => key), copy.refused]).toEqual([["dev-page-1", "dev-title"], []]);
+  }));
+
+it("a record that a lost ttl had ended is offered as a delete", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    await copy.at("dev-title").edit((it) => it.increment(1));
+    await c.kernel.sleep(3_000);
+    await backUpNow(c, "eu1");
+    await copy.at("dev-title").edit((it) => it.increment(1), { ttl: "5s" });
+    await c.kernel.sleep(12_000);
+    await reconnectAfterRestore();
+    expect(copy.refused.map(({ key, slug, ops }) => [key, slug, ops])).toEqual([
+      ["dev-title", "restored", [{ op: "delete" }]],
+    ]);
   }));
