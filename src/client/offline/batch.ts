@@ -12,10 +12,10 @@ export const CHARS_MAX = 900_000;
 export function firstBatch(edits: readonly Edit[], charsMax: number): readonly Edit[] {
   const isAlone = new Map<string, boolean>();
   let chars = 0;
-  const end = edits.findIndex(({ parts, seen }, at) => {
+  const end = edits.findIndex(({ parts, seen, empties }, at) => {
     const text = JSON.stringify(parts);
     // These operations do something else if they share a request with other edits of their record.
-    const wantsAlone = /"op":"(?:delete|reset|bound)"/.test(text);
+    const wantsAlone = empties || /"op":"(?:delete|reset|bound)"/.test(text);
     const meets = parts.some(({ key }) => isAlone.has(key) && (wantsAlone || isAlone.get(key)));
     for (const { key } of parts) isAlone.set(key, wantsAlone);
     chars += text.length;

@@ -151,6 +151,8 @@ export interface Edit {
   /** The number of the last edit whose effect that token covers. */
   readonly counted: number;
   readonly atMs: number;
+  /** True if it leaves nothing of one of its records, and so ends that record's TTL. */
+  readonly empties?: boolean;
   /** One for each part. The edits of earlier releases have neither this nor a clock. */
   readonly saw?: readonly Saw[] | undefined;
   readonly clock?: Clock | undefined;

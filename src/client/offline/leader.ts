@@ -111,7 +111,7 @@ export class Leader {
     if ((!said || said.slug === "proxy") && this.#roundsAway++) this.#sender.reset();
     if (said && isForbidden) {
       await this.#sender.refuse({ slug: said.slug, detail: said.message });
-      await this.#keep(new Map(), [], true, "");
+      await this.#keep(new Map(), [], true, "", true);
     } else await this.#readNewEdits();
     const status = isForbidden ? "forbidden" : said?.status === 401 ? "sign-in" : "offline";
     this.#say(status, said?.message ?? this.#whyStuck);
@@ -203,21 +203,30 @@ export class Leader {
           const edits = await offerLost(this.#copy, records, marks);
           await this.#save(() => ({ edits }));
         } else await offerDormant(this.#copy, records);
-        await this.#keep(records, marks, isWhole, token);
+        const isRolledBack = await this.#sender.noteRollback(marks);
+        await this.#keep(records, marks, isWhole, token, isRolledBack);
+        // The stream tells the marks of the old name.
+        if (isRolledBack) return;
         [records, marks, isWhole] = [new Map(), [], false];
         onLive();
       }
     }
   }
 
-  /** Stores in one step what belongs together: the records, the token, and which edits they contain. */
-  #keep(told: Map<string, Told>, marks: readonly string[], isWhole: boolean, token: string): Promise<boolean> {
+  /** Stores in one step what belongs together: the records, the token, and which edits they contain.
+   *  @param hasAll no mark will tell the edits that nodes have taken */
+  #keep(
+    told: Map<string, Told>,
+    marks: readonly string[],
+    isWhole: boolean,
+    token: string,
+    hasAll = false,
+  ): Promise<boolean> {
     const copy = this.#copy;
     return this.#save(() => {
       if (isWhole) for (const key of copy.records.keys()) if (!told.has(key)) told.set(key, { key });
       const last = copy.queue.findLast(({ name }) => marks.some((mark) => mark.endsWith(name)));
-      // Without the right to a feed, nothing will tell the edits that nodes have taken.
-      const counted = Math.max(copy.place.counted, isWhole && !token ? copy.sending.answered : (last?.n ?? 0));
+      const counted = Math.max(copy.place.counted, hasAll ? copy.sending.answered : (last?.n ?? 0));
       const departed = noteOwn(copy, told, counted);
       const records = [...told.values()].filter((record) => {
         const old = copy.records.get(record.key);

@@ -136,7 +136,8 @@ class OfflineCopy {
         return edit;
       }),
     );
-    // Through JSON, so that the values show as nodes will have them, whatever the application does with its objects.
+    if (parts.some(({ ops, ttl }) => ttl && ops.length === 0)) throw refused("a ttl needs a change", "bad-edit");
+    // Through JSON, so that the operations show as nodes will have them.
     await this.#write(JSON.parse(toJson(parts.filter(({ ops }) => ops.length > 0))));
   }
 
@@ -197,7 +198,8 @@ class OfflineCopy {
       if (!old) checkSizes(ops, copy.place.valueBytesMax);
       after.set(key, applied(after.has(key) ? after.get(key) : copy.typed(key), ops));
     }
-    const edit = { parts, ...sightOf(copy, parts, copy.firstOf(after.keys()), old) };
+    const empties = [...after.values()].includes(undefined);
+    const edit = { parts, empties, ...sightOf(copy, parts, copy.firstOf(after.keys()), old) };
     await copy.change(parts.length > 0 ? [edit] : [], old).catch((error: unknown) => {
       throw copy.isClosed ? closed() : error;
     });

@@ -1,6 +1,6 @@
 import { StarlingError } from "../errors.ts";
 import type { Op } from "../recorder.ts";
-import { CHARS_MAX, firstBatch, joined, nameOf } from "./batch.ts";
+import { CHARS_MAX, firstBatch, joined, nameOf, numberIn } from "./batch.ts";
 import type { Link } from "./connection.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Part, Refusal, Sending, Wrote } from "./device.ts";
@@ -23,6 +23,10 @@ const GAPS_MAX = 8;
 const LOST = { slug: "seen-lost", detail: "this node can't tell which values the author saw, so they may have stayed" };
 const NOT_HERE = { slug: "seen-not-here", detail: "the node that has what the author saw is away" };
 const UNKNOWN = { slug: "outcome-unknown", detail: "a node may have taken this edit" };
+const ROLLED_BACK = {
+  ...UNKNOWN,
+  detail: "this device's data is from a backup, and it may have sent this edit before",
+};
 
 interface Answer {
   readonly results: readonly (Pick<Wrote, "revision" | "sawMore"> & { readonly context?: string })[];
@@ -83,6 +87,18 @@ export class Sender {
     const sent = edits.filter(({ n }) => n <= (this.#copy.sending.sent?.to ?? 0));
     await this.#end(sent, { ...UNKNOWN, batch: nameOf(sent) });
     await this.#end(edits.slice(sent.length), refusal);
+  }
+
+  /** Finds out whether a mark names edits that this disk has never sent. Then the disk was restored from a backup, or copied, and the
+   *  waiting edits up to that number may have been sent from the other one. The copy goes on under a new name. Returns true if so. */
+  async noteRollback(marks: readonly string[]): Promise<boolean> {
+    const { queue, sending, place, device } = this.#copy;
+    const isForeign = (mark: string): boolean =>
+      numberIn(mark) > Math.max(sending.answered, place.counted) && !queue.some(({ name }) => mark.endsWith(name));
+    const numbers = marks.filter(isForeign).map(numberIn);
+    if (numbers.length === 0) return false;
+    const edits = (await this.waiting()).filter(({ n }) => n <= Math.max(...numbers, sending.sent?.to ?? 0));
+    return this.#end(edits, ROLLED_BACK, { device: device.newName(), after: undefined, taken: undefined });
   }
 
   /** Sends the next batch. Returns false if there is none. Throws if it should go to another node, or later. */

@@ -28,6 +28,13 @@ export class MemoryDevice {
     this.#around = around;
   }
 
+  /** Another device with what this one's disk has now. */
+  backup(): MemoryDevice {
+    const other = new MemoryDevice(this.#around);
+    [other.copy, other.queue, other.#lastNumber] = structuredClone([this.copy, this.queue, this.#lastNumber] as const);
+    return other;
+  }
+
   tab(): MemoryTab {
     const { nowMs, after, random } = this.#around;
     const own: Open = {};

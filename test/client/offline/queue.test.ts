@@ -292,3 +292,51 @@ test("an edit that counts as having seen an older token still replaces the devic
   await kit.goOnline(copy);
   expect((await kit.shop.at("note/a").read()).siblings).toEqual(["last"]);
 });
+
+test("a device that is restored from its own backup counts nothing twice, and its queue goes on", async () => {
+  const kit = await deviceKit();
+  const count = (copy: Copy, by: number): Promise<void> => copy.at("count/a").edit((it) => it.increment(by));
+  const first = await kit.opened();
+  await count(first, 1);
+  await kit.until(first, () => kit.device.queue.size === 0);
+  first.tab.kill();
+  kit.fate = () => "down";
+  const before = await kit.open();
+  await count(before, 10);
+  const backup = kit.device.backup();
+  await count(before, 100);
+  kit.fate = () => undefined;
+  await kit.until(before, () => kit.device.queue.size === 0);
+  before.tab.kill();
+
+  const copy = await kit.open({}, backup);
+  await kit.until(copy, () => copy.status === "live" && copy.refused.length > 0);
+  expect(copy.refused).toMatchObject([{ slug: "outcome-unknown", ops: [{ by: 10 }] }]);
+  expect(copy.at("count/a").now).toBe(111);
+  await count(copy, 1_000);
+  await kit.until(copy, () => backup.queue.size === 1);
+  expect([copy.at("count/a").now, await kit.shop.at("count/a").get()]).toEqual([1_111, 1_111]);
+});
+
+test("a record that an edit has emptied begins anew, without the ttl of before", async () => {
+  const kit = await deviceKit();
+  kit.fate = () => "down";
+  const copy = await kit.open();
+  const cart = copy.at("cart/1");
+  await cart.edit((it) => it.tags.add("a"), { ttl: "5s" });
+  await cart.edit((it) => it.tags.remove("a"));
+  await cart.edit((it) => it.milk.increment(40));
+  kit.fate = () => undefined;
+  await kit.until(copy, () => copy.unsent.length === 0);
+  const answer = await kit.node.call("GET", "/v1/kv/shop/cart/1");
+  expect([await answer.json(), answer.headers.get("starling-expires")]).toEqual([{ milk: 40 }, null]);
+});
+
+test("an edit keeps each value as it was when it was set", async () => {
+  const copy = await (await deviceKit()).opened();
+  const row = { kg: 0 };
+  await copy.edit((at) => {
+    for (row.kg of [10, 20]) at(`note/${row.kg}`).set(row);
+  });
+  expect(copy.entries("note/").map(([, value]) => value)).toEqual([{ kg: 10 }, { kg: 20 }]);
+});
