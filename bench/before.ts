@@ -1,40 +1,41 @@
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { flag } from "./flags.ts";
+import { costsOf, type Server } from "./cost.ts";
+import { warmUp } from "./load.ts";
 import { type Figure, machineLine, median, type Report } from "./machine.ts";
 import { sleep } from "./member.ts";
 import { HELD_FLAGS, heldBytesOf, residentBytesOf } from "./memory.ts";
-import { type BenchNode, withNodes } from "./nodes.ts";
-import { measureTogether, putsTo } from "./wrk.ts";
+import { type BenchNode, importStored, withNodes } from "./nodes.ts";
+import { nth, oneOf, planOf, progress, UsageError } from "./plan.ts";
+import { scriptOf } from "./workloads.ts";
+import { CONNECTIONS, wrk } from "./wrk.ts";
 
 // Question: does a cluster that uses no new feature need more memory or time than it needed at an earlier commit?
 // Peer: a built checkout of that commit. Both clusters run at the same time, so a slow minute of the machine slows both.
-// Run: npm run -s bench -- before CHECKOUT [--rounds 5] [--nodes 3] [--package] [--puts]
+// Run: npm run -s bench -- before CHECKOUT [--rounds 5] [--nodes 3] [--package] [--puts] [--workload new|hot|mixed]
 
+const PLAN = planOf("before");
+const SIZE = PLAN.sizes;
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-/** V8 gives the garbage of a start back to the system within 80 s, and that takes processor time. */
-const SETTLE_MS = 90_000;
-const IDLE_MS = 60_000;
-/** Each node compiles its code for about 5 s of processor time, and six nodes may share two cores. */
-const WARM_UP_SECONDS = 30;
-const LOAD_SECONDS = 20;
-const CONNECTIONS = 64;
 /** The change that counts as none. */
 const TOLERANCE = 0.02;
 const MB = 1e6;
 
 /** Leaves out the idle minutes. The rate of PUTs varies more than the other figures, and needs more rounds. */
-const IS_ONLY_PUTS = process.argv.includes("--puts");
+const IS_ONLY_PUTS = PLAN.isSet("puts");
+const WORKLOAD = oneOf("workload", PLAN.texts("workload")[0] ?? "new", ["new", "hot", "mixed"]);
+const BUCKET = "bench";
 
 const MEASURES = {
   idleResident: { name: "resident memory of an idle node", unit: "MB" },
   idleHeld: { name: "memory that an idle node holds after a collection", unit: "MB" },
   idleTime: { name: "processor time of an idle node", unit: "ms a second" },
-  puts: { name: "durable PUTs", unit: "/s" },
-  putTime: { name: "processor time of all nodes for a PUT", unit: "µs" },
-  busyResident: { name: "resident memory of a node after these PUTs", unit: "MB" },
+  puts: { name: "requests", unit: "/s" },
+  putTime: { name: "processor time of all nodes for a request", unit: "µs" },
+  p99: { name: "p99 of a request", unit: "ms" },
+  disk: { name: "what all nodes write to disk for a request", unit: "kB" },
+  busyResident: { name: "resident memory of a node after these requests", unit: "MB" },
 } as const;
 type Measure = keyof typeof MEASURES;
 type Seen = Partial<Record<Measure, number>>;
@@ -42,20 +43,17 @@ type Cluster = readonly BenchNode[];
 type Pair<T> = readonly [before: T, now: T];
 
 export async function run(): Promise<Report> {
-  const checkout = process.argv[3] ?? "";
-  const program = process.argv.includes("--package") ? "dist/package/main.js" : "dist/src/main.js";
+  const checkout = PLAN.argument;
+  const program = PLAN.isSet("package") ? "dist/package/main.js" : "dist/src/main.js";
+  if (checkout === "") throw new UsageError("before takes a built CHECKOUT to compare with");
   const mains = [resolve(checkout, program), join(ROOT, program)] as const;
-  for (const main of mains) if (!existsSync(main)) throw new Error(`there is no ${main}: name a built checkout`);
+  for (const main of mains) if (!existsSync(main)) throw new UsageError(`there is no ${main}: name a built checkout`);
   const rounds: Pair<Seen>[] = [];
-  const dir = mkdtempSync(join(tmpdir(), "starling-bench-"));
-  try {
-    for (let round = 0; round < flag("rounds", 5); round++) {
-      // Neither program is always the first to start, or the first to get its load.
-      const inTurn = <T>([a, b]: Pair<T>): Pair<T> => (round % 2 === 0 ? [a, b] : [b, a]);
-      rounds.push(inTurn(await withBoth(inTurn(mains), (clusters) => measure(dir, clusters))));
-    }
-  } finally {
-    rmSync(dir, { recursive: true, force: true });
+  for (let round = 0; round < SIZE.rounds; round++) {
+    progress(nth("round", round, SIZE.rounds));
+    // Neither program is always the first to start, or the first to get its load.
+    const inTurn = <T>([a, b]: Pair<T>): Pair<T> => (round % 2 === 0 ? [a, b] : [b, a]);
+    rounds.push(inTurn(await withBoth(inTurn(mains), measure)));
   }
   return {
     bench: "before",
@@ -63,49 +61,56 @@ export async function run(): Promise<Report> {
     machine: machineLine(),
     peers: [mains[0]],
     method: [
-      `two clusters of ${flag("nodes", 3)} on loopback, at the same time; the median of ${rounds.length} rounds with new processes`,
-      ...(IS_ONLY_PUTS ? [] : [`idle: ${IDLE_MS / 1_000} s, beginning ${SETTLE_MS / 1_000} s after the start`]),
-      `PUTs of 100 bytes: ${CONNECTIONS} connections to one node of each cluster, for ${LOAD_SECONDS} s`,
+      `two clusters of ${SIZE.nodes} on loopback, at the same time; the median of ${rounds.length} rounds with new processes`,
+      ...(IS_ONLY_PUTS ? [] : [`idle: ${SIZE.idleSeconds} s, beginning ${SIZE.startSeconds} s after the start`]),
+      `the workload ${WORKLOAD}: ${CONNECTIONS} connections to one node of each cluster, for ${SIZE.seconds} s`,
     ],
     figures: (Object.keys(rounds[0]?.[0] ?? {}) as Measure[]).map((measure) => figureOf(measure, rounds)),
   };
 }
 
 function withBoth<T>([first, second]: Pair<string>, use: (clusters: Pair<Cluster>) => Promise<T>): Promise<T> {
-  const names = Array.from({ length: flag("nodes", 3) }, (_, i) => `n${i + 1}`);
+  const names = Array.from({ length: SIZE.nodes }, (_, i) => `n${i + 1}`);
   const options = (main: string, portsFrom: number) => ({ main, portsFrom, nodeFlags: HELD_FLAGS });
   return withNodes(names, (a) => withNodes(names, (b) => use([a, b]), options(second, 25_000)), options(first, 20_000));
 }
 
-async function measure(dir: string, clusters: Pair<Cluster>): Promise<Pair<Seen>> {
+async function measure(clusters: Pair<Cluster>): Promise<Pair<Seen>> {
   const idle = IS_ONLY_PUTS ? [] : await measureIdle(clusters);
-  const busy = await measurePuts(dir, clusters);
+  const busy = await measurePuts(clusters);
   return ofBoth(clusters, (_, i) => ({ ...idle[i], ...busy[i] }));
 }
 
 async function measureIdle(clusters: Pair<Cluster>): Promise<Pair<Seen>> {
-  await sleep(SETTLE_MS);
+  progress("idle nodes");
+  await sleep(1_000 * SIZE.startSeconds);
   const before = ofBoth(clusters, timeMsOf);
-  await sleep(IDLE_MS);
+  await sleep(1_000 * SIZE.idleSeconds);
   const [after, resident] = [ofBoth(clusters, timeMsOf), ofBoth(clusters, residentMbOf)];
   const held = [await heldMbOf(clusters[0]), await heldMbOf(clusters[1])] as const;
   return ofBoth(clusters, (nodes, i) => ({
     idleResident: resident[i],
     idleHeld: held[i],
-    idleTime: (after[i] - before[i]) / nodes.length / (IDLE_MS / 1_000),
+    idleTime: (after[i] - before[i]) / nodes.length / SIZE.idleSeconds,
   }));
 }
 
-async function measurePuts(dir: string, clusters: Pair<Cluster>): Promise<Pair<Seen>> {
-  const load = { script: putsTo("bench"), connections: CONNECTIONS };
-  const loadsOf = (seconds: number) => ofBoth(clusters, ([node]) => ({ ...load, url: node?.url ?? "", seconds }));
-  await measureTogether(dir, loadsOf(WARM_UP_SECONDS));
-  const before = ofBoth(clusters, timeMsOf);
-  const loads = await measureTogether(dir, loadsOf(LOAD_SECONDS));
-  const after = ofBoth(clusters, timeMsOf);
+async function measurePuts(clusters: Pair<Cluster>): Promise<Pair<Seen>> {
+  for (const [node] of clusters) await importStored(node as BenchNode, BUCKET, SIZE.stored);
+  const script = scriptOf(WORKLOAD, BUCKET, { stored: SIZE.stored });
+  const servers = ofBoth(
+    clusters,
+    (nodes, i): Server => ({ name: `cluster ${i + 1}`, processes: nodes, load: wrk(nodes[0]?.url ?? "", script) }),
+  );
+  progress(`warming up with ${SIZE.warmUp} requests`);
+  await Promise.all(servers.map(({ load }) => warmUp(load, SIZE.warmUp)));
+  progress("both clusters under load");
+  const costs = await costsOf(servers, SIZE.seconds, SIZE.settleSeconds);
   return ofBoth(clusters, (nodes, i) => ({
-    puts: loads[i]?.perSecond ?? Number.NaN,
-    putTime: (1_000 * (after[i] - before[i])) / (loads[i]?.requests ?? Number.NaN),
+    puts: costs[i]?.perSecond ?? Number.NaN,
+    putTime: costs[i]?.processorUs ?? Number.NaN,
+    p99: costs[i]?.p99Ms ?? Number.NaN,
+    disk: (costs[i]?.diskBytes ?? Number.NaN) / 1_000,
     busyResident: residentMbOf(nodes),
   }));
 }

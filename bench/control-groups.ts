@@ -1,6 +1,8 @@
-import { base64, withEtcd } from "./etcd.ts";
+import { withEtcd } from "./etcd.ts";
 import { type Member, until } from "./member.ts";
 import { withNodes } from "./nodes.ts";
+import { planOf } from "./plan.ts";
+import { base64 } from "./workloads.ts";
 
 /** Three members that agree on something, whichever system they are of. */
 export interface Group {
@@ -64,9 +66,9 @@ interface Consensus {
   readonly indexes: { readonly last: number; readonly committed: number; readonly applied: number };
 }
 
-/** @param nodeFlags of the runtime, for a profile */
+/** `--node=FLAG` passes a flag to the runtime, for a profile. */
 async function withStarling(_dir: string, run: (group: Group) => Promise<void>): Promise<void> {
-  const flags = process.argv.filter((argument) => argument.startsWith("--node=")).map((flag) => flag.slice(7));
+  const flags = planOf("control").texts("node");
   await withNodes(
     ["eu", "us", "ap"],
     async (members) => {

@@ -3,22 +3,20 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Group, leaderOf, SYSTEMS, type System } from "./control-groups.ts";
 import { etcdVersion } from "./etcd.ts";
-import { flag } from "./flags.ts";
+import { warmUp } from "./load.ts";
 import type { Figure, Report } from "./machine.ts";
 import { machineLine, median, percentile } from "./machine.ts";
 import { type Member, sleep } from "./member.ts";
-import { wrk } from "./wrk.ts";
+import { nth, planOf, progress } from "./plan.ts";
+import { requireWrk, wrk } from "./wrk.ts";
 
 // Question: how long does a configuration write take to be committed by three voters, how many a second are there, and how
 // long is there none after the leader was killed? Beside etcd, the same three times on the same disk, in turn, one system
 // running at a time.
 // Run: npm run -s bench -- control [--failovers 100] [--rounds 5] [--quick]   (needs Debian's wrk and etcd-server)
 
+const SIZE = planOf("control").sizes;
 const WRITERS = 64;
-/** Of each load in a round, at least. */
-const SECONDS = 10;
-/** Of one writer in a round: fewer, and its p99 says nothing. */
-const WRITES_MIN = 2_000;
 /** Of both systems here: etcd's flags, and ours by default (100 ms × 10; a follower waits for once to twice that). */
 const ELECTION_MS = 1_000;
 /** How often the survivors are asked; what a failover's time is exact to. */
@@ -39,11 +37,10 @@ interface Results {
 }
 
 export async function run(): Promise<Report> {
-  const isQuick = process.argv.includes("--quick");
-  const rounds = flag("rounds", isQuick ? 1 : 3);
-  const failovers = flag("failovers", isQuick ? 2 : 12);
+  const { rounds, failovers } = SIZE;
+  requireWrk();
   const version = etcdVersion();
-  const systems: readonly System[] = version === null ? ["starling"] : ["starling", "etcd"];
+  const systems: readonly System[] = ["starling", "etcd"];
   const results = { starling: noResults(), etcd: noResults() };
   const dir = mkdtempSync(join(tmpdir(), "starling-bench-control-"));
   const syncsMs: number[] = [];
@@ -52,8 +49,10 @@ export async function run(): Promise<Report> {
       syncsMs.push(...syncMs(dir));
       // Share of this round, so that all together are as many as were asked for.
       const share = Math.floor((failovers * (round + 1)) / rounds) - Math.floor((failovers * round) / rounds);
-      for (const system of systems)
-        await SYSTEMS[system](dir, (group) => measure(group, dir, results[system], share, isQuick));
+      for (const system of systems) {
+        progress(`${nth("round", round, rounds)}: ${system}`);
+        await SYSTEMS[system](dir, (group) => measure(group, results[system], share));
+      }
     }
   } finally {
     rmSync(dir, { recursive: true, force: true });
@@ -62,7 +61,7 @@ export async function run(): Promise<Report> {
     bench: "control",
     question: "how fast do three voters commit, and how soon after their leader was killed?",
     machine: machineLine(),
-    peers: [version === null ? "nothing: SKIPPED etcd, there is no `etcd` in PATH" : `${version}, three members`],
+    peers: [`${version}, three members`],
     method: [
       `${rounds} rounds in turn; three processes each on loopback; medians of rounds; wrk over HTTP and JSON for both`,
       `appending 512 bytes and fdatasync on that disk: p50 ${median(syncsMs).toFixed(2)} ms, p99 ${percentile(syncsMs, 0.99).toFixed(2)} ms`,
@@ -91,21 +90,25 @@ function syncMs(dir: string): number[] {
   return taken;
 }
 
-async function measure(group: Group, dir: string, into: Results, failovers: number, isQuick: boolean): Promise<void> {
+async function measure(group: Group, into: Results, failovers: number): Promise<void> {
   const { url } = await leaderOf(group);
-  const seconds = isQuick ? 4 : SECONDS;
+  const [ofMany, ofOne] = [wrk(url, group.script(WRITERS), WRITERS), wrk(url, group.script(1), 1)];
   // Many first: their writes have warmed up what one alone would take minutes for.
-  const many = wrk(dir, { url, script: group.script(WRITERS), connections: WRITERS, seconds });
+  await warmUp(ofMany, SIZE.warmUp);
+  const many = await ofMany(SIZE.seconds);
   into.perSecond.push(many.perSecond);
   into.manyP50Ms.push(many.p50Ms);
-  const requestsMin = isQuick ? 0 : WRITES_MIN;
-  const one = wrk(dir, { url, script: group.script(1), connections: 1, seconds, requestsMin });
+  const { perSecond } = await ofOne(1);
+  const one = await ofOne(Math.max(SIZE.seconds, Math.ceil((1.25 * SIZE.writesMin) / perSecond)));
   into.p50Ms.push(one.p50Ms);
   into.p99Ms.push(one.p99Ms);
   into.writes.push(one.requests);
   if ((await leaderOf(group)).url !== url)
     throw new Error("leadership moved under load: what was measured is something else");
-  for (let i = 0; i < failovers; i++) await failOver(group, into);
+  for (let i = 0; i < failovers; i++) {
+    progress(nth("failover", i, failovers));
+    await failOver(group, into);
+  }
 }
 
 /** Kills the leader, waits until the others have another one and take writes, and has it start again. */
@@ -180,7 +183,6 @@ function figuresOf({ starling, etcd }: { readonly starling: Results; readonly et
     ...failover("leader killed, until a write is committed", starling.writtenMs, 2 * ELECTION_MS),
     ...failover("leader killed, until another one is named", starling.namedMs),
   ];
-  if (etcd.p50Ms.length === 0) return ours;
   const ratio = (name: string, of: (results: Results) => number, aim?: Figure["aim"]): Figure => ({
     name: `${name}, ratio to etcd`,
     value: of(starling) / of(etcd),

@@ -4,41 +4,43 @@ import { gunzipSync } from "node:zlib";
 import sqlite3 from "sqlite3";
 import * as Y from "yjs";
 import { type Editor, openHocuspocus } from "./clients.ts";
-import { flag } from "./flags.ts";
 import { loopFile } from "./loop.ts";
 import { machineLine, type Report } from "./machine.ts";
 import { answers, sleep, until } from "./member.ts";
 import type { BenchNode } from "./nodes.ts";
 import { withNodes } from "./nodes.ts";
+import { planOf, progress, UsageError } from "./plan.ts";
 
 // Question: what does a long text cost a node, typed key by key?
 // Peer: the size of the library's own state. Two nodes; Hocuspocus' provider types at one, and what the other has is compared.
 // First as fast as it goes, then the last keys one at a time, each after its acknowledgement: a commit each.
 // Run: npm run -s bench -- documents --trace FILE [--alone 2000]
 
+const PLAN = planOf("documents");
+const SIZE = PLAN.sizes;
+
 interface Trace {
-  readonly endContent: string;
+  /** A trace that was shortened has none. */
+  readonly endContent?: string;
   readonly txns: readonly { readonly patches: readonly (readonly [at: number, deleted: number, inserted: string])[] }[];
 }
 
 /** Where each position counts code points: this trace has none beyond 16 bits, which is looked at in the end. */
 function readTrace(): Trace {
-  const at = process.argv.indexOf("--trace");
-  const file = process.argv[at + 1];
-  if (at < 0 || !file || !existsSync(file))
-    throw new Error(
+  const [file] = PLAN.texts("trace");
+  if (!file || !existsSync(file))
+    throw new UsageError(
       "--trace FILE: an editing trace as github.com/josephg/editing-traces has them, such as sequential_traces/seph-blog1.json.gz",
     );
   const bytes = readFileSync(file);
   const trace: Trace = JSON.parse((file.endsWith(".gz") ? gunzipSync(bytes) : bytes).toString());
-  return process.argv.includes("--quick") ? { ...trace, txns: trace.txns.slice(0, QUICK) } : trace;
+  return trace.txns.length > SIZE.editsMax ? { txns: trace.txns.slice(0, SIZE.editsMax) } : trace;
 }
 
 const PATH = "/v1/documents/notes/typed";
 const LOOP = new URL("loop.js", import.meta.url).href;
 /** Messages on their way while typing as fast as it goes. */
 const AHEAD = 500;
-const QUICK = 10_000;
 /** What was written comes to its place on the disk by then. */
 const SETTLE_MS = 10_000;
 /** Node's own: more room for what is new, as nodes under heavy load have, means fewer and longer pauses. */
@@ -46,15 +48,16 @@ const PLAIN_FLAG = "--max-semi-space-size=16";
 
 export async function run(): Promise<Report> {
   const trace = readTrace();
-  const alone = Math.min(flag("alone", process.argv.includes("--quick") ? 200 : 2_000), trace.txns.length);
+  const alone = Math.min(SIZE.alone, trace.txns.length);
   let settings: readonly string[] = [];
-  const profile = process.argv.filter((argument) => argument.startsWith("--node=")).map((each) => each.slice(7));
+  const profile = PLAN.texts("node");
   const options = { nodeFlags: [PLAIN_FLAG, "--import", LOOP, ...profile], settings: () => settings };
   return withNodes(
     ["eu", "us"],
     async ([eu, us]) => {
       const [node, other] = [eu, us] as [BenchNode, BenchNode];
       const editor = await openHocuspocus(`${node.url.replace("http", "ws")}/v1/hocuspocus/notes`, "typed");
+      progress(`typing ${trace.txns.length} edits`);
       const startedMs = Date.now();
       const before = writtenBytes(node);
       for (const [i, txn] of trace.txns.slice(0, -alone).entries()) {
@@ -64,6 +67,7 @@ export async function run(): Promise<Report> {
       await editor.stored();
       const fastSeconds = (Date.now() - startedMs) / 1_000;
       await sleep(SETTLE_MS);
+      progress(`the last ${alone} edits, one at a time`);
       const between = writtenBytes(node);
       for (const txn of trace.txns.slice(-alone)) {
         type(editor, txn.patches);
@@ -71,13 +75,14 @@ export async function run(): Promise<Report> {
       }
       const after = writtenBytes(node);
       const typed = String(editor.text);
-      if (trace.txns.length > QUICK && typed !== trace.endContent)
+      if (trace.endContent !== undefined && typed !== trace.endContent)
         throw new Error("it was not typed as it was written");
       await until("the other node has the same text", async () => (await textOf(other)) === typed, 120_000);
       const heldMs = [node, other].map(({ pid }) => longestHoldMs(pid, startedMs));
       const own = Y.encodeStateAsUpdate(editor.doc).length;
       editor.close();
       const whileKept = await storedBytes(node);
+      progress("compacting");
       settings = ["--replication.history", "10s"];
       for (const member of [node, other]) {
         await member.stop();

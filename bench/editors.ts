@@ -1,11 +1,11 @@
 import { spawn } from "node:child_process";
 import { cpus } from "node:os";
 import { type Editor, openHocuspocus } from "./clients.ts";
-import { flag } from "./flags.ts";
 import { installHocuspocus, startHocuspocus, startRedis } from "./hocuspocus.ts";
 import { type Figure, machineLine, percentile, type Report } from "./machine.ts";
 import { answers, type Member, sleep, somePort } from "./member.ts";
 import { type BenchNode, withNodes } from "./nodes.ts";
+import { planOf, progress } from "./plan.ts";
 import { Way } from "./way.ts";
 
 // Question: how soon does an edit show at an editor in another region?
@@ -14,6 +14,7 @@ import { Way } from "./way.ts";
 // Edits go back and forth, at each system in turn.
 // Run: npm run -s bench -- editors [--edits 200]     needs redis-server
 
+const SIZE = planOf("editors").sizes;
 const ONE_WAY_MS = 40;
 /** After the address of a node, and the bucket. */
 const PATH = "/v1/hocuspocus/notes";
@@ -28,7 +29,8 @@ function keepAwake(): () => void {
 }
 
 export async function run(): Promise<Report> {
-  const edits = flag("edits", process.argv.includes("--quick") ? 20 : 200);
+  const { edits } = SIZE;
+  progress("installing Hocuspocus, and starting the servers");
   const peer = installHocuspocus();
   const letSleep = keepAwake();
   const figures = await latencies(edits).finally(letSleep);
@@ -51,6 +53,7 @@ async function latencies(edits: number): Promise<Figure[]> {
       return withHocuspocus(async (servers) => {
         const starling = await Promise.all(nodes.map(({ url }) => openHocuspocus(socketOf(url) + PATH, "shared")));
         const hocuspocus = await Promise.all(servers.map(({ url }) => openHocuspocus(socketOf(url), "shared")));
+        progress(`${edits} edits at each system`);
         const seen: [number[], number[]] = [[], []];
         for (let i = 0; i < edits; i++)
           for (const [k, editors] of [starling, hocuspocus].entries())

@@ -1,15 +1,11 @@
-import { execFileSync, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { join } from "node:path";
+import { versionOf } from "./machine.ts";
 import { answers, Member, somePort } from "./member.ts";
 
-/** Its first line of `--version`; null when it isn't in PATH. */
-export function etcdVersion(): string | null {
-  try {
-    return execFileSync("etcd", ["--version"], { encoding: "utf8" }).split("\n")[0] ?? "etcd";
-  } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return null;
-    throw error;
-  }
+/** Throws if etcd is missing. */
+export function etcdVersion(): string {
+  return versionOf("etcd", "etcd-server").replace(" Version:", "");
 }
 
 /** Members of one etcd cluster as processes of their own on loopback, with empty data below `dir`. Heartbeats and elections
@@ -45,8 +41,4 @@ export async function withEtcd<T>(
   } finally {
     await Promise.all(members.map((member) => member.stop()));
   }
-}
-
-export function base64(text: string): string {
-  return Buffer.from(text).toString("base64");
 }

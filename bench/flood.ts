@@ -7,22 +7,18 @@ import { cpuSecondsOf } from "./member.ts";
 import type { BenchNode } from "./nodes.ts";
 import { withNodes } from "./nodes.ts";
 import { openLoop } from "./open-loop.ts";
+import { nth, planOf, progress } from "./plan.ts";
 
 // Question: what do clients of a node notice while 20,000 junk packets a second come to its gossip port, and is anybody
 // suspected for it?
 // Peer: the same load beside the same sender with a closed port as its target: what the sender costs the machine, and not
 // the node. The three take turns, in every round in another order.
-// Run: npm run -s bench -- flood   (FLOOD_SECONDS=60 and FLOOD_ROUNDS=3 if nothing else is said)
+// Run: npm run -s bench -- flood [--seconds 60] [--rounds 3] [--packets-per-second 20000]
 
-const SECONDS = Number(process.env.FLOOD_SECONDS ?? 60);
-const ROUNDS = Number(process.env.FLOOD_ROUNDS ?? 3);
-const PACKETS_PER_SECOND = Number(process.env.FLOOD_RATE ?? 20_000);
+const SIZE = planOf("flood").sizes;
 /** Half of them PUT, half GET, all to the node that is flooded: far from what it can do. */
 const REQUESTS_PER_SECOND = 200;
-const WARM_UP_SECONDS = 5;
 const WATCH_MS = 250;
-/** All of them are written while it warms up. */
-const KEYS = 200;
 const LABEL = "bench";
 const NAMES = ["eu", "us", "ap"];
 
@@ -42,18 +38,20 @@ interface Seen {
 
 export async function run(): Promise<Report> {
   const seen = new Map<Phase, Seen[]>(PHASES.map((phase) => [phase, []]));
+  progress("starting the nodes, and warming up");
   await withNodes(NAMES, async (nodes) => {
     await until(async () => (await badStates(nodes)) === 0);
-    await load(nodes[0] as BenchNode, WARM_UP_SECONDS);
-    for (let round = 0; round < ROUNDS; round++)
+    await load(nodes[0] as BenchNode, SIZE.warmUp / REQUESTS_PER_SECOND);
+    for (let round = 0; round < SIZE.rounds; round++)
       for (let turn = 0; turn < PHASES.length; turn++) {
         const phase = PHASES[(round + turn) % PHASES.length] as Phase;
+        progress(`${nth("round", round, SIZE.rounds)}: ${phase}`);
         seen.get(phase)?.push(await measure(nodes, phase));
       }
   });
   return {
     bench: "flood",
-    question: `what do clients notice of ${PACKETS_PER_SECOND.toLocaleString("en")} junk gossip packets a second?`,
+    question: `what do clients notice of ${SIZE.packetsPerSecond.toLocaleString("en")} junk gossip packets a second?`,
     machine: machineLine(),
     peers: ["the same sender with a closed port as its target: CPU that it takes from everybody"],
     figures: figuresOf(seen),
@@ -67,7 +65,7 @@ async function measure(nodes: BenchNode[], phase: Phase): Promise<Seen> {
   const before = { rejects: await rejectsOf(target), cpu: cpuSecondsOf(target) };
   const watch = new AbortController();
   const watching = badStatesUntil(nodes, watch.signal);
-  const [flooded, latenciesMs] = await Promise.all([flood(target, phase), load(target, SECONDS)]);
+  const [flooded, latenciesMs] = await Promise.all([flood(target, phase), load(target, SIZE.seconds)]);
   watch.abort();
   const bad = await watching;
   const after = { rejects: await rejectsOf(target), cpu: cpuSecondsOf(target) };
@@ -86,10 +84,10 @@ async function measure(nodes: BenchNode[], phase: Phase): Promise<Seen> {
 }
 
 function flood(target: BenchNode, phase: Phase): Promise<Flooded> {
-  if (phase === "quiet") return Promise.resolve({ sent: 0, seconds: SECONDS });
+  if (phase === "quiet") return Promise.resolve({ sent: 0, seconds: SIZE.seconds });
   // Discard: nobody listens there.
   const port = phase === "flood" ? target.gossipPort : 9;
-  const args = [port, PACKETS_PER_SECOND, SECONDS, LABEL, target.name].map(String);
+  const args = [port, SIZE.packetsPerSecond, SIZE.seconds, LABEL, target.name].map(String);
   const file = fileURLToPath(new URL("flooder.js", import.meta.url));
   const child = spawn(process.execPath, [file, ...args], { stdio: ["ignore", "pipe", "inherit"] });
   let output = "";
@@ -103,7 +101,7 @@ function flood(target: BenchNode, phase: Phase): Promise<Flooded> {
 }
 
 function load({ url }: BenchNode, seconds: number): Promise<number[]> {
-  return openLoop({ urls: [url], perSecond: REQUESTS_PER_SECOND, seconds, keys: KEYS });
+  return openLoop({ urls: [url], perSecond: REQUESTS_PER_SECOND, seconds });
 }
 
 interface NodesAnswer {

@@ -1,24 +1,20 @@
 import { createHash } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
 import { Agent, get } from "node:http";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { warmUp } from "./load.ts";
 import { type Figure, machineLine, percentile, type Report } from "./machine.ts";
 import { type Member, somePort, until } from "./member.ts";
 import { residentBytesOf } from "./memory.ts";
 import { type BenchNode, importAll, withNodes } from "./nodes.ts";
-import { measure } from "./wrk.ts";
+import { nth, planOf, progress } from "./plan.ts";
+import { wrk } from "./wrk.ts";
 
 // Question: how soon do clients of the service registry hear of a change and of a dead node, what do heartbeats and watches cost, and how
 // long does the key server take to find one certificate among many?
 // Peers: none. Neither Consul nor hockeypuck comes as a package.
 // Run: npm run -s bench -- gateways   (4 minutes; needs Debian's wrk)
 
-const CHANGES = 200;
-const WATCHES = 2_000;
-const CERTIFICATES = process.argv.includes("--quick") ? 10_000 : 500_000;
-const LOOKUPS = 1_000;
+const SIZE = planOf("gateways").sizes;
 
 const BASE_PORT = somePort(24_000);
 const NAMES = ["a", "b", "c"];
@@ -47,9 +43,10 @@ function spread(name: string, ms: readonly number[], atMost: number): Figure[] {
 }
 
 async function acrossRegions(): Promise<Figure[]> {
+  progress("watches in another region");
   const web = urlOf("c", "/v1/health/service/web?dc=a");
   const ms: number[] = [];
-  for (let port = 1, index = await indexOf(web); port <= CHANGES; port++) {
+  for (let port = 1, index = await indexOf(web); port <= SIZE.changes; port++) {
     const watch = indexOf(`${web}&index=${index}`);
     await sleep(10);
     const startedMs = performance.now();
@@ -62,25 +59,28 @@ async function acrossRegions(): Promise<Figure[]> {
 const megabytesOf = (node: Member): number => residentBytesOf(node) / 1e6;
 
 async function watches(node: Member): Promise<Figure> {
+  progress("open watches");
   const [before, agent] = [megabytesOf(node), new Agent()];
-  for (let n = 0; n < WATCHES; n++) {
+  for (let n = 0; n < SIZE.watches; n++) {
     const url = urlOf(node.name, `/v1/health/service/s${n}`);
     get(`${url}?index=${await indexOf(url)}`, { agent }).on("error", () => {});
   }
   await sleep(1_000);
   const value = megabytesOf(node) - before;
   agent.destroy();
-  return { name: `memory for ${WATCHES} open watches`, value, unit: "MB", aim: { atMost: 100 } };
+  return { name: `memory for ${SIZE.watches} open watches`, value, unit: "MB", aim: { atMost: 100 } };
 }
 
-async function heartbeats(node: Member, dir: string): Promise<Figure[]> {
+async function heartbeats(node: Member): Promise<Figure[]> {
+  progress("heartbeats");
   for (let n = 0; n < 100; n++) await register(node.name, { Name: `s${n}`, Check: { TTL: "10m", Status: "passing" } });
   const writes = async (): Promise<number> =>
     Number(/^starling_writes_total (\d+)/m.exec(await (await fetch(`${node.url}/metrics`)).text())?.[1]);
   const before = await writes();
   const script = `local n = 0\nrequest = function() n = n + 1; return wrk.format("PUT", "/v1/agent/check/pass/service:s" .. (n % 100)) end`;
-  const load = { url: urlOf(node.name, ""), script, connections: 64, seconds: 4 };
-  const [, { perSecond }] = [measure(dir, load), measure(dir, load)];
+  const load = wrk(urlOf(node.name, ""), script);
+  await warmUp(load, SIZE.warmUp);
+  const { perSecond } = await load(SIZE.seconds);
   return [
     { name: "heartbeats", value: perSecond, unit: "req/s", aim: { atLeast: 10_000 } },
     { name: "writes because of them", value: (await writes()) - before, unit: "", aim: { atMost: 0 } },
@@ -95,7 +95,8 @@ async function deaths([node]: readonly BenchNode[]): Promise<Figure> {
   };
   for (const [i, name] of NAMES.entries()) await register(name, { Name: "web", Port: i + 1 });
   const ms: number[] = [];
-  for (let round = 0; round < 5; round++) {
+  for (let round = 0; round < SIZE.kills; round++) {
+    progress(nth("kill", round, SIZE.kills));
     await until("all instances pass", isEverywhere(3), 30_000);
     await sleep(2_000);
     await node?.kill();
@@ -136,8 +137,12 @@ function certificateOf(n: number): { readonly fingerprint: string; readonly line
 }
 
 async function lookups([node]: readonly BenchNode[]): Promise<Figure[]> {
-  for (let from = 0; from < CERTIFICATES; from += 10_000)
-    await importAll(node as BenchNode, Array.from({ length: 10_000 }, (_, i) => certificateOf(from + i).lines).flat());
+  for (let from = 0; from < SIZE.certificates; from += 10_000) {
+    progress(`importing ${SIZE.certificates} certificates: ${from} are stored`);
+    const length = Math.min(10_000, SIZE.certificates - from);
+    await importAll(node as BenchNode, Array.from({ length }, (_, i) => certificateOf(from + i).lines).flat());
+  }
+  progress("lookups");
   const timeOf = async (search: string): Promise<number> => {
     const startedMs = performance.now();
     const answer = await fetch(urlOf("a", `/pks/lookup?op=get&search=${search}`));
@@ -148,11 +153,11 @@ async function lookups([node]: readonly BenchNode[]): Promise<Figure[]> {
   // V8 compiles during the first round. Each round asks for other certificates.
   for (const round of [1, 2]) {
     const [byFingerprint, byAddress]: [number[], number[]] = [[], []];
-    for (let i = round * LOOKUPS; i < (round + 1) * LOOKUPS; i++) {
-      byFingerprint.push(await timeOf(`0x${certificateOf((i * 7_919) % CERTIFICATES).fingerprint}`));
-      byAddress.push(await timeOf(`p${(i * 6_007) % CERTIFICATES}@example.org`));
+    for (let i = round * SIZE.lookups; i < (round + 1) * SIZE.lookups; i++) {
+      byFingerprint.push(await timeOf(`0x${certificateOf((i * 7_919) % SIZE.certificates).fingerprint}`));
+      byAddress.push(await timeOf(`p${(i * 6_007) % SIZE.certificates}@example.org`));
     }
-    const among = `among ${CERTIFICATES} certificates, round ${round}`;
+    const among = `among ${SIZE.certificates} certificates, round ${round}`;
     figures.push(
       ...spread(`a lookup by fingerprint ${among}`, byFingerprint, 10),
       ...spread(`a lookup by address ${among}`, byAddress, 10),
@@ -162,27 +167,22 @@ async function lookups([node]: readonly BenchNode[]): Promise<Figure[]> {
 }
 
 export async function run(): Promise<Report> {
-  const dir = mkdtempSync(join(tmpdir(), "starling-bench-"));
   const settings = (name: string): string[] => ["--consul.bind", bindOf(name)];
-  try {
-    const ofRegions = async ([node]: BenchNode[]): Promise<Figure[]> => [
-      ...(await acrossRegions()),
-      await watches(node as Member),
-      ...(await heartbeats(node as Member, dir)),
-    ];
-    return {
-      bench: "gateways",
-      question:
-        "how soon does the service registry tell of changes, and how fast does the key server find a certificate?",
-      machine: machineLine(),
-      peers: [],
-      figures: [
-        ...(await withNodes(NAMES, ofRegions, { settings })),
-        await withNodes(NAMES, deaths, { settings, region: "eu" }),
-        ...(await withNodes(["a"], lookups, { settings: (name) => ["--hkp.bind", bindOf(name)] })),
-      ],
-    };
-  } finally {
-    rmSync(dir, { recursive: true, force: true });
-  }
+  const ofRegions = async ([node]: BenchNode[]): Promise<Figure[]> => [
+    ...(await acrossRegions()),
+    await watches(node as Member),
+    ...(await heartbeats(node as Member)),
+  ];
+  return {
+    bench: "gateways",
+    question:
+      "how soon does the service registry tell of changes, and how fast does the key server find a certificate?",
+    machine: machineLine(),
+    peers: [],
+    figures: [
+      ...(await withNodes(NAMES, ofRegions, { settings })),
+      await withNodes(NAMES, deaths, { settings, region: "eu" }),
+      ...(await withNodes(["a"], lookups, { settings: (name) => ["--hkp.bind", bindOf(name)] })),
+    ],
+  };
 }

@@ -1,25 +1,25 @@
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { flag } from "./flags.ts";
+import { type Load, together, warmUp } from "./load.ts";
 import { type Figure, machineLine, median, type Report } from "./machine.ts";
 import { cpuSecondsOf, sleep, until } from "./member.ts";
 import { type BenchNode, importAll, withNodes } from "./nodes.ts";
-import { measureTogether, putsTo } from "./wrk.ts";
+import { nth, planOf, progress, wholeNumber } from "./plan.ts";
+import { scriptOf } from "./workloads.ts";
+import { wrk } from "./wrk.ts";
 
 // Question: how much more do 3, 6 and 9 nodes hold and write than one, when a home keeps three copies?
 // Peer: the same nodes with a bucket that lives everywhere.
 // Run: npm run -s bench -- homes [--seconds 4] [--turns 3] [--records 20000] [--nodes 6]
 
-const SIZES = [1, 3, 6, 9];
+const PLAN = planOf("homes");
+const SIZE = PLAN.sizes;
+const NODE_COUNTS = [1, 3, 6, 9];
 const COPIES = 3;
 const SHARDS = 16;
 const REGION = "eu";
 /** Of all clients together. */
 const CONNECTIONS = 252;
 const VALUE_BYTES = 1_000;
-const WARM_UP_SECONDS = 5;
 const SETTLE_MS = 120_000;
 const MIB = 2 ** 20;
 
@@ -44,15 +44,12 @@ interface Seen {
 }
 
 export async function run(): Promise<Report> {
-  const dir = mkdtempSync(join(tmpdir(), "starling-bench-"));
+  const named = PLAN.texts("nodes").map((text) => wholeNumber("nodes", text));
   const seen: Seen[] = [];
-  try {
-    for (const size of process.argv.includes("--nodes") ? [flag("nodes", 1)] : SIZES) {
-      const names = Array.from({ length: size }, (_, i) => `${REGION}${i + 1}`);
-      seen.push(await withNodes(names, (nodes) => measure(dir, nodes), { region: REGION }));
-    }
-  } finally {
-    rmSync(dir, { recursive: true, force: true });
+  for (const size of named.length > 0 ? named : NODE_COUNTS.filter((count) => count <= SIZE.nodesMax)) {
+    progress(`starting a cluster of ${size}`);
+    const names = Array.from({ length: size }, (_, i) => `${REGION}${i + 1}`);
+    seen.push(await withNodes(names, measure, { region: REGION }));
   }
   return {
     bench: "homes",
@@ -61,24 +58,29 @@ export async function run(): Promise<Report> {
     peers: ["the same nodes with a bucket that lives everywhere"],
     method: [
       `processes on loopback; a home of ${SHARDS} shards with ${COPIES} copies, or one copy on one node`,
-      `writes: ${CONNECTIONS} connections spread over all nodes, PUTs of 100 bytes; the median of ${flag("turns", 3)} turns`,
+      `writes: ${CONNECTIONS} connections spread over all nodes, PUTs of new keys as the client library sends them; the median of ${SIZE.turns} turns`,
       "all nodes share this machine's cores, so writes a second fall with each node: read the processor time",
       "processor time is counted until all copies are equal; the busiest node's time limits a cluster of separate machines",
-      `bytes: what ${flag("records", 20_000)} records of ${VALUE_BYTES} bytes add to the fullest node, with its log and WAL, which is smaller in a shard`,
+      `bytes: what ${SIZE.records} records of ${VALUE_BYTES} bytes add to the fullest node, with its log and WAL, which is smaller in a shard`,
     ],
     figures: seen.flatMap(figuresOf),
   };
 }
 
-async function measure(dir: string, nodes: readonly BenchNode[]): Promise<Seen> {
+async function measure(nodes: readonly BenchNode[]): Promise<Seen> {
   const homes = { [HOME]: SHARDS, ...(nodes.length === 1 && SMALLER_HOMES) };
   for (const [home, shards] of Object.entries(homes)) await makeHome(nodes, home, shards);
+  progress(`importing ${SIZE.records} records twice`);
   const bytes = new Map<string, number>();
   for (const bucket of [HOME, EVERYWHERE]) bytes.set(bucket, await bytesAdded(nodes, bucket));
   const turns = new Map([EVERYWHERE, ...Object.keys(homes)].map((bucket): [string, Writes[]] => [bucket, []]));
-  for (const bucket of [EVERYWHERE, HOME]) await write(dir, nodes, bucket, WARM_UP_SECONDS);
-  for (let turn = 0; turn < flag("turns", 3); turn++)
-    for (const [bucket, all] of turns) all.push(await write(dir, nodes, bucket, flag("seconds", 4)));
+  progress(`warming up with ${SIZE.warmUp} writes`);
+  for (const bucket of [EVERYWHERE, HOME]) await warmUp(loadOf(nodes, bucket), SIZE.warmUp / 2);
+  await settle(nodes);
+  for (let turn = 0; turn < SIZE.turns; turn++) {
+    progress(nth("turn", turn, SIZE.turns));
+    for (const [bucket, all] of turns) all.push(await write(nodes, bucket));
+  }
   const middle = (all: readonly Writes[]): Writes => ({
     perSecond: median(all.map(({ perSecond }) => perSecond)),
     allNodesUs: median(all.map(({ allNodesUs }) => allNodesUs)),
@@ -118,7 +120,7 @@ async function bytesAdded(nodes: readonly BenchNode[], bucket: string): Promise<
   const bytesAt = async ({ url }: BenchNode): Promise<number> =>
     Number(/^starling_data_bytes (\S+)$/m.exec(await (await fetch(`${url}/metrics`)).text())?.[1]);
   const before = await Promise.all(nodes.map(bytesAt));
-  const lines = Array.from({ length: flag("records", 20_000) }, (_, n) =>
+  const lines = Array.from({ length: SIZE.records }, (_, n) =>
     JSON.stringify({ bucket, key: `r${n}`, value: randomBytes(VALUE_BYTES / 2).toString("hex") }),
   );
   await importAll({ url: nodes[0]?.url ?? "" }, lines);
@@ -127,17 +129,18 @@ async function bytesAdded(nodes: readonly BenchNode[], bucket: string): Promise<
   return Math.max(...after.map((bytes, i) => bytes - (before[i] ?? 0)));
 }
 
-async function write(dir: string, nodes: readonly BenchNode[], bucket: string, seconds: number): Promise<Writes> {
-  const before = nodes.map(cpuSecondsOf);
+function loadOf(nodes: readonly BenchNode[], bucket: string): Load {
   const connections = Math.floor(CONNECTIONS / nodes.length);
-  // Each node has keys of its own: writes to one key at several nodes would measure conflicts.
-  const loads = nodes.map(({ url, name }) => ({ url, script: putsTo(bucket, `${name}-`), connections, seconds }));
-  const measured = await measureTogether(dir, loads);
+  return together(nodes.map(({ url }) => wrk(url, scriptOf("new", bucket), connections)));
+}
+
+async function write(nodes: readonly BenchNode[], bucket: string): Promise<Writes> {
+  const before = nodes.map(cpuSecondsOf);
+  const { requests: writes, perSecond } = await loadOf(nodes, bucket)(SIZE.seconds);
   await settle(nodes);
-  const writes = measured.reduce((sum, { requests }) => sum + requests, 0);
   const eachUs = nodes.map((node, i) => (1e6 * (cpuSecondsOf(node) - (before[i] ?? 0))) / writes);
   return {
-    perSecond: measured.reduce((sum, { perSecond }) => sum + perSecond, 0),
+    perSecond,
     allNodesUs: eachUs.reduce((sum, us) => sum + us),
     busiestNodeUs: Math.max(...eachUs),
   };

@@ -7,6 +7,7 @@ import type { Figure, Report } from "./machine.ts";
 import { machineLine, median } from "./machine.ts";
 import type { BenchNode } from "./nodes.ts";
 import { withNodes } from "./nodes.ts";
+import { nth, planOf, progress } from "./plan.ts";
 
 // Question: how fast does one node take real map records durably, beside a plain batched insert of the same rows into
 // SQLite with the same durability? And how long until three nodes hold all of them, equal?
@@ -15,7 +16,7 @@ import { withNodes } from "./nodes.ts";
 // All three nodes together: each place goes to the region nearest to it.
 // Run: npm run -s bench -- import
 
-const ROUNDS = 3;
+const SIZE = planOf("import").sizes;
 const BATCH = 200;
 
 function bodyOf(cities: readonly City[]): Uint8Array {
@@ -66,13 +67,16 @@ async function plainSqlite(rows: readonly (readonly [key: string, line: string])
 }
 
 async function throughThree(all: readonly City[]): Promise<Figure[]> {
+  progress("three nodes at once");
   return withNodes([...REGION_SITES.keys()], async (nodes) => {
     const shares = nodes.map(({ name, url }) => {
       const cities = all.filter((city) => nearestRegion(city) === name);
       return { url, body: bodyOf(cities), records: cities.length };
     });
     const startedMs = performance.now();
-    await Promise.all(shares.map(({ url, body, records }) => importInto(url, body, records)));
+    await Promise.all(
+      shares.filter(({ records }) => records > 0).map(({ url, body, records }) => importInto(url, body, records)),
+    );
     const acceptedS = (performance.now() - startedMs) / 1_000;
     await untilEqual(nodes, all.length);
     return [
@@ -99,12 +103,13 @@ async function untilEqual(nodes: readonly BenchNode[], records: number): Promise
 }
 
 export async function run(): Promise<Report> {
-  const all = loadCities();
+  const all = loadCities().slice(0, SIZE.recordsMax);
   const rows = all.map((city) => [cityKey(city), cityLine(city)] as const);
   const body = bodyOf(all);
   const ours: number[] = [];
   const plain: number[] = [];
-  for (let round = 0; round < ROUNDS; round++) {
+  for (let round = 0; round < SIZE.rounds; round++) {
+    progress(nth("round", round, SIZE.rounds));
     plain.push(await plainSqlite(rows));
     ours.push(
       await withNodes(["eu"], async ([node]) => {

@@ -7,10 +7,10 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import sqlite3 from "sqlite3";
 import { NODE_FLAGS } from "../src/cli/demo/dev-cluster.ts";
-import { flag } from "./flags.ts";
 import { type Figure, machineLine, type Report } from "./machine.ts";
 import { answers, Member, sleep, somePort, until } from "./member.ts";
 import { residentBytesOf } from "./memory.ts";
+import { planOf, progress } from "./plan.ts";
 import { Way } from "./way.ts";
 
 // Question: does a node join a cluster of 60 GiB with little memory, whatever interrupts it, and is no more sent than there is?
@@ -19,6 +19,7 @@ import { Way } from "./way.ts";
 // is killed (SIGKILL) when two thirds have.
 // Run: npm run -s bench -- join [--mib 2048] [--quick]   (needs three times the data on the disk)
 
+const SIZE = planOf("join").sizes;
 const STANDS_FOR_MIB = 60 * 1024;
 const VALUE_BYTES = 32 * 1024;
 const WRITERS = 16;
@@ -34,17 +35,20 @@ interface Joiner extends Member {
 }
 
 export async function run(): Promise<Report> {
-  const mib = flag("mib", process.argv.includes("--quick") ? 200 : 2_048);
+  const { mib } = SIZE;
   const records = Math.ceil((mib * 2 ** 20) / VALUE_BYTES);
   const dir = mkdtempSync(join(tmpdir(), "starling-bench-join-"));
   const cluster = new Cluster(dir, STANDS_FOR_MIB / mib);
   try {
+    progress(`writing ${mib} MiB to two nodes`);
     const eu = await cluster.start("eu", null);
     const us = await cluster.start("us", eu);
     await Promise.all([eu, us].map(({ url }) => answers(`${url}/health/ready`, 60_000)));
     await load(eu, records);
     await until("both have all", async () => (await areEqual([eu, us])) !== null, 600_000);
+    progress("cutting the logs");
     await cluster.cutLogs();
+    progress("the third node joins");
     const seen = await watchJoin(cluster, [eu, us], records);
     return {
       bench: "join",

@@ -2,20 +2,23 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Editor, openHocuspocus } from "./clients.ts";
-import { flag } from "./flags.ts";
 import { installHocuspocus, startHocuspocus } from "./hocuspocus.ts";
 import { type Figure, machineLine, type Report } from "./machine.ts";
 import { answers, type Member, somePort } from "./member.ts";
 import type { BenchNode } from "./nodes.ts";
 import { withNodes } from "./nodes.ts";
+import { nth, planOf, progress } from "./plan.ts";
 
 // Question: is an edit there that its server had acknowledged when it was killed?
 // Peer: Hocuspocus' own server with its SQLite extension, at its defaults; the same provider as client.
 // SIGKILL as soon as the provider has no unsynced changes; its client ends, the server starts again, another client reads.
 // Run: npm run -s bench -- killed [--kills 100]
 
+const SIZE = planOf("killed").sizes;
+
 export async function run(): Promise<Report> {
-  const kills = flag("kills", process.argv.includes("--quick") ? 5 : 100);
+  const { kills } = SIZE;
+  progress("installing Hocuspocus");
   const peer = installHocuspocus();
   const dir = mkdtempSync(join(tmpdir(), "starling-bench-killed-"));
   try {
@@ -37,6 +40,7 @@ async function survivors(dir: string, kills: number): Promise<Figure[]> {
     const there = { Starling: 0, Hocuspocus: 0 };
     try {
       for (let n = 0; n < kills; n++) {
+        progress(nth("kill", n, kills));
         if (await survives(node as BenchNode, `${(node as BenchNode).url}/health/ready`, "/v1/hocuspocus/notes", n))
           there.Starling++;
         if (await survives(server, server.url, "", n)) there.Hocuspocus++;

@@ -2,23 +2,22 @@ import { machineLine, percentile, type Report } from "./machine.ts";
 import { cpuSecondsOf, sleep } from "./member.ts";
 import type { BenchNode } from "./nodes.ts";
 import { withNodes } from "./nodes.ts";
+import { planOf, progress } from "./plan.ts";
+import { Session } from "./workloads.ts";
 
 // Question: does a write to a large record cost what it changes, or what is there? And do other writers notice it?
 // One node, one client that adds elements to a set one after the other, and another one that puts values to other keys meanwhile.
 // Run: npm run -s bench -- large   (1 minute)
 
-const SIZES = [100, 10_000, 100_000] as const;
+const SIZE = planOf("large").sizes;
+const SET_SIZES = [100, 10_000, 100_000] as const;
 const TOGETHER = 10_000;
-const ADDS = process.argv.includes("--quick") ? 50 : 500;
 
-async function send({ url }: BenchNode, method: string, path: string, body: unknown): Promise<void> {
-  const headers = { "content-type": "application/json", prefer: "return=minimal" };
-  const answer = await fetch(url + path, { method, headers, body: JSON.stringify(body) });
-  if (answer.status !== 204) throw new Error(`${answer.status} ${await answer.text()}`);
-}
+const adder = new Session();
 
-function add(node: BenchNode, set: string, elements: readonly string[]): Promise<void> {
-  return send(node, "POST", `/v1/ops/bench/${set}`, { ops: [{ op: "add", elements }] });
+function add({ url }: BenchNode, set: string, elements: readonly string[]): Promise<void> {
+  const body = JSON.stringify({ ops: [{ op: "add", elements }] });
+  return adder.write("POST", `${url}/v1/ops/bench/${set}`, body, { prefer: "return=minimal" });
 }
 
 interface Found {
@@ -29,6 +28,7 @@ interface Found {
 }
 
 async function measure(node: BenchNode, size: number): Promise<Found> {
+  progress(`a set of ${size} elements`);
   const set = `set-${size}`;
   for (let at = 0; at < size; at += TOGETHER)
     await add(
@@ -39,19 +39,19 @@ async function measure(node: BenchNode, size: number): Promise<Found> {
   await add(node, set, ["the first one alone"]);
   await sleep(1_000);
   const before = cpuSecondsOf(node);
-  for (let i = 0; i < ADDS; i++) await add(node, set, [`new ${i}`]);
-  const cpuMs = (1_000 * (cpuSecondsOf(node) - before)) / ADDS;
+  for (let i = 0; i < SIZE.adds; i++) await add(node, set, [`new ${i}`]);
+  const cpuMs = (1_000 * (cpuSecondsOf(node) - before)) / SIZE.adds;
   const putsMs: number[] = [];
   let isDone = false;
   const other = async (): Promise<void> => {
-    for (let i = 0; !isDone; i++) {
+    for (const session = new Session(); !isDone; ) {
       const startedMs = performance.now();
-      await send(node, "PUT", `/v1/kv/bench/other-${i}`, i);
+      await session.put(node.url, "bench");
       putsMs.push(performance.now() - startedMs);
     }
   };
   const others = other();
-  for (let i = 0; i < ADDS; i++) await add(node, set, [`newer ${i}`]);
+  for (let i = 0; i < SIZE.adds; i++) await add(node, set, [`newer ${i}`]);
   isDone = true;
   await others;
   return { cpuMs, putsMs };
@@ -60,8 +60,8 @@ async function measure(node: BenchNode, size: number): Promise<Found> {
 export function run(): Promise<Report> {
   return withNodes(["eu"], async ([node]) => {
     const found: Found[] = [];
-    for (const size of SIZES) found.push(await measure(node as BenchNode, size));
-    const named = SIZES.map((size, i) => ({ size: size.toLocaleString("en"), ...(found[i] as Found) }));
+    for (const size of SET_SIZES) found.push(await measure(node as BenchNode, size));
+    const named = SET_SIZES.map((size, i) => ({ size: size.toLocaleString("en"), ...(found[i] as Found) }));
     const [least] = found as [Found];
     return {
       bench: "large",

@@ -1,9 +1,19 @@
+import { spawnSync } from "node:child_process";
 import { cpus, totalmem } from "node:os";
+import { UsageError } from "./plan.ts";
 
 /** What figures depend on; printed with each. */
 export function machineLine(): string {
   const [cpu] = cpus();
   return `${cpus().length} × ${cpu?.model.trim() ?? "unknown CPU"}, ${Math.round(totalmem() / 2 ** 30)} GiB, Node ${process.version}, ${process.platform} ${process.arch}`;
+}
+
+/** The first line of a program's `--version`. Throws if the program is missing. */
+export function versionOf(program: string, debianPackage: string): string {
+  const { error, stdout } = spawnSync(program, ["--version"], { encoding: "utf8" });
+  if (error)
+    throw new UsageError(`this benchmark needs \`${program}\` (Debian's package ${debianPackage}): ${error.message}`);
+  return stdout.split("\n")[0] ?? program;
 }
 
 export function median(values: readonly number[]): number {
@@ -26,11 +36,15 @@ export interface Figure {
   readonly note?: string;
 }
 
+export const TOO_FEW_SAMPLES = "--quick: too few samples to judge by";
+
 export interface Report {
   readonly bench: string;
   readonly question: string;
   readonly machine: string;
   readonly peers: readonly string[];
+  /** Why its figures must not be relied on. */
+  readonly warning?: string;
   /** How it was measured, where the figures alone don't say it. */
   readonly method?: readonly string[];
   readonly figures: readonly Figure[];
@@ -47,6 +61,7 @@ export function printReport(report: Report, asJson: boolean): void {
     return;
   }
   console.log(`${report.bench}: ${report.question}`);
+  if (report.warning) console.log(`  ${report.warning}`);
   console.log(`  on ${report.machine}`);
   for (const peer of report.peers) console.log(`  beside ${peer}`);
   for (const line of report.method ?? []) console.log(`  ${line}`);

@@ -1,34 +1,25 @@
-import { printReport, type Report } from "./machine.ts";
+import { type BenchName, CATALOG } from "./catalog.ts";
+import { printReport, type Report, TOO_FEW_SAMPLES } from "./machine.ts";
+import { planOf, UsageError } from "./plan.ts";
+import { publish } from "./publish.ts";
 
-const BENCHES: Readonly<Record<string, () => Promise<{ run(): Promise<Report> }>>> = {
-  import: () => import("./import.ts"),
-  http: () => import("./http.ts"),
-  secured: () => import("./secured.ts"),
-  flood: () => import("./flood.ts"),
-  storage: () => import("./storage.ts"),
-  visibility: () => import("./visibility.ts"),
-  swim: () => import("./swim.ts"),
-  control: () => import("./control.ts"),
-  quorum: () => import("./quorum.ts"),
-  join: () => import("./join.ts"),
-  quiet: () => import("./quiet.ts"),
-  editors: () => import("./editors.ts"),
-  killed: () => import("./killed.ts"),
-  conflicts: () => import("./conflicts.ts"),
-  queries: () => import("./queries.ts"),
-  documents: () => import("./documents.ts"),
-  homes: () => import("./homes.ts"),
-  gateways: () => import("./gateways.ts"),
-  objects: () => import("./objects.ts"),
-  persons: () => import("./persons.ts"),
-  large: () => import("./large.ts"),
-  before: () => import("./before.ts"),
-};
+const USAGE = `usage: npm run -s bench -- NAME [--json] [--quick], NAME one of: ${Object.keys(CATALOG).join(", ")}
+       npm run -s bench -- chart REPORT.json [CHART.svg]`;
 
-const names = process.argv.slice(2).filter((argument) => !argument.startsWith("--"));
-const load = BENCHES[names[0] ?? ""];
-if (!load) {
-  console.error(`usage: npm run -s bench -- NAME [--json] [--quick], NAME one of: ${Object.keys(BENCHES).join(", ")}`);
+async function runBench(name: BenchName): Promise<void> {
+  const plan = planOf(name);
+  const bench: { run(): Promise<Report> } = await import(`./${name}.js`);
+  const report = await bench.run();
+  printReport({ ...report, ...(plan.isSet("quick") && { warning: TOO_FEW_SAMPLES }) }, plan.isSet("json"));
+}
+
+const [name = "", ...args] = process.argv.slice(2);
+try {
+  if (name === "chart") publish(args);
+  else if (Object.hasOwn(CATALOG, name)) await runBench(name as BenchName);
+  else throw new UsageError(USAGE);
+} catch (error) {
+  if (!(error instanceof UsageError)) throw error;
+  console.error(error.message);
   process.exit(2);
 }
-printReport(await (await load()).run(), process.argv.includes("--json"));

@@ -5,6 +5,8 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { NODE_FLAGS } from "../src/cli/demo/dev-cluster.ts";
 import { answers, Member, somePort } from "./member.ts";
+import { progress } from "./plan.ts";
+import { storedLines } from "./workloads.ts";
 
 const MAIN = fileURLToPath(new URL("../src/main.js", import.meta.url));
 
@@ -33,6 +35,16 @@ export async function importAll({ url }: Pick<BenchNode, "url">, lines: readonly
   const told = (await answer.json()) as { readonly written?: number };
   if (told.written !== lines.length)
     throw new Error(`of ${lines.length} records: ${JSON.stringify(told).slice(0, 500)}`);
+}
+
+const IMPORT_LINES = 50_000;
+
+/** Imports the records that the workloads read. */
+export async function importStored(node: Pick<BenchNode, "url">, bucket: string, count: number): Promise<void> {
+  for (let from = 0; from < count; from += IMPORT_LINES) {
+    progress(`importing ${count} records: ${from} are stored`);
+    await importAll(node, storedLines(bucket, from, Math.min(count, from + IMPORT_LINES)));
+  }
 }
 
 /** Starling nodes as processes of their own on loopback, with empty data, started as docs/operate/cluster.md says. */

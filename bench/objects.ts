@@ -8,29 +8,29 @@ import { join } from "node:path";
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
 import { AwsV4Signer } from "aws4fetch";
 import { CHUNK_BYTES, MANIFEST_TYPE } from "../src/storage/blobs/manifest.ts";
-import { flag } from "./flags.ts";
 import { type Figure, machineLine, median, percentile, type Report } from "./machine.ts";
 import { answers, sleep, somePort } from "./member.ts";
 import { type BenchNode, importAll, withNodes } from "./nodes.ts";
+import { oneOf, planOf, progress } from "./plan.ts";
+import { newKey, newValue, Session } from "./workloads.ts";
 
 // Question: how fast are small and large objects, does an upload delay other writes, does it survive kill -9 in little memory, and how
 // long does the listing of a large bucket take?
 // Peer: MinIO with one drive, if `minio` is on the PATH.
 // Run: npm run -s bench -- objects [--upload-mb 10000] [--objects 1000000] [--only=small|listing|minio|large]   (Linux; needs that much free disk)
 
-const IS_QUICK = process.argv.includes("--quick");
+const PLAN = planOf("objects");
+const SIZE = PLAN.sizes;
 const PART_MIB = 16;
-const PARTS = Math.ceil((flag("upload-mb", IS_QUICK ? 100 : 10_000) * 1e6) / (PART_MIB * 2 ** 20));
-const OBJECTS = flag("objects", IS_QUICK ? 10_000 : 1_000_000);
-const SECONDS = IS_QUICK ? 1 : 4;
+const PARTS = Math.ceil((SIZE.uploadMb * 1e6) / (PART_MIB * 2 ** 20));
 const FOLDERS = 100;
 const PORT = somePort(24_000);
 const [OURS, PEER] = [`http://127.0.0.1:${PORT}`, `http://127.0.0.1:${PORT + 1}`];
 const KEYS = { accessKeyId: "bench", secretAccessKey: "bench-secret" };
 const CONNECTIONS = 32;
 const agent = new Agent({ keepAlive: true, maxSockets: CONNECTIONS });
-const isWanted = (part: string): boolean =>
-  process.argv.every((one) => !one.startsWith("--only=") || one.endsWith(part));
+const ONLY = PLAN.texts("only").map((text) => oneOf("only", text, ["small", "listing", "minio", "large"]));
+const isWanted = (part: string): boolean => ONLY.every((one) => one === part);
 
 type Send = (body?: Uint8Array | string) => Promise<IncomingMessage>;
 
@@ -77,8 +77,9 @@ async function paced(
 }
 
 async function smallObjects(name: string, url: string): Promise<Figure[]> {
-  const [figures, body, count] = [[] as Figure[], randomBytes(1_024), 1_000 * SECONDS];
+  const [figures, body, count] = [[] as Figure[], randomBytes(1_024), 1_000 * SIZE.seconds];
   for (const method of ["PUT", "GET"]) {
+    progress(`${name}: ${method} of small objects`);
     const all = await Promise.all(Array.from({ length: 3 * count }, (_, n) => signed(method, `${url}/box/small/${n}`)));
     const send = (n: number): Promise<IncomingMessage> => (all[n] as Send)(method === "PUT" ? body : undefined);
     const left = all.slice(0, count).keys();
@@ -160,10 +161,15 @@ async function completeAndCompare(upload: string, parts: number): Promise<number
 async function largeObject(node: BenchNode): Promise<Figure[]> {
   const peakMb = (): number =>
     Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${node.pid}/status`, "utf8"))?.[1]) * 0.001024;
-  const write = (n: number): Promise<IncomingMessage> =>
-    sender("PUT", `${node.url}/v1/kv/bench/k${n % 1_000}`, { "content-type": "text/plain" })("x".repeat(100));
-  await paced(1_000, (n) => n === 1_000 * SECONDS, write);
-  const alone = percentile(await paced(200, (n) => n === 200 * SECONDS, write), 0.99);
+  const session = new Session();
+  const write = async (): Promise<IncomingMessage> => {
+    const answer = await sender("PUT", `${node.url}/v1/kv/bench/${newKey()}`, session.writeHeaders())(newValue());
+    session.keep(answer.headers["starling-session"]);
+    return answer;
+  };
+  progress(`small writes, alone and beside an upload of ${PARTS * PART_MIB} MiB`);
+  await paced(1_000, (n) => n === 1_000 * SIZE.seconds, write);
+  const alone = percentile(await paced(200, (n) => n === 200 * SIZE.seconds, write), 0.99);
   const [upload, half] = [await beginUpload(`${OURS}/box/large`), PARTS >> 1];
   let up = 0;
   const sending = sendPartsApart(upload, 1, half).then((speed) => {
@@ -178,6 +184,7 @@ async function largeObject(node: BenchNode): Promise<Figure[]> {
   await answers(`${node.url}/health/ready`, 60_000);
   const kept = (await partsIn(upload)).length;
   if (kept < half) throw new Error(`of ${half} parts that were answered, ${kept} are listed after kill -9`);
+  progress("the rest of the upload after kill -9, and the download");
   const rest = await sendParts(upload, kept + 1, PARTS);
   const down = await completeAndCompare(upload, PARTS);
   const note = `p99 ${alone.toFixed(1)} ms alone, ${beside.toFixed(1)} ms beside the first half of the upload, which went at ${Math.round(up)} MiB/s`;
@@ -213,10 +220,11 @@ async function listing(node: BenchNode): Promise<Figure> {
   const version = { type: "register", contentType: MANIFEST_TYPE, value: { $b64: btoa(JSON.stringify(value)) } };
   const lineOf = (n: number): string =>
     JSON.stringify({ bucket: "box", key: `f${n % FOLDERS}/${n}`, type: "map", value: { null: version } });
-  for (let from = 0; from < OBJECTS; from += 10_000)
+  progress(`importing and listing ${SIZE.objects} objects`);
+  for (let from = 0; from < SIZE.objects; from += 10_000)
     await importAll(
       node,
-      Array.from({ length: 10_000 }, (_, i) => lineOf(from + i)),
+      Array.from({ length: Math.min(10_000, SIZE.objects - from) }, (_, i) => lineOf(from + i)),
     );
   const ms: number[] = [];
   for (let round = 0; round < 5; round++) {
@@ -226,7 +234,7 @@ async function listing(node: BenchNode): Promise<Figure> {
     ms.push(performance.now() - startedMs);
   }
   return {
-    name: `top level of ${OBJECTS} objects in ${FOLDERS} folders, longest`,
+    name: `top level of ${SIZE.objects} objects in ${FOLDERS} folders, longest`,
     value: Math.max(...ms),
     unit: "ms",
     aim: { atMost: 200 },
@@ -249,6 +257,7 @@ async function ofMinio(): Promise<Figure[]> {
     stdio: "ignore",
   });
   try {
+    progress("MinIO: a large object");
     await answers(`${PEER}/minio/health/cluster`, 30_000);
     await ask("PUT", `${PEER}/box`);
     const [upload, parts] = [await beginUpload(`${PEER}/box/large`), Math.min(PARTS, 64)];

@@ -2,22 +2,22 @@ import { readFileSync } from "node:fs";
 import { Agent, type IncomingMessage, request } from "node:http";
 import { join } from "node:path";
 import { serveTrialIssuer, TRIAL_AUDIENCE, type TrialIssuer } from "../src/cli/demo/trial-issuer.ts";
-import { flag } from "./flags.ts";
 import { type Figure, machineLine, percentile, type Report } from "./machine.ts";
 import { cpuSecondsOf, sleep, until } from "./member.ts";
 import { HELD_FLAGS, heldBytesOf, residentBytesOf } from "./memory.ts";
 import { type BenchNode, withNodes } from "./nodes.ts";
+import { planOf, progress } from "./plan.ts";
+import { Session } from "./workloads.ts";
 
 // Question: what does a node spend on each of 1,000 persons who follow a live list of their own, and does a write cost more for them?
 // Peer: the same node with ten persons. Each person has a JWT, a connection and ten records. All limits are the defaults.
 // Run: npm run -s bench -- persons [--persons 1000] [--changes | --live-query]
 
+const PLAN = planOf("persons");
+const SIZE = PLAN.sizes;
 const FEW = 10;
 const RECORDS_EACH = 10;
-const WRITES = 600;
 const WRITE_EVERY_MS = 5;
-/** One heartbeat of each stream. */
-const IDLE_MS = 15_000;
 const AT_ONCE = 20;
 
 type Asked = readonly [method: string, path: string, body?: unknown];
@@ -27,14 +27,15 @@ const WAYS: Readonly<Record<string, Asked>> = {
 };
 
 export async function run(): Promise<Report> {
-  const persons = flag("persons", process.argv.includes("--quick") ? 100 : 1_000);
+  const { persons } = SIZE;
   const { issuer, close } = await serveTrialIssuer(0, "bench");
   const options = { nodeFlags: HELD_FLAGS, settings: () => ["--security.clients", "tokens"] };
   const ways = Object.entries(WAYS);
-  const named = ways.filter(([name]) => process.argv.includes(`--${name.replace(" ", "-")}`));
+  const named = ways.filter(([name]) => PLAN.isSet(name.replace(" ", "-")));
   const figures: Figure[] = [];
   try {
     for (const [name, way] of named.length > 0 ? named : ways) {
+      progress(`${name}: ${FEW} persons`);
       const found = await withNodes(
         ["eu"],
         ([node]) => measure(new Shop(node as BenchNode, issuer, way), persons),
@@ -61,14 +62,15 @@ async function measure(shop: Shop, persons: number): Promise<Figure[]> {
   try {
     await shop.fill(persons);
     await shop.open(0, FEW);
-    await shop.writeTo(FEW, WRITES); // warms up
-    const few = await shop.spentMs(() => shop.writeTo(FEW, WRITES));
+    await shop.writeTo(FEW, SIZE.writes); // warms up
+    const few = await shop.spentMs(() => shop.writeTo(FEW, SIZE.writes));
     const before = await shop.memory();
     const more = persons - FEW;
+    progress(`${persons} persons`);
     const openMs = await shop.spentMs(() => shop.open(FEW, persons));
     const after = await shop.memory();
-    const idleMs = await shop.spentMs(() => sleep(IDLE_MS));
-    const many = await shop.spentMs(() => shop.writeTo(FEW, WRITES));
+    const idleMs = await shop.spentMs(() => sleep(1_000 * SIZE.idleSeconds));
+    const many = await shop.spentMs(() => shop.writeTo(FEW, SIZE.writes));
     const delaysMs = await shop.writeTo(persons, persons);
     return [
       { name: "memory held for each person", value: (after.held - before.held) / more / 1e3, unit: "kB" },
@@ -76,11 +78,11 @@ async function measure(shop: Shop, persons: number): Promise<Figure[]> {
       { name: "processor time to sign in and send the list", value: openMs / more, unit: "ms" },
       {
         name: "processor time while nobody writes",
-        value: (idleMs / persons) * (60_000 / IDLE_MS),
+        value: (idleMs / persons) * (60 / SIZE.idleSeconds),
         unit: "ms/min each",
       },
-      { name: `processor time of a write, ${FEW} follow`, value: few / WRITES, unit: "ms" },
-      { name: `processor time of a write, ${persons} follow`, value: many / WRITES, unit: "ms" },
+      { name: `processor time of a write, ${FEW} follow`, value: few / SIZE.writes, unit: "ms" },
+      { name: `processor time of a write, ${persons} follow`, value: many / SIZE.writes, unit: "ms" },
       { name: "the second beside the first", value: many / few, unit: "×", aim: { atMost: 1.5 } },
       { name: "until a write is in its list, p50", value: percentile(delaysMs, 0.5), unit: "ms" },
       { name: "until a write is in its list, p99", value: percentile(delaysMs, 0.99), unit: "ms" },
@@ -99,6 +101,8 @@ class Shop {
   readonly #way: Asked;
   readonly #agent = new Agent({ keepAlive: true });
   readonly #tokens: string[] = [];
+  /** By the token of their person. */
+  readonly #sessions = new Map<string, Session>();
   /** When each value was sent that its person hasn't seen yet, oldest first. */
   readonly #unseen: { readonly value: number; readonly sentMs: number }[][] = [];
   #delaysMs: number[] = [];
@@ -124,6 +128,7 @@ class Shop {
     const told = await imported.text();
     if (!told.includes(`"written":${lines.length}`)) throw new Error(told);
     for (let i = 0; i < persons; i++) this.#tokens.push(this.#issuer.token(`p${i}`));
+    for (const token of this.#tokens) this.#sessions.set(token, new Session());
     if (this.#way[0] === "GET") return;
     const columns = [{ name: "v", type: "text", path: [] }];
     await this.#ask(admin, ["PUT", "/v1/tables/carts", { bucket: "shop", columns, indexes: [] }]);
@@ -207,12 +212,18 @@ class Shop {
 
   /** Rejects unless the node has taken the request. */
   async #send(token: string, [method, path, body]: Asked): Promise<IncomingMessage> {
-    const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
+    const session = path.startsWith("/v1/kv/") ? this.#sessions.get(token) : undefined;
+    const headers = {
+      authorization: `Bearer ${token}`,
+      "content-type": "application/json",
+      ...session?.writeHeaders(),
+    };
     const answer = await new Promise<IncomingMessage>((resolve, reject) =>
       request(this.#node.url + path, { method, headers, agent: this.#agent }, resolve)
         .on("error", reject)
         .end(JSON.stringify(body)),
     );
+    session?.keep(answer.headers["starling-session"]);
     answer.setEncoding("utf8");
     if ((answer.statusCode ?? 0) >= 300) throw new Error(`${method} ${path}: ${(await answer.toArray()).join("")}`);
     return answer;

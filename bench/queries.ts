@@ -1,11 +1,11 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { cityLine, loadCities } from "../src/cli/demo/cities.ts";
+import { shares, warmUp } from "./load.ts";
 import type { Figure, Report } from "./machine.ts";
 import { machineLine, median, percentile } from "./machine.ts";
 import { type BenchNode, importAll, withNodes } from "./nodes.ts";
-import { putsTo, shares } from "./wrk.ts";
+import { planOf, progress } from "./plan.ts";
+import { Session, scriptOf } from "./workloads.ts";
+import { wrk } from "./wrk.ts";
 
 // Question: how long until a table of all places with three indexes is built while clients write, what do they notice of it,
 // and how fast is a query by index?
@@ -14,11 +14,8 @@ import { putsTo, shares } from "./wrk.ts";
 // And what do PUTs to a bucket without a table cost beside others that have some? Two nodes with the same records, asked in turn.
 // Run: npm run -s bench -- queries   (4 minutes; needs Debian's wrk)
 
+const SIZE = planOf("queries").sizes;
 const WRITERS = 16;
-const ALONE_MS = 10_000;
-const QUERIES = 2_000;
-/** The code of three processes has to have run for some seconds. */
-const WARM = 4_000;
 const JSON_TYPE = { "content-type": "application/json" };
 
 const TABLE = {
@@ -37,13 +34,10 @@ async function written(url: string, done: Promise<unknown>): Promise<number> {
     isOver = true;
   });
   const startedMs = performance.now();
-  const write = async (writer: number): Promise<void> => {
-    while (!isOver) {
-      const answer = await fetch(`${url}/v1/kv/other/${writer}-${count++ % 10_000}`, { method: "PUT", body: "x" });
-      if (answer.status !== 204) throw new Error(`a write was answered with ${answer.status}`);
-    }
+  const write = async (): Promise<void> => {
+    for (const session = new Session(); !isOver; count++) await session.put(url, "other");
   };
-  await Promise.all(Array.from({ length: WRITERS }, (_, writer) => write(writer)));
+  await Promise.all(Array.from({ length: WRITERS }, write));
   return (count / (performance.now() - startedMs)) * 1_000;
 }
 
@@ -67,7 +61,7 @@ async function built(url: string): Promise<number> {
 /** In the order of asking. The first starts a process, and some after it are slow because their code has not run before. */
 async function latencies(url: string, countries: readonly string[]): Promise<number[]> {
   const took: number[] = [];
-  for (let i = 0; i < WARM + QUERIES; i++) {
+  for (let i = 0; i < SIZE.queryWarmUp + SIZE.queries; i++) {
     const sql = "SELECT key, name, lat FROM cities WHERE country = ? ORDER BY name LIMIT 10";
     const body = JSON.stringify({ sql, params: [countries[i % countries.length]] });
     const startedMs = performance.now();
@@ -79,40 +73,45 @@ async function latencies(url: string, countries: readonly string[]): Promise<num
   return took;
 }
 
-const fill = (node: BenchNode): Promise<void> => importAll(node, loadCities().map(cityLine));
+const CITIES = loadCities().slice(0, SIZE.recordsMax);
+const OTHER_PUTS = scriptOf("new", "other");
+
+function fill(node: BenchNode): Promise<void> {
+  progress(`importing ${CITIES.length} places`);
+  return importAll(node, CITIES.map(cityLine));
+}
 
 async function measureOthers([plain, tabled]: readonly BenchNode[]): Promise<Figure[]> {
   const [without, withTable] = [plain, tabled] as [BenchNode, BenchNode];
   for (const node of [without, withTable]) await fill(node);
   await built(withTable.url);
-  const dir = mkdtempSync(join(tmpdir(), "starling-bench-"));
-  try {
-    const ratios = shares(dir, withTable.url, without.url, { script: putsTo("other"), connections: 64 });
-    return [
-      {
-        name: "PUTs to another bucket, of what a node without tables takes",
-        value: median(ratios),
-        unit: "×",
-        note: `in each turn ${ratios.map((ratio) => ratio.toFixed(2)).join(", ")}`,
-      },
-    ];
-  } finally {
-    rmSync(dir, { recursive: true, force: true });
-  }
+  const turns = { warmUp: SIZE.warmUp, turns: SIZE.turns, turnSeconds: SIZE.turnSeconds };
+  const ratios = await shares(wrk(withTable.url, OTHER_PUTS), wrk(without.url, OTHER_PUTS), turns);
+  return [
+    {
+      name: "PUTs to another bucket, of what a node without tables takes",
+      value: median(ratios),
+      unit: "×",
+      note: `in each turn ${ratios.map((ratio) => ratio.toFixed(2)).join(", ")}`,
+    },
+  ];
 }
 
 async function measure(node: BenchNode): Promise<Figure[]> {
   const { url } = node;
-  const cities = loadCities();
   await fill(node);
-  const before = await written(url, sleep(ALONE_MS));
+  progress(`warming up with ${SIZE.warmUp} PUTs`);
+  await warmUp(wrk(url, OTHER_PUTS), SIZE.warmUp);
+  progress("writes before, while and after the table is built");
+  const before = await written(url, sleep(1_000 * SIZE.aloneSeconds));
   const building = built(url);
   const during = await written(url, building);
-  const after = await written(url, sleep(ALONE_MS));
-  const [first = 0, ...more] = await latencies(url, [...new Set(cities.map(({ country }) => country))]);
-  const took = more.slice(WARM - 1);
+  const after = await written(url, sleep(1_000 * SIZE.aloneSeconds));
+  progress("queries by index");
+  const [first = 0, ...more] = await latencies(url, [...new Set(CITIES.map(({ country }) => country))]);
+  const took = more.slice(SIZE.queryWarmUp - 1);
   return [
-    { name: "records in the table", value: cities.length, unit: "records" },
+    { name: "records in the table", value: CITIES.length, unit: "records" },
     { name: "table with three indexes built after", value: await building, unit: "s", aim: { atMost: 60 } },
     { name: "writes to another bucket meanwhile", value: during, unit: "writes/s" },
     {
@@ -122,12 +121,16 @@ async function measure(node: BenchNode): Promise<Figure[]> {
       aim: { atLeast: 0.9 },
     },
     { name: "first query since the node's start", value: first, unit: "ms" },
-    { name: `query by index after ${WARM} others, p50`, value: median(took), unit: "ms" },
-    { name: `query by index after ${WARM} others, p99`, value: percentile(took, 0.99), unit: "ms", aim: { atMost: 5 } },
+    { name: `query by index after ${SIZE.queryWarmUp} others, p50`, value: median(took), unit: "ms" },
+    {
+      name: `query by index after ${SIZE.queryWarmUp} others, p99`,
+      value: percentile(took, 0.99),
+      unit: "ms",
+      aim: { atMost: 5 },
+    },
   ];
 }
 
-const CHANGES = 300;
 const CHANGE_EVERY_MS = 30;
 
 /** When each of the records `r0`, `r1`, … is told. */
@@ -151,17 +154,19 @@ async function arrivals(from: BenchNode, at: BenchNode): Promise<number[]> {
   for (; !asked.ok; asked = await fetch(`${at.url}/v1/query?live`, live)) await sleep(100);
   const [told, arrived] = [heard(asked), heard(await fetch(`${at.url}/v1/changes?bucket=shop&since=now`))];
   const done = (async () => {
-    for (let i = 0; i < CHANGES; i++) {
-      await fetch(`${from.url}/v1/kv/shop/r${i}`, { ...put, body: JSON.stringify({ n: i }) });
+    const session = new Session();
+    for (let i = 0; i < SIZE.changes; i++) {
+      await session.put(from.url, "shop", `r${i}`, JSON.stringify({ n: i }));
       await sleep(CHANGE_EVERY_MS);
     }
-    while (told.size < CHANGES || arrived.size < CHANGES) await sleep(10);
+    while (told.size < SIZE.changes || arrived.size < SIZE.changes) await sleep(10);
   })();
   await written(at.url, done);
   return [...told].map(([name, atMs]) => Math.max(0, atMs - (arrived.get(name) ?? 0)));
 }
 
 async function measureArrivals([eu, us]: readonly BenchNode[]): Promise<Figure[]> {
+  progress("a live query in another region");
   const took = await arrivals(eu as BenchNode, us as BenchNode);
   const name = "another region's change, from its arrival to the live query";
   return [

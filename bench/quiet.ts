@@ -1,14 +1,16 @@
 import { openAutomergeRepo, openHocuspocus, openYWebsocket } from "./clients.ts";
-import { flag } from "./flags.ts";
 import { type Figure, machineLine, type Report } from "./machine.ts";
 import { sleep, somePort, until } from "./member.ts";
 import type { BenchNode } from "./nodes.ts";
 import { withNodes } from "./nodes.ts";
+import { planOf, progress } from "./plan.ts";
 import { Way } from "./way.ts";
 
 // Question: what does a client cost that has a document open while nobody writes?
 // Peer: none; one connection is the least there can be. One node, a client of each kind, which has written one edit.
-// Run: npm run -s bench -- quiet [--minutes 10]
+// Run: npm run -s bench -- quiet [--seconds 600]
+
+const SIZE = planOf("quiet").sizes;
 
 interface Client {
   readonly name: string;
@@ -16,11 +18,13 @@ interface Client {
 }
 
 export async function run(): Promise<Report> {
-  const minutes = flag("minutes", process.argv.includes("--quick") ? 1 : 10);
+  const minutes = SIZE.seconds / 60;
+  progress("connecting the clients");
   const figures = await withNodes(["eu"], async ([node]) => {
     const { clients, close } = await open(node as BenchNode);
     const before = clients.map(({ way }) => way.askedBytes + way.answeredBytes);
-    await sleep(minutes * 60_000);
+    progress(`nobody writes for ${SIZE.seconds} s`);
+    await sleep(1_000 * SIZE.seconds);
     const seen = clients.flatMap(({ name, way }, i): Figure[] => [
       { name: `${name}: connections`, value: way.connections, unit: "", aim: { atMost: 1 } },
       {
@@ -34,7 +38,7 @@ export async function run(): Promise<Report> {
   });
   return {
     bench: "quiet",
-    question: `what does a client cost in ${minutes} minutes in which nobody writes?`,
+    question: `what does a client cost in ${SIZE.seconds} s in which nobody writes?`,
     machine: machineLine(),
     peers: [],
     figures,

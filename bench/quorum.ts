@@ -1,8 +1,8 @@
-import { flag } from "./flags.ts";
 import { type Figure, machineLine, percentile, type Report } from "./machine.ts";
 import { answers, sleep, until } from "./member.ts";
 import { type BenchNode, withNodes } from "./nodes.ts";
 import { openLoop } from "./open-loop.ts";
+import { planOf, progress } from "./plan.ts";
 
 // Question: what do clients of two nodes notice when the three others are killed, and with them the quorum of five voters?
 // Peers: itself before, with all five alive and the same load at the same two; twice, for what the machine alone does to the
@@ -10,12 +10,11 @@ import { openLoop } from "./open-loop.ts";
 // it, and from there to the loss of the quorum that is one process and not three.
 // Run: npm run -s bench -- quorum [--seconds 120]   (of the loss; half of that for each other phase)
 
+const SIZE = planOf("quorum").sizes;
 const SURVIVORS = ["eu", "us"];
 const GONE = ["ap", "sa", "af"];
 /** Half PUT, half GET, at both survivors in turn: far from what they can do. */
 const REQUESTS_PER_SECOND = 300;
-const KEYS = 200;
-const WARM_UP_SECONDS = 10;
 const CONFIG_EVERY_MS = 2_000;
 const CONFIG_TIMEOUT_MS = 1_000;
 /** On top of its own time-out, before a change of the configuration counts as hanging. */
@@ -46,7 +45,7 @@ interface Seen {
 }
 
 export async function run(): Promise<Report> {
-  const seconds = flag("seconds", 120);
+  const seconds = SIZE.seconds;
   const half = Math.ceil(seconds / 2);
   const secondsOf = {
     before: half,
@@ -55,6 +54,7 @@ export async function run(): Promise<Report> {
     "without a quorum": seconds,
     after: half,
   };
+  progress("starting the nodes, and warming up");
   const seen = await withNodes([...SURVIVORS, ...GONE], (nodes) => measure(nodes, secondsOf));
   const load = `${REQUESTS_PER_SECOND} requests/s at the two survivors, half PUT, half GET, timed from when each was due`;
   return {
@@ -75,14 +75,14 @@ async function measure(nodes: readonly BenchNode[], secondsOf: Seen["secondsOf"]
   const of = (names: readonly string[]): BenchNode[] => nodes.filter(({ name }) => names.includes(name));
   const [survivors, gone] = [of(SURVIVORS), of(GONE)];
   const urls = survivors.map(({ url }) => url);
-  const load = (seconds: number): Promise<number[]> =>
-    openLoop({ urls, perSecond: REQUESTS_PER_SECOND, seconds, keys: KEYS });
+  const load = (seconds: number): Promise<number[]> => openLoop({ urls, perSecond: REQUESTS_PER_SECOND, seconds });
   const latenciesMs = new Map<Phase, readonly number[]>();
   const measured = async (phase: Phase): Promise<void> => {
+    progress(`phase: ${phase}`);
     latenciesMs.set(phase, await load(secondsOf[phase]));
   };
   await until("all five vote", () => isWhole(nodes));
-  await load(WARM_UP_SECONDS);
+  await load(SIZE.warmUp / REQUESTS_PER_SECOND);
   await measured("before");
   await measured("before, again");
   const [last, ...firstTwo] = gone as [BenchNode, ...BenchNode[]];

@@ -8,20 +8,20 @@ import { fileURLToPath } from "node:url";
 import { NODE_FLAGS } from "../src/cli/demo/dev-cluster.ts";
 import { type Figure, machineLine, median, type Report } from "./machine.ts";
 import { Member, sleep, somePort, until } from "./member.ts";
+import { nth, planOf, progress } from "./plan.ts";
+import { scriptOf, storedLines } from "./workloads.ts";
+import { CONNECTIONS, requireWrk } from "./wrk.ts";
 
 // Question: what does it cost to be secured? Two nodes, founded and started as their owner does it: one plain, one with
 // `init --secure`, whose clients speak TLS and show a token. Both run at once and are asked in turn, some seconds each: a
 // machine that is shared changes its speed within minutes, and only ratios of the same minute mean anything.
 // Run: npm run -s bench -- secured   (3 minutes; needs Debian's wrk)
 
-const TURNS = 10;
-const TURN_MS = 3_000;
+const SIZE = planOf("secured").sizes;
 const SETTLE_MS = 200;
-const WARM_UP_MS = 15_000;
-const LOAD_SECONDS = 600;
-const CONNECTIONS = 64;
-const KEYS = 1_000;
-const VALUE = "x".repeat(100);
+const LOAD_SECONDS = 3_600;
+const WARM_UP_MS_MAX = 600_000;
+const BUCKET = "bench";
 
 const MAIN = fileURLToPath(new URL("../src/main.js", import.meta.url));
 
@@ -52,35 +52,30 @@ async function startSide(dir: string, name: "plain" | "secured"): Promise<Side> 
   return side;
 }
 
-function ask({ member, token, ca }: Side, path: string): Promise<{ readonly status: number; readonly text: string }> {
-  const headers = token === null ? {} : { authorization: `Bearer ${token}` };
+/** With `lines`, it is a POST. */
+function ask(
+  { member, token, ca }: Side,
+  path: string,
+  lines?: string,
+): Promise<{ readonly status: number; readonly text: string }> {
+  const headers = {
+    ...(token && { authorization: `Bearer ${token}` }),
+    ...(lines && { "content-type": "application/x-ndjson" }),
+  };
   const { request } = member.url.startsWith("https:") ? https : http;
   return new Promise((resolve, reject) => {
-    const asked = request(`${member.url}${path}`, { headers, ca }, async (answer) => {
+    const asked = request(`${member.url}${path}`, { method: lines ? "POST" : "GET", headers, ca }, async (answer) => {
       const parts: Buffer[] = [];
       for await (const part of answer) parts.push(part);
       resolve({ status: answer.statusCode ?? 0, text: Buffer.concat(parts).toString() });
     });
-    asked.on("error", reject).end();
+    asked.on("error", reject).end(lines);
   });
 }
 
-/** Requests are made before the start: the load generator shares the machine with what it measures. */
-function scriptOf(method: "PUT" | "GET", token: string | null): string {
-  const credentials = token === null ? "" : `["Authorization"] = "Bearer ${token}"`;
-  const body = method === "PUT" ? `, "${VALUE}"` : "";
-  return `
-local requests = {}
-local n = 0
-init = function()
-  for i = 0, ${KEYS - 1} do
-    requests[i] = wrk.format("${method}", "/v1/kv/bench/k" .. i, {["Content-Type"] = "text/plain", ${credentials}}${body})
-  end
-end
-request = function()
-  n = n + 1
-  return requests[n % ${KEYS}]
-end`;
+async function importStored(side: Side): Promise<void> {
+  const { text } = await ask(side, "/v1/import", `${storedLines(BUCKET, 0, SIZE.stored).join("\n")}\n`);
+  if (JSON.parse(text).written !== SIZE.stored) throw new Error(`import: ${text.slice(0, 500)}`);
 }
 
 /** Connections that stand, and ask again and again unless they are told to pause: what it takes to connect is no part of what
@@ -92,7 +87,7 @@ class Load {
   constructor(dir: string, side: Side, method: "PUT" | "GET") {
     this.#side = side;
     const file = join(dir, `${side.member.name}.lua`);
-    writeFileSync(file, scriptOf(method, side.token));
+    writeFileSync(file, scriptOf(method === "PUT" ? "new" : "get", BUCKET, { token: side.token, stored: SIZE.stored }));
     const args = ["-t1", `-c${CONNECTIONS}`, `-d${LOAD_SECONDS}s`, "--timeout", `${LOAD_SECONDS}s`, "-s", file];
     this.#wrk = spawn("wrk", [...args, side.member.url], { stdio: "ignore" });
     this.#wrk.once("error", (error) => console.error(`wrk: ${error.message}`));
@@ -102,12 +97,23 @@ class Load {
     this.#wrk.kill("SIGSTOP");
   }
 
+  /** Pauses after so many answers. */
+  async warmUp(requests: number): Promise<void> {
+    const goal = (await this.#look()).requests + requests;
+    const isWarm = async (): Promise<boolean> => {
+      await sleep(500);
+      return (await this.#look()).requests >= goal;
+    };
+    await until(`${this.#side.member.url} has answered ${requests} requests`, isWarm, WARM_UP_MS_MAX);
+    this.pause();
+  }
+
   /** Asks for a while. */
   async turn(): Promise<Turn> {
     this.#wrk.kill("SIGCONT");
     await sleep(SETTLE_MS);
     const before = await this.#look();
-    await sleep(TURN_MS);
+    await sleep(1_000 * SIZE.turnSeconds);
     const after = await this.#look();
     this.pause();
     const requests = after.requests - before.requests;
@@ -145,10 +151,11 @@ interface Pair {
 async function measurePairs(dir: string, sides: readonly [Side, Side], method: "PUT" | "GET"): Promise<Pair[]> {
   const [plain, secured] = sides.map((side) => new Load(dir, side, method)) as [Load, Load];
   try {
-    await sleep(WARM_UP_MS);
-    for (const load of [plain, secured]) load.pause();
+    progress(`warming up with ${SIZE.warmUp} ${method}s`);
+    await Promise.all([plain, secured].map((load) => load.warmUp(SIZE.warmUp)));
     const pairs: Pair[] = [];
-    for (let turn = 0; turn < TURNS; turn++) {
+    for (let turn = 0; turn < SIZE.turns; turn++) {
+      progress(`${method}s: ${nth("turn", turn, SIZE.turns)}`);
       // Nobody is always the first.
       const first = await (turn % 2 === 0 ? plain : secured).turn();
       const second = await (turn % 2 === 0 ? secured : plain).turn();
@@ -180,6 +187,8 @@ function figuresOf(what: string, pairs: readonly Pair[], atLeast: number): Figur
 }
 
 export async function run(): Promise<Report> {
+  requireWrk();
+  progress("starting the nodes");
   const dir = mkdtempSync(join(tmpdir(), "starling-bench-"));
   const sides: Side[] = [];
   try {
@@ -187,6 +196,7 @@ export async function run(): Promise<Report> {
     sides.push(plain);
     const secured = await startSide(dir, "secured");
     sides.push(secured);
+    for (const side of sides) await importStored(side);
     const puts = await measurePairs(dir, [plain, secured], "PUT");
     const gets = await measurePairs(dir, [plain, secured], "GET");
     return {
@@ -194,7 +204,7 @@ export async function run(): Promise<Report> {
       question: "what does a secured node answer, beside a plain one?",
       machine: machineLine(),
       peers: ["the same node without TLS and tokens"],
-      method: [`medians of ${TURNS} turns of ${TURN_MS / 1_000} s each, ${CONNECTIONS} connections that stand`],
+      method: [`medians of ${SIZE.turns} turns of ${SIZE.turnSeconds} s each, ${CONNECTIONS} connections that stand`],
       figures: [...figuresOf("durable PUT", puts, 0.8), ...figuresOf("GET", gets, 0.7)],
     };
   } finally {

@@ -9,6 +9,7 @@ import { Connection } from "../src/storage/sqlite/connection.ts";
 import { openSqliteStore } from "../src/storage/sqlite/store.ts";
 import { type Commit, commitOf } from "../src/storage/store.ts";
 import { type Figure, machineLine, median, percentile, type Report } from "./machine.ts";
+import { nth, planOf, progress } from "./plan.ts";
 
 // Question: how many map records a second can the store take for good, each with its log record and vector, against a plain
 // table that takes only the records? Peer: node-sqlite3 itself, one table, one transaction a batch, with one statement a
@@ -16,11 +17,7 @@ import { type Figure, machineLine, median, percentile, type Report } from "./mac
 
 // Run: npm run -s bench -- storage
 
-export interface StorageBenchOptions {
-  readonly rounds?: number;
-  readonly rows?: number;
-  readonly batchRows?: number;
-}
+const SIZE = planOf("storage").sizes;
 
 interface Row {
   readonly key: string;
@@ -37,36 +34,37 @@ interface Measured {
   readonly loopShare: number;
 }
 
+const BATCH_ROWS = 200;
 const BODY_BYTES = 400;
 const ENTRY_BYTES = 500;
 const PARTITIONS_BITS = 6;
 const ACTOR = parseActorId("eu@m1abc.0000000a");
 
-export async function run(options: StorageBenchOptions = {}): Promise<Report> {
-  const { rounds = 3, rows: count = 60_000, batchRows = 200 } = options;
-  const sorted = makeRows(count);
+export async function run(): Promise<Report> {
+  const sorted = makeRows(SIZE.rows);
   const found = new Map<string, Measured[]>();
   const measure = async (name: string, ...how: Parameters<typeof measureOne>): Promise<void> => {
     const measured = await measureOne(...how);
     found.set(name, [...(found.get(name) ?? []), measured]);
   };
   // Round by round, so that a slow minute of the machine falls on all alike.
-  for (let round = 0; round < rounds; round++) {
+  for (let round = 0; round < SIZE.rounds; round++) {
+    progress(nth("round", round, SIZE.rounds));
     for (const order of ["key order", "random order"]) {
       const rows = order === "key order" ? sorted : shuffled(sorted);
-      await measure(`store, ${order}`, openStore, rows, batchRows);
-      await measure(`plain, ${order}`, openPlain("batch"), rows, batchRows);
-      await measure(`calls, ${order}`, openPlain("row"), rows, batchRows);
+      await measure(`store, ${order}`, openStore, rows, BATCH_ROWS);
+      await measure(`plain, ${order}`, openPlain("batch"), rows, BATCH_ROWS);
+      await measure(`calls, ${order}`, openPlain("row"), rows, BATCH_ROWS);
     }
     await measure("store, large commits", openStore, shuffled(sorted), 1000);
-    await measure("store, updates", openStore, shuffled(sorted), batchRows, "after writing them once");
+    await measure("store, updates", openStore, shuffled(sorted), BATCH_ROWS, "after writing them once");
   }
   return {
     bench: "storage",
-    question: `records of ${BODY_BYTES} B durably in the store, each with a log record of ${ENTRY_BYTES} B; ${batchRows} a commit`,
+    question: `records of ${BODY_BYTES} B durably in the store, each with a log record of ${ENTRY_BYTES} B; ${BATCH_ROWS} a commit`,
     machine: machineLine(),
     peers: [
-      `node-sqlite3 with SQLite ${sqlite3.VERSION}: one table (key, body), WAL, synchronous=FULL, ${batchRows} rows a transaction`,
+      `node-sqlite3 with SQLite ${sqlite3.VERSION}: one table (key, body), WAL, synchronous=FULL, ${BATCH_ROWS} rows a transaction`,
     ],
     figures: figuresOf(found),
   };

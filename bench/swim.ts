@@ -1,9 +1,10 @@
 import { LAN, retransmitLimit, suspicionMsMin } from "../gossip/swim/profile.ts";
 import type { Figure, Report } from "./machine.ts";
 import { machineLine } from "./machine.ts";
+import { planOf, progress } from "./plan.ts";
 import { detectionFigures } from "./swim/detection-figures.ts";
 import { idleFigures } from "./swim/idle-figures.ts";
-import { type Size, sizeOf } from "./swim/size.ts";
+import type { Size } from "./swim/size.ts";
 import { troubleFigures } from "./swim/trouble-figures.ts";
 
 // Question: does the SWIM machine reach the goals of its design: how soon are crashes found and known to all, who is
@@ -12,24 +13,23 @@ import { troubleFigures } from "./swim/trouble-figures.ts";
 // what its abstract reports, and memberlist's documented defaults (config.go, util.go); the same machine without Lifeguard.
 // Run: npm run -s bench -- swim [--quick]. Virtual time, nothing depends on the clock: the same seeds give the same figures.
 
+const SIZE = planOf("swim").sizes;
+
 export async function run(): Promise<Report> {
-  const isQuick = process.argv.includes("--quick");
-  const size = sizeOf(isQuick);
   const parts: readonly [string, (size: Size) => Figure[]][] = [
     ["crashes", detectionFigures],
     ["idle traffic", idleFigures],
     ["losses, stalls, slow members, cuts", troubleFigures],
   ];
   const figures: Figure[] = [];
-  const startMs = performance.now();
   for (const [what, measure] of parts) {
-    figures.push(...measure(size));
-    console.error(`swim: ${what} measured after ${Math.round((performance.now() - startMs) / 1000)} s`);
+    progress(what);
+    figures.push(...measure(SIZE));
   }
   return {
     bench: "swim",
     question: "does the SWIM machine reach the goals of its design, and what does Lifeguard do for it?",
-    machine: `${machineLine()}${isQuick ? "; --quick: too few samples to judge by" : ""}`,
+    machine: machineLine(),
     peers: [
       "the formulas of SWIM (Das, Gupta, Motivala 2002) and Lifeguard (arXiv 1707.00788), memberlist's defaults",
       "the same machine without Lifeguard: no local health, suspicions of one fixed length, no word to suspects (buddies)",

@@ -2,25 +2,26 @@ import type { Report } from "./machine.ts";
 import { machineLine, percentile } from "./machine.ts";
 import type { BenchNode } from "./nodes.ts";
 import { withNodes } from "./nodes.ts";
+import { planOf, progress } from "./plan.ts";
+import { newKey, Session } from "./workloads.ts";
 
 // Question: how long after its acknowledgement is a write visible on the other two nodes?
 // Peer: none; the physical limit is a round trip on loopback and an fsync on the receiver. Three processes.
 // Run: npm run -s bench -- visibility
 
-const WRITES = 400;
+const SIZE = planOf("visibility").sizes;
 
 export async function run(): Promise<Report> {
+  progress("starting the nodes");
   const delays = await withNodes(["eu", "us", "ap"], async (nodes) => {
     const [from, ...others] = nodes as [BenchNode, ...BenchNode[]];
     const all: number[] = [];
-    for (let i = 0; i < WRITES; i++) {
-      const path = `/v1/kv/visibility/k${i}`;
-      const response = await fetch(`${from.url}${path}`, {
-        method: "PUT",
-        body: "x",
-        headers: { "content-type": "text/plain+x" },
-      });
-      if (response.status !== 204) throw new Error(await response.text());
+    const session = new Session();
+    progress(`${SIZE.writes} writes`);
+    for (let i = 0; i < SIZE.writes; i++) {
+      const key = newKey();
+      const path = `/v1/kv/visibility/${key}`;
+      await session.put(from.url, "visibility", key);
       const acknowledgedMs = performance.now();
       all.push(...(await Promise.all(others.map((node) => visibleAfter(`${node.url}${path}`, acknowledgedMs)))));
     }

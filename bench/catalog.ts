@@ -1,0 +1,133 @@
+// All benchmarks, with their sizes and flags. The benchmark NAME is the file NAME.ts, which exports `run`.
+
+export interface Entry {
+  /** The flag `--warm-up N` sets the size `warmUp`. */
+  readonly sizes: Readonly<Record<string, readonly [full: number, quick: number]>>;
+  /** Flags that are no sizes. */
+  readonly options?: Readonly<Record<string, { readonly type: "string" | "boolean"; readonly multiple?: boolean }>>;
+  /** The name of its only argument. */
+  readonly argument?: string;
+}
+
+const TEXT = { type: "string" } as const;
+const TEXTS = { type: "string", multiple: true } as const;
+const SWITCH = { type: "boolean" } as const;
+
+/** V8 compiles a node's code for about so many writes. A time would mean other counts on other machines. */
+const WARM_UP = [100_000, 2_000] as const;
+const CLUSTER_WARM_UP = [60_000, 1_000] as const;
+
+export const CATALOG = {
+  import: { sizes: { rounds: [3, 1], recordsMax: [1_000_000, 10_000] } },
+  http: {
+    sizes: {
+      stored: [20_000, 2_000],
+      warmUp: WARM_UP,
+      clusterWarmUp: CLUSTER_WARM_UP,
+      shortWarmUp: [15_000, 500],
+      seconds: [30, 3],
+      shortSeconds: [8, 1],
+      turns: [4, 1],
+      turnSeconds: [2, 1],
+      settleSeconds: [5, 1],
+    },
+  },
+  secured: { sizes: { stored: [20_000, 1_000], warmUp: WARM_UP, turns: [10, 2], turnSeconds: [3, 1] } },
+  flood: { sizes: { seconds: [60, 3], rounds: [3, 1], packetsPerSecond: [20_000, 20_000], warmUp: [1_000, 200] } },
+  storage: { sizes: { rounds: [3, 1], rows: [60_000, 4_000] } },
+  visibility: { sizes: { writes: [400, 40] } },
+  swim: {
+    sizes: {
+      crashes: [4_000, 100],
+      crashesWithoutLifeguard: [500, 50],
+      deaths: [25, 2],
+      lossyHours: [24, 1],
+      lossyHoursUdp: [2, 1],
+      stalls: [600, 50],
+      slowSeeds: [4, 1],
+      slowMinutes: [3, 1],
+      cuts: [5, 1],
+      // Nine minutes are whole push/pull intervals of pools of 100 and 5,000: 90 and 270 s.
+      idleMinutes: [9, 2],
+    },
+  },
+  control: {
+    // With fewer than 2,000 `writesMin`, the p99 of one writer says nothing.
+    sizes: { rounds: [3, 1], failovers: [12, 2], seconds: [10, 2], warmUp: [10_000, 500], writesMin: [2_000, 50] },
+    options: { node: TEXTS },
+  },
+  quorum: { sizes: { seconds: [120, 6], warmUp: [3_000, 300] } },
+  join: { sizes: { mib: [2_048, 200] } },
+  quiet: { sizes: { seconds: [600, 20] } },
+  editors: { sizes: { edits: [200, 20] } },
+  killed: { sizes: { kills: [100, 3] } },
+  conflicts: {
+    sizes: {
+      conflicts: [100_000, 2_000],
+      pages: [200, 20],
+      settled: [1_000, 100],
+      warmUp: WARM_UP,
+      turns: [8, 2],
+      turnSeconds: [3, 1],
+    },
+  },
+  queries: {
+    sizes: {
+      recordsMax: [1_000_000, 5_000],
+      aloneSeconds: [10, 1],
+      queries: [2_000, 100],
+      queryWarmUp: [4_000, 100],
+      changes: [300, 30],
+      warmUp: WARM_UP,
+      turns: [8, 2],
+      turnSeconds: [3, 1],
+    },
+  },
+  documents: {
+    sizes: { editsMax: [10_000_000, 10_000], alone: [2_000, 200] },
+    options: { trace: TEXT, node: TEXTS },
+  },
+  homes: {
+    sizes: { nodesMax: [9, 3], records: [20_000, 1_000], warmUp: CLUSTER_WARM_UP, turns: [3, 1], seconds: [4, 1] },
+    options: { nodes: TEXT },
+  },
+  gateways: {
+    sizes: {
+      changes: [200, 20],
+      watches: [2_000, 200],
+      warmUp: [50_000, 2_000],
+      seconds: [4, 1],
+      kills: [5, 1],
+      certificates: [500_000, 5_000],
+      lookups: [1_000, 100],
+    },
+  },
+  objects: {
+    sizes: { uploadMb: [10_000, 100], objects: [1_000_000, 10_000], seconds: [4, 1] },
+    options: { only: TEXT },
+  },
+  persons: {
+    // A stream has one heartbeat in 15 s.
+    sizes: { persons: [1_000, 100], writes: [600, 100], idleSeconds: [15, 2] },
+    options: { changes: SWITCH, "live-query": SWITCH },
+  },
+  large: { sizes: { adds: [500, 50] } },
+  before: {
+    sizes: {
+      rounds: [5, 1],
+      nodes: [3, 3],
+      stored: [20_000, 1_000],
+      // V8 gives the garbage of a start back to the system within 80 s, and that takes processor time.
+      startSeconds: [90, 2],
+      idleSeconds: [60, 3],
+      warmUp: CLUSTER_WARM_UP,
+      seconds: [20, 3],
+      settleSeconds: [5, 1],
+    },
+    options: { package: SWITCH, puts: SWITCH, workload: TEXT },
+    argument: "CHECKOUT",
+  },
+} as const satisfies Record<string, Entry>;
+
+export type BenchName = keyof typeof CATALOG;
+export type Sizes<Name extends BenchName> = Readonly<Record<keyof (typeof CATALOG)[Name]["sizes"], number>>;
