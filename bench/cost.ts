@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from "node:fs";
-import type { Load, Measured } from "./load.ts";
+import { atOnce, type Load, type Measured } from "./load.ts";
 import { sleep } from "./member.ts";
 import { progress } from "./plan.ts";
 
@@ -32,18 +32,21 @@ const LOOK_MS = 500;
 const IDLE_SHARE = 0.06;
 const LOOKS_MAX = 30;
 
-/** Loads all servers at the same time, so that each change of the machine's speed falls on all alike. The accounts are read while
- *  the servers are idle: work that follows an answer counts. */
-export async function costsOf(servers: readonly Server[], seconds: number, settleSeconds: number): Promise<Cost[]> {
+/** Loads all servers during the same seconds, so that each change of the machine's speed falls on all alike. The accounts are read
+ *  while the servers are idle: work that follows an answer counts. */
+export async function costsOf(
+  servers: readonly Server[],
+  seconds: number,
+  settleSeconds: number,
+  run = atOnce,
+): Promise<Cost[]> {
   await settle(servers, settleSeconds);
-  const running = servers.map(async (server) => ({
-    server,
-    before: usageOf(server),
-    seen: await server.load(seconds),
-  }));
-  const loaded = await Promise.all(running);
+  const started = servers.map((server) => ({ server, before: usageOf(server) }));
+  const loads = servers.map(({ load }) => load);
+  const measured = await run(loads, seconds);
   await settle(servers, settleSeconds);
-  return loaded.map(({ server, before, seen }) => {
+  return started.map(({ server, before }, i) => {
+    const seen = measured[i] as Measured;
     const after = usageOf(server);
     return {
       ...seen,

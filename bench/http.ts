@@ -7,7 +7,7 @@ import { NODE_FLAGS } from "../src/cli/demo/dev-cluster.ts";
 import { type Cost, costsOf, type Server } from "./cost.ts";
 import { etcdVersion, withEtcd } from "./etcd.ts";
 import { figuresOf, type HttpReport, type HttpResults, type Pace } from "./http-report.ts";
-import { inTurns, type Measured, warmUp } from "./load.ts";
+import { inSlices, inTurns, type Measured, warmUp } from "./load.ts";
 import { machineLine, median } from "./machine.ts";
 import { answers, Member, somePort } from "./member.ts";
 import { importStored, withNodes } from "./nodes.ts";
@@ -19,8 +19,8 @@ import { CONNECTIONS, requireWrk, wrk } from "./wrk.ts";
 // Question: what does a durable write cost, as the client library sends it? And how many writes and reads does a node answer?
 // Peers: etcd through its JSON gateway, PostgreSQL with a prepared upsert, and the floor of our own stack: Hono with sqlite3 for
 // writes, and Hono without a store for reads.
-// A shared machine changes its speed within seconds. So processor time is measured while all servers are under load at once. Rates
-// and latencies need the machine for one server, and come from short turns.
+// A shared machine changes its speed within seconds. So processor time is measured for all servers during the same seconds, which
+// they share in short slices. Rates and latencies need a load without pauses, and come from turns of some seconds.
 // Run: npm run -s bench -- http [--stored 2000000]   (Linux; needs Debian's wrk, etcd-server and postgresql)
 
 const SIZE = planOf("http").sizes;
@@ -51,7 +51,7 @@ export async function run(): Promise<HttpReport> {
       method: [
         `${CONNECTIONS} connections; new random keys, values of ${VALUE_BYTES} bytes, an Idempotency-Key and a session token`,
         `one node has ${SIZE.stored} imported records and ${SIZE.warmUp} writes behind it; the other systems begin empty`,
-        `processor time and bytes: all under load at once for ${SIZE.seconds} s, and until they are idle again`,
+        `processor time and bytes: all loads share ${SIZE.seconds} s in slices of a quarter second, and until they are idle again`,
         `rates and p99: one at a time, medians of ${SIZE.turns} turns of ${SIZE.turnSeconds} s`,
         `Starling alone: ${SIZE.shortSeconds} s of each load, one after the other`,
       ],
@@ -108,8 +108,8 @@ async function compareWrites(
   // The peers have little or no code to compile.
   await Promise.all([warmUp(starling.load, warmUpWrites), ...peers.map(({ load }) => warmUp(load, SIZE.shortWarmUp))]);
   const servers = [starling, ...peers];
-  progress(`${what}: processor time and bytes to disk, of all servers at once`);
-  const costs = await costsOf(servers, seconds, SIZE.settleSeconds);
+  progress(`${what}: processor time and bytes to disk`);
+  const costs = await costsOf(servers, seconds, SIZE.settleSeconds, inSlices);
   const idle = costs.find(({ diskBytes }) => !(diskBytes > 0));
   if (idle) throw new UsageError(`${idle.name} wrote no byte to a disk: is TMPDIR (${tmpdir()}) in memory?`);
   const turns = await turnsOf(`${what}: writes`, servers);

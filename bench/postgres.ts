@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import type { Server } from "./cost.ts";
-import type { Measured } from "./load.ts";
+import type { Load, Measured } from "./load.ts";
 import { percentile, versionOf } from "./machine.ts";
 import { Member, somePort, until } from "./member.ts";
 import { UsageError } from "./plan.ts";
@@ -17,6 +17,7 @@ import { CONNECTIONS } from "./wrk.ts";
 const DEBIAN = "/usr/lib/postgresql";
 /** Each run of pgbench connects anew, and a new connection fills its caches during its first transactions. */
 const COLD_TRANSACTIONS = 10;
+const CONNECT_SECONDS_MAX = 15;
 
 const run = promisify(execFile);
 
@@ -67,7 +68,7 @@ export async function withPostgres<T>(use: (server: Server) => Promise<T>): Prom
     return await use({
       name: server.name,
       processes: [server],
-      load: (seconds) => pgbench(dir, client, seconds),
+      load: (...args) => pgbench(dir, client, ...args),
       flush: () => sql("CHECKPOINT"),
     });
   } finally {
@@ -76,14 +77,19 @@ export async function withPostgres<T>(use: (server: Server) => Promise<T>): Prom
   }
 }
 
-async function pgbench(dir: string, client: readonly string[], seconds: number): Promise<Measured> {
+async function pgbench(
+  dir: string,
+  client: readonly string[],
+  ...[seconds, onSpawn]: Parameters<Load>
+): Promise<Measured> {
   writeFileSync(join(dir, "upsert.sql"), POSTGRES_UPSERT);
   const args = ["-n", "-M", "prepared", "-c", `${CONNECTIONS}`, "-T", `${seconds}`, "-f", "upsert.sql", "--log"];
   const running = run(programOf("pgbench"), [...client, ...args, "postgres"], { cwd: dir });
+  onSpawn?.(running.child);
   const { stdout } = await running;
   const requests = Number(/actually processed: (\d+)/.exec(stdout)?.[1]);
   const perSecond = Number(/^tps = ([\d.]+)/m.exec(stdout)?.[1]);
-  if (Number.isNaN(requests + perSecond)) throw new Error(`pgbench printed no figures: ${stdout}`);
+  if (Number.isNaN(requests)) throw new Error(`pgbench printed no figures: ${stdout}`);
   const log = join(dir, `pgbench_log.${running.child.pid}`);
   const latenciesMs = readFileSync(log, "utf8")
     .split("\n")
@@ -92,6 +98,12 @@ async function pgbench(dir: string, client: readonly string[], seconds: number):
       return Number(transaction) > COLD_TRANSACTIONS ? [Number(us) / 1_000] : [];
     });
   rmSync(log);
+  if (latenciesMs.length === 0) {
+    // Connecting counts towards pgbench's seconds, and can take all of them on a busy machine.
+    if (seconds > CONNECT_SECONDS_MAX) throw new Error(`PostgreSQL answered too few writes: ${stdout}`);
+    const longer = await pgbench(dir, client, 2 * seconds, onSpawn);
+    return { ...longer, requests: requests + longer.requests };
+  }
   const all = withOmitted(latenciesMs, (1_000 * CONNECTIONS) / perSecond);
   return { requests, perSecond, p50Ms: percentile(all, 0.5), p99Ms: percentile(all, 0.99) };
 }

@@ -90,7 +90,6 @@ class Load {
     writeFileSync(file, scriptOf(method === "PUT" ? "new" : "get", BUCKET, { token: side.token, stored: SIZE.stored }));
     const args = ["-t1", `-c${CONNECTIONS}`, `-d${LOAD_SECONDS}s`, "--timeout", `${LOAD_SECONDS}s`, "-s", file];
     this.#wrk = spawn("wrk", [...args, side.member.url], { stdio: "ignore" });
-    this.#wrk.once("error", (error) => console.error(`wrk: ${error.message}`));
   }
 
   pause(): void {

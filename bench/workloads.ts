@@ -128,7 +128,7 @@ local function head(method, path, session)
     (session and "starling-session: " .. session .. "\r\n" or "")
 end
 local function write(method, key, body)
-  return head(method, "/" .. key .. "?", table.remove(sessions, 1)) .. "content-type: application/json\r\n" ..
+  return head(method, "/" .. key, table.remove(sessions, 1)) .. "content-type: application/json\r\n" ..
     "idempotency-key: " .. random() .. random() .. "\r\ncontent-length: " .. #body .. "\r\n\r\n" .. body
 end
 local function put(key) return write("PUT", key, '"' .. random() .. '${PADDING}"') end

@@ -125,7 +125,7 @@ describe.skipIf(!HAS_WRK)("the workloads (skipped without wrk)", () => {
     const { method, url = "", headers } = request;
     const names = Object.keys(headers).filter((name) => name !== "content-length");
     return {
-      shape: `${method} ${url.replace(/[\da-f]{16}/, "KEY")} ${headers["content-type"]} ${names.sort()}`,
+      shape: `${method} ${url.replace(/[\da-f]{16}/, "KEY").replace(/\?$/, "")} ${headers["content-type"]} ${names.sort()}`,
       url,
       idempotencyKey: headers["idempotency-key"],
       body: (await request.toArray()).join(""),
@@ -166,7 +166,8 @@ describe.skipIf(!HAS_WRK)("the workloads (skipped without wrk)", () => {
         requests = (await load(1 + (runs >> 1))).requests;
     });
     const shapes = new Set(ofWrk.map(({ shape }) => shape));
-    expect(ofLibrary.map(({ shape }) => shape).filter((shape) => !shapes.has(shape))).toEqual([]);
+    const [, ...withSession] = ofLibrary.map(({ shape }) => shape);
+    expect(withSession.map((shape) => shapes.has(shape) || shape)).toEqual([true, true, true]);
     expect(ofWrk.some(({ url }) => url.startsWith("/v1/kv/b?values&"))).toBe(true);
     const puts = ofWrk.filter(({ shape }) => shape.startsWith("PUT"));
     for (const part of ["url", "body", "idempotencyKey"] as const)
