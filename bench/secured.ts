@@ -88,7 +88,8 @@ class Load {
     this.#side = side;
     const file = join(dir, `${side.member.name}.lua`);
     writeFileSync(file, scriptOf(method === "PUT" ? "new" : "get", BUCKET, { token: side.token, stored: SIZE.stored }));
-    const args = ["-t1", `-c${CONNECTIONS}`, `-d${LOAD_SECONDS}s`, "--timeout", `${LOAD_SECONDS}s`, "-s", file];
+    // wrk reserves memory for each microsecond of its timeout.
+    const args = ["-t1", `-c${CONNECTIONS}`, `-d${LOAD_SECONDS}s`, "--timeout", "60s", "-s", file];
     this.#wrk = spawn("wrk", [...args, side.member.url], { stdio: "ignore" });
   }
 
@@ -123,7 +124,9 @@ class Load {
   }
 
   async #look(): Promise<{ readonly atMs: number; readonly requests: number; readonly processorMs: number }> {
-    const { pid } = this.#side.member;
+    const { pid, url } = this.#side.member;
+    const ended = this.#wrk.exitCode ?? this.#wrk.signalCode;
+    if (ended !== null) throw new Error(`wrk against ${url} has ended with ${ended}`);
     const { text } = await ask(this.#side, "/metrics");
     const good = text.matchAll(/^starling_http_requests_total\{.*status="2\d\d".*\} (\d+)$/gm);
     const requests = [...good].reduce((sum, [, count]) => sum + Number(count), 0);
