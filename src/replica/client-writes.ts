@@ -13,6 +13,7 @@ import type { Accepted } from "./write/jobs.ts";
 // The write path for clients, from admission control to the commit pipeline.
 
 type Options = Pick<ReplicaOptions, "owners" | "config">;
+type Results = (Accepted | Error)[];
 
 /** The way of clients' writes into a replica: admission, then shares and waiting if the write needs them, then the pipeline. */
 export class ClientWrites {
@@ -34,22 +35,27 @@ export class ClientWrites {
     this.#parts.room.admit(request);
   }
 
-  async #write(requests: readonly WriteRequest[], isAtomic: boolean): Promise<(Accepted | Error)[]> {
-    const { escrow, waiting, pipeline, ofNode } = this.#parts;
+  async #write(requests: readonly WriteRequest[], isAtomic: boolean): Promise<Results> {
+    const { escrow, pipeline, ofNode } = this.#parts;
     if (ofNode.clockCheck.isPending)
       await ofNode.clockCheck.admit(requests, this.#o.owners.ttls, (request) => pipeline.rows.read(request));
     if (this.#forwardedReads.hasAny()) await this.#forwardedReads.arrived(requests);
     const results = await escrow.write(requests, isAtomic);
-    if (!isLacking(results)) return results;
-    const write = (late: readonly WriteRequest[]): ReturnType<typeof escrow.write> => escrow.write(late, isAtomic);
-    return writeAgain(write, waiting, { requests, isAtomic, results });
+    return isLacking(results) ? this.#writeAgain(requests, isAtomic, results) : results;
+  }
+
+  #writeAgain(requests: readonly WriteRequest[], isAtomic: boolean, results: Results): Promise<Results> {
+    const { escrow, waiting } = this.#parts;
+    return writeAgain((late) => escrow.write(late, isAtomic), waiting, { requests, isAtomic, results });
   }
 
   async write(request: WriteRequest): Promise<WriteResult> {
     this.#admit(request);
     const mayWait = this.#forwardedReads.hasAny() || this.#parts.ofNode.clockCheck.isPending;
-    const isPlain = !request.mark && !mayWait && !mayNeedShares(request);
-    const [result] = await (isPlain ? this.#parts.pipeline.write([request]) : this.#write([request], false));
+    const isPlain = !mayWait && !mayNeedShares(request);
+    let results = await (isPlain ? this.#parts.pipeline.write([request]) : this.#write([request], false));
+    if (isPlain && isLacking(results)) results = await this.#writeAgain([request], false, results);
+    const [result] = results;
     if (result instanceof Error) throw result;
     return resultOf(present(result, "one request has one result"), this.#parts.expiryFilter);
   }

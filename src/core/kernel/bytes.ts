@@ -90,12 +90,18 @@ export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   return out;
 }
 
-const HEX_PAIRS: readonly string[] = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
+const HEX_DIGITS = utf8("0123456789abcdef");
 
+/** A text that grows by characters is a chain of pieces, which the first lookup in a Map has to copy. So this makes it at once. */
 export function toHex(bytes: Uint8Array): string {
-  let out = "";
-  for (let i = 0; i < bytes.length; i++) out += HEX_PAIRS[bytes[i] as number];
-  return out;
+  const isShort = 2 * bytes.length <= SHORT_TEXT;
+  const out = isShort ? new Array<number>(2 * bytes.length) : new Uint8Array(2 * bytes.length);
+  for (let i = 0; i < bytes.length; i++) {
+    const byte = bytes[i] as number;
+    out[2 * i] = HEX_DIGITS[byte >> 4] as number;
+    out[2 * i + 1] = HEX_DIGITS[byte & 15] as number;
+  }
+  return out instanceof Uint8Array ? fromUtf8(out) : String.fromCharCode(...out);
 }
 
 export function fromHex(text: string): Uint8Array {
@@ -107,7 +113,8 @@ export function fromHex(text: string): Uint8Array {
 }
 
 const ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-const PADDED = `${ALPHABET.slice(0, -2)}+/`;
+const URL_DIGITS = utf8(ALPHABET);
+const PADDED_DIGITS = utf8(`${ALPHABET.slice(0, -2)}+/`);
 /** By code unit. */
 const VALUE_OF: readonly (number | undefined)[] = Array.from({ length: 128 }, (_, unit) => {
   const value = ALPHABET.indexOf(String.fromCharCode(unit));
@@ -116,13 +123,21 @@ const VALUE_OF: readonly (number | undefined)[] = Array.from({ length: 128 }, (_
 
 /** base64url without padding (RFC 4648 §5). */
 export function toBase64Url(bytes: Uint8Array): string {
-  let out = "";
-  for (let i = 0; i < bytes.length; i += 3) {
-    const left = bytes.length - i;
-    const word = ((bytes[i] as number) << 16) | ((bytes[i + 1] ?? 0) << 8) | (bytes[i + 2] ?? 0);
-    for (let part = 0; part < Math.min(4, left + 1); part++) out += ALPHABET[(word >> (18 - 6 * part)) & 63];
+  return base64Of(bytes, URL_DIGITS);
+}
+
+/** Values may have megabytes, so the text is made from bytes, and doesn't grow by characters. */
+function base64Of(bytes: Uint8Array, digits: Uint8Array): string {
+  const out = new Uint8Array(Math.ceil((4 * bytes.length) / 3));
+  const byteAt = (at: number): number => (at < bytes.length ? (bytes[at] as number) : 0);
+  for (let i = 0, at = 0; i < bytes.length; i += 3, at += 4) {
+    const word = (byteAt(i) << 16) | (byteAt(i + 1) << 8) | byteAt(i + 2);
+    out[at] = digits[word >> 18] as number;
+    out[at + 1] = digits[(word >> 12) & 63] as number;
+    if (i + 1 < bytes.length) out[at + 2] = digits[(word >> 6) & 63] as number;
+    if (i + 2 < bytes.length) out[at + 3] = digits[word & 63] as number;
   }
-  return out;
+  return fromUtf8(out);
 }
 
 /** Throws InputError on anything that `toBase64Url` cannot have made. */
@@ -146,14 +161,9 @@ export function fromBase64Url(text: string): Uint8Array {
   return out;
 }
 
-/** base64 with padding (RFC 4648 §4). It takes long values, for which a text that grows by characters makes much garbage. */
+/** base64 with padding (RFC 4648 §4). */
 export function toBase64(bytes: Uint8Array): string {
-  const out = new Uint8Array(Math.ceil(bytes.length / 3) * 4).fill("=".charCodeAt(0));
-  for (let i = 0, at = 0; i < bytes.length; i += 3) {
-    const word = ((bytes[i] as number) << 16) | ((bytes[i + 1] ?? 0) << 8) | (bytes[i + 2] ?? 0);
-    for (let k = 0; k < 4 && i + k <= bytes.length; k++) out[at++] = PADDED.charCodeAt((word >> (18 - 6 * k)) & 63);
-  }
-  return fromUtf8(out);
+  return base64Of(bytes, PADDED_DIGITS).padEnd(4 * Math.ceil(bytes.length / 3), "=");
 }
 
 /** Throws InputError on anything that `toBase64` cannot have made. */

@@ -1,4 +1,4 @@
-import type { Op, Row } from "../../../crdt/index.ts";
+import type { Op, RequestMark, Row } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import type { PartitionSeen, WriteRequest } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -68,17 +68,16 @@ export async function withClaimMet(
   return { ...terms, seen };
 }
 
-export function requestOf(key: RowKey, ops: readonly Op[], terms: WriteTerms): WriteRequest {
+export function requestOf(key: RowKey, ops: readonly Op[], terms: WriteTerms, mark?: RequestMark): WriteRequest {
   const { author, requestId, seen, reason, guard, life } = terms;
   const { bucket, key: name } = key;
-  if (reason === undefined && !guard && life === undefined) return { bucket, key: name, ops, seen, author, requestId };
+  // Most requests are literals: an object that a spread has made slows down each function that reads it.
+  const plain = mark
+    ? { bucket, key: name, ops, seen, author, requestId, mark }
+    : { bucket, key: name, ops, seen, author, requestId };
+  if (reason === undefined && !guard && life === undefined) return plain;
   return {
-    bucket,
-    key: name,
-    ops,
-    seen,
-    author,
-    requestId,
+    ...plain,
     ...(reason !== undefined && { reason }),
     ...(guard && { guard }),
     ...(life !== undefined && { life }),

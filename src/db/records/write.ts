@@ -53,7 +53,8 @@ async function commit<T>(writing: Writing<T>, ops: readonly Op[]): Promise<T> {
   const { local, context, write, terms, render } = writing;
   // A repeated answer may hold a value, so this node must be allowed to serve the bucket.
   local.replica.owners.mustServe(write.bucket);
-  const request = requestOf(write, withoutUndone(ops, terms.seen), terms);
+  const effective = withoutUndone(ops, terms.seen);
+  const request = requestOf(write, effective, terms);
   const mark = local.idempotency.markOf(context, terms.author, request);
   if (!mark) {
     // The short way, which most writes take: each promise more costs a hundredth of a write.
@@ -64,7 +65,7 @@ async function commit<T>(writing: Writing<T>, ops: readonly Op[]): Promise<T> {
     return acknowledge(local, terms.awaited, outcomeOf(result, ack), render);
   }
   const outcome = await local.idempotency.once(mark, ACKS, async () => {
-    const result = await local.replica.write({ ...request, mark });
+    const result = await local.replica.write(requestOf(write, effective, terms, mark));
     return outcomeOf(result, ackFor(writing, result));
   });
   return acknowledge(local, terms.awaited, outcome, render);

@@ -33,14 +33,18 @@ export function requestAt(record: RowKey, { id }: RequestMark): string {
 const REMOVED_MAX = 32;
 
 const NONE: Sums = { plus: 0n, minus: 0n };
+const NOTHING: readonly never[] = [];
 
 /** What an entry says about itself to nodes that take the same request.
  *  @param before the row on which the entry's node builds */
 export function alikeOf(before: Row, adds: Entry["adds"], ops: WriteRequest["ops"], hasSameValues: boolean): Alike {
-  const counted = adds.flatMap(({ path, content }) => (content.kind === "counter" ? [addedAt(path, ops)] : []));
+  const counted: Sums[] = [];
+  for (const { path, content } of adds) if (content.kind === "counter") counted.push(addedAt(path, ops));
   const shared = sharedBy(before, adds);
-  return { hasSameValues, counted, ...(shared.length > 0 && { shared }) };
+  return shared.length > 0 ? { hasSameValues, counted, shared } : { hasSameValues, counted };
 }
+
+const isShare = ({ content }: Add): boolean => content.kind === "share";
 
 function addedAt(path: readonly string[], ops: WriteRequest["ops"]): Sums {
   const at = JSON.stringify(path);
@@ -59,25 +63,34 @@ export function receiptOf(entry: Entry, before: Row, ops: WriteRequest["ops"]): 
   const { request: mark, alike, actor, first, stamp } = entry;
   if (!mark) return null;
   const removed = entry.removes.length > REMOVED_MAX ? [] : entry.removes;
-  const does = { removed, adds: entry.adds.length > 0 };
-  const taken = { actor, first, last: lastSeq(entry), atMs: stamp.hlc.ms, ...does };
-  if (!alike && entry.adds.some(({ content }) => content.kind === "share"))
-    return { mark, copies: [{ ...taken, values: "owed", counted: owedIn(ops), changed: [] }] };
+  const isOwed = !alike && entry.adds.some(isShare);
+  const copy: TakenCopy = {
+    actor,
+    first,
+    last: lastSeq(entry),
+    atMs: stamp.hlc.ms,
+    removed,
+    adds: entry.adds.length > 0,
+    values: isOwed ? "owed" : alike?.hasSameValues === false ? "own" : "alike",
+    counted: isOwed ? owedIn(ops) : countedBy(entry, before),
+    changed: changedBy(entry),
+  };
+  return { mark, copies: [copy] };
+}
+
+function countedBy({ alike, actor, first, adds }: Entry, before: Row): readonly ReceiptCount[] {
+  if (!adds.some(({ content }) => content.kind === "counter")) return NOTHING;
   const said = alike?.counted.values();
-  const counted = entry.adds.flatMap(({ path, content }, i): ReceiptCount[] => {
+  return adds.flatMap(({ path, content }, i): ReceiptCount[] => {
     if (content.kind !== "counter") return [];
     const { base, plus, minus } = content;
     const added = said ? said.next().value : addedSince(before, actor, { path, content });
     return added ? [{ path, base: base || first + i, plus, minus, added }] : [];
   });
-  const values = alike?.hasSameValues === false ? "own" : "alike";
-  return { mark, copies: [{ ...taken, values, counted, changed: changedBy(entry) }] };
 }
 
-const UNCHANGED: readonly ReceiptShareChange[] = [];
-
 function changedBy({ alike, actor, first, adds }: Entry): readonly ReceiptShareChange[] {
-  if (!alike?.shared) return UNCHANGED;
+  if (!alike?.shared) return NOTHING;
   const said = alike.shared.values();
   return adds.flatMap(({ path, content }, i): ReceiptShareChange[] => {
     if (content.kind !== "share") return [];
@@ -182,8 +195,7 @@ export class Receipts {
 
   /** To be called when the receipts of the transaction below are on disk. */
   standAlone(): void {
-    if (this.#under)
-      for (const { place, receipt } of this.#under.written()) this.#known.set(requestAt(place, receipt.mark), receipt);
+    if (this.#under) for (const [request, { receipt }] of this.#under.#changed) this.#known.set(request, receipt);
     this.#under = null;
   }
 

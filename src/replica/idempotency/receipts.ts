@@ -54,7 +54,7 @@ export const REPEAT_MS: number = DAY_MS;
 export const DAYS = 10;
 
 const BUCKET = "$requests";
-const DAY_BUCKET = `${BUCKET}-`;
+const DAY_BUCKETS: readonly string[] = Array.from({ length: DAYS }, (_, day) => `${BUCKET}-${day}`);
 
 export function isReceipt({ bucket }: Pick<RowKey, "bucket">): boolean {
   return bucket.startsWith(BUCKET);
@@ -65,7 +65,7 @@ function placeIn(day: number, count: number): number {
 }
 
 export function bucketOfDay(day: number): string {
-  return `${DAY_BUCKET}${placeIn(day, DAYS)}`;
+  return DAY_BUCKETS[placeIn(day, DAYS)] as string;
 }
 
 export function dayOf(atMs: number): number {
@@ -83,10 +83,7 @@ function oldBucketAt(period: number): string {
 }
 
 export const oldBuckets: readonly string[] = Array.from({ length: OLD_PERIODS }, (_, period) => oldBucketAt(period));
-export const receiptBuckets: readonly string[] = [
-  ...oldBuckets,
-  ...Array.from({ length: DAYS }, (_, day) => bucketOfDay(day)),
-];
+export const receiptBuckets: readonly string[] = [...oldBuckets, ...DAY_BUCKETS];
 
 /** The old bucket whose receipts are too old, and which is used next. */
 export function forgottenBucket(nowMs: number): string {
@@ -104,13 +101,14 @@ function oldKeys(record: RowKey, id: string, nowMs: number): RowKey[] {
 /** Where the receipt of a request may lie that a client sends or repeats now. */
 export function keysOfRequest(record: RowKey, id: string, nowMs: number, hasOld: boolean): RowKey[] {
   // Also of tomorrow: the clock of the node that took it may have been ahead.
-  return [...keysOfDays(record, id, [0, -1, 1], nowMs), ...(hasOld ? oldKeys(record, id, nowMs) : [])];
+  const days = keysOfDays(record, id, [0, -1, 1], nowMs);
+  return hasOld ? [...days, ...oldKeys(record, id, nowMs)] : days;
 }
 
 /** Where receipts of other copies of this entry's request may lie. */
 export function keysOfCopies(entry: Entry, id: string, nowMs: number, hasOld: boolean): RowKey[] {
   const days = keysOfDays(entry, id, [0, -1, 1], entry.stamp.hlc.ms);
-  return [...days, ...(hasOld ? oldKeys(entry, id, nowMs) : [])];
+  return hasOld ? [...days, ...oldKeys(entry, id, nowMs)] : days;
 }
 
 /** Where receipts of further copies may lie, beside those that a peer's receipt names. */
@@ -130,7 +128,7 @@ export function receiptRow(place: KeyLocation, receipt: Receipt, nowMs: number, 
   const [here] = mayNoteCopies ? keysOfDays(place, id, [0], Math.min(...times)) : oldKeys(place, id, nowMs);
   assert(here !== undefined, "each time has a bucket");
   const body = mayNoteCopies ? encodeReceipt(receipt) : encodeOld(receipt);
-  return { ...here, slot: place.slot, body, conflict: false };
+  return { bucket: here.bucket, key: here.key, slot: place.slot, body, conflict: false };
 }
 
 // ---- bodies

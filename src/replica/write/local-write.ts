@@ -157,7 +157,7 @@ function sharedWith(
 ): { readonly plan: Plan; readonly alike?: Alike } {
   if (batch.context.owners.featureLevel < COPIES_LEVEL) return { plan };
   const alike = alikeOf(row, plan.adds, ops, !hasOwnValues);
-  return { plan: { ...plan, adds: alike.shared ? withWaiting(plan.adds, alike.shared) : plan.adds }, alike };
+  return { plan: alike.shared ? { ...plan, adds: withWaiting(plan.adds, alike.shared) } : plan, alike };
 }
 
 function planOf(

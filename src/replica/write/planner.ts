@@ -184,7 +184,9 @@ export class Planner {
       const { request: mark } = entry;
       if (mark) wanted.set(requestAt(entry, mark), keysOfCopies(entry, toHex(mark.id), nowMs, hasOld));
     }
-    const found = await this.#options.store.readRows([...wanted.values()].flat());
+    const sought: RowKey[] = [];
+    for (const keys of wanted.values()) for (const key of keys) sought.push(key);
+    const found = await this.#options.store.readRows(sought);
     let at = 0;
     for (const [id, { length }] of wanted) {
       let known: Receipt | null = null;
