@@ -47,10 +47,7 @@ export interface ReplicaApi {
   readonly layout: Layout;
   readonly owners: ReplicaSet;
   /** Knows which nodes have a write on disk, and waits until enough of them do. */
-  readonly durability: Pick<
-    Durability,
-    "hasOneMore" | "holders" | "isPossible" | "reach" | "reachOneMore" | "refresh" | "join"
-  >;
+  readonly durability: Pick<Durability, "holders" | "isPossible" | "reach" | "refresh" | "join" | "secondCopy">;
   readonly documents: Pick<DocumentStore, "read" | "all" | "settled" | "isKnownToAll" | "replace" | "list">;
   /** Says whether this node's copy may be read. It may not while this node lacks what others had when it started. For several records
    *  that belong `together`, it also may not while partitions are being copied from peers. */

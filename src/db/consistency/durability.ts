@@ -8,11 +8,30 @@ import { wroteOf } from "./write-position.ts";
 
 /** The number of owners that have a write, for every region with owners: `eu=2, us=0`. */
 export function durableText(local: LocalShard, wrote: readonly PartitionSeen[]): string {
-  return [...durableByRegion(local, wrote)].map(([region, owners]) => `${region}=${owners}`).join(", ");
+  return textOf(durableByRegion(local, wrote));
+}
+
+function textOf(byRegion: ReadonlyMap<string, number>): string {
+  return [...byRegion].map(([region, owners]) => `${region}=${owners}`).join(", ");
+}
+
+type Holders = LocalShard["replica"]["owners"]["all"];
+
+/** The writes of one commit share their list of holders, and so their text. */
+const TEXTS = new WeakMap<Holders, string>();
+
+/** The same text for these holders of a write. */
+export function holdersText(local: LocalShard, holders: Holders): string {
+  let text = TEXTS.get(holders);
+  if (text === undefined) {
+    text = textOf(countByRegion(local, holders));
+    TEXTS.set(holders, text);
+  }
+  return text;
 }
 
 /** The text for a write that only this node has. It stays the same until the owners change. */
-const ONLY_HERE = new WeakMap<LocalShard["replica"]["owners"]["all"], string>();
+const ONLY_HERE = new WeakMap<Holders, string>();
 
 /** The text for an answer that waited for no other node: a new write can't be confirmed by others yet. */
 export function durableAtOnce(local: LocalShard, result: WriteResult): string {
@@ -26,9 +45,13 @@ export function durableAtOnce(local: LocalShard, result: WriteResult): string {
   return text;
 }
 
-export function durableByRegion({ replica }: LocalShard, wrote: readonly PartitionSeen[]): Map<string, number> {
+export function durableByRegion(local: LocalShard, wrote: readonly PartitionSeen[]): Map<string, number> {
+  return countByRegion(local, local.replica.durability.holders(wrote));
+}
+
+function countByRegion({ replica }: LocalShard, holders: Holders): Map<string, number> {
   const counts = new Map<string, number>(replica.owners.regionNames.map((name) => [name, 0]));
-  for (const { region } of replica.durability.holders(wrote)) counts.set(region, (counts.get(region) ?? 0) + 1);
+  for (const { region } of holders) counts.set(region, (counts.get(region) ?? 0) + 1);
   return counts;
 }
 
@@ -39,7 +62,7 @@ export function isDurableAtOnce(
   { dots, isRepeated }: WriteResult,
 ): boolean {
   if (dots.length === 0 || isRepeated) return false;
-  return level === "node" || (level === "auto" && !replica.durability.hasOneMore());
+  return level === "node" || (level === "auto" && !replica.durability.secondCopy.isPossible);
 }
 
 /** Waits until the writes are durable enough. Resolves with false if that takes too long; null if there is nothing to wait for. */
@@ -53,7 +76,7 @@ export function waitsFor(
   if (level === "node") return null;
   if (level !== "auto") return durability.reach(wrote, level, timeoutMs);
   // Level `auto` only tries to reach one more owner: `Starling-Durable` tells the result.
-  return isNew ? (durability.reachOneMore(wrote)?.then(() => true) ?? null) : null;
+  return isNew ? (durability.secondCopy.reach(wrote)?.then(() => true) ?? null) : null;
 }
 
 /** Which owners have some writes, and how many of each region. */

@@ -3,7 +3,7 @@ import { dotKey } from "../../../crdt/index.ts";
 import type { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { WriteRequest, WriteResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { durableAtOnce, durableText, notMet, waitsFor } from "../consistency/durability.ts";
+import { durableAtOnce, durableText, holdersText, notMet, waitsFor } from "../consistency/durability.ts";
 import type { WriteLevel } from "../consistency/levels.ts";
 import { type SessionState, sessionAfter } from "../consistency/session.ts";
 import { wroteOf } from "../consistency/write-position.ts";
@@ -82,6 +82,13 @@ export function acknowledge<T>(
   render: RenderAck<T>,
 ): T | Promise<T> {
   const { answer, wrote, isRepeated } = outcome;
+  if (awaited.level === "auto" && wrote.isNew) {
+    const second = local.replica.durability.secondCopy.reach([wrote]);
+    if (!second) return render(answer);
+    return second.then((holders) =>
+      render({ ...answer, durable: holders ? holdersText(local, holders) : durableText(local, [wrote]) }),
+    );
+  }
   const waits = waitsFor(local, awaited, [wrote], wrote.isNew);
   // A repeated answer said where the write was when it was first given, so that must be counted again.
   if (!waits && wrote.isNew) return render(answer);

@@ -13,6 +13,7 @@ import { Unavailable } from "../types/unavailable.ts";
 import type { VectorWaiters, Waiters } from "../types/waiters.ts";
 import { isMet, type Level, type Placed } from "../types/write-levels.ts";
 import type { Peers } from "./peers.ts";
+import { SecondCopy } from "./second-copy.ts";
 
 // Tunable consistency: tracks the owners' acknowledgements, so that a request can wait for its consistency level.
 
@@ -29,9 +30,6 @@ export interface DurabilityOptions {
   readonly waiters: Waiters;
 }
 
-/** What a write waits for unless it says otherwise: one more owner in the region, for at most AUTO_MS. */
-const AUTO: Level = { among: "region", amount: 2 };
-const AUTO_MS = 50;
 /** What is pushed to this node anyway is here after this time. */
 const PUSHED_MS = 25;
 const CARRY_EVERY_MS = 100;
@@ -45,12 +43,17 @@ export class Durability {
   readonly #o: DurabilityOptions;
   readonly #self: NodeId;
   readonly #region: Region;
+  /** What a write waits for unless it says otherwise. */
+  readonly secondCopy: SecondCopy;
   #isStopped = false;
 
   constructor(options: DurabilityOptions) {
     this.#o = options;
     this.#self = options.config.node.id;
     this.#region = options.config.node.region;
+    const { env, owners, peers, waiters } = options;
+    const holders = (seen: readonly PartitionSeen[]): readonly Owner[] => this.holders(seen);
+    this.secondCopy = new SecondCopy({ env, owners, region: this.#region, peers, waiters, holders });
   }
 
   stop(): void {
@@ -110,19 +113,6 @@ export class Durability {
       for (const { node } of outgoing) theirs.join(acks.get(node) ?? new VersionVector());
       return !theirs.reaches(state.floor);
     });
-  }
-
-  /** Waits for the least that any write gets: a second disk in the region. Null if no node there answers, so that there is nothing to
-   *  wait for. */
-  reachOneMore(seen: readonly PartitionSeen[]): Promise<boolean> | null {
-    return this.hasOneMore() ? this.reach(seen, AUTO, AUTO_MS) : null;
-  }
-
-  /** Does another node of this region take entries now? A node that can't would cost each write its 50 ms. */
-  hasOneMore(): boolean {
-    return this.#o.peers.outgoing.some(
-      (peer) => peer.region === this.#region && peer.isUp && !peer.deltaPush.stalled && peer.grayReasons().length === 0,
-    );
   }
 
   #isAfter(untilMs: number): boolean {
