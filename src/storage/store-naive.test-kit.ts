@@ -31,7 +31,7 @@ export class NaiveStore {
   readonly #everyRecord: LogRecord[] = [];
 
   commit(commit: Commit): void {
-    for (const { body, isSeldomRead: _, ...row } of commit.rows) {
+    for (const { body, ...row } of commit.rows) {
       this.rows = this.rows.filter((other) => !sameKey(row, other));
       if (body) this.rows.push({ ...row, body });
     }

@@ -15,8 +15,8 @@ const bodyOrNone = fc.option(body, { freq: 3 });
 /** A commit without its log, whose seqs depend on what came before. */
 const changes: fc.Arbitrary<Partial<Commit>> = fc.record({
   rows: fc.array(
-    fc.tuple(place, bodyOrNone, fc.boolean(), fc.boolean()).map(([{ bucket, key }, value, conflict, isSeldomRead]) => {
-      return { ...rowOf(bucket, key, value, { slot: (key.length * 0x5555_5555) % 2 ** 32, conflict }), isSeldomRead };
+    fc.tuple(place, bodyOrNone, fc.boolean()).map(([{ bucket, key }, value, conflict]) => {
+      return rowOf(bucket, key, value, { slot: (key.length * 0x5555_5555) % 2 ** 32, conflict });
     }),
     { maxLength: 6 },
   ),

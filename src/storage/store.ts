@@ -249,8 +249,6 @@ export interface Commit {
     readonly slot: number;
     readonly body: Uint8Array | null;
     readonly conflict: boolean;
-    /** True if the row is seldom read. The store may then write it where that is cheapest now, although reading it costs more later. */
-    readonly isSeldomRead?: boolean;
   })[];
   readonly log: readonly LogRecord[];
   /** Removes log records from the old end of the log: those of an actor in a partition up to a seq. */

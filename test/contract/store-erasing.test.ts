@@ -22,7 +22,7 @@ afterEach(async () => {
 });
 
 async function open(eraseEveryMs: number): Promise<void> {
-  store = await openSqliteStore({ dataDir, nowMs: () => 0, eraseEveryMs });
+  store = await openSqliteStore({ dataDir, nowMs: () => 0, eraseEveryMs, flushAfterMs: eraseEveryMs });
 }
 
 /** Secret and other rows in turn. Their keys come in no order and their sizes differ, so that SQLite moves them between pages. */
@@ -39,8 +39,9 @@ function rowsOf(growth: number): StoredRow[] {
 const isSecret = ({ bucket }: StoredRow): boolean => bucket === "gone";
 
 async function secretsInFiles(): Promise<number> {
-  const files = (await readdir(dataDir)).filter((name) => /^data\.db(-wal)?$/.test(name));
-  const texts = await Promise.all(files.map((name) => readFile(join(dataDir, name), "latin1")));
+  const files = (await readdir(dataDir, { recursive: true })).filter((name) => /^data\.db(-wal)?$|\.log$/.test(name));
+  // A segment of the commit log may be removed meanwhile.
+  const texts = await Promise.all(files.map((name) => readFile(join(dataDir, name), "latin1").catch(() => "")));
   return texts.join().split("SECRET").length - 1;
 }
 
@@ -133,6 +134,7 @@ it("the WAL keeps its limit while deleted rows are overwritten", async () => {
   let walBytesMax = 0;
   for (const row of rows) {
     await store.commit(commitOf({ rows: [{ ...row, body: null }] }));
+    await store.placeRows();
     walBytesMax = Math.max(walBytesMax, (await stat(join(dataDir, "data.db-wal"))).size);
   }
   // A shard's limit is 4 MiB. A commit that follows a checkpoint closely keeps the WAL from starting over, for one more round.

@@ -127,8 +127,7 @@ describe.skipIf(!isRoot)("a SQLite store on a full disk (skipped without root, f
     const dir = smallDisk();
     const whole = await open(dir);
     await whole.commit(commitOf({ rows: [rowOf("b", "k", "1")], log: [recordOf(1)] }));
-    const seldomRead = { ...rowOf("b", "seldom", "2"), isSeldomRead: true };
-    await whole.commit(commitOf({ rows: [seldomRead], log: [recordOf(2)] }));
+    await whole.commit(commitOf({ rows: [rowOf("b", "second", "2")], log: [recordOf(2)] }));
     const left = join(dir, "left");
     if (end === "killed") cpSync(join(dir, "data"), left, { recursive: true });
     await whole.close();
@@ -139,8 +138,10 @@ describe.skipIf(!isRoot)("a SQLite store on a full disk (skipped without root, f
     fillDisk(join(dir, "ballast"));
 
     const store = await open(dir);
-    const keys = [rowOf("b", "k", ""), rowOf("b", "seldom", "")];
-    expect(await store.readRows(keys)).toEqual([rowOf("b", "k", "1"), rowOf("b", "seldom", "2")]);
+    const keys = [rowOf("b", "k", ""), rowOf("b", "second", "")];
+    expect(await store.readRows(keys)).toEqual([rowOf("b", "k", "1"), rowOf("b", "second", "2")]);
+    expect(await store.buckets()).toEqual([{ bucket: "b", rows: 2 }]);
+    expect((await store.load()).lastPos).toBe(2);
     expect((await store.usage()).freeBytes).toBe(0);
     const more = commitOf({ rows: [rowOf("b", "more", "x".repeat(20_000))] });
     await expect(store.commit(more)).rejects.toBeInstanceOf(DiskFullError);

@@ -74,7 +74,7 @@ it("finds each row from before its start, from while the filter was built, and f
 
 it("finds rows that waited for their place when the filter was built", async () => {
   const store = await open(await newDir());
-  const rows = rowsOf("waiting", 5).map((row) => ({ ...row, isSeldomRead: true }));
+  const rows = rowsOf("waiting", 5);
   await store.commit(commitOf({ rows }));
   await untilFiltered(store);
   expect(await missing(store, rows)).toEqual([]);

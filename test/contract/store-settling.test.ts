@@ -1,4 +1,4 @@
-import { copyFile, mkdtemp, rm, stat } from "node:fs/promises";
+import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
@@ -9,7 +9,7 @@ import { openSqliteStore } from "../../src/storage/sqlite/store.ts";
 import { commitOf, type LogRecord, type Store, type VectorEntry } from "../../src/storage/store.ts";
 import { EU, recordOf, rowOf, US } from "../../src/storage/store-subject.test-kit.ts";
 
-// What only the SQLite store has: commits that lie together at first (src/storage/sqlite/memtable.ts) and are sorted into runs later.
+// What only the SQLite store has: a log that memtables are flushed into, and files of earlier versions.
 
 const made: string[] = [];
 afterAll(async () => {
@@ -63,10 +63,10 @@ function* plainCommits(count: number, bodyBytes: number): Generator<{ log: LogRe
 const short = (records: readonly LogRecord[]): object[] =>
   records.map(({ body, ...rest }) => ({ ...rest, body: `${body.length} of ${body[0]}, hash ${fnv1a(body)}` }));
 
-describe("a log that is settled now and then", () => {
+describe("a log that is flushed now and then", () => {
   it.each([
     ["many small records", 260, 3],
-    ["large ones, of more bytes than wait", 40, 10_000],
+    ["large ones", 40, 10_000],
   ])(
     "reads as one, by position and by actor, in this life and the next: %s",
     { timeout: 60_000 },
@@ -78,6 +78,8 @@ describe("a log that is settled now and then", () => {
       for (const commit of plainCommits(count, bytes)) {
         await store.commit(commitOf(commit));
         all.push(...commit.log);
+        // Some of it lies in the file, and the rest in a memtable.
+        if (commit.log.length === 30) await store.placeRows();
         for (const { partition, actor, seq } of commit.vectors) vectors.set(`${partition} ${actor}`, seq);
       }
       for (const life of ["this", "the next"]) {
@@ -113,82 +115,11 @@ describe("a log that is settled now and then", () => {
         expect(short(state.awaiting)).toEqual(short(all.filter(({ awaits }) => awaits)));
         expect((await store.logSize()).records).toBe(all.length);
         await store.close();
-        // Some of it lies in each of the two: else this shows nothing.
-        expect(await countOf(dataDir, "log")).toBeGreaterThan(0);
-        expect(await countOf(dataDir, "recent")).toBeGreaterThan(0);
         store = await open(dataDir);
       }
       await store.close();
     },
   );
-
-  it.each([
-    ["of many records", 2_050, 10],
-    ["of more bytes than one statement takes", 12, 2 ** 20],
-  ])("settles by itself after a commit %s: the next one finds nothing to do", async (_, count, bytes) => {
-    const dataDir = await newDir();
-    const store = await open(dataDir);
-    const log = Array.from({ length: count }, (_, i) => recordOf(i + 1, { body: new Uint8Array(bytes).fill(i) }));
-    const vectors = [{ partition: 0, actor: EU, seq: count }];
-    // The first of an actor's is never recent.
-    await store.commit(commitOf({ log: log.slice(0, 1), vectors: [{ partition: 0, actor: EU, seq: 1 }] }));
-    await store.commit(commitOf({ log: log.slice(1), vectors }));
-    await store.commit(commitOf({ log: [recordOf(count + 1)] }));
-    await store.close();
-    expect(await countOf(dataDir, "recent")).toBe(1);
-    const next = await open(dataDir);
-    expect(short(await next.readLog(0, count, Number.POSITIVE_INFINITY))).toEqual(short(log));
-    expect((await next.load()).vectors).toEqual(vectors);
-    await next.close();
-  });
-
-  it("closes while the commit is under way after which it would settle", async () => {
-    const dataDir = await newDir();
-    const store = await open(dataDir);
-    await store.commit(commitOf({ log: [recordOf(1)] }));
-    const log = Array.from({ length: 2_050 }, (_, i) => recordOf(i + 2));
-    const committed = store.commit(commitOf({ log }));
-    await Promise.all([committed, store.close()]);
-    expect(await countOf(dataDir, "recent")).toBe(1);
-  });
-
-  it("takes seldom read rows along, which cost no page of their own then, and are there after a crash", async () => {
-    const dataDir = await newDir();
-    const store = await open(dataDir);
-    await store.commit(commitOf({ rows: [rowOf("b", "k", "0")], log: [recordOf(1)] }));
-    const walBytes = async (): Promise<number> => (await stat(join(dataDir, "data.db-wal"))).size;
-    const before = await walBytes();
-    const edits = Array.from({ length: 200 }, (_, i) => rowOf("beside", `k/${i + 1_000}`, `edit ${i}`));
-    for (const [i, edit] of edits.entries()) {
-      const rows = [rowOf("b", "k", `${i}`), { ...edit, isSeldomRead: true }];
-      await store.commit(commitOf({ rows, log: [recordOf(i + 2)] }));
-    }
-    // The row's page and the log's, and now and then another of the log.
-    expect(((await walBytes()) - before) / edits.length / 4_096).toBeLessThan(2.5);
-    const crashed = await newDir();
-    for (const file of ["data.db", "data.db-wal"]) await copyFile(join(dataDir, file), join(crashed, file));
-    const range = { bucket: "beside", prefix: "", limit: 999, maxBytes: 2 ** 20 };
-    expect(await store.scanKeys(range)).toEqual(edits);
-    await store.close();
-    expect(await countOf(dataDir, "recent"), "as versions have it that know of no such rows").toBe(0);
-    const next = await open(crashed);
-    expect(await next.scanKeys(range)).toEqual(edits);
-    expect((await next.readLog(0, 999, 2 ** 20)).length).toBe(edits.length + 1);
-    await next.close();
-  });
-
-  it("refuses a start when what had not settled is damaged", async () => {
-    for (const change of ["sealed = substr(sealed, 1, length(sealed) - 1)", "id = id + 1", "sealed = x''"]) {
-      const dataDir = await newDir();
-      const store = await open(dataDir);
-      for (const pos of [1, 2])
-        await store.commit(commitOf({ log: [recordOf(pos)], rows: [rowOf("b", `k${pos}`, "v")] }));
-      await store.close();
-      expect(await countOf(dataDir, "recent")).toBe(1);
-      await withRaw(dataDir, (raw) => raw.exec(`UPDATE recent SET ${change}`));
-      await expect(open(dataDir)).rejects.toThrow("the newest part of the log is damaged");
-    }
-  });
 });
 
 // As version 1 of the schema wrote it, row for row, on 2026-12-18.
@@ -237,4 +168,42 @@ describe("a data directory of schema version 1", () => {
     expect(await countOf(dataDir, "log")).toBe(3);
     expect(await withRaw(dataDir, (raw) => raw.one("PRAGMA user_version"))).toEqual({ user_version: 1 });
   });
+});
+
+// Two commits as 09f2954 wrote them into the table `recent`: one with a record, and one with a record and a row.
+const RECENT = `INSERT INTO recent VALUES
+  (1, x'210D3AE7100000000000000001000000000000000000004000000000000000400000000000000040000000000000004000208056FEBC78420000000000000000010000000700000006020202020202020202020202020202020E0E0E0E0E0E0E0E0E0E0E0E0E0E0E0E656E7472792032'),
+  (2, x'751C76EE100000000000000001000000000000000000084000000000000008400000000000000840000000000000084000308056FEBC784200000000000000000100000007000000060303030303030303030303030303030315151515151515151515151515151515656E74727920330162016BFC989D85080001760C000000')`;
+
+describe("the last commits of a version without a commit log", () => {
+  async function oldDir(): Promise<string> {
+    const dataDir = await newDir();
+    const store = await open(dataDir);
+    await store.commit(commitOf({ log: [recordOf(1)], vectors: [{ partition: 0, actor: EU, seq: 1 }] }));
+    await store.close();
+    await withRaw(dataDir, (raw) => raw.exec(RECENT));
+    return dataDir;
+  }
+
+  it("are there before and after the first flush, once each", async () => {
+    const dataDir = await oldDir();
+    for (const _life of ["first", "second"]) {
+      const store = await open(dataDir);
+      expect(await store.readRows([rowOf("b", "k", "")])).toEqual([rowOf("b", "k", "v")]);
+      expect(await store.readLog(0, 9, 999)).toEqual([1, 2, 3].map((pos) => recordOf(pos)));
+      expect(await store.load()).toMatchObject({ lastPos: 3, vectors: [{ partition: 0, actor: EU, seq: 3 }] });
+      expect((await store.logSize()).records).toBe(3);
+      await store.close();
+      expect(await countOf(dataDir, "recent")).toBe(0);
+    }
+  });
+
+  it.each(["sealed = substr(sealed, 1, length(sealed) - 1)", "id = id + 2", "sealed = x''"])(
+    "refuse a start if they are damaged: %s",
+    async (change) => {
+      const dataDir = await oldDir();
+      await withRaw(dataDir, (raw) => raw.exec(`UPDATE recent SET ${change}`));
+      await expect(open(dataDir)).rejects.toThrow("the newest part of the log is damaged");
+    },
+  );
 });

@@ -267,6 +267,7 @@ describe("openings in a file that an older version wrote to", () => {
     const dataDir = await newDir();
     const store = await open(dataDir);
     await store.commit(commitOf({ rows, openings: keys.map((key) => ({ bucket: "b", key, opening })) }));
+    await store.placeRows();
     await change(store);
     await store.close();
     await rawSql(dataDir, sql);
@@ -318,19 +319,20 @@ describe("a SQLite file whose structure is broken", () => {
 });
 
 describe("a SQLite store", () => {
-  it("commits nothing more once a commit has failed, and still reads what was durable", async () => {
+  it("commits nothing more once a flush has failed, still reads what was durable, and loses none of it", async () => {
     const dataDir = await filledDir();
-    await rawSql(dataDir, "CREATE TRIGGER full BEFORE INSERT ON recent BEGIN SELECT RAISE(ABORT, 'disk trouble'); END");
+    await rawSql(dataDir, "CREATE TRIGGER full BEFORE INSERT ON rows BEGIN SELECT RAISE(ABORT, 'disk trouble'); END");
     const store = await open(dataDir);
-    const commit = commitOf({ rows: [rowOf("b", "new", "v")], log: [recordOf(2)] });
-    await expect(store.commit(commit)).rejects.toThrow(/unknown state.*disk trouble/);
+    const row = rowOf("b", "new", "v");
+    await store.commit(commitOf({ rows: [row], log: [recordOf(2)] }));
+    await expect(store.placeRows()).rejects.toThrow(/unknown state.*disk trouble/);
+    expect((await store.failed).message).toMatch(/unknown state.*disk trouble/);
     await expect(store.commit(commitOf({}))).rejects.toThrow(/unknown state.*disk trouble/);
-    expect(await store.buckets()).toEqual([{ bucket: "b", rows: 3 }]);
+    expect(await store.readRows([row])).toEqual([row]);
     await store.close();
     await rawSql(dataDir, "DROP TRIGGER full");
     const again = await open(dataDir);
-    expect(await again.buckets()).toEqual([{ bucket: "b", rows: 3 }]);
-    await again.commit(commit);
+    expect(await again.buckets()).toEqual([{ bucket: "b", rows: 4 }]);
     await again.close();
   });
 

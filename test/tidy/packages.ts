@@ -72,9 +72,9 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     where: ["src/cli", "src/api/http/cluster/text-syntax.ts"],
   },
   msgpackr: {
-    why: "Bodies of peer frames",
+    why: "Bodies of peer frames, and the rare parts of commits in the commit log",
     insteadOf: "@msgpack/msgpack (slower), JSON",
-    where: ["src/runtime/transport/frames.ts"],
+    where: ["src/runtime/transport/frames.ts", "src/storage/sqlite/write-behind/commit-codec.ts"],
   },
   "pg-protocol": {
     why: "Messages of Postgres' protocol, as its client reads them",

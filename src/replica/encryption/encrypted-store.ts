@@ -170,9 +170,9 @@ export class EncryptedStore implements Store {
   #sealRow(row: Commit["rows"][number]): Commit["rows"][number] {
     const kind = kindOfRow(row);
     if (!kind || !this.#keyring.has(kind.bucket) || !row.body) return row;
-    const { bucket, key, slot, conflict, isSeldomRead } = row;
+    const { bucket, key, slot, conflict } = row;
     const body = seal(this.#keyring, kind, row.body);
-    return { bucket, key, slot, conflict, body, ...(isSeldomRead && { isSeldomRead }) };
+    return { bucket, key, slot, conflict, body };
   }
 
   #openRow<R extends RowKey & Pick<RowRead, "body">>(read: R): R {

@@ -26,12 +26,9 @@ export function documentOf(part: Pick<RowKey, "key">): { readonly document: RowK
   return { document: record, dot: parseDotKey(name) };
 }
 
-export function partRow(
-  document: RowKey & { readonly slot: number },
-  part: Part,
-): StoredRow & { readonly isSeldomRead: boolean } {
+export function partRow(document: RowKey & { readonly slot: number }, part: Part): StoredRow {
   const { slot } = document;
-  return { ...partKey(document, part.dot), slot, body: encodePart(part), conflict: false, isSeldomRead: true };
+  return { ...partKey(document, part.dot), slot, body: encodePart(part), conflict: false };
 }
 
 export function noPartRow(

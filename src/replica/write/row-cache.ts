@@ -9,9 +9,9 @@ import type { RowDigests, WorkingRow } from "./transaction.ts";
 
 // A cache of committed rows, so that hot keys are neither read nor decoded again.
 
-/** A commit with this many rows comes from an import or a catch-up, and few of its new rows are read soon. In the cache they would push
+/** Few new rows of a commit with this many rows are read soon, and the store's memtable has them meanwhile. In the cache they would push
  *  out rows that are in use, and give the garbage collector more to do. */
-const BULK_ROWS = 128;
+const BULK_ROWS = 8;
 
 type CacheLimits = Pick<Limits, "cacheBytes">;
 

@@ -1,4 +1,3 @@
-import type { Commit } from "../store.ts";
 import { type Connection, sqliteCode } from "./connection.ts";
 
 // Background checkpoints of the WAL, so that commits don't stall for them.
@@ -16,7 +15,7 @@ const SHARDS_DISK_SHARE_MAX = 1 / 16;
 // fsync comes (p99 of commits 50 ms at 16,000); smaller: pages are copied again and again (p99 32 ms, 5 % slower at 2,000).
 const CHECKPOINT_PAGES = 8192;
 export const PAGE_BYTES = 4096;
-// Free pages are reused; a file that is a quarter holes gives some back with each commit, a MiB at a time to keep commits short.
+// Free pages are reused; a file that is a quarter holes gives some back with each flush: a MiB for each of its commits.
 /** The free pages that a file may keep in any case, as a part of the WAL's limit: 8 MiB, and less for a shard or on a small disk. */
 const FREE_PART_MIN = 1 / 8;
 const FREE_SHARE_MIN = 0.25;
@@ -58,8 +57,7 @@ export class Checkpoints {
   /** What the WAL had when the last checkpoint began, or after it if it could not start over. */
   #pagesThen = 0;
   #running: Promise<void> | undefined;
-  /** The number of free pages that the next commit should give back. */
-  vacuumPages = 0;
+  #hasManyFreePages = false;
 
   /** @param isWriting is a transaction running now? It writes after the pages that the WAL has */
   constructor(connection: Connection, backstop: number, isWriting: () => boolean, onFailure: (error: unknown) => void) {
@@ -71,10 +69,16 @@ export class Checkpoints {
     this.#onFailure = onFailure;
   }
 
-  /** Must be called after each commit that is durable. */
-  noteCommit(commit: Commit, freedPages: number): void {
-    this.#pagesSince += dirtiedPages(commit) + freedPages;
+  /** Must be called after each transaction, with about as many pages as it has written. */
+  noteTransaction(pages: number): void {
+    this.#pagesSince += pages;
     if (this.#pagesSince >= this.#everyPages && !this.#running && !this.isOverdue) void this.#run();
+  }
+
+  /** The number of free pages that a flush of so many commits should give back. */
+  vacuumPages(commits: number): number {
+    const pagesMax = Math.max(VACUUM_PAGES, Math.floor(this.#backstop / 4));
+    return this.#hasManyFreePages ? Math.min(pagesMax, commits * VACUUM_PAGES) : 0;
   }
 
   /** Has the WAL reached its limit? */
@@ -109,19 +113,10 @@ export class Checkpoints {
       this.#pagesThen = found.checkpointed < found.log || this.#isWriting() ? found.log : 0;
       const free = await freePagesOf(this.#connection);
       const { page_count: pages } = await this.#connection.one<{ page_count: number }>("PRAGMA page_count");
-      this.vacuumPages = free >= FREE_PART_MIN * this.#backstop && free >= FREE_SHARE_MIN * pages ? VACUUM_PAGES : 0;
+      this.#hasManyFreePages = free >= FREE_PART_MIN * this.#backstop && free >= FREE_SHARE_MIN * pages;
     } catch (error) {
       // Nothing may be written after it.
       this.#onFailure(error);
     }
   }
-}
-
-/** About as many pages as a commit dirties: a random one for each index and body, and the bytes. */
-function dirtiedPages(commit: Commit): number {
-  let bytes = 0;
-  for (const { body } of commit.rows) bytes += body?.length ?? 0;
-  for (const { body } of commit.log) bytes += body.length;
-  const randomPages = 2 * commit.rows.length + commit.vectors.length / 8 + commit.deletions.length;
-  return 8 + randomPages + Math.ceil(bytes / PAGE_BYTES);
 }

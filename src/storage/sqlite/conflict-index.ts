@@ -55,15 +55,20 @@ export async function prepareOpenings(writer: Connection): Promise<void> {
   await writer.exec(PREPARE);
 }
 
-/** @param journalSeq the last journal seq that the same transaction writes */
+/** @param commits the openings of several commits, in their order
+ *  @param journalSeq the last journal seq that the same transaction writes */
 export async function writeOpenings(
   connection: Connection,
-  openings: Commit["openings"],
+  commits: readonly Commit["openings"][],
   journalSeq: number,
 ): Promise<void> {
+  const all = commits.flatMap((openings) => lastOfEach(openings, nameOfKey));
+  // A conflict that was closed and opened again has the time of its second opening.
+  const closedAt = new Map(all.flatMap((one, at) => (one.opening ? [] : [[nameOfKey(one), at] as const])));
   const put = new Batch();
   const drop = new Batch();
-  for (const { bucket, key, opening } of lastOfEach(openings, nameOfKey)) {
+  for (const [at, { bucket, key, opening }] of all.entries()) {
+    if (at < (closedAt.get(nameOfKey({ bucket, key })) ?? 0)) continue;
     const bytes = Buffer.from(key);
     if (!opening) {
       drop.add([bytes], bucket, bytes.length);
@@ -72,8 +77,8 @@ export async function writeOpenings(
     const { openedMs, regions, tags } = opening;
     put.add([bytes], bucket, bytes.length, openedMs, journalSeq, JSON.stringify(regions), JSON.stringify(tags));
   }
-  await put.run(connection, OPENING_SQL.put);
   await drop.run(connection, OPENING_SQL.drop);
+  await put.run(connection, OPENING_SQL.put);
 }
 
 /** Above every bucket, whose names are ASCII. */

@@ -15,8 +15,11 @@ export class DiskUsage {
   readonly #space: DiskSpace;
   readonly #nowMs: () => number;
   #last: { readonly atMs: number; readonly found: Measured } | undefined;
+  #freeBytes: number;
 
-  constructor(files: DataFiles, space: DiskSpace, nowMs: () => number) {
+  /** @param freeBytes as it was just measured */
+  constructor(files: DataFiles, space: DiskSpace, nowMs: () => number, freeBytes: number) {
+    this.#freeBytes = freeBytes;
     this.#files = files;
     this.#space = space;
     this.#nowMs = nowMs;
@@ -24,18 +27,35 @@ export class DiskUsage {
 
   get(): Measured {
     const nowMs = this.#nowMs();
-    if (!this.#last || Math.abs(nowMs - this.#last.atMs) > MAX_AGE_MS)
-      this.#last = { atMs: nowMs, found: this.#measure() };
-    return this.#last.found;
+    if (this.#last && Math.abs(nowMs - this.#last.atMs) <= MAX_AGE_MS) return this.#last.found;
+    const found = this.#measure();
+    // `freeBytes` doesn't wait for the result.
+    found.catch(() => {});
+    this.#last = { atMs: nowMs, found };
+    return found;
+  }
+
+  /** The free bytes of the last measurement. Begins a new one if that is old. */
+  get freeBytes(): number {
+    void this.get();
+    return this.#freeBytes;
+  }
+
+  /** To be called when much was written. */
+  invalidate(): void {
+    this.#last = undefined;
   }
 
   /** To be called when the disk has refused a write: what was known of the room is out of date. */
   noteRefusal(): void {
     this.#space.noteRefusal();
-    this.#last = undefined;
+    this.#freeBytes = 0;
+    this.invalidate();
   }
 
   async #measure(): Measured {
-    return { dataBytes: await dataBytes(this.#files), ...(await this.#space.measure()) };
+    const space = await this.#space.measure();
+    this.#freeBytes = space.freeBytes;
+    return { dataBytes: await dataBytes(this.#files), ...space };
   }
 }

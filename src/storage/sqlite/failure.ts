@@ -20,7 +20,7 @@ export class Failure {
 
   /** For a failed commit, whose caller hears of it. */
   noteCommit(error: unknown): void {
-    this.#cause = error;
+    this.#cause ??= error;
   }
 
   /** For a write that nobody waits for. */

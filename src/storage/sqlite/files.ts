@@ -1,5 +1,5 @@
 import { mkdir, open, readdir, rm, stat } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { InputError } from "../../core/kernel/assert.ts";
 import { Connection, sqliteCode } from "./connection.ts";
 
@@ -20,8 +20,7 @@ export interface DataFiles {
 export async function prepareDataDir(dataDir: string): Promise<DataFiles> {
   try {
     const made = await mkdir(dataDir, { recursive: true, mode: 0o700 });
-    // A new directory is on disk only when the one above it is.
-    if (made !== undefined) await syncDirectory(dirname(made));
+    if (made !== undefined) await syncParents(resolve(dataDir), resolve(made));
     if (!(await stat(dataDir)).isDirectory()) throw new Error("it is not a directory");
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
@@ -34,6 +33,12 @@ export async function prepareDataDir(dataDir: string): Promise<DataFiles> {
     copies: join(dataDir, "copies"),
     staged: join(dataDir, "staged"),
   };
+}
+
+/** A new directory is on disk only when the one above it is. @param outermost the first of the directories that were created */
+async function syncParents(path: string, outermost: string): Promise<void> {
+  await syncDirectory(dirname(path));
+  if (path.length > outermost.length) await syncParents(dirname(path), outermost);
 }
 
 /** The size of a file in bytes; null if there is no such file. */
@@ -55,9 +60,20 @@ export async function syncDirectory(path: string): Promise<void> {
   }
 }
 
+/** Makes the WAL durable. A process that was killed during its fsync has left a transaction that shows, but that a loss of power undoes. */
+export async function syncWal({ data }: DataFiles): Promise<void> {
+  if ((await sizeOf(`${data}-wal`)) === null) return;
+  const wal = await open(`${data}-wal`, "r+");
+  try {
+    await wal.sync();
+  } finally {
+    await wal.close();
+  }
+}
+
 /** Locks the directory for this process until the connection is closed or the process ends, in whatever way. Two writers would be one
  *  actor with two histories. */
-export async function lockDataDir(files: DataFiles): Promise<Connection> {
+export async function lockDataDir(files: Pick<DataFiles, "dataDir" | "lock">): Promise<Connection> {
   const lock = await Connection.open(files.lock, "create");
   try {
     // To lock an empty file SQLite begins a journal, for which a full disk has no room.

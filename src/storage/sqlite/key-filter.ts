@@ -1,10 +1,10 @@
 import { BloomFilter } from "../../core/kernel/bloom-filter.ts";
-import type { Commit, RowKey, SoughtKey, StoredRow } from "../store.ts";
+import type { RowKey, SoughtKey } from "../store.ts";
 import type { Connection } from "./connection.ts";
 
 // A Bloom filter of the table `rows`, so that a write of a new key, or of a request with a new Idempotency-Key, reads nothing.
 //
-// A wrong "absent" would overwrite a row unread (I4), or count a request twice (I14). So each commit adds its rows before it writes them,
+// A wrong "absent" would overwrite a row unread (I4), or count a request twice (I14). So each flush adds its rows before it writes them,
 // and the filter answers only once a scan has added all rows from before. The scan reads the table, which no damaged index can mislead. The
 // filter holds each row's slot, too, so that a row whose key is damaged is still read, and found to be damaged.
 
@@ -36,13 +36,13 @@ interface Scanned {
 export interface KeyFilterOptions {
   readonly bytesMax: number;
   readonly readOn: <T>(read: (connection: Connection) => Promise<T>) => Promise<T>;
-  /** Calls `begin` between two commits, with the rows that are durable and not yet in the table. */
-  readonly betweenCommits: (begin: (waiting: readonly StoredRow[]) => void) => Promise<void>;
+  /** Calls `begin` between two transactions. */
+  readonly betweenFlushes: (begin: () => void) => Promise<void>;
 }
 
 export class KeyFilter {
   readonly #o: KeyFilterOptions;
-  /** Takes the rows of each commit. */
+  /** Takes the rows of each flush. */
   #filter: BloomFilter | null = null;
   #isComplete = false;
   #isBuilding = false;
@@ -65,15 +65,12 @@ export class KeyFilter {
     return filter.mayHave(hashed.block, hashed.bits);
   }
 
-  /** Must be called in a commit's turn, before it writes. */
-  add(rows: Commit["rows"]): void {
+  /** Must be called in a flush's turn, before it writes this row. */
+  add(key: RowKey, slot: number): void {
     const filter = this.#filter;
     if (!filter) return;
-    for (const row of rows) {
-      if (row.body === null) continue;
-      addKey(filter, row);
-      addSlot(filter, row.slot);
-    }
+    addKey(filter, key);
+    addSlot(filter, slot);
     // It still has the keys of all rows that were deleted since it was built.
     if (filter.isSaturated) this.#drop();
   }
@@ -98,16 +95,15 @@ export class KeyFilter {
   }
 
   async #build(): Promise<void> {
-    const { readOn, betweenCommits, bytesMax } = this.#o;
+    const { readOn, betweenFlushes, bytesMax } = this.#o;
     const count = async (sql: string): Promise<number> => (await readOn((file) => file.one<{ n: number }>(sql))).n;
     this.#missesDue = Math.max(MISSES_MIN, MISSES_PER_ROW * (await count(SQL.lastId)));
     if (this.#misses < this.#missesDue) return;
     this.#misses = 0;
     // A key and a slot for each row.
     const filter = new BloomFilter(Math.max(ITEMS_MIN, 2 * (await count(SQL.rows))), bytesMax);
-    await betweenCommits((waiting) => {
+    await betweenFlushes(() => {
       this.#filter = filter;
-      this.add(waiting);
     });
     const lastId = await count(SQL.lastId);
     for (let afterId = 0; this.#filter === filter && !this.#isComplete; ) {
@@ -118,7 +114,7 @@ export class KeyFilter {
         for (const slot of JSON.parse(slots) as number[]) addSlot(filter, slot);
         afterId = Math.max(afterId, id);
       }
-      // Rows that are appended from here on came by a commit that has added them.
+      // Rows that are appended from here on came by a flush that has added them.
       this.#isComplete = this.#filter === filter && (step.length === 0 || afterId >= lastId);
     }
   }

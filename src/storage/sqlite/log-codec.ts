@@ -73,8 +73,16 @@ export interface RecordSpan {
   readonly awaits: boolean;
 }
 
-/** Finds the records in bytes whose checksum holds. Only our own code can have written such bytes, so anything malformed throws InternalError. */
-export function spansOf(bytes: Uint8Array): RecordSpan[] {
+/** The records of one actor in one partition that reach a seq. */
+export interface RecordPlace {
+  readonly partition: number;
+  readonly actor: number;
+  readonly fromSeq: number;
+}
+
+/** Finds the records in bytes whose checksum holds. Only our own code can have written such bytes, so anything malformed throws InternalError.
+ *  @param only others are passed over, without an object for each */
+export function spansOf(bytes: Uint8Array, only?: RecordPlace): RecordSpan[] {
   const view = viewOf(bytes);
   const spans: RecordSpan[] = [];
   for (let start = 0; start < bytes.length; ) {
@@ -83,18 +91,14 @@ export function spansOf(bytes: Uint8Array): RecordSpan[] {
     const bodyAt = start + HEAD_BYTES + (flags & OTHER_INVENTORY ? DELTA_BYTES : 0);
     const end = bodyAt + view.getUint32(start + 44, true);
     assert(end <= bytes.length && flags >> RECORD_DELTA_SHIFT <= 2, MALFORMED);
-    spans.push({
-      bytes,
-      start,
-      bodyAt,
-      end,
-      pos: view.getFloat64(start, true),
-      partition: view.getUint32(start + 36, true),
-      actor: view.getUint32(start + 40, true),
-      first: view.getFloat64(start + 8, true),
-      last: view.getFloat64(start + 16, true),
-      awaits: (flags & AWAITS) !== 0,
-    });
+    const partition = view.getUint32(start + 36, true);
+    const actor = view.getUint32(start + 40, true);
+    const last = view.getFloat64(start + 16, true);
+    if (!only || (partition === only.partition && actor === only.actor && last >= only.fromSeq)) {
+      const pos = view.getFloat64(start, true);
+      const first = view.getFloat64(start + 8, true);
+      spans.push({ bytes, start, bodyAt, end, pos, partition, actor, first, last, awaits: (flags & AWAITS) !== 0 });
+    }
     start = end;
   }
   return spans;
@@ -165,7 +169,7 @@ export function vectorEntries(last: ReadonlyMap<number, number>, names: ActorNam
   }));
 }
 
-/** One number for an actor in a partition. With thousands of texts as names instead, they took a third of the time of settling the log. */
+/** One number for an actor in a partition. With thousands of texts as names instead, they took a third of the time of flushing the log. */
 export function placeName(partition: number, actor: number): number {
   return actor * 2 ** 32 + partition;
 }

@@ -1,7 +1,8 @@
 import type { LogSpan, LogSurvey } from "../store.ts";
 import type { Connection } from "./connection.ts";
 import { COLUMNS, type RunColumns, soundBodyOf } from "./log.ts";
-import { nameOf, placeName } from "./log-codec.ts";
+import { nameOf, placeName, spansOf } from "./log-codec.ts";
+import type { LogPart } from "./write-behind/memtable.ts";
 import type { Counters, WriterState } from "./writer-state.ts";
 
 // Finds and removes corrupt parts of the replication log. Damage may lie in any column of a run, and in the indexes of the log. So runs
@@ -24,7 +25,11 @@ const SQL = {
 export type ReadOn = <T>(read: (connection: Connection) => Promise<T>) => Promise<T>;
 
 /** Does what `StoreChecks.log` says. */
-export async function surveyLog(readOn: ReadOn, { recent, actorNames }: WriterState): Promise<LogSurvey> {
+export async function surveyLog(
+  readOn: ReadOn,
+  { actorNames }: WriterState,
+  unflushed: readonly LogPart[],
+): Promise<LogSurvey> {
   const sound: LogSpan[] = [];
   const damaged: number[] = [];
   const newest = new Map<number, { last: number }>();
@@ -43,8 +48,8 @@ export async function surveyLog(readOn: ReadOn, { recent, actorNames }: WriterSt
     newest.set(placeName(partition, actor), span);
     sound.push(span);
   };
-  // First, because recent records move into the table, and never the other way.
-  for (const record of recent.records()) note(record);
+  // First, because records move from memtables into the table, and never the other way.
+  for (const { log } of unflushed) for (const record of spansOf(log)) note(record);
   for (let afterId: number | undefined = 0; afterId !== undefined; ) {
     const after: number = afterId;
     const runs = await readOn((connection) => connection.all<RunColumns>(SQL.page, after));
@@ -56,7 +61,7 @@ export async function surveyLog(readOn: ReadOn, { recent, actorNames }: WriterSt
   return { sound, damaged };
 }
 
-/** Removes damaged runs, in a transaction that has settled all recent records. Returns the size of the log that is left. */
+/** Removes damaged runs, in a flush's transaction. Returns the size of the log that is left. */
 export async function dropRuns(
   connection: Connection,
   { actorNames }: WriterState,

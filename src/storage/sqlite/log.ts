@@ -4,15 +4,24 @@ import type { LogRecord, VectorEntry } from "../store.ts";
 import { damagedLog } from "../store-errors.ts";
 import { Batch } from "./batch.ts";
 import type { Connection } from "./connection.ts";
-import { type ActorNames, decodeRecords, nameOf, placeName, type RecordSpan, recordIn, spansOf } from "./log-codec.ts";
-import type { MemtablePart } from "./memtable.ts";
+import {
+  type ActorNames,
+  decodeRecords,
+  nameOf,
+  placeName,
+  type RecordPlace,
+  type RecordSpan,
+  recordIn,
+  spansOf,
+} from "./log-codec.ts";
+import type { LogPart } from "./write-behind/memtable.ts";
 import type { WriterState } from "./writer-state.ts";
 
-// The replication log on disk, as sorted runs into which the memtable (memtable.ts) is flushed.
+// The replication log on disk, as sorted runs into which the memtables (write-behind/memtable.ts) are flushed.
 
-// The settled log: runs of one actor's records in one partition, one row each. Records that were settled together form
+// The table has runs of one actor's records in one partition, one row each. Records that were flushed together form
 // blocks of consecutive positions, so that a reader by position needs one block at a time.
-const BLOCK_RECORDS = 1_024;
+export const BLOCK_RECORDS = 1_024;
 const BLOCK_BYTES = 1 << 20;
 
 /** A run is some tens of records where all partitions are written to; each has BLOCK_BYTES at most. */
@@ -184,29 +193,36 @@ function recordsOf(run: RunColumns, names: ActorNames): LogRecord[] {
   return decodeRecords(bodyOf(run, names), names);
 }
 
-/** The log at one moment: the records that were recent then, and the file up to them. */
+/** The sound records of the file that removed a dot which the vector did not cover, sorted by position. */
+export async function awaitingRecords(connection: Connection, names: ActorNames): Promise<LogRecord[]> {
+  const runs = (await connection.all<RunColumns>(LOG_SQL.awaiting)).filter((run) => soundBodyOf(run, names));
+  const records = runs.flatMap((run) => recordsOf(run, names)).filter(({ awaits }) => awaits);
+  return records.sort((a, b) => a.pos - b.pos);
+}
+
+/** The log at one moment: the records that were in memtables then, and the file up to them. */
 export class LogView {
   readonly #names: ActorNames;
-  readonly #recent: readonly MemtablePart[];
-  readonly #settledPos: number;
+  readonly #unflushed: readonly LogPart[];
+  readonly #flushedPos: number;
 
-  constructor({ actorNames, recent }: WriterState) {
+  constructor({ actorNames, file }: WriterState, unflushed: readonly LogPart[]) {
     this.#names = actorNames;
-    this.#recent = recent.parts.slice();
-    this.#settledPos = recent.settledPos;
+    this.#unflushed = unflushed;
+    this.#flushedPos = file.counters.lastPos;
   }
 
   async after(connection: Connection, pos: number, limit: number, maxBytes: number): Promise<LogRecord[]> {
     const found = new Bounded(limit, maxBytes);
     for (let from = pos; !found.isFull; ) {
-      const runs = await connection.all<RunColumns>(LOG_SQL.after, from, this.#settledPos);
+      const runs = await connection.all<RunColumns>(LOG_SQL.after, from, this.#flushedPos);
       const [run] = runs;
       if (!run) break;
       const records = runs.flatMap((one) => recordsOf(one, this.#names)).filter((record) => record.pos > pos);
       found.add(records.sort((a, b) => a.pos - b.pos));
       from = run.block;
     }
-    return found.add(this.#recentWhere((record) => record.pos > pos)).records;
+    return found.add(this.#unflushedAfter(pos)).records;
   }
 
   async of(
@@ -219,7 +235,7 @@ export class LogView {
     const found = new Bounded(limit, maxBytes);
     const runsAtOnce = Math.min(RUNS_AT_ONCE, Math.ceil(limit / RUNS_AT_ONCE));
     for (let from = fromSeq; !found.isFull; ) {
-      const runs = await connection.all<RunColumns>(LOG_SQL.of, partition, number, from, this.#settledPos, runsAtOnce);
+      const runs = await connection.all<RunColumns>(LOG_SQL.of, partition, number, from, this.#flushedPos, runsAtOnce);
       const last = runs.at(-1);
       if (!last) break;
       for (const run of runs) {
@@ -228,31 +244,22 @@ export class LogView {
       }
       from = last.last + 1;
     }
-    const isWanted = (record: RecordSpan): boolean =>
-      record.last >= fromSeq && record.partition === partition && record.actor === number;
-    return found.add(this.#recentWhere(isWanted)).records;
+    return found.add(this.#unflushedAfter(0, { partition, actor: number, fromSeq })).records;
   }
 
   async oldest(connection: Connection): Promise<LogRecord | null> {
     for (let damaged = 0; ; damaged++) {
       const [run] = await connection.all<RunColumns>(LOG_SQL.oldest, damaged);
       if (run && !soundBodyOf(run, this.#names)) continue;
-      const [oldest = null] = run ? recordsOf(run, this.#names) : this.#recentWhere(() => true);
+      const [oldest = null] = run ? recordsOf(run, this.#names) : this.#unflushedAfter(0);
       return oldest;
     }
   }
 
-  async awaiting(connection: Connection): Promise<LogRecord[]> {
-    const runs = await connection.all<RunColumns>(LOG_SQL.awaiting);
-    const settled = runs.filter((run) => run.block <= this.#settledPos && soundBodyOf(run, this.#names));
-    const records = settled.flatMap((run) => recordsOf(run, this.#names)).filter(({ awaits }) => awaits);
-    return [...records, ...this.#recentWhere(({ awaits }) => awaits)].sort((a, b) => a.pos - b.pos);
-  }
-
   /** One by one: most readers have enough before the end, or before the first. */
-  *#recentWhere(isWanted: (record: RecordSpan) => boolean): Generator<LogRecord> {
-    for (const { log } of this.#recent)
-      for (const record of spansOf(log)) if (isWanted(record)) yield recordIn(record, this.#names);
+  *#unflushedAfter(pos: number, place?: RecordPlace): Generator<LogRecord> {
+    for (const { log, lastPos } of this.#unflushed)
+      if (lastPos > pos) for (const span of spansOf(log, place)) if (span.pos > pos) yield recordIn(span, this.#names);
   }
 }
 

@@ -46,7 +46,7 @@ const MIGRATIONS: readonly string[] = [
   CREATE TABLE settings (name BLOB PRIMARY KEY, sealed BLOB NOT NULL) STRICT, WITHOUT ROWID;
   CREATE TABLE counters (name TEXT PRIMARY KEY, value INTEGER NOT NULL, sealed BLOB NOT NULL) STRICT, WITHOUT ROWID;
   `,
-  // The log in runs instead of record by record, and before it what is recent (memtable.ts, log.ts).
+  // The log in runs instead of record by record, and before it the last commits (log.ts, write-behind/recent-migration.ts).
   `
   ALTER TABLE log RENAME TO old_log;
   DROP INDEX log_by_actor;
@@ -61,7 +61,11 @@ const MIGRATIONS: readonly string[] = [
   `,
 ];
 
-export const SCHEMA_VERSION = MIGRATIONS.length;
+/** The version of a file that has all commits by itself, as after a clean stop. */
+export const STANDALONE_VERSION = MIGRATIONS.length;
+/** The version of a file whose newest commits may be in the commit log. It has the same tables. Programs that know no commit log would
+ *  open it without acknowledged writes, so they must refuse it. */
+export const SCHEMA_VERSION = STANDALONE_VERSION + 1;
 
 /** Creates or checks the file behind a writer's connection, and brings it to this version's schema. Rejects with an InputError if it
  *  belongs to another program, is no database, or comes from a newer version. */
@@ -80,7 +84,7 @@ export async function prepareSchema(writer: Connection, file: string): Promise<v
   // Before anything else is written: only an empty file can be given auto_vacuum.
   if (tables === 0) await writer.exec("PRAGMA auto_vacuum = INCREMENTAL");
   await writer.exec("PRAGMA journal_mode = WAL");
-  for (let next = version; next < SCHEMA_VERSION; next++) {
+  for (let next = version; next < STANDALONE_VERSION; next++) {
     await writer.exec(`BEGIN IMMEDIATE; ${MIGRATIONS[next]}`);
     if (next === 1) await moveOldLog(writer);
     await writer.exec(

@@ -1,30 +1,25 @@
-import { LOG_SQL } from "./log.ts";
+import { BOUND } from "./row-batch.ts";
+import { MARK_COUNTERS } from "./writer-state.ts";
 
-// The SQL of a commit. Each statement writes many rows at once (batch.ts).
+// The SQL of a flush. Each statement writes many rows at once (batch.ts, row-batch.ts).
 
-/** The error of a statement of AT_ONCE_SQL if a row is stored with another slot. Nothing has changed then. */
-export const MOVED = "a row is stored with another slot";
+const BOUND_ROWS = `SELECT r.id FROM json_each(?1) m CROSS JOIN rows r ON r.bucket = ?3 AND r.key = ${BOUND.key}`;
 
-/** The statements of a commit. ?1 is a JSON array of rows, each `[offset of its bytes, ...fields]`; ?2 holds the bytes of all rows
- *  (Batch). `WHERE true` tells SQLite that ON belongs to the INSERT. */
+/** The statements of a flush. ?1 is a JSON array of rows, each `[offset of its bytes, ...fields]`; ?2 holds the bytes of all rows
+ *  (Batch). The first three take the values of a RowBatch. `WHERE true` tells SQLite that ON belongs to the INSERT. */
 export const WRITE_SQL = {
   // The slot of a key doesn't change, so an update leaves its index alone (twice as fast); a row that is found with
   // another slot (it is damaged) is passed over, shows in the count of changes, and is replaced.
   rows: `INSERT INTO rows (bucket, key, slot, conflict, sealed)
-    SELECT m.value ->> 1, substr(?2, m.value ->> 0, m.value ->> 2), m.value ->> 3, m.value ->> 4,
-      substr(?2, (m.value ->> 0) + (m.value ->> 2), m.value ->> 5)
-    FROM jsonb_each(?1) m WHERE true
+    SELECT ?3, ${BOUND.key}, ${BOUND.slot}, ${BOUND.conflict}, ${BOUND.sealed} FROM json_each(?1) m WHERE true
     ON CONFLICT (bucket, key) DO UPDATE SET conflict = excluded.conflict, sealed = excluded.sealed
     WHERE slot = excluded.slot`,
-  removeMovedRows: `DELETE FROM rows WHERE id IN (SELECT r.id FROM jsonb_each(?1) m CROSS JOIN rows r
-    ON r.bucket = m.value ->> 1 AND r.key = substr(?2, m.value ->> 0, m.value ->> 2) WHERE r.slot <> m.value ->> 3)`,
-  deleteRows: `DELETE FROM rows WHERE id IN (SELECT r.id FROM jsonb_each(?1) m CROSS JOIN rows r
-    ON r.bucket = m.value ->> 1 AND r.key = substr(?2, m.value ->> 0, m.value ->> 2))`,
+  removeMovedRows: `DELETE FROM rows WHERE id IN (${BOUND_ROWS} WHERE r.slot <> ${BOUND.slot})`,
+  deleteRows: `DELETE FROM rows WHERE id IN (${BOUND_ROWS})`,
   keysInSlot: `SELECT id, key FROM rows INDEXED BY rows_by_slot WHERE slot = ?1 AND bucket = ?2`,
   deleteRow: `DELETE FROM rows WHERE id = ?1`,
 
   actors: `INSERT INTO actors (id, name) SELECT m.value ->> 1, m.value ->> 2 FROM jsonb_each(?1) m WHERE ?2 IS NOT NULL`,
-  recent: `INSERT INTO recent (id, sealed) VALUES (?1, ?2)`,
   forgetRecent: `DELETE FROM recent`,
   vectors: vectorSql("vectors"),
   floors: vectorSql("floors"),
@@ -63,37 +58,8 @@ export const WRITE_SQL = {
   counters: `INSERT INTO counters (name, value, sealed)
     SELECT m.value ->> 1, m.value ->> 2, substr(?2, m.value ->> 0, 4) FROM jsonb_each(?1) m WHERE true
     ON CONFLICT (name) DO UPDATE SET value = excluded.value, sealed = excluded.sealed`,
+  forgetMark: `DELETE FROM counters WHERE name IN ('${MARK_COUNTERS.stream}', '${MARK_COUNTERS.seq}')`,
 };
-
-/** Does an ordinary commit (rows, and what is recent) in one statement, and settles what is recent in another one. Each inserts into a
- *  view, whose trigger does everything in one transaction. A statement goes to a thread and back, and a commit of about forty rows spent
- *  half its time on that. */
-export const AT_ONCE_SQL = {
-  // Temporary: of this connection, not of the file.
-  prepare: `CREATE TEMP VIEW at_once (row_count, row_fields, row_bytes, id, sealed) AS SELECT 0, 0, 0, 0, 0;
-    CREATE TEMP TRIGGER commit_at_once INSTEAD OF INSERT ON at_once BEGIN
-      ${ofColumns(WRITE_SQL.rows, "row")};
-      SELECT RAISE(ABORT, '${MOVED}') WHERE changes() <> new.row_count;
-      INSERT INTO recent (id, sealed) VALUES (new.id, new.sealed);
-    END;
-    CREATE TEMP VIEW settled (row_count, row_fields, row_bytes, run_fields, run_bytes, vector_fields, vector_bytes,
-      counter_fields, counter_bytes) AS SELECT 0, 0, 0, 0, 0, 0, 0, 0, 0;
-    CREATE TEMP TRIGGER settle_at_once INSTEAD OF INSERT ON settled BEGIN
-      ${ofColumns(WRITE_SQL.rows, "row")};
-      SELECT RAISE(ABORT, '${MOVED}') WHERE changes() <> new.row_count;
-      ${ofColumns(LOG_SQL.insert, "run")};
-      ${ofColumns(WRITE_SQL.vectors, "vector")};
-      ${WRITE_SQL.forgetRecent};
-      ${ofColumns(WRITE_SQL.counters, "counter")};
-    END`,
-  commit: "INSERT INTO at_once VALUES (?1, ?2, ?3, ?4, ?5)",
-  settle: "INSERT INTO settled VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
-};
-
-/** The same statement in a trigger, whose values come as columns. */
-function ofColumns(sql: string, name: string): string {
-  return sql.replaceAll("?1", `new.${name}_fields`).replaceAll("?2", `new.${name}_bytes`);
-}
 
 function vectorSql(table: "vectors" | "floors"): string {
   return `INSERT INTO ${table} (partition, actor, seq, sealed)

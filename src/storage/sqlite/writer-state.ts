@@ -1,16 +1,24 @@
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { HighWater } from "../check-commit.ts";
-import type { Memtable } from "./memtable.ts";
+import type { FlushMark } from "./commit-log/streams.ts";
 
 // The writer's cached state, in a file of its own so that the modules that share it form no cycle.
 
 /** What the writer knows besides the content of the tables. */
 export interface WriterState {
+  /** The actors of the file and of the memtables. They are numbered from 1, without gaps. */
   readonly actorNames: Map<number, ActorId>;
   readonly actorNumbers: Map<ActorId, number>;
-  readonly recent: Memtable;
-  /** The counters include the recent parts. */
-  counters: Counters;
+  file: FileState;
+}
+
+/** The file as the last flush has left it. */
+export interface FileState {
+  readonly counters: Counters;
+  /** How many actors it has. */
+  readonly actors: number;
+  /** Null if the file has all commits by itself. */
+  readonly mark: FlushMark | null;
 }
 
 export interface Counters extends HighWater {
@@ -19,3 +27,5 @@ export interface Counters extends HighWater {
 }
 
 export const COUNTERS = ["lastPos", "lastJournalSeq", "logRecords", "logBytes"] as const;
+/** The two rows of the table `counters` that hold the mark. */
+export const MARK_COUNTERS = { stream: "markStream", seq: "markSeq" } as const;

@@ -16,7 +16,7 @@ import { resolveReal, resolveRealServices } from "./dns.ts";
 import { serveRealHttp } from "./http.ts";
 import { getReal } from "./http-get.ts";
 import { listenPostgres } from "./postgres.ts";
-import { listStores, removeStore } from "./store-folders.ts";
+import { listStores, nodeDirOf, removeStore } from "./store-folders.ts";
 import { connectReal, listenReal } from "./streams.ts";
 import { Certificates } from "./tls.ts";
 import { type KeySource, wrappingKeysFrom } from "./wrapping-keys.ts";
@@ -123,7 +123,8 @@ const disk: Disk = {
   // Loaded when needed: the CLI and tests of the network have no use for SQLite's native part.
   async openStore(dataDir: string, use?: "shard") {
     const { openSqliteStore } = await import("../../../storage/sqlite/store.ts");
-    return openSqliteStore({ dataDir, nowMs: clock.wallMs, isSmall: use === "shard" });
+    const nodeDir = use === "shard" ? nodeDirOf(dataDir) : dataDir;
+    return openSqliteStore({ dataDir, nodeDir, nowMs: clock.wallMs, isSmall: use === "shard" });
   },
   async peekSettings(dataDir: string) {
     const { peekSettings } = await import("../../../storage/sqlite/read-settings.ts");

@@ -1,10 +1,16 @@
 import { readdir, rename, rm } from "node:fs/promises";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 
 // Lists and removes the directories of stores, safely across a crash.
 
 /** Ends the name of a directory that is being removed. */
 const REMOVED = ".removed";
+
+/** The data directory of the node that has this shard. A shard that lies elsewhere, as during a restore, stands alone. */
+export function nodeDirOf(shardDir: string): string {
+  const above = dirname(shardDir);
+  return basename(above) === "shards" ? dirname(above) : shardDir;
+}
 
 /** Also ends the removals that a crash has interrupted. */
 export async function listStores(folder: string): Promise<readonly string[]> {

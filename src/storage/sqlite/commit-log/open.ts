@@ -1,0 +1,72 @@
+import { mkdir, realpath, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { closeAll } from "../../close-all.ts";
+import { Mutex } from "../../mutex.ts";
+import type { Connection } from "../connection.ts";
+import { lockDataDir, sizeOf, syncDirectory } from "../files.ts";
+import { CommitLog, type CommitLogOptions, type Recovered } from "./commit-log.ts";
+import { type RecoveredSegment, recoverSegment, segmentNames } from "./segment.ts";
+import { DISCARD_NAME, recoverStreams } from "./streams.ts";
+
+// Opens a node's commit log for the first of its stores, and closes it after the last, by counting references.
+
+export interface LogLease {
+  readonly log: CommitLog;
+  release(): Promise<void>;
+}
+
+interface Shared {
+  readonly log: CommitLog;
+  readonly lock: Connection;
+  users: number;
+}
+
+/** By the real path of the node's data directory. */
+const shared = new Map<string, Shared>();
+const turns = new Mutex();
+
+/** Rejects with an InputError if another process has the log, and with DamagedError. */
+export function leaseCommitLog(options: Omit<CommitLogOptions, "folder">): Promise<LogLease> {
+  return turns.run(async () => {
+    const name = await realpath(options.nodeDir);
+    const opened = shared.get(name) ?? (await openLog({ ...options, folder: join(options.nodeDir, "commits") }));
+    shared.set(name, opened);
+    opened.users += 1;
+    const release = async (): Promise<void> => {
+      opened.users -= 1;
+      if (opened.users > 0) return;
+      shared.delete(name);
+      await closeAll([() => opened.log.close(), () => opened.lock.close()]);
+    };
+    return { log: opened.log, release: () => turns.run(release) };
+  });
+}
+
+async function openLog(options: CommitLogOptions): Promise<Shared> {
+  const { nodeDir, folder } = options;
+  await mkdir(folder, { recursive: true, mode: 0o700 });
+  // Also if the folder was there: the process that made it may have been killed before this.
+  await syncDirectory(nodeDir);
+  const lock = await lockDataDir({ dataDir: nodeDir, lock: join(folder, "lock.db") });
+  try {
+    return { log: new CommitLog(options, await recover(folder)), lock, users: 0 };
+  } catch (error) {
+    await closeAll([() => lock.close()], [error]);
+    throw error;
+  }
+}
+
+async function recover(folder: string): Promise<Recovered> {
+  const isDiscarded = (await sizeOf(join(folder, DISCARD_NAME))) !== null;
+  if (isDiscarded) await discard(folder);
+  const found: RecoveredSegment[] = [];
+  for (const name of await segmentNames(folder)) found.push(await recoverSegment(folder, name));
+  const segments = found.map(({ number, path, sizeBytes }) => ({ number, path, sizeBytes }));
+  return { segments, streams: recoverStreams(folder, found), isDiscarded };
+}
+
+/** The operator's file is durably gone before the first new frame. Otherwise the next start would discard that, too. */
+async function discard(folder: string): Promise<void> {
+  for (const name of [...(await segmentNames(folder)), DISCARD_NAME]) await rm(join(folder, name), { recursive: true });
+  await syncDirectory(folder);
+}

@@ -1,0 +1,140 @@
+import { randomInt } from "node:crypto";
+import { constants, write } from "node:fs";
+import { type FileHandle, open, readdir, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { DiskFullError } from "../../store.ts";
+import { isNoRoom } from "../disk-space.ts";
+import { syncDirectory } from "../files.ts";
+import { decodeFrames, encodeFrame, ID_BYTES, type LogEntry } from "./frames.ts";
+
+// The files of the commit log. Each is preallocated, so that a durable write changes no metadata and is one system call.
+
+/** The number of the segment, and its secret. */
+const NAME = /^(\d+)-([0-9a-f]{12})\.log$/;
+
+/** Larger writes make Linux cache the file in larger folios, and each frame would then send a whole folio to the disk. */
+const ZEROS = Buffer.alloc(16_384);
+/** Most frames fit in here. */
+const ROOM_BYTES = 2 ** 17;
+
+/** Node has no such flag on Windows, where each write is followed by an fsync. */
+const O_DSYNC: number | undefined = constants.O_DSYNC;
+
+export interface Segment {
+  readonly number: number;
+  readonly path: string;
+  readonly sizeBytes: number;
+}
+
+export type RecoveredSegment = Segment & ReturnType<typeof decodeFrames>;
+
+/** A number that nobody can guess, for a segment's secret or a stream's id. */
+export function randomId(): number {
+  return randomInt(1, 2 ** (8 * ID_BYTES) - 1);
+}
+
+/** The names of the segments in a folder, the oldest first. */
+export async function segmentNames(folder: string): Promise<string[]> {
+  const names = (await readdir(folder)).filter((name) => NAME.test(name));
+  return names.sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10));
+}
+
+/** Reads a segment of an earlier run, and syncs it: a killed process may have left its last frame in the kernel's cache alone. */
+export async function recoverSegment(folder: string, name: string): Promise<RecoveredSegment> {
+  const [, number = "", secret = ""] = NAME.exec(name) ?? [];
+  const path = join(folder, name);
+  const file = await open(path, "r+");
+  try {
+    await file.datasync();
+    const bytes = await file.readFile();
+    return {
+      number: Number(number),
+      path,
+      sizeBytes: bytes.length,
+      ...decodeFrames(bytes, Number.parseInt(secret, 16)),
+    };
+  } finally {
+    await file.close();
+  }
+}
+
+/** The segment that takes new frames. Frames may run past the preallocated part; they only cost more there. */
+export class OpenSegment implements Segment {
+  readonly number: number;
+  readonly path: string;
+  readonly #file: FileHandle;
+  readonly #secret: number;
+  readonly #room = Buffer.allocUnsafeSlow(ROOM_BYTES);
+  sizeBytes: number;
+  usedBytes = 0;
+
+  private constructor({ number, path, sizeBytes }: Segment, file: FileHandle, secret: number) {
+    this.number = number;
+    this.path = path;
+    this.sizeBytes = sizeBytes;
+    this.#file = file;
+    this.#secret = secret;
+  }
+
+  /** Resolves when the file and its name are durable. After a rejection there is no such file. */
+  static async create(folder: string, number: number, sizeBytes: number): Promise<OpenSegment> {
+    const secret = randomId();
+    const name = `${String(number).padStart(8, "0")}-${secret.toString(16).padStart(2 * ID_BYTES, "0")}.log`;
+    const path = join(folder, name);
+    try {
+      await preallocate(path, sizeBytes);
+      await syncDirectory(folder);
+      const file = await open(path, constants.O_WRONLY | (O_DSYNC ?? 0));
+      return new OpenSegment({ number, path, sizeBytes }, file, secret);
+    } catch (error) {
+      await rm(path, { force: true });
+      throw error;
+    }
+  }
+
+  /** Resolves when the frame is durable. Rejects with DiskFullError if there is no room, and no start will find the frame then. After any
+   *  other rejection nobody knows. */
+  async append(entries: readonly LogEntry[]): Promise<void> {
+    const frame = encodeFrame(entries, this.#secret, this.usedBytes, this.#room);
+    try {
+      await writeAll(this.#file.fd, frame, this.usedBytes);
+      if (O_DSYNC === undefined) await this.#file.datasync();
+    } catch (error) {
+      if (!isNoRoom(error)) throw error;
+      // The kernel may have cached the whole frame before it found no room for it.
+      await this.#file.truncate(this.usedBytes);
+      await this.#file.sync();
+      this.sizeBytes = this.usedBytes;
+      throw new DiskFullError(error);
+    }
+    this.usedBytes += frame.length;
+    this.sizeBytes = Math.max(this.sizeBytes, this.usedBytes);
+  }
+
+  close(): Promise<void> {
+    return this.#file.close();
+  }
+}
+
+async function preallocate(path: string, sizeBytes: number): Promise<void> {
+  const file = await open(path, "wx", 0o600);
+  try {
+    for (let at = 0; at < sizeBytes; at += ZEROS.length) await writeAll(file.fd, ZEROS, at);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+}
+
+/** With a callback, because the promises of a FileHandle cost about as much as the write. */
+function writeAll(fd: number, bytes: Buffer, position: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const writeFrom = (done: number): void =>
+      write(fd, bytes, done, bytes.length - done, position + done, (error, written) => {
+        if (error) reject(error);
+        else if (done + written < bytes.length) writeFrom(done + written);
+        else resolve();
+      });
+    writeFrom(0);
+  });
+}

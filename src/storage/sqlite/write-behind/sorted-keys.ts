@@ -1,0 +1,59 @@
+import { compareUtf8 } from "../../key-order.ts";
+
+// The keys of a memtable in order, as two sorted runs. They are sorted only when somebody scans them, so a write costs one push.
+
+/** The short run is merged into the long one beyond this length. More: each scan sorts more; fewer: the long run is copied more often. */
+const SHORT_RUN_MAX = 256;
+
+/** The keys of a sorted run from `at` on. */
+export interface KeyCursor {
+  readonly keys: readonly string[];
+  at: number;
+}
+
+export class SortedKeys {
+  #long: string[] = [];
+  #short: string[] = [];
+
+  /** Adds a key that is not here yet. */
+  add(key: string): void {
+    this.#short.push(key);
+  }
+
+  /** Returns cursors at the first keys for which `isPast` holds. They are valid until the next `add`. */
+  cursors(isPast: (key: string) => boolean): KeyCursor[] {
+    // The built-in order is several times faster, and leaves the other one little to do.
+    if (this.#short.length > 2 * SHORT_RUN_MAX) this.#short.sort();
+    this.#short.sort(compareUtf8);
+    if (this.#short.length > SHORT_RUN_MAX) this.#merge();
+    return [this.#long, this.#short].map((keys) => ({ keys, at: firstIndex(keys, 0, isPast) }));
+  }
+
+  /** All keys, in the order of UTF-16. That differs from the order of UTF-8 for rare characters only. */
+  nearlySorted(): string[] {
+    return this.#long.concat(this.#short).sort();
+  }
+
+  #merge(): void {
+    const merged: string[] = [];
+    let at = 0;
+    for (const key of this.#short) {
+      const end = firstIndex(this.#long, at, (other) => compareUtf8(other, key) > 0);
+      while (at < end) merged.push(this.#long[at++] as string);
+      merged.push(key);
+    }
+    this.#long = merged.concat(this.#long.slice(at));
+    this.#short = [];
+  }
+}
+
+function firstIndex(keys: readonly string[], from: number, isPast: (key: string) => boolean): number {
+  let low = from;
+  let high = keys.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (isPast(keys[middle] as string)) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
