@@ -38,6 +38,7 @@ const WORKERS = {
   "node-sqlite.worker": "src/storage/sqlite/node-sqlite.worker.ts",
   "node-sqlite-alone.worker": "src/storage/sqlite/node-sqlite-alone.worker.ts",
   "engines.worker": "src/replica/documents/threads/engines.worker.ts",
+  "sockets.worker": "src/runtime/env/real/socket-thread/sockets.worker.ts",
   "queries.worker": "src/db/sql/sqlite/queries.worker.ts",
   "copies.worker": "src/db/sql/sqlite/copies.worker.ts",
 };

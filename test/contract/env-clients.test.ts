@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Connection, Listener, Log } from "../../src/runtime/env/env.ts";
-import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { type Authority, issue, makeAuthority, makeKeyPair } from "../../src/security/pki/authority.ts";
 import { tries } from "../e2e/tried-clients.ts";
+import { makeRealEnv } from "./listener-env.ts";
 
 // What a node knows of its clients' connections, by HTTP/1.1 and HTTP/2.
 

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
 import type { BufferedHandler, HttpHandler, Listener, Log } from "../../src/runtime/env/env.ts";
-import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
+import { makeRealEnv } from "./listener-env.ts";
 
 // Two readers of one protocol that understand one request differently are how requests are smuggled past a guard (RFC 9112,
 // 11.2). So whatever is sent gets the same answer from Node's server as from the reader of whole requests before it.
@@ -51,7 +51,7 @@ afterAll(async () => {
 });
 
 /** What follows a request's end may be refused before or after its answer is out: only then can it be told so. */
-const AFTERWARDS = /(?<=.)HTTP\/1\.1 400 Bad Request\r\n\r\n.*$/s;
+const AFTERWARDS = /(?<=.)HTTP\/1\.1 400 Bad Request\r\nAccess-Control-Allow-Origin: \*\r\n\r\n.*$/s;
 
 /** Status and body of the answer, or of all of them. */
 function ask({ local }: Listener, ...pieces: readonly Buffer[]): Promise<string> {

@@ -3,7 +3,7 @@ import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest
 import { fromUtf8 } from "../../src/core/kernel/bytes.ts";
 import type { BufferedRequest, BufferedResponse, Listener, Log } from "../../src/runtime/env/env.ts";
 import { wait } from "../../src/runtime/env/env-claims.test-kit.ts";
-import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
+import { makeRealEnv } from "./listener-env.ts";
 
 // The real server against clients that do everything wrong. Limits are short so that the tests are.
 

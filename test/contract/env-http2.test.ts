@@ -10,9 +10,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Listener, Log } from "../../src/runtime/env/env.ts";
-import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { issue, makeAuthority, makeKeyPair } from "../../src/security/pki/authority.ts";
 import { tries } from "../e2e/tried-clients.ts";
+import { makeRealEnv } from "./listener-env.ts";
 
 // The client port with certificates, asked by HTTP/2 as browsers do: all in one connection.
 

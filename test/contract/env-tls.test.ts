@@ -8,10 +8,10 @@ import { fromUtf8 } from "../../src/core/kernel/bytes.ts";
 import type { CertificateFiles, Env, Listener, Log, Stream } from "../../src/runtime/env/env.ts";
 import { type Claim, poll } from "../../src/runtime/env/env-claims.test-kit.ts";
 import { claimStreamEnds, claimStreams } from "../../src/runtime/env/env-streams.test-kit.ts";
-import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { nodesIn } from "../../src/runtime/env/real/tls.ts";
 import { type Authority, issue, makeAuthority, makeKeyPair } from "../../src/security/pki/authority.ts";
 import { keyOf } from "../../src/security/pki/certificates.ts";
+import { makeRealEnv } from "./listener-env.ts";
 
 // The real Env with certificates: what streams promise holds, and strangers are told why they are none of us.
 

@@ -112,7 +112,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   ws: {
     why: "WebSockets on Node's server",
     insteadOf: "uWebSockets.js (not on npm)",
-    where: ["src/runtime/env/real/web-sockets.ts", "test/e2e", "bench"],
+    where: ["src/runtime/env/real/web-sockets.ts", "test/contract/env-socket-thread.test.ts", "test/e2e", "bench"],
   },
   yaml: {
     why: "Says whether a text is YAML, and where it isn't; the OpenAPI tools bring it along",

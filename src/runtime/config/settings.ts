@@ -78,6 +78,11 @@ export const SETTINGS = {
 
   "client.bind": setting(address, "127.0.0.1:7001", "address of the HTTP API (TCP)"),
   "client.advertise": optional(address, "address at which clients reach this node", "client.bind"),
+  "client.threads": optional(
+    integer(0, 1),
+    "threads for the sockets and TLS of the HTTP API, beside the main thread: 0 or 1",
+    "1 with more than 2 cores, else 0",
+  ),
   // A listener on loopback accepts only names of its own machine, so that no web page can reach it by a name of the page's
   // domain.
   "client.names": live(hostNames, "", "more host names by which clients or proxies may address this node"),

@@ -28,11 +28,13 @@ export interface RealParts {
   /** If given, clients and peers are connected through TLS. */
   readonly tls?: CertificateFiles | undefined;
   readonly keySource?: KeySource | undefined;
+  /** 1: the client port, which is the one with a BufferedHandler, has a thread for its sockets and TLS. */
+  readonly clientThreads?: number;
 }
 
 /** The Env of the machine we run on. Whatever else a node may use of Node.js is in the files beside this one and in storage/sqlite. */
 export function makeRealEnv(parts: RealParts): Env {
-  const { log } = parts;
+  const { log, clientThreads = 0 } = parts;
   const certificates = parts.tls && new Certificates(parts.tls, log);
   const between = (use: StreamUse | undefined): Certificates | undefined =>
     use === "peers" ? certificates : undefined;
@@ -48,7 +50,12 @@ export function makeRealEnv(parts: RealParts): Env {
           : listenReal(local, onStream, log, between(use)),
       connect: (to, timeoutMs, use) => connectReal(to, timeoutMs, between(use)),
       serveHttp: (local, handler, limits, whole, sockets) =>
-        serveRealHttp(local, { handler, whole, sockets, certificates }, limits, log),
+        serveRealHttp(
+          local,
+          { handler, whole, sockets, certificates, hasThread: whole && clientThreads > 0 },
+          limits,
+          log,
+        ),
       resolve: resolveReal,
       resolveServices: resolveRealServices,
       httpGet: getReal,

@@ -3,8 +3,9 @@ import { STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
 import { InternalError } from "../../../core/kernel/assert.ts";
 import type { BufferedHandler, BufferedRequest, BufferedResponse, Connection, HttpLimits } from "../env.ts";
-import { FastPathParser } from "./llhttp.ts";
+import { FastPathParser, type RequestLayout, requestAt } from "./llhttp.ts";
 import { withSharedReadBuffer } from "./shared-read-buffer.ts";
+import { RelayedSocket } from "./socket-thread/relayed-socket.ts";
 
 // A fast path for small HTTP/1.1 requests and responses, which bypasses Node's server and streams, and their cost for each request.
 
@@ -38,8 +39,7 @@ export interface Answering {
 const reader = new FastPathParser();
 
 /** Handles a connection as long as each request comes in one piece, after the answer to the one before, and is one for the BufferedHandler.
- *  The first other request, and all after it, go to Node's server, which knows the whole of HTTP. HTTP in a worker thread or in a
- *  second process gains nothing, because on two processors each side waits for the other. */
+ *  The first other request, and all after it, go to Node's server, which knows the whole of HTTP. */
 export class FastPathConnection {
   readonly #socket: Socket;
   readonly #state: Answering;
@@ -54,7 +54,9 @@ export class FastPathConnection {
   /** Takes a connection. Returns false if this class can't handle it. */
   static take(accepted: Socket, parts: WholeParts): boolean {
     let connection: FastPathConnection;
-    const socket = withSharedReadBuffer(accepted, (chunk) => connection.#read(chunk));
+    const read = (chunk: Buffer, layout?: RequestLayout | null): boolean => connection.#read(chunk, layout);
+    if (accepted instanceof RelayedSocket) accepted.readWith(read);
+    const socket = accepted instanceof RelayedSocket ? accepted : withSharedReadBuffer(accepted, read);
     if (socket) connection = new FastPathConnection(socket, parts);
     return socket !== null;
   }
@@ -67,15 +69,16 @@ export class FastPathConnection {
     socket.on("end", this.#onEnd).on("timeout", this.#onTimeout).on("error", ignore);
   }
 
-  /** False when no more should come for now. */
-  #read(chunk: Buffer): boolean {
+  /** False when no more should come for now. @param layout what the socket thread has found in the chunk, if it came from there */
+  #read(chunk: Buffer, layout?: RequestLayout | null): boolean {
     // Node's server mostly reads for itself, but not always.
     if (this.#hasLeft) return this.#socket.push(chunk);
     if (this.#state.answers > 0) {
       this.#early = chunk;
       return false;
     }
-    const request = reader.read(chunk, this.#parts.limits.headerBytes);
+    const request =
+      layout === undefined ? reader.read(chunk, this.#parts.limits.headerBytes) : layout && requestAt(chunk, layout);
     if (request) {
       this.#state.answers = 1;
       this.#parts.answerLater(() => this.#answer(request, chunk));
@@ -239,6 +242,7 @@ const DIRECT_CHARS_MAX = 8_192;
  *  stream's bookkeeping costs a twentieth of the whole request. `socket.bytesWritten` doesn't count what went the direct way.
  *  @returns false when the client hasn't read what it was sent before */
 export function writeText(socket: Socket, text: string, encoding: "latin1" | "utf8"): boolean {
+  if (socket instanceof RelayedSocket) return socket.writeText(text, encoding);
   const plain = socket as Plain;
   // Windows has no descriptors for sockets.
   const fd = plain._handle?.fd ?? -1;

@@ -11,7 +11,7 @@ import type { Http2ServerRequest } from "node:http2";
 import { createServer as createSecureServer, Server as SecureServer } from "node:https";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { TLSSocket } from "node:tls";
+import type { TLSSocket } from "node:tls";
 import { getRequestListener, RequestError } from "@hono/node-server";
 import {
   type Address,
@@ -30,6 +30,7 @@ import { closing, isHttp2, isTooLarge, makeHttp2, PROTOCOLS, socketOf } from "./
 import { greetSecurely } from "./https.ts";
 import { DOT_SEGMENT } from "./llhttp.ts";
 import { bindError, localAddress, unmapped } from "./node-types.ts";
+import { SocketThread } from "./socket-thread/socket-thread.ts";
 import type { Certificates } from "./tls.ts";
 import { takeSockets } from "./web-sockets.ts";
 
@@ -54,17 +55,21 @@ export interface Handlers {
   readonly sockets?: SocketHandler | undefined;
   /** If given, the server speaks HTTPS, and refuses plain HTTP unless the certificates allow it. */
   readonly certificates?: Certificates | undefined;
+  /** If true, a thread has the sockets and TLS, and the server gets proxies of them. */
+  readonly hasThread?: boolean | undefined;
 }
 
 export async function serveRealHttp(
   local: Address,
-  { handler, whole, sockets, certificates }: Handlers,
+  { handler, whole, sockets, certificates, hasThread }: Handlers,
   limits: HttpLimits,
   log: Log,
 ): Promise<Listener> {
-  const secure =
-    certificates && createSecureServer({ ...optionsOf(limits), ALPNProtocols: PROTOCOLS, ...certificates.forClients });
-  const server: Server = setLimits(secure ?? createServer(optionsOf(limits)), limits);
+  const options = {
+    ...optionsOf(limits),
+    ...(certificates && { ALPNProtocols: PROTOCOLS, ...certificates.forClients }),
+  };
+  const server = setLimits(certificates && !hasThread ? createSecureServer(options) : createServer(options), limits);
   const connections = new Connections();
   const answerLater = makeGatherer();
   const failed = (error: unknown): BufferedResponse => problemOf(error, log);
@@ -101,7 +106,6 @@ export async function serveRealHttp(
     sockets && takeSockets(server, (request, socket) => sockets(request, by(socket)), limits, failed);
   if (limits.takesParts) continueLate(server);
   server.on("clientError", refuse);
-  server.on("drop", dropLogger(local, limits, log));
   const takeHttp2 = makeHttp2({
     limits,
     idleMs: () => idleMsOf(limits),
@@ -111,8 +115,42 @@ export async function serveRealHttp(
     answer: answerRequest,
   });
   takeConnections(server, connections, takeHttp2, whole && { handler: whole, limits, answerLater, failed, by });
-  if (secure) greet(secure, connections, limits, certificates);
-  if (secure) certificates?.renew(secure, () => certificates.forClients);
+  const listen = hasThread ? listenInThread : listenHere;
+  const port = await listen({ local, server, options, connections, limits, certificates, log });
+  const close = (): Promise<void> => {
+    closeSockets?.();
+    return connections.close(port);
+  };
+  return { local: port.local, close };
+}
+
+interface PortParts {
+  readonly local: Address;
+  readonly server: Server;
+  /** Those with which the server was made. */
+  readonly options: ServerOptions;
+  readonly connections: Connections;
+  readonly limits: HttpLimits;
+  readonly certificates: Certificates | undefined;
+  readonly log: Log;
+}
+
+/** A bound port that brings a server its connections. */
+interface Port {
+  readonly local: Address;
+  /** Stops accepting. Resolves when the last connection has ended. */
+  close(): Promise<unknown>;
+  /** Ends the connections that the server doesn't have. */
+  abort?(): void;
+}
+
+async function listenHere({ local, server, connections, limits, certificates, log }: PortParts): Promise<Port> {
+  const logDrops = dropLogger(local, limits, log);
+  server.on("drop", () => logDrops(1));
+  if (certificates && server instanceof SecureServer) {
+    greet(server, connections, limits, certificates);
+    certificates.renew(server, () => certificates.forClients);
+  }
   try {
     server.listen({ host: local.host, port: local.port, exclusive: true });
     await once(server, "listening");
@@ -120,11 +158,33 @@ export async function serveRealHttp(
     throw bindError(local, error as NodeJS.ErrnoException);
   }
   server.on("error", (error) => log.warn("http.error", { error: error.message }));
-  const close = (): Promise<void> => {
-    closeSockets?.();
-    return connections.close(server);
+  return { local: localAddress(server.address()), close: () => once(server.close(), "close") };
+}
+
+async function listenInThread({ local, server, options, limits, certificates, log }: PortParts): Promise<Port> {
+  const thread = new SocketThread({
+    local,
+    options,
+    limits,
+    lingerMs: STALLED_MS,
+    onSocket: (socket) => {
+      const isPlain = certificates && !socket.encrypted;
+      if (isPlain && !admitPlain(socket as Duplex as Socket, certificates)) socket.resume();
+      else server.emit("connection", socket);
+    },
+    onDrop: dropLogger(local, limits, log),
+    onError: (error) => log.warn("http.error", { error: error.message }),
+  });
+  certificates?.renew(thread, () => certificates.forClients);
+  // Node's server begins to look for late headers with this event.
+  server.emit("listening");
+  const ended = once(thread, "close").then(() => server.close());
+  const close = (): Promise<unknown> => {
+    thread.close();
+    server.closeIdleConnections();
+    return ended;
   };
-  return { local: localAddress(server.address()), close };
+  return { local: await thread.listening, close, abort: () => thread.terminate() };
 }
 
 function optionsOf(limits: HttpLimits): ServerOptions {
@@ -185,12 +245,7 @@ function takeConnections(
 }
 
 /** What is encrypted comes in connections of its own. */
-function greet(
-  server: SecureServer,
-  connections: Connections,
-  limits: HttpLimits,
-  certificates: Certificates | undefined,
-): void {
+function greet(server: SecureServer, connections: Connections, limits: HttpLimits, certificates: Certificates): void {
   greetSecurely(server, {
     silentMs: () => limits.requestTimeoutMs,
     // Busy for as long as it lives: what it carries is closed by itself.
@@ -198,12 +253,16 @@ function greet(
       connections.add(socket).answers = 1;
     },
     onPlain: (socket) => {
-      if (!certificates?.takesPlain)
-        return refuse(Object.assign(new Error("plain"), { code: "ERR_SSL_HTTP_REQUEST" }), socket);
-      certificates.notePlain(socket);
-      server.emit("secureConnection", socket);
+      if (admitPlain(socket, certificates)) server.emit("secureConnection", socket);
     },
   });
+}
+
+/** Decides about a connection without TLS to a port that has certificates. If it is refused, its client is told why. */
+function admitPlain(socket: Socket, certificates: Certificates): boolean {
+  if (certificates.takesPlain) certificates.notePlain(socket);
+  else refuse(Object.assign(new Error("plain"), { code: "ERR_SSL_HTTP_REQUEST" }), socket);
+  return certificates.takesPlain;
 }
 
 /** Gathers what comes in one turn of the loop and runs it at its end. Answers then leave one after the other, and the
@@ -288,14 +347,14 @@ class Connections {
   }
 
   /** Ends idle connections now, the others when their answer is out or CLOSE_GRACE_MS have passed. */
-  async close(server: Server): Promise<void> {
+  async close(port: Port): Promise<void> {
     if (this.isClosing) return;
     this.isClosing = true;
-    const closed = once(server, "close");
-    server.close();
+    const closed = port.close();
     for (const [socket, { answers }] of this.#known) if (answers === 0) socket.destroySoon();
     const grace = setTimeout(() => {
       for (const socket of this.#known.keys()) socket.destroy();
+      port.abort?.();
     }, CLOSE_GRACE_MS);
     await closed;
     clearTimeout(grace);
@@ -385,16 +444,21 @@ function refuse(error: NodeJS.ErrnoException, socket: Duplex & { _httpMessage?: 
   else setTimeout(() => socket.destroy(), REFUSAL_LINGER_MS);
 }
 
-function dropLogger(local: Address, limits: HttpLimits, log: Log): () => void {
+function dropLogger(local: Address, limits: HttpLimits, log: Log): (count: number) => void {
   let dropped = 0;
   let loggedAtMs = Number.NEGATIVE_INFINITY;
-  return () => {
-    dropped++;
+  return (count) => {
+    dropped += count;
     if (performance.now() - loggedAtMs < DROP_LOG_MS) return;
     loggedAtMs = performance.now();
     log.warn("http.connections-refused", { at: formatAddress(local), limit: limits.connections, dropped });
     dropped = 0;
   };
+}
+
+/** True also for the proxy of a socket with TLS. */
+function isEncrypted(socket: Socket): socket is TLSSocket {
+  return (socket as Partial<TLSSocket>).encrypted === true;
 }
 
 const known = new WeakMap<Socket, Connection>();
@@ -405,7 +469,7 @@ function connectionOf(socket: Socket, certificates: Certificates | undefined): C
   if (before) return before;
   const connection: Connection = {
     from: unmapped(socket.remoteAddress ?? ""),
-    certificate: socket instanceof TLSSocket ? (certificates?.shownBy(socket) ?? null) : null,
+    certificate: isEncrypted(socket) ? (certificates?.shownBy(socket) ?? null) : null,
     onClose: (call) => void socket.once("close", call),
     drop: () => void socket.destroy(),
   };

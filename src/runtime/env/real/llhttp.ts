@@ -32,12 +32,30 @@ const METHODS = ["GET", "PUT", "POST", "DELETE", "PATCH"];
 const PLAIN = Array.from({ length: 128 }, (_, unit) => /[!$%&'()*+,\-./:;=?@\w~]/.test(String.fromCharCode(unit)));
 const PERCENT = 0x25;
 const DOT = 0x2e;
+const SLASH = 0x2f;
 /** Matches dot segments in a path. A URL parser would remove them, and with `..` also the segment before. */
 export const DOT_SEGMENT = /\/(?:\.|%2e){1,2}(?:[/?]|$)/i;
 /** Ports above 64,999 go the other way: most numbers of five digits from there on are none. */
 const isPlainHost = memoizeLast((host) =>
   /^(?:[\w.-]+|\[[\da-f:.]+\])(?::(?:[1-5]?\d{1,4}|6[0-4]\d{3}))?$/i.test(host),
 );
+
+/** Where the parts of a request lie in its bytes, as numbers that can go to another thread. For each header, where its name and its value
+ *  begin and end; then the same for the target and the body; then the method's place in METHODS. */
+export type RequestLayout = readonly number[];
+/** How many of these numbers follow those of the headers. */
+const AFTER_HEADERS = 5;
+
+/** The request that `FastPathParser.locate` has found in these bytes. */
+export function requestAt(chunk: Buffer, layout: RequestLayout): BufferedRequest {
+  const end = layout.length - AFTER_HEADERS;
+  return {
+    method: METHODS[layout[end + 4] as number] as string,
+    target: textAt(chunk, layout[end] as number, layout[end + 1] as number),
+    headers: new Headers(chunk, layout, end),
+    body: bytesAt(chunk, layout[end + 2] as number, layout[end + 3] as number),
+  };
+}
 
 /** Reads requests that come in one piece, as small ones do. It uses llhttp, the parser inside Node. What Node's server adds to that
  *  parser (streams, events and timers for each request) costs more than answering a small request. */
@@ -101,9 +119,15 @@ export class FastPathParser {
     };
   }
 
-  /** Reads the one request in these bytes. Returns null for anything else, and for a request that Node's server might understand
-   *  differently: if two readers differ, a request can be smuggled past one of them. */
+  /** Reads the one request in these bytes, if `locate` finds one. */
   read(chunk: Buffer, headerBytesMax: number): BufferedRequest | null {
+    const layout = this.locate(chunk, headerBytesMax);
+    return layout && requestAt(chunk, layout);
+  }
+
+  /** Finds the one request in these bytes. Returns null for anything else, and for a request that Node's server might understand
+   *  differently: if two readers differ, a request can be smuggled past one of them. */
+  locate(chunk: Buffer, headerBytesMax: number): RequestLayout | null {
     if (chunk.length > CHUNK_BYTES_MAX) return null;
     this.#memory.set(chunk);
     const isUnderstood = this.#llhttp.llhttp_execute(this.#parser, this.#at, chunk.length) === 0;
@@ -112,31 +136,33 @@ export class FastPathParser {
       return null;
     }
     // With all that stands before it, if this is the second request here: no method, then.
-    const method = METHODS.find((known) => isAt(known, chunk, 0, this.#targetAt - 1));
-    const target = textAt(chunk, this.#targetAt, this.#targetEnd);
-    const headers = new Headers(chunk, this.#headers);
+    const method = METHODS.findIndex((known) => isAt(known, chunk, 0, this.#targetAt - 1));
+    const layout = this.#headers;
+    const headers = new Headers(chunk, layout, layout.length);
     const isPlain =
-      isPlainTarget(target) &&
+      isPlainTarget(chunk, this.#targetAt, this.#targetEnd) &&
       headers.endsAt <= headerBytesMax &&
       headers.areFewAndDistinct &&
       isPlainHost(headers.get("host") ?? "") &&
       // A body that comes otherwise than with its length, or that must be asked for.
       !headers.has("transfer-encoding") &&
       !headers.has("expect");
-    return isPlain && method ? { method, target, headers, body: bytesAt(chunk, this.#bodyAt, this.#bodyEnd) } : null;
+    if (!isPlain || method < 0) return null;
+    layout.push(this.#targetAt, this.#targetEnd, this.#bodyAt, this.#bodyEnd, method);
+    return layout;
   }
 }
 
 /** What a URL parser would change (dot segments, what must be escaped) is left to it. */
-function isPlainTarget(target: string): boolean {
-  if (target[0] !== "/") return false;
+function isPlainTarget(chunk: Buffer, start: number, end: number): boolean {
+  if (chunk[start] !== SLASH) return false;
   let mayHaveDots = false;
-  for (let i = 1; i < target.length; i++) {
-    const unit = target.charCodeAt(i);
+  for (let i = start + 1; i < end; i++) {
+    const unit = chunk[i] as number;
     if (!PLAIN[unit]) return false;
-    mayHaveDots ||= unit === PERCENT || (unit === DOT && target[i - 1] === "/");
+    mayHaveDots ||= unit === PERCENT || (unit === DOT && chunk[i - 1] === SLASH);
   }
-  return !mayHaveDots || !DOT_SEGMENT.test(target);
+  return !mayHaveDots || !DOT_SEGMENT.test(textAt(chunk, start, end));
 }
 
 /** A string of its own: a part of a longer one would keep that alive, and some are stored. */
@@ -177,8 +203,11 @@ class Headers implements HeaderView {
   readonly #chunk: Buffer;
   /** For each where its name begins and ends, and its value. */
   readonly #spans: readonly number[];
+  /** How many of `spans` are about headers. */
+  readonly #end: number;
 
-  constructor(chunk: Buffer, spans: readonly number[]) {
+  constructor(chunk: Buffer, spans: readonly number[], end: number) {
+    this.#end = end;
     this.#chunk = chunk;
     this.#spans = spans;
   }
@@ -206,21 +235,20 @@ class Headers implements HeaderView {
   }
 
   get endsAt(): number {
-    return this.#spans.at(-1) ?? 0;
+    return this.#spans[this.#end - 1] ?? 0;
   }
 
   /** What a repeated one means depends on its name. */
   get areFewAndDistinct(): boolean {
-    if (this.#spans.length > 4 * HEADERS_MAX) return false;
-    for (let i = 0; i < this.#spans.length; i += 4)
-      for (let k = i + 4; k < this.#spans.length; k += 4)
+    if (this.#end > 4 * HEADERS_MAX) return false;
+    for (let i = 0; i < this.#end; i += 4)
+      for (let k = i + 4; k < this.#end; k += 4)
         if (this.#nameLength(k) === this.#nameLength(i) && this.#areNamedAlike(k, i)) return false;
     return true;
   }
 
   #find(name: string): number {
-    for (let i = 0; i < this.#spans.length; i += 4)
-      if (this.#nameLength(i) === name.length && this.#isNamed(i, name)) return i;
+    for (let i = 0; i < this.#end; i += 4) if (this.#nameLength(i) === name.length && this.#isNamed(i, name)) return i;
     return -1;
   }
 

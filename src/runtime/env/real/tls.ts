@@ -2,7 +2,7 @@ import { createHash, createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import type { Socket } from "node:net";
-import type { SecureContextOptions, Server, TLSSocket, TlsOptions } from "node:tls";
+import type { SecureContextOptions, TLSSocket, TlsOptions } from "node:tls";
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { CertificateFiles, ClientCertificate, Log, OwnCertificates } from "../env.ts";
 
@@ -19,12 +19,18 @@ interface Material {
   readonly clients: string;
 }
 
+/** A server of TLS, or the thread that has one. */
+interface Renewable {
+  setSecureContext(options: SecureContextOptions): void;
+  once(event: "close", listener: () => void): unknown;
+}
+
 /** This node's certificate and key, and the certificate of the authority that signs all nodes' certificates. Changed files are used from
  *  the next connection on. While the files don't fit together, the last ones that did stay in use. */
 export class Certificates implements OwnCertificates {
   readonly #files: CertificateFiles;
   readonly #log: Log;
-  readonly #servers = new Map<Server, () => SecureContextOptions>();
+  readonly #servers = new Map<Renewable, () => SecureContextOptions>();
   #material: Material;
   /** What was refused last: it is told once. */
   #refused: string | null = null;
@@ -101,7 +107,7 @@ export class Certificates implements OwnCertificates {
 
   /** Keeps the certificate of a server up to date until the server closes.
    *  @param options returns the options with which a new server would be made */
-  renew(server: Server, options: () => SecureContextOptions): void {
+  renew(server: Renewable, options: () => SecureContextOptions): void {
     this.#servers.set(server, options);
     server.once("close", () => this.#servers.delete(server));
   }
