@@ -1,6 +1,8 @@
+import fc from "fast-check";
 import { expect, it } from "vitest";
 import { toHex } from "../../src/core/kernel/bytes.ts";
 import type { Context } from "../../src/db/context.ts";
+import { fingerprintOf } from "../../src/db/records/fingerprint.ts";
 import { Idempotency } from "../../src/db/records/idempotency.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
 
@@ -18,4 +20,21 @@ it.each([
     ops: [{ path: [], slot }],
   });
   expect(mark && toHex(mark.body)).toBe(hash);
+});
+
+it("any request is hashed as the JSON that earlier releases hash", () => {
+  const plain = (_: string, value: unknown): unknown => {
+    if (typeof value === "bigint") return `${value}n`;
+    return value instanceof Uint8Array ? Buffer.from(value).toString("base64url") : value;
+  };
+  const bytes = fc.uint8Array({ maxLength: 400, size: "max" });
+  const texts = [fc.string({ maxLength: 400, size: "max" }), fc.string({ unit: "binary" }), fc.constant("\ud800")];
+  const others = [bytes.map((each) => Buffer.from(each)), fc.bigInt(), fc.double(), fc.constantFrom(null, undefined)];
+  const anything = fc.anything({ values: [bytes, ...texts, ...others], withMap: true, withNullPrototype: true });
+  fc.assert(
+    fc.property(fc.array(anything, { maxLength: 3 }), (asked) => {
+      const hashed = fingerprintOf((text) => text.slice(), asked);
+      expect(Buffer.from(hashed).toString()).toBe(JSON.stringify(asked, plain));
+    }),
+  );
 });

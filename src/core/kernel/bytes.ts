@@ -126,9 +126,13 @@ export function toBase64Url(bytes: Uint8Array): string {
   return base64Of(bytes, URL_DIGITS);
 }
 
+/** Up to this length, digits are collected in an array. Memory outside the heap and a call of the decoder cost more. */
+const SHORT_BASE64 = 256;
+
 /** Values may have megabytes, so the text is made from bytes, and doesn't grow by characters. */
 function base64Of(bytes: Uint8Array, digits: Uint8Array): string {
-  const out = new Uint8Array(Math.ceil((4 * bytes.length) / 3));
+  const length = Math.ceil((4 * bytes.length) / 3);
+  const out = length <= SHORT_BASE64 ? new Array<number>(length) : new Uint8Array(length);
   const byteAt = (at: number): number => (at < bytes.length ? (bytes[at] as number) : 0);
   for (let i = 0, at = 0; i < bytes.length; i += 3, at += 4) {
     const word = (byteAt(i) << 16) | (byteAt(i + 1) << 8) | byteAt(i + 2);
@@ -137,7 +141,7 @@ function base64Of(bytes: Uint8Array, digits: Uint8Array): string {
     if (i + 1 < bytes.length) out[at + 2] = digits[(word >> 6) & 63] as number;
     if (i + 2 < bytes.length) out[at + 3] = digits[word & 63] as number;
   }
-  return fromUtf8(out);
+  return out instanceof Uint8Array ? fromUtf8(out) : String.fromCharCode(...out);
 }
 
 /** Throws InputError on anything that `toBase64Url` cannot have made. */

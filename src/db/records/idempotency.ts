@@ -1,7 +1,7 @@
 import type { RequestMark } from "../../../crdt/index.ts";
 import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import { toBase64Url, toHex, utf8, Writer } from "../../core/kernel/bytes.ts";
+import { toHex, Writer } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
@@ -9,6 +9,7 @@ import type { WriteRequest } from "../../replica/api.ts";
 import { otherBody } from "../../replica/idempotency/deduplication.ts";
 import type { WritePosition } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
+import { fingerprintOf } from "./fingerprint.ts";
 
 const NAME_CHARS_MAX = 128;
 /** Memory for answers that are repeated word for word. If an answer is no longer kept, or another node gave it, the record's
@@ -88,12 +89,12 @@ export class Idempotency {
   }
 
   #mark(author: string, name: string, part: number, body: Uint8Array): RequestMark {
-    const id = new Writer().text(author).text(name).uint(part).finish();
-    return { id: this.#sha256(id).slice(0, REQUEST_ID_BYTES), body };
+    const hash = new Writer().text(author).text(name).uint(part).finishInto(this.#sha256);
+    return { id: hash.slice(0, REQUEST_ID_BYTES), body };
   }
 
   #bodyOf(asked: readonly unknown[]): Uint8Array {
-    return this.#sha256(utf8(JSON.stringify(asked, plain))).slice(0, REQUEST_BODY_BYTES);
+    return fingerprintOf(this.#sha256, asked).slice(0, REQUEST_BODY_BYTES);
   }
 
   /** Runs a request that has a mark. A repetition gets the first answer again, or 409 while the first request is still running. */
@@ -129,11 +130,6 @@ export class Idempotency {
 
 function repeated<A>({ answer, wrote }: Outcome<A>): Outcome<A> {
   return { answer, wrote: { ...wrote, isNew: false }, isRepeated: true };
-}
-
-function plain(_: string, value: unknown): unknown {
-  if (typeof value === "bigint") return `${value}n`;
-  return value instanceof Uint8Array ? toBase64Url(value) : value;
 }
 
 function asked({ bucket, key, ops, life }: Write): readonly unknown[] {

@@ -25,7 +25,7 @@ import { receiptRow } from "./receipts.ts";
 // know of each other may all take the request. Then what they wrote are copies of one value (crdt/duplicates.ts).
 
 /** Names a request at a record. The same name at another record is another request. */
-export function requestAt(record: RowKey, { id }: RequestMark): string {
+function requestAt(record: RowKey, { id }: RequestMark): string {
   return `${rowId(record)}\0${toHex(id)}`;
 }
 
@@ -199,33 +199,38 @@ export class Receipts {
     this.#under = null;
   }
 
-  /** @param request its name from `requestAt` */
-  learn(request: string, receipt: Receipt | null): void {
-    this.#known.set(request, receipt);
+  /** Notes a receipt that the store has. */
+  learn(record: RowKey, receipt: Receipt): void {
+    this.#known.set(requestAt(record, receipt.mark), receipt);
   }
 
   get(record: RowKey, mark: RequestMark): Receipt | null {
-    const id = requestAt(record, mark);
-    return this.#changed.get(id)?.receipt ?? this.#under?.get(record, mark) ?? this.#known.get(id) ?? null;
+    return this.#get(requestAt(record, mark));
+  }
+
+  #get(id: string): Receipt | null {
+    const below = this.#under === null ? null : this.#under.#get(id);
+    return this.#changed.get(id)?.receipt ?? below ?? this.#known.get(id) ?? null;
   }
 
   /** Notes that a request counts here. Returns all that is known of it.
    *  @param mayNoteCopies true if all members read rows that know of copies */
   note(place: KeyLocation, receipt: Receipt, mayNoteCopies: boolean): Receipt {
-    const known = this.get(place, receipt.mark);
-    if (!known) return this.#write(place, receipt);
+    const id = requestAt(place, receipt.mark);
+    const known = this.#get(id);
+    if (!known) return this.#write(id, place, receipt);
     const joined = joinReceipts(known, receipt);
     if (joined.copies.length === known.copies.length) return known;
     const [stands, ...others] = joined.copies;
     const isOwed = !mayNoteCopies || joined.copies.some(({ values }) => values === "owed");
-    if (!stands || !isOwed) return this.#write(place, joined);
+    if (!stands || !isOwed) return this.#write(id, place, joined);
     const after = { actor: stands.actor, seq: stands.last };
     for (const copy of others) this.#doubled.push({ place, copy, mark: receipt.mark, after });
-    return this.#write(place, { mark: receipt.mark, copies: [stands] });
+    return this.#write(id, place, { mark: receipt.mark, copies: [stands] });
   }
 
-  #write(place: KeyLocation, receipt: Receipt): Receipt {
-    this.#changed.set(requestAt(place, receipt.mark), { place, receipt });
+  #write(id: string, place: KeyLocation, receipt: Receipt): Receipt {
+    this.#changed.set(id, { place, receipt });
     return receipt;
   }
 

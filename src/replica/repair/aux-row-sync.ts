@@ -1,7 +1,7 @@
 import { decodePart, EMPTY_ROW, openRow } from "../../../crdt/index.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { isDue } from "../expiry/expiry-index.ts";
-import { joinReceipts, requestAt } from "../idempotency/deduplication.ts";
+import { joinReceipts } from "../idempotency/deduplication.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import { isReceipt, keysBeside, readReceipt } from "../idempotency/receipts.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
@@ -66,7 +66,7 @@ async function takeReceipts(
       const known = body ? readReceipt(body) : null;
       if (known) mine = mine ? joinReceipts(mine, known) : known;
     }
-    batch.receipts.learn(requestAt(place, receipt.mark), mine);
+    if (mine) batch.receipts.learn(place, mine);
     noteReceipt(batch, place, receipt);
   }
 }

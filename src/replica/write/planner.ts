@@ -18,7 +18,7 @@ import { nodeOfActor } from "../../core/kernel/ids.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
-import { joinReceipts, requestAt } from "../idempotency/deduplication.ts";
+import { joinReceipts } from "../idempotency/deduplication.ts";
 import { RECEIPTS_MAX, resolveDuplicateCycles } from "../idempotency/duplicate-cycles.ts";
 import { outlivedDeletes } from "../idempotency/duplicate-deletes.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
@@ -175,27 +175,22 @@ export class Planner {
     if (!requests.some(({ mark }) => mark) && !entries.some(({ request }) => request)) return;
     const nowMs = batch.context.expiryFilter.nowMs();
     const hasOld = await this.#hasOldReceipts(batch, nowMs);
-    const wanted = new Map<string, readonly RowKey[]>();
-    for (const request of requests) {
-      const { mark } = request;
-      if (mark) wanted.set(requestAt(request, mark), keysOfRequest(request, toHex(mark.id), nowMs, hasOld));
-    }
-    for (const entry of entries) {
-      const { request: mark } = entry;
-      if (mark) wanted.set(requestAt(entry, mark), keysOfCopies(entry, toHex(mark.id), nowMs, hasOld));
-    }
+    const wanted: { readonly record: RowKey; readonly keys: readonly RowKey[] }[] = [];
+    for (const record of requests)
+      if (record.mark) wanted.push({ record, keys: keysOfRequest(record, toHex(record.mark.id), nowMs, hasOld) });
+    for (const record of entries)
+      if (record.request) wanted.push({ record, keys: keysOfCopies(record, toHex(record.request.id), nowMs, hasOld) });
     const sought: RowKey[] = [];
-    for (const keys of wanted.values()) for (const key of keys) sought.push(key);
+    for (const { keys } of wanted) for (const key of keys) sought.push(key);
     const found = await this.#options.store.readRows(sought);
     let at = 0;
-    for (const [id, { length }] of wanted) {
+    for (const { record, keys } of wanted) {
       let known: Receipt | null = null;
-      for (const row of found.slice(at, at + length)) {
-        const receipt = row?.body ? readReceipt(row.body) : null;
-        if (receipt) known = known ? joinReceipts(known, receipt) : receipt;
+      for (const end = at + keys.length; at < end; at++) {
+        const body = found[at]?.body;
+        if (body) known = known ? joinReceipts(known, readReceipt(body)) : readReceipt(body);
       }
-      batch.receipts.learn(id, known);
-      at += length;
+      if (known) batch.receipts.learn(record, known);
     }
   }
 

@@ -133,17 +133,24 @@ function addSlot(filter: BloomFilter, slot: number): void {
 /** The result of the last hash, so that none allocates. Keys that a client chooses to collide only cost the reads that the filter saves. */
 const hashed = { block: 0, bits: 0 };
 
+/** The hash of the last key without its bucket. A receipt is sought at one key in the buckets of three days. */
+const ofKey = { key: "", block: 0x811c9dc5 | 0, bits: 0 };
+
 function hashKey({ bucket, key }: RowKey): void {
-  hashed.block = 0x811c9dc5 | 0;
-  hashed.bits = bucket.length;
-  hashText(bucket);
-  hashText(key);
+  if (key !== ofKey.key) {
+    hashText(key, 0x811c9dc5 | 0, key.length);
+    ofKey.key = key;
+    ofKey.block = hashed.block;
+    ofKey.bits = hashed.bits;
+  }
+  hashText(bucket, ofKey.block, ofKey.bits);
   hashed.block = mixed(hashed.block);
   hashed.bits = mixed(hashed.bits);
 }
 
-function hashText(text: string): void {
-  let { block, bits } = hashed;
+function hashText(text: string, blockBefore: number, bitsBefore: number): void {
+  let block = blockBefore;
+  let bits = bitsBefore;
   for (let i = 0; i < text.length; i++) {
     const unit = text.charCodeAt(i);
     block = Math.imul(block ^ unit, 0x01000193);
