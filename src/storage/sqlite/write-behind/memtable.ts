@@ -138,9 +138,10 @@ export class Memtable {
     }
   }
 
-  /** The keys of each bucket, in about the order of SQLite's index. */
+  /** The keys of each bucket, slice by slice, in about the order of SQLite's index. */
   *keysByBucket(): Generator<{ readonly bucket: string; readonly keys: readonly string[] }> {
-    for (const { name, keys } of this.#buckets.values()) yield { bucket: name, keys: keys.nearlySorted() };
+    for (const { name, keys } of this.#buckets.values())
+      for (const slice of keys.slices()) yield { bucket: name, keys: slice };
   }
 }
 
