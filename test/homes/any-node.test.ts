@@ -177,7 +177,8 @@ async function singleRecords({ c, ask, bucket }: Stage): Promise<void> {
   const counter = { bucket, key: "show/seats" };
   for (const by of [2, 0]) await ask(`POST /v1/holds/${bucket}/show/mine?ttl=1s`, { op: "take", counter, by });
   await ask(`POST /v1/holds/${bucket}/show/mine`, { op: "giveBack" });
-  await c.kernel.sleep(2_000);
+  // A DELETE leaves a trace until the expired row is reaped, and each shard reaps at its own times.
+  await c.kernel.sleep(20_000);
   for (const method of ["GET", "DELETE", "GET"])
     for (const key of ["k", "short", "show/seats"]) await ask(`${method} ${at(key)}`);
 }

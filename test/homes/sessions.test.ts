@@ -34,7 +34,7 @@ class Session {
 describe("a session that wanders over 64 shards", () => {
   it("stays short while all holders are well, and keeps its own writes while they are cut off from each other", () =>
     withHome(1, { shards: SHARDS }, async (c) => {
-      const keys = [...new Map(numbered(600).map((key) => [shardOf(c, key).number, key])).values()];
+      const keys = [...new Map(numbered(1_200).map((key) => [shardOf(c, key).number, key])).values()];
       expect(keys.length).toBe(SHARDS);
       const asked = vi.spyOn(runningAt(c, OUTSIDE).placement.shardRpc, "ask");
       const questions = (): number => asked.mock.calls.filter(([, { kind }]) => kind === "settled").length;
