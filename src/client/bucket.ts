@@ -3,6 +3,7 @@ import { StarlingError } from "./errors.ts";
 import { toJson } from "./json.ts";
 import { Record } from "./record.ts";
 import { record } from "./recorder.ts";
+import type { Place } from "./routes.ts";
 import type { ReadOptions, Transport } from "./transport.ts";
 import type { ChangesOptions, RecordOptions, WriteOptions } from "./types.ts";
 import { conditionOf, WITHOUT_VALUE, write } from "./write.ts";
@@ -12,13 +13,18 @@ import { conditionOf, WITHOUT_VALUE, write } from "./write.ts";
 
 type Change = (at: (key: string, options?: RecordOptions) => object) => unknown;
 
+interface Item extends Place, ReturnType<typeof conditionOf> {
+  readonly action: "ops";
+  readonly ops: unknown;
+}
+
 export function bucketOf(transport: Transport, bucket: string): unknown {
   const name = encodeURIComponent(bucket);
   return {
     source: () => ({ bucket, options: transport.options }),
     at: (key: string) => new Record(transport, bucket, key),
     edit: async (change: Change, { ttl, ...options }: WriteOptions = {}) => {
-      const items: object[] = [];
+      const items: Item[] = [];
       record((begin) =>
         change((key, { onlyIf, ttl: own = ttl } = {}) => {
           const { ops, edit } = begin();
@@ -27,7 +33,9 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
         }),
       );
       const ask = { method: "POST", path: "/v1/batch?atomic&", body: toJson({ items }), headers: WITHOUT_VALUE };
-      await write(transport, ask, options);
+      // All keys of the batch share a shard. Conditions keep it at the first node, as they keep a single write there.
+      const place = items.some((item) => item.ifMatch ?? item.ifNoneMatch) ? undefined : items[0];
+      await write(transport, { ...ask, place }, options);
     },
     getAll: (keys: readonly string[], options?: ReadOptions) => getAll(transport, bucket, keys, options),
     entries: (prefix?: string, options?: ReadOptions) => entriesOf(transport, name, prefix, options),

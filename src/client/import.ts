@@ -79,6 +79,8 @@ async function sendPart(transport: Transport, part: Omit<Ask, "method">): Promis
   for (let attempt = 0; ; attempt++)
     try {
       const answer = await transport.write({ method: "POST", timeoutMs: TIMEOUT_MS, ...part });
+      // An import adds nothing to the session, so only the holders that took it are sure to have it.
+      transport.routes.pause();
       return (await answer.json()) as Imported;
     } catch (error) {
       // It has a name: what was written of it counts once.

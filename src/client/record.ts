@@ -1,6 +1,7 @@
 import { base64 } from "./headers.ts";
 import { checkValue, toJson } from "./json.ts";
 import { recorded, takenBy } from "./recorder.ts";
+import type { Place } from "./routes.ts";
 import type { Ask, ReadOptions, Transport } from "./transport.ts";
 import type { EditOptions, Snapshot, WriteOptions } from "./types.ts";
 import { WITHOUT_VALUE, write } from "./write.ts";
@@ -22,7 +23,7 @@ type Change = (value: never) => unknown;
 export class Record {
   readonly #transport: Transport;
   readonly #path: string;
-  readonly #place: object;
+  readonly #place: Place;
 
   constructor(transport: Transport, bucket: string, key: string) {
     this.#transport = transport;
@@ -33,11 +34,11 @@ export class Record {
   }
 
   #read(query: string, options?: ReadOptions): Promise<Response> {
-    return this.#transport.read({ method: "GET", path: `/v1/kv${this.#path}${query}` }, options);
+    return this.#transport.read({ method: "GET", path: `/v1/kv${this.#path}${query}`, place: this.#place }, options);
   }
 
   #write(ask: Omit<Ask, "path">, options?: WriteOptions, family = "kv"): Promise<Response> {
-    return write(this.#transport, { ...ask, path: `/v1/${family}${this.#path}` }, options);
+    return write(this.#transport, { ...ask, path: `/v1/${family}${this.#path}`, place: this.#place }, options);
   }
 
   async get(options?: ReadOptions): Promise<unknown> {

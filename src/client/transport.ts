@@ -1,9 +1,11 @@
 import { NotYetDurableError, OutcomeUnknownError, StarlingError, StrangerError } from "./errors.ts";
 import { fetchStream } from "./page-streams.ts";
+import { type Place, Routes } from "./routes.ts";
 import { haveSameRights } from "./token.ts";
 
 export interface Options {
-  /** Addresses of nodes, the nearest region first. If one can't be reached, the client asks the next one. */
+  /** Addresses of nodes, the nearest region first. If one can't be reached, the client asks the next one. A request about
+   *  a key in a home goes straight to a holder in the nearest region, if one is listed here. */
   readonly nodes: readonly string[];
   /** How long the client waits for the answer of a node. The default is 5 s. */
   readonly timeoutMs?: number;
@@ -34,8 +36,13 @@ export interface Ask {
   readonly timeoutMs?: number;
 }
 
+export interface Placed extends Ask {
+  /** The record whose holder should get the request. */
+  readonly place?: Place | undefined;
+}
+
 /** A write with an `Idempotency-Key`. */
-interface Named extends Ask {
+interface Named extends Placed {
   /** When it was first sent, by the wall clock: no other clock counts the time in which a machine sleeps. */
   readonly firstMs?: number | undefined;
 }
@@ -89,6 +96,7 @@ interface Sending {
 /** Sends requests to a node that answers. It also passes the session's tokens from each answer to the next request. */
 export class Transport {
   readonly options: Options;
+  readonly routes: Routes;
   readonly #awayUntilMs: Map<string, number>;
   // One for each request that no later answer covers: those that run at once know nothing of each other.
   #session: readonly string[];
@@ -96,8 +104,9 @@ export class Transport {
   /** Each stream compares the newest token with its own. */
   readonly #streams = new Set<(token: string | undefined) => void>();
 
-  constructor(options: Options, awayUntilMs = new Map<string, number>()) {
+  constructor(options: Options, awayUntilMs = new Map<string, number>(), routes = new Routes(options.nodes)) {
     this.options = options;
+    this.routes = routes;
     this.#awayUntilMs = awayUntilMs;
     this.#session = options.session ? options.session.split(", ") : [];
   }
@@ -108,12 +117,12 @@ export class Transport {
 
   /** Returns a transport with a separate session, and the same nodes. */
   fork(session: string | undefined): Transport {
-    return new Transport({ ...this.options, session }, this.#awayUntilMs);
+    return new Transport({ ...this.options, session }, this.#awayUntilMs, this.routes);
   }
 
   /** Reads everything that this session has seen; with `evenIfOlder`, as much of it as a node has.
    *  @param ask its path must end so that a query parameter can follow */
-  async read(ask: Ask, { evenIfOlder = this.options.evenIfOlder }: ReadOptions = {}): Promise<Response> {
+  async read(ask: Placed, { evenIfOlder = this.options.evenIfOlder }: ReadOptions = {}): Promise<Response> {
     const one = { isWhole: true };
     if (this.#session.length === 0) return this.#send(ask, one);
     const path = `${ask.path}&r=session${evenIfOlder ? `&timeoutMs=${OLDER_AFTER_MS}` : ""}`;
@@ -155,7 +164,7 @@ export class Transport {
     return takesName ? this.write(ask) : this.#send(ask, { isRepeatable: false, isWhole: true });
   }
 
-  async #send(ask: Ask, sending: Sending = {}, round = 0, wasRefused = false): Promise<Response> {
+  async #send(ask: Placed, sending: Sending = {}, round = 0, wasRefused = false): Promise<Response> {
     const token = await this.#token(ask, wasRefused);
     const { isRepeatable = true, maybeAt = new Set(), isWhole = false } = sending;
     // Each answer stands for those that its request carried: a read that must know all is asked until it carried the last.
@@ -164,13 +173,15 @@ export class Transport {
     // What a node says counts for more than another one's silence.
     let said: StarlingError | null = null;
     const bucket = /^\/v1\/\w+\/([^/?]+)/.exec(ask.path)?.[1];
-    for (const node of this.#inOrder(bucket)) {
+    for (const node of this.#inOrder(bucket, ask.place)) {
       try {
         const answer = await this.#try(node, { ...ask, token }, isWhole);
         if (!(answer instanceof StarlingError)) {
           this.#watchToken(ask, token);
+          if (ask.place) this.routes.answered(ask.place, node, answer, (at, path) => this.#look(at, path, token));
           return carriesAll ? answer : this.#send(ask, sending);
         }
+        this.routes.failed(node);
         if (answer.status === 421) this.#awayUntilMs.set(`${node} ${bucket}`, Date.now() + ELSEWHERE_MS);
         if (answer.status !== 421 || !said) said = answer;
         // A node sends a named write on to the next holder, so one that is lost may have taken it.
@@ -183,6 +194,7 @@ export class Transport {
         if (error instanceof StarlingError) throw refusedBy(node, error, maybeAt);
         if (ask.signal?.aborted) throw error;
         this.#awayUntilMs.set(node, Date.now() + AWAY_MS);
+        this.routes.failed(node);
         last = error;
         if (!isRead(ask) && !neverArrived(error)) maybeAt.add(node);
       }
@@ -228,11 +240,19 @@ export class Transport {
     });
   }
 
-  #inOrder(bucket: string | undefined): string[] {
+  #inOrder(bucket: string | undefined, place: Place | undefined): string[] {
     const nowMs = Date.now();
     const isAway = (name: string): number => Number((this.#awayUntilMs.get(name) ?? 0) > nowMs);
     const rank = (node: string): number => isAway(node) + 2 * isAway(`${node} ${bucket}`);
-    return [...this.options.nodes].sort((a, b) => rank(a) - rank(b));
+    const sorted = (nodes: Iterable<string>): string[] => [...nodes].sort((a, b) => rank(a) - rank(b));
+    const nodes = sorted(this.options.nodes);
+    return place ? sorted(new Set([...this.routes.holdersOf(place, nodes), ...nodes])) : nodes;
+  }
+
+  /** A single attempt at one node, outside the session. */
+  #look(node: string, path: string, token: string | undefined): Promise<Response> {
+    const signal = AbortSignal.timeout(this.options.timeoutMs ?? TIMEOUT_MS);
+    return this.#fetch(node, { method: "GET", path, token }, [], signal);
   }
 
   // Returns why it took nothing, where another node may. Throws what no other node would take either.

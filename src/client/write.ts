@@ -1,12 +1,12 @@
 import { utf8Header } from "./headers.ts";
-import type { Ask, Transport } from "./transport.ts";
+import type { Placed, Transport } from "./transport.ts";
 import type { Condition, WriteOptions } from "./types.ts";
 
 /** Tells nodes to leave the new value out of their answer. */
 export const WITHOUT_VALUE = { prefer: "return=minimal" };
 
 /** Sends a write with its options. @param ask its path must end so that a query parameter can follow */
-export function write(transport: Transport, ask: Ask, options: WriteOptions = {}): Promise<Response> {
+export function write(transport: Transport, ask: Placed, options: WriteOptions = {}): Promise<Response> {
   const { reason, durable, w = durable, ttl, idempotencyKey, onlyIf } = options;
   const { ifMatch, ifNoneMatch } = conditionOf(onlyIf);
   const headers = {
@@ -18,7 +18,8 @@ export function write(transport: Transport, ask: Ask, options: WriteOptions = {}
     ...ask.headers,
   };
   const path = `${ask.path}${ttl ? `ttl=${ttl}&` : ""}${w ? `w=${w}` : ""}`;
-  return transport.write({ ...ask, headers, path });
+  // A holder checks a condition against its own data, so clients with and without a shard map must ask the same node.
+  return transport.write({ ...ask, headers, path, place: onlyIf === undefined ? ask.place : undefined });
 }
 
 /** Converts `onlyIf` to the names that batches and headers use. */

@@ -22,6 +22,10 @@ it("what nodes of level 2 can't read takes level 3", () => {
   expect(levelNeeded({ kind: "set-text" })).toBe(3);
 });
 
+it("a home with the public hash takes level 4", () => {
+  expect([levelNeeded({ kind: "set-home" }), levelNeeded({ kind: "set-home", publicHash: true })]).toEqual([3, 4]);
+});
+
 /** The highest level that a released version knows. */
 const RELEASED = 2;
 

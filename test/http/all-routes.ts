@@ -72,6 +72,7 @@ export const ROUTES: readonly string[] = [
   "get /v1/buckets/{bucket}/drop",
   "get /v1/buckets/{bucket}/key",
   "get /v1/buckets/{bucket}/move",
+  "get /v1/buckets/{bucket}/shards",
   "get /v1/changes",
   "get /v1/config",
   "get /v1/config/texts",

@@ -60,6 +60,12 @@ function restoredInto(before: ControlState): [ControlState, string] {
   return [decodeState(encodeState(whole)), made.leftOut.join("\n")];
 }
 
+/** Without the fields that 09f2954 doesn't have. */
+const RELEASED_STATE: ControlState = {
+  ...FULL_STATE,
+  homes: new Map([...FULL_STATE.homes].map(([name, { publicHash: _, ...home }]) => [name, home])),
+};
+
 /** The state after each event, and what its command prints. */
 const AFTER: Record<EventName, () => [ControlState, string?]> = {
   restart: () => [present(decodeControl(encodeControl({ ...UNFOUNDED, state: FULL_STATE })).state, "it has one")],
@@ -87,7 +93,7 @@ describe.each(EVENT_NAMES)("%s", (event) => {
   it.each(Object.keys(FIELDS) as (keyof ControlState)[])("%s", (field) => {
     const [state, said = ""] = AFTER[event]();
     const cell = FIELDS[field].cells[event];
-    const parts = partsOf(FULL_STATE, field);
+    const parts = partsOf(event === "upgrade" ? RELEASED_STATE : FULL_STATE, field);
     expect(parts).not.toEqual([]);
     if (cell.is === "left out") expect(partsOf(state, field)).not.toEqual(expect.arrayContaining(parts));
     else expect(partsOf(state, field)).toEqual(expect.arrayContaining(parts));

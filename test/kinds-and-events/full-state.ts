@@ -45,6 +45,7 @@ export const FULL_STATE: Full<ControlState> = {
     home: "eu",
     version: 10,
     first: 3,
+    publicHash: true,
     buckets: ["eu-"],
     regions: [{ region: "eu", copies: 1 }],
     shards: 1,

@@ -145,6 +145,7 @@ export const ROWS: readonly Row[] = [
 /** Routes that holders of rules may call, and that have no row: why not. */
 export const WITHOUT_ROW: Readonly<Record<string, string>> = {
   "get /openapi.json": "it is the same for everybody",
+  "get /v1/buckets/{bucket}/shards": "it names no key, and test/homes/routing.test.ts tries its rights",
   "get /v1/login": "it tells of the caller alone",
   "get /v1/receipts/{id}": "only the writer has a receipt, and it names no key",
   "post /v1/query": "test/queries/rules.test.ts has a node with SQL",

@@ -1,4 +1,5 @@
 import { type CommandRequest, OutcomeUnknown } from "../../src/cluster/control-plane/api.ts";
+import { initialPlacement } from "../../src/cluster/placement/balancer/initial-placement.ts";
 import { allShards, holdersOf, type Shard } from "../../src/cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../src/cluster/placement/shards/held-shard.ts";
 import { InputError, present } from "../../src/core/kernel/assert.ts";
@@ -79,6 +80,14 @@ export async function setHomeUnchecked(c: SimCluster, region: string, prefix: st
   const settings: HomeSettings = { buckets: [prefix], regions, shards: 1, outside: "send-on", together: null };
   const said = { by: "tester", reason: null, ifVersion: null };
   await proposeAt(c, node, { kind: "set-home", home: region, settings, holders: [[node]], ...said }, 20_000);
+  await settled(c);
+}
+
+/** Makes a home as nodes do below feature level 4: the secret hash chooses its shards. */
+export async function setSecretHome(c: SimCluster, home: string, settings: HomeSettings): Promise<void> {
+  const holders = initialPlacement(newestState(c), settings);
+  const wish = { kind: "set-home", home, settings, holders, by: "tester", reason: null, ifVersion: null } as const;
+  await proposeAt(c, present(running(c)[0], "a node runs"), wish, 20_000);
   await settled(c);
 }
 

@@ -123,7 +123,10 @@ export class Replicas {
     const cluster = this.#cluster();
     this.#hashing ??= { sha256: cluster.sha256, salt: cluster.config(cluster.names[0] ?? "").cluster.salt };
     const home = { ...plan, buckets: [], regions: [], holders: [], home: name, first: 1, version: 0 };
-    return present(this.shardsOf(name)[shardIn(home, this.#hashing, key).index], "the home has this shard");
+    return present(
+      this.shardsOf(name)[shardIn({ ...home, publicHash: true }, this.#hashing, key).index],
+      "the home has this shard",
+    );
   }
 
   shardsOf(home: string): SimReplica[] {

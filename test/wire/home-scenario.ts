@@ -2,7 +2,7 @@ import { present } from "../../src/core/kernel/assert.ts";
 import { YjsClient } from "../documents/yjs-client.ts";
 import { clientAt, numbered, puts, type Reply } from "../homes/records-kit.ts";
 import { bearer, type SimCluster } from "../sim/cluster.ts";
-import { founded, nodesIn, setHome, settled } from "../sim/homes.ts";
+import { founded, nodesIn, setSecretHome, settled } from "../sim/homes.ts";
 
 // What clients ask of a node that holds no shard, so that it makes each call between nodes. Buckets that begin with `b` live in a home of
 // two shards.
@@ -14,7 +14,9 @@ export const NODES = nodesIn({ eu: 1, us: 1, ap: 1 });
 
 export async function foundHome(c: SimCluster): Promise<void> {
   await founded(c);
-  await setHome(c, "west", { buckets: ["b"], regions: { eu: 1, us: 1 }, shards: 2 });
+  // Nodes of two versions share only such homes.
+  const regions = ["eu", "us"].map((region) => ({ region, copies: 1 }));
+  await setSecretHome(c, "west", { buckets: ["b"], regions, shards: 2, outside: "send-on", together: null });
 }
 
 export interface Step {

@@ -51,6 +51,7 @@ export interface ResponseNames {
   "GET /v1/buckets/{bucket}/drop": "buckets.drop";
   "GET /v1/buckets/{bucket}/key": "config.bucketKey";
   "GET /v1/buckets/{bucket}/move": "placement.move";
+  "GET /v1/buckets/{bucket}/shards": "placement.shardMap";
   "GET /v1/config": "config.config";
   "GET /v1/config/texts": "config.texts";
   "GET /v1/config/texts/{id}": "records.anyJson";

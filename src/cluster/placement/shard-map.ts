@@ -4,6 +4,7 @@ import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { EVERYWHERE_NAME, type Holders, type Home, type HomeMap, homeOf } from "../../core/metadata/homes.ts";
 import { sorted } from "../../core/metadata/state.ts";
 import type { RowKey } from "../../storage/store.ts";
+import { publicHashOf, publicSeedOf } from "./public-hash.ts";
 
 // Pure: hash sharding, from a bucket and a key to their shard. Every node computes the same from the agreed state.
 
@@ -49,14 +50,15 @@ export function shardOfKey(map: HomeMap, hashing: Hashing, key: RowKey): Shard {
   return home ? shardIn(home, hashing, key) : EVERYWHERE;
 }
 
-/** The first four bytes of a key's hash choose its partition, so the fifth chooses its shard. */
 export function shardIn(home: Readonly<Home>, { sha256, salt }: Hashing, { bucket, key }: RowKey): Shard {
   if (home.shards === 1) return shardAt(home, 0);
   if (isMarkKey(key)) return shardAt(home, shardIndexOfMark(key) % home.shards);
   const { together } = home;
-  const hash =
-    together === null ? hashKey(sha256, salt, bucket, key) : hashKey(sha256, salt, "", key.split(together, 1)[0] ?? "");
-  return shardAt(home, ((hash[4] ?? 0) * home.shards) >> 8);
+  const scope = together === null ? bucket : "";
+  const name = together === null ? key : (key.split(together, 1)[0] ?? "");
+  if (home.publicHash) return shardAt(home, publicHashOf(publicSeedOf(sha256, salt), scope, name) % home.shards);
+  // The first four bytes of the secret hash choose a key's partition, so the fifth chooses its shard.
+  return shardAt(home, ((hashKey(sha256, salt, scope, name)[4] ?? 0) * home.shards) >> 8);
 }
 
 /** Undefined if no home has such a shard. */

@@ -1,7 +1,15 @@
 import { z } from "zod";
 import { BUCKET_TYPE_LEVELS, type BucketType } from "../../../crdt/type-names.ts";
 import { POLICIES } from "../conflicts/policy-names.ts";
-import { homeName, homeSettingsSchema, nodesSchema, READS_BY, SHARDS_MAX, SHARDS_OF_HOME_MAX } from "./homes.ts";
+import {
+  homeName,
+  homeSettingsSchema,
+  nodesSchema,
+  PUBLIC_HASH_LEVEL,
+  READS_BY,
+  SHARDS_MAX,
+  SHARDS_OF_HOME_MAX,
+} from "./homes.ts";
 import { issuerSchema } from "./issuers.ts";
 import { causeSchema, orderSchema } from "./rebalancing.ts";
 import {
@@ -159,6 +167,8 @@ const homes = [
     home: homeName,
     settings: homeSettingsSchema.nullable(),
     holders: z.array(nodesSchema).max(SHARDS_OF_HOME_MAX),
+    /** Counts only for a new home. From feature level 4 on. */
+    publicHash: z.literal(true).exactOptional(),
   }),
   commandOf("set-routing", { reads: z.enum(READS_BY) }),
   commandOf("change-holders", {
@@ -238,8 +248,10 @@ export function levelNeeded(command: {
   readonly prefix?: string;
   readonly settings?: object | null;
   readonly grants?: readonly object[] | null;
+  readonly publicHash?: true;
 }): number {
   const { kind, request, policy, prefix, settings } = command;
+  if (command.publicHash) return PUBLIC_HASH_LEVEL;
   if (kind === "drop-bucket" || kind === "end-drop" || kind === "set-issuer") return 3;
   if (command.grants?.some((grant) => "keyPattern" in grant)) return 3;
   const isOfThree = policy?.r !== undefined || (settings && "removeAfterMs" in settings);

@@ -88,7 +88,8 @@ function made(state: ControlState, command: CommandOf<"set-home">, settings: Hom
     const holds = [...new Set(nodes)].sort(compareText);
     return { holds, unopened: holds };
   });
-  return { ...settings, home: command.home, version, first, holders };
+  const { home, publicHash } = command;
+  return { ...settings, home, version, first, holders, ...(publicHash && { publicHash }) };
 }
 
 /** The state after buckets may have got another home. */

@@ -20,6 +20,9 @@ export const SHARD_NUMBER_MAX: number = 2 ** 15 - 1;
 /** Room in the state for all homes at their limits. */
 export const HOMES_BYTES_MAX: number = 2 * 2 ** 20;
 
+/** The feature level from which a new home gets the public hash. */
+export const PUBLIC_HASH_LEVEL = 4;
+
 export const homeName = name.refine((value) => value !== EVERYWHERE_NAME, "is the name for buckets without a home");
 
 const bucketPrefix = z.string().regex(/^[a-z0-9._-]{1,64}$/, "must be 1 to 64 of a-z 0-9 . _ -");
@@ -74,6 +77,8 @@ export const homeSchema = homeSettingsSchema.extend({
   version: count,
   /** The number of the home's first shard. The others follow. No number is ever used again. */
   first: z.int().min(1),
+  /** A hash that clients can compute chooses a key's shard. Left out: the secret hash does. It never changes. */
+  publicHash: z.literal(true).exactOptional(),
   /** One entry for each shard. */
   holders: z.array(holdersSchema).min(1).max(SHARDS_OF_HOME_MAX),
 });

@@ -96,7 +96,8 @@ export const AUTOPILOT_DEFAULTS: AutopilotSettings = {
 /** The newest feature level that this version knows. It can read neither commands nor states of a later one. From level 2 on,
  *  nodes may write documents and requests that name themselves, and a counter keeps a node's earlier runs together
  *  (crdt/counter.ts); nodes that know only level 1 can't read these. From level 3 on, entries may have forms that nodes of level
- *  2 can't read. From level 4 on, nodes may ask the holders of a shard for operations that nodes of level 3 don't have. */
+ *  2 can't read. From level 4 on, nodes may ask the holders of a shard for operations that nodes of level 3 don't have,
+ *  and a home may have the public hash. */
 export const LEVEL_KNOWN = 4;
 
 /** Throws `level-not-final` if the cluster may still have a member of an earlier version, which couldn't read what is to be

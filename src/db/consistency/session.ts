@@ -1,11 +1,13 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { levelName, type PartitionSeen, type ReadResult, Unavailable } from "../../replica/api.ts";
+import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
-import { type LocalShard, livesHere, vectorView } from "../local-shard.ts";
+import { type LocalShard, livesHere, partitionOfKey, vectorView } from "../local-shard.ts";
 import { toJson } from "../values/json.ts";
 import { readLevel, usualLevel } from "./levels.ts";
 import { joinSeen, type Tokens } from "./tokens.ts";
+import { SHARD_PARTITIONS } from "./vector-codec.ts";
 
 // Session guarantees (read your writes, monotonic reads). A token names what a client has seen, and a read waits until this replica has it.
 
@@ -84,6 +86,34 @@ export async function meetSession(
       },
     },
   );
+}
+
+/** How long a write waits for its session. Longer: writes keep their order through longer delays, and are slower during a cut. */
+export const WRITE_ORDER_MS = 250;
+
+/** Monotonic writes, as far as a short wait gives them. A client that routes by the shard map may send two writes of one key to two holders,
+ *  and the second replaces only what its holder has. Null if there is nothing to wait for. The write goes on when the time is over.
+ *  Rejects with 503 `overloaded` if too many requests wait. */
+export function followSession(
+  local: LocalShard,
+  seen: readonly PartitionSeen[],
+  keys: readonly RowKey[],
+): Promise<unknown> | null {
+  if (!seen.some(({ partition }) => partition < SHARD_PARTITIONS)) return null;
+  if (!isRouted(local)) return null;
+  const written = new Set(keys.map((key) => partitionOfKey(local, key)));
+  const wanted = seen.filter(({ partition }) => written.has(partition));
+  return wanted.length === 0 ? null : local.replica.waitFor(wanted, WRITE_ORDER_MS);
+}
+
+/** The same for a write that may touch any key of the shard. */
+export function followSessionInShard(local: LocalShard, context: Context): Promise<unknown> | null {
+  if (context.session === undefined || !isRouted(local)) return null;
+  return local.replica.waitFor(sessionOf(local, context), WRITE_ORDER_MS);
+}
+
+function isRouted({ plane, shard }: LocalShard): boolean {
+  return plane.state?.homes.get(shard.home)?.publicHash === true;
 }
 
 /** A node for which the bucket is closed may have missed the switch, and with it writes in the new home. Throws Unavailable. */

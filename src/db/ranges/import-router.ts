@@ -11,6 +11,7 @@ import { UNREAD_BYTES_MAX } from "../../runtime/transport/channels.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
+import { followSessionInShard } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
 import { hasMoved, isWorthRepeating, stateNow, unlessMoved } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
@@ -86,6 +87,8 @@ function partOp(name: string, isDryRun: boolean): ShardOp<readonly PartLine[], P
     },
     async run(local, context, lines) {
       mustHaveRoom(local);
+      const following = followSessionInShard(local, context);
+      if (following) await following;
       const moved: number[] = [];
       const run = new ShardImport(local, context, isDryRun, moved);
       for (const line of lines) {

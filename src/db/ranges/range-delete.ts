@@ -5,6 +5,7 @@ import { toHex } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { noteAct } from "../audit.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
+import { followSessionInShard } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
 import { asRefusal, fromEach, prefixToNote, shardsOfPrefix, stateNow } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
@@ -50,6 +51,8 @@ export const DELETION_START: ShardOp<DeletionScope, Progress> = {
   async run(local, context, asked) {
     mustDelete(context, asked);
     await mustBeReadable(local);
+    const following = followSessionInShard(local, context);
+    if (following) await following;
     const { caller, requestId, reason } = context;
     const deletion = local.deletions.start(asked, {
       author: caller.name,

@@ -9,7 +9,7 @@ import type { RowKey } from "../../storage/store.ts";
 import { durableText, waitsFor } from "../consistency/durability.ts";
 import { readLevel, usualLevel, type WriteLevel, writeLevel } from "../consistency/levels.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
-import { meetSession, type SessionState, sessionOf } from "../consistency/session.ts";
+import { followSession, meetSession, type SessionState, sessionOf } from "../consistency/session.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import type { WritePosition } from "../consistency/write-position.ts";
 import { wroteOf } from "../consistency/write-position.ts";
@@ -125,6 +125,8 @@ export async function runBatch(local: LocalShard, context: Context, part: BatchP
     await mustBeReadable(local, gets.length > 1);
   const before = isRead ? await meetAll(local, context, items) : sessionOf(local, context);
   const requests = items.map((item) => tryRequest(local, context, item));
+  const following = followSession(local, before, requests.filter(isRequest));
+  if (following) await following;
   const write = part.isAtomic ? writeTogether : writeEach;
   const outcomes = await write(local, context, part, requests);
   const waits = await untilDurable(local, awaited, items, outcomes);

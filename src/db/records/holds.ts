@@ -7,6 +7,7 @@ import { type ReadResult, RefusedItem, Unavailable, type WriteRequest, type Writ
 import { ending, firstShare, type Hold, holdsIn, isKept, taking } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
+import { followSession } from "../consistency/session.ts";
 import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import { checkBucket, checkKey } from "../keys.ts";
@@ -45,6 +46,8 @@ export async function changeHold<T>(
   needsLevel(local.plane.state, COPIES_LEVEL, "holds");
   local.replica.owners.mustServe(bucket);
   const terms = termsOf(local, context, request);
+  const following = followSession(local, terms.before, action.op === "take" ? [request, action.counter] : [request]);
+  if (following) await following;
   const outcome = await (action.op === "take"
     ? take(local, context, { bucket, key }, { asked: action, terms })
     : end(local, { bucket, key }, { how: action.op === "keep" ? "kept" : "given back", terms }));

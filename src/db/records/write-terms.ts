@@ -39,8 +39,8 @@ export interface WriteTerms {
   readonly awaited: WriteLevel;
 }
 
-/** The write doesn't wait for what its session has seen, because behind a network partition that may take days. To replace values that
- *  this node doesn't have yet, a client names them in its causal context. A writer with a claim counts as having seen nothing, until
+/** A write waits at most a moment for what its session has seen (`followSession`), because behind a network partition that may take days.
+ *  To replace values that this node doesn't have yet, a client names them in its causal context. A writer with a claim counts as having seen nothing, until
  *  `withClaimMet` has run. */
 export function termsOf(local: LocalShard, context: Context, options: WriteOptions): WriteTerms {
   const { causalContext, claim, ifMatch, ifNoneMatch, ttlMs } = options;

@@ -6,6 +6,7 @@ import { Unavailable } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isDurableAtOnce } from "../consistency/durability.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
+import { followSession } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { ACKS, type Ack, acknowledge, ackOf, outcomeOf, type RenderAck } from "./ack.ts";
@@ -35,8 +36,13 @@ interface Writing<T> {
 /** May throw before it returns its promise. */
 export function writeRecord<T>(local: LocalShard, context: Context, write: Write, render: RenderAck<T>): Promise<T> {
   context.caller.mustRecord("write", write.bucket, write.key);
-  const { change } = write;
   const writing = { local, context, write, terms: termsOf(local, context, write), render };
+  return followSession(local, writing.terms.before, [write])?.then(() => begin(writing)) ?? begin(writing);
+}
+
+function begin<T>(writing: Writing<T>): Promise<T> {
+  const { write } = writing;
+  const { change } = write;
   if ("mergePatch" in change) return applyPatch(writing, change.mergePatch);
   return write.claim || writing.terms.guard ? commitWhenReady(writing, change) : commit(writing, change);
 }

@@ -11,12 +11,21 @@ import { Unavailable } from "../../../replica/api.ts";
 import { flagOf, parseQuery } from "../../listener/request.ts";
 import { documentKeyOf } from "../documents/routes.ts";
 import { jsonResponse } from "../handler/api.ts";
+import { shardMapVersion } from "../placement/shard-map.ts";
 import { admitBatch, answerBatch } from "../records/batch.ts";
 import { contextOf } from "../request/context.ts";
 import { keyOf } from "../request/target.ts";
 import { postQuery } from "../sql/query.ts";
 import { type ShardProxy, withBody } from "./shard-proxy.ts";
-import { type AnyResponse, bufferResponse, callWith, isStream, type RoutedRequest, untilEnd } from "./tunnel.ts";
+import {
+  type AnyResponse,
+  bufferResponse,
+  callWith,
+  isStream,
+  type RoutedRequest,
+  untilEnd,
+  withHeader,
+} from "./tunnel.ts";
 
 // A route that may need a holder has a forwarding rule. All other routes run at the node that was asked, and the database finds their shards.
 
@@ -36,7 +45,10 @@ export async function sendWhole(proxy: ShardProxy, asked: RoutedRequest, find: (
   // A body that was read can't be read again from its request.
   if (!isHere) proxy.router.mustBeAllowed(shard, asked.call);
   const kept = isHere || asked.call.body ? asked : { ...asked, call: await withBody(asked.call) };
-  return retryIfMoved(() => proxy.ask(find(), kept));
+  const answer = await retryIfMoved(() => proxy.ask(find(), kept));
+  const { state } = proxy.api.plane;
+  if (!state?.homes.get(shard.home)?.publicHash) return answer;
+  return withHeader(answer, "starling-shard-map", String(shardMapVersion(state)));
 }
 
 function byShard(find: (proxy: ShardProxy, asked: RoutedRequest) => Shard): Rule {

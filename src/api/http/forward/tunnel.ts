@@ -109,6 +109,13 @@ export function responseOf(answer: AnyResponse): Response {
   return isWhole(answer) ? new Response(answer.body, { status: answer.status, headers: answer.headers }) : answer;
 }
 
+export function withHeader(answer: AnyResponse, name: string, value: string): AnyResponse {
+  if (isWhole(answer))
+    return { status: answer.status, headers: { ...answer.headers, [name]: value }, body: answer.body };
+  answer.headers.set(name, value);
+  return answer;
+}
+
 /** Reads the answer to its end. */
 export async function bufferResponse(answer: AnyResponse): Promise<BufferedResponse> {
   if (isWhole(answer)) return answer;

@@ -54,6 +54,7 @@ const RECORD = [
   "Starling-Expires",
   "Starling-Context",
   "Starling-Context-Omitted",
+  "Starling-Shard-Map",
   ...SESSION,
 ] as const;
 

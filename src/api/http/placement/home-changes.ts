@@ -16,6 +16,7 @@ import {
   homeName,
   homeOf,
   homeSettingsSchema,
+  PUBLIC_HASH_LEVEL,
   SHARDS_USUAL,
 } from "../../../core/metadata/homes.ts";
 import { name } from "../../../core/metadata/schemas.ts";
@@ -138,11 +139,14 @@ async function checked(
 ): Promise<{ readonly ask: ProposedChange; readonly next: HomeMap }> {
   const old = state.homes.get(home);
   mustHaveNodes(state, settings, old);
+  // In a home of one shard, any keys may share a transaction. So clients must not spread them over the holders.
+  const isPublic = !old && settings.shards > 1 && state.featureLevel >= PUBLIC_HASH_LEVEL;
   const ask: ProposedChange = {
     kind: "set-home",
     home,
     settings,
     holders: old ? [] : initialPlacement(state, settings),
+    ...(isPublic && { publicHash: true }),
   };
   mustBeTaken(api.plane.preview(wishOf(api, call, ask, old?.version ?? 0)));
   const after = { first: 0, holders: [], version: 0, ...old, home, ...settings };

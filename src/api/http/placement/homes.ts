@@ -47,6 +47,7 @@ export function homeView(api: Api, state: ControlState, home: Readonly<Home>): {
     shards,
     outside,
     together,
+    publicHash: home.publicHash ?? false,
     regions: new Map(home.regions.map(({ region, copies }) => [region, copies])),
     moved: sorted(state.pins).flatMap((pin) => (pin.home === home.home ? [pin.bucket] : [])),
     bytes: sum("bytes"),

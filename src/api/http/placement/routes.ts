@@ -3,8 +3,9 @@ import { change, get, REFUSED, type Route } from "../handler/route.ts";
 import { deleteHome, homeRequest, putHome } from "./home-changes.ts";
 import { getHome, listHomes } from "./homes.ts";
 import { getRouting, putRouting, routingRequest } from "./routing.ts";
+import { getShardMap } from "./shard-map.ts";
 
-/** The routes by which operators say where buckets live, and see who holds them. */
+/** The routes by which operators say where buckets live, and by which they and clients see who holds them. */
 export function placementRoutes(api: Api): Route[] {
   return [
     {
@@ -60,6 +61,15 @@ export function placementRoutes(api: Api): Route[] {
       right: "operate",
       response: "placement.routing",
       body: { "application/json": routingRequest },
+    },
+    {
+      ...get("/v1/buckets/{bucket}/shards", "Says which nodes hold which keys of a bucket", (call, bucket) =>
+        getShardMap(api, call, bucket),
+      ),
+      id: "getShardMap",
+      // The handler asks for the right to read or to write some key of the bucket.
+      right: "caller",
+      response: "placement.shardMap",
     },
   ];
 }

@@ -23,6 +23,7 @@ const ofHome = {
   ...homeRequest.shape,
   home: z.string(),
   version: count,
+  publicHash: z.boolean().openapi({ description: "True if clients can compute the shard of a key." }),
   bytes: count,
   records: count,
   conflicts: count,
@@ -48,6 +49,17 @@ export const homeSet = z
   .openapi("HomeSet");
 export const homeSetOrTrial = z.union([homeSet, homeTrial]);
 export const routing = z.object({ ...routingRequest.shape, version: count }).openapi("Routing");
+
+export const shardMap = z
+  .object({
+    version: count.openapi({ description: "Compare it with `Starling-Shard-Map`." }),
+    seed: count.nullable().openapi({ description: "Of the public hash. Null if clients can't route this bucket." }),
+    together: z.string().nullable(),
+    shards: z
+      .array(z.array(z.object({ node: z.string(), region: z.string() })))
+      .openapi({ description: "The holders of each shard, by its index. Empty if `seed` is null." }),
+  })
+  .openapi("ShardMap");
 
 // ---- buckets that move between homes
 

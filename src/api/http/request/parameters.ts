@@ -187,6 +187,8 @@ export const ANSWER_HEADERS = {
   "Starling-Session":
     "Send this token with your next request. With r=session, any node then shows you your own writes. In a cluster with homes it may be a list of up to 4 tokens.",
   "Starling-Session-Omitted": "too-large: continue to use the tokens that you have.",
+  "Starling-Shard-Map":
+    "The version of the bucket's shard map, if clients can route its keys: see GET /v1/buckets/{bucket}/shards.",
   "Starling-Staleness":
     "How old the data of this node can be, in ms: the time since this node last had everything that the other owners had. `unknown` until it has heard from all of them.",
   "Starling-Type": `The type of the value: ${BUCKET_TYPES.join(", ")}.`,

@@ -1,0 +1,28 @@
+import { publicSeedOf } from "../../../cluster/placement/public-hash.ts";
+import { homeOf } from "../../../core/metadata/homes.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
+import { checkBucket } from "../../../db/keys.ts";
+import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
+import { type Api, jsonResponse } from "../handler/api.ts";
+import { stateOf } from "../handler/control.ts";
+
+// Token-aware routing, the node's side: the map by which a client sends a request straight to a holder of its key.
+
+/** It grows when a home, a holder or the home of a bucket changes. */
+export function shardMapVersion({ sharding }: ControlState): number {
+  return sharding?.version ?? 0;
+}
+
+/** `GET /v1/buckets/{bucket}/shards`. It names no addresses: a client sends its token only to the URLs that it was given. */
+export function getShardMap(api: Api, call: HttpRequest, bucket: string): Response {
+  if (!call.caller.mayAnyRecord("write", bucket)) call.caller.mustAnyRecord("read", bucket);
+  checkParameters(parseQuery(call.search), []);
+  const state = stateOf(api);
+  const [home, version] = [homeOf(state, checkBucket(bucket)), shardMapVersion(state)];
+  if (!home?.publicHash) return jsonResponse(api, call, { version, seed: null, together: null, shards: [] });
+  const shards = home.holders.map(({ holds }) =>
+    holds.map((node) => ({ node, region: state.members.get(node)?.region ?? "" })),
+  );
+  const seed = publicSeedOf(api.env.sha256, api.config.cluster.salt);
+  return jsonResponse(api, call, { version, seed, together: home.together, shards });
+}
