@@ -1,7 +1,8 @@
 import { randomBytes } from "node:crypto";
+import { COPIES, makeHome, nodeNames, REGION, SHARDS, settle } from "./home-cluster.ts";
 import { type Load, together, warmUp } from "./load.ts";
 import { type Figure, machineLine, median, type Report } from "./machine.ts";
-import { cpuSecondsOf, sleep, until } from "./member.ts";
+import { cpuSecondsOf } from "./member.ts";
 import { type BenchNode, importAll, withNodes } from "./nodes.ts";
 import { nth, planOf, progress, wholeNumber } from "./plan.ts";
 import { scriptOf } from "./workloads.ts";
@@ -14,13 +15,9 @@ import { wrk } from "./wrk.ts";
 const PLAN = planOf("homes");
 const SIZE = PLAN.sizes;
 const NODE_COUNTS = [1, 3, 6, 9];
-const COPIES = 3;
-const SHARDS = 16;
-const REGION = "eu";
 /** Of all clients together. */
 const CONNECTIONS = 252;
 const VALUE_BYTES = 1_000;
-const SETTLE_MS = 120_000;
 const MIB = 2 ** 20;
 
 /** The names of buckets. A home has the name of its bucket. */
@@ -48,8 +45,7 @@ export async function run(): Promise<Report> {
   const seen: Seen[] = [];
   for (const size of named.length > 0 ? named : NODE_COUNTS.filter((count) => count <= SIZE.nodesMax)) {
     progress(`starting a cluster of ${size}`);
-    const names = Array.from({ length: size }, (_, i) => `${REGION}${i + 1}`);
-    seen.push(await withNodes(names, measure, { region: REGION }));
+    seen.push(await withNodes(nodeNames(size), measure, { region: REGION }));
   }
   return {
     bench: "homes",
@@ -87,33 +83,6 @@ async function measure(nodes: readonly BenchNode[]): Promise<Seen> {
     busiestNodeUs: median(all.map(({ busiestNodeUs }) => busiestNodeUs)),
   });
   return { size: nodes.length, bytes, writes: new Map([...turns].map(([bucket, all]) => [bucket, middle(all)])) };
-}
-
-async function makeHome(nodes: readonly BenchNode[], home: string, shards: number): Promise<void> {
-  const body = JSON.stringify({ buckets: [home], regions: { [REGION]: Math.min(COPIES, nodes.length) }, shards });
-  const init = { method: "PUT", headers: { "content-type": "application/json" }, body };
-  // A new cluster refuses homes until it has a leader.
-  const isMade = async (): Promise<boolean> => {
-    const response = await fetch(`${nodes[0]?.url}/cluster/homes/${home}`, init);
-    const { waitingFor } = (await response.json()) as { waitingFor?: string[] };
-    return waitingFor?.length === 0;
-  };
-  await until(`home ${home} is ready`, isMade, SETTLE_MS);
-}
-
-/** Waits until all copies of each shard, and of the data that lives everywhere, have one digest. */
-async function settle(nodes: readonly BenchNode[]): Promise<void> {
-  type Status = { digest: string; shards?: { shard: string; digest: string }[] };
-  const isSettled = async (): Promise<boolean> => {
-    const ask = async ({ url }: BenchNode) => (await (await fetch(`${url}/cluster/sync/status`)).json()) as Status;
-    const all = await Promise.all(nodes.map(ask));
-    const copies = all.flatMap(({ digest, shards = [] }) => [{ shard: EVERYWHERE, digest }, ...shards]);
-    const digests = new Map(copies.map(({ shard, digest }) => [shard, digest]));
-    if (copies.every(({ shard, digest }) => digests.get(shard) === digest)) return true;
-    await sleep(200);
-    return false;
-  };
-  await until("all copies are equal", isSettled, SETTLE_MS);
 }
 
 async function bytesAdded(nodes: readonly BenchNode[], bucket: string): Promise<number> {
