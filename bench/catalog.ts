@@ -91,7 +91,16 @@ export const CATALOG = {
     sizes: { nodesMax: [9, 3], records: [20_000, 1_000], warmUp: CLUSTER_WARM_UP, turns: [3, 1], seconds: [4, 1] },
     options: { nodes: TEXT },
   },
-  routing: { sizes: { clients: [252, 36], warmUp: [12_000, 1_000], turns: [3, 1], writes: [1_500, 500] } },
+  routing: {
+    sizes: {
+      clients: [252, 36],
+      warmUp: [60_000, 1_000],
+      turns: [3, 1],
+      writes: [15_000, 500],
+      drainSeconds: [12, 1],
+      idleSeconds: [5, 1],
+    },
+  },
   gateways: {
     sizes: {
       changes: [200, 20],

@@ -1,7 +1,7 @@
 import { connect, type Starling } from "../src/client/index.ts";
 import { COPIES, makeHome, nodeNames, REGION, SHARDS, settle } from "./home-cluster.ts";
 import { type Figure, machineLine, median, type Report } from "./machine.ts";
-import { cpuSecondsOf } from "./member.ts";
+import { cpuSecondsOf, sleep } from "./member.ts";
 import { type BenchNode, withNodes } from "./nodes.ts";
 import { nth, planOf, progress } from "./plan.ts";
 import { newKey, newValue } from "./workloads.ts";
@@ -18,8 +18,9 @@ const TIMEOUT_MS = 60_000;
 
 interface Turn {
   readonly perSecond: number;
-  /** Processor time for each write of the cluster. */
+  /** Processor time for each write of the cluster, without what a node takes when idle. */
   readonly busiestUs: number;
+  readonly busiestIdleUs: number;
   readonly allUs: number;
   readonly forwardedShare: number;
 }
@@ -58,21 +59,41 @@ class Case {
     await Promise.all(writing);
   }
 
+  /** Nine nodes on one machine write slowly, so their idle time would weigh more than on nine machines. It is reported beside the rest. */
   async measure(): Promise<void> {
-    await settle(this.#nodes);
+    const idleBefore = await this.#idleShares();
     this.#forwarded = 0;
     const [before, beganMs] = [this.#nodes.map(cpuSecondsOf), performance.now()];
     await this.write(SIZE.writes);
     const perSecond = (1_000 * SIZE.writes) / (performance.now() - beganMs);
-    await settle(this.#nodes);
-    const eachUs = this.#nodes.map((node, i) => (1e6 * (cpuSecondsOf(node) - (before[i] ?? 0))) / SIZE.writes);
-    const allUs = eachUs.reduce((sum, us) => sum + us);
+    await this.drain();
+    const [after, seconds] = [this.#nodes.map(cpuSecondsOf), (performance.now() - beganMs) / 1_000];
+    const idleAfter = await this.#idleShares();
+    const each = after.map((used, i) => {
+      const idle = seconds * Math.min(idleBefore[i] ?? 0, idleAfter[i] ?? 0);
+      return { us: (1e6 * (used - (before[i] ?? 0) - idle)) / SIZE.writes, idleUs: (1e6 * idle) / SIZE.writes };
+    });
+    const busiest = each.reduce((most, one) => (one.us > most.us ? one : most));
     this.turns.push({
       perSecond,
-      busiestUs: Math.max(...eachUs),
-      allUs,
+      busiestUs: busiest.us,
+      busiestIdleUs: busiest.idleUs,
+      allUs: each.reduce((sum, { us }) => sum + us, 0),
       forwardedShare: this.#forwarded / SIZE.writes,
     });
+  }
+
+  /** Waits until all copies are equal and the memtables are flushed. */
+  async drain(): Promise<void> {
+    await Promise.all([settle(this.#nodes), sleep(1_000 * SIZE.drainSeconds)]);
+  }
+
+  /** For each node, the share of a core that it takes without writes. */
+  async #idleShares(): Promise<number[]> {
+    const [before, beganMs] = [this.#nodes.map(cpuSecondsOf), performance.now()];
+    await sleep(1_000 * SIZE.idleSeconds);
+    const seconds = (performance.now() - beganMs) / 1_000;
+    return this.#nodes.map((node, i) => (cpuSecondsOf(node) - (before[i] ?? 0)) / seconds);
   }
 }
 
@@ -91,7 +112,7 @@ export async function run(): Promise<Report> {
     method: [
       `processes on loopback; a home of ${SHARDS} shards with ${COPIES} copies; ${SIZE.warmUp} writes warm up each cluster`,
       `${SIZE.clients} sessions of the client library write new keys; the median of ${SIZE.turns} turns of ${SIZE.writes} writes, taken in turn`,
-      "processor time includes what a node does when idle, and is counted until all copies are equal",
+      "processor time is counted until all copies are equal and flushed; the lower of a node's idle times before and after is taken off",
     ],
     figures,
   };
@@ -106,6 +127,7 @@ async function compare(three: readonly BenchNode[], nine: readonly BenchNode[]):
     progress(`${one.name}: warming up with ${Math.ceil(SIZE.warmUp / 2)} writes`);
     await one.write(SIZE.warmUp / 2);
   }
+  await Promise.all(routed.map((one) => one.drain()));
   for (let turn = 0; turn < SIZE.turns; turn++)
     // Nobody is always the first.
     for (const one of turn % 2 === 0 ? cases : cases.toReversed()) {
@@ -129,6 +151,7 @@ function figuresOf({ name, turns }: Case): Figure[] {
   const middle = (of: keyof Turn): number => median(turns.map((turn) => turn[of]));
   return [
     { name: `${name}: time of the busiest`, value: middle("busiestUs"), unit: "µs a write" },
+    { name: `${name}: its idle time besides`, value: middle("busiestIdleUs"), unit: "µs a write" },
     { name: `${name}: time of all nodes`, value: middle("allUs"), unit: "µs a write" },
     { name: `${name}: writes that a node sent on`, value: 100 * middle("forwardedShare"), unit: "%" },
     { name: `${name}: writes`, value: middle("perSecond"), unit: "/s" },

@@ -21,7 +21,7 @@ const DEAF_MS = 600_000;
 const NODES_MAX = 256;
 /** To make a report, a node looks at each peer. With more peers than this, one report serves all questions of a heartbeat: otherwise a
  *  node's work would grow with the square of their number. */
-export const FRESH_PEERS_MAX = 8;
+export const FRESH_PEERS_MAX = 4;
 
 /** What the nodes report to each other about themselves, so that each can say what is wrong on any. Reports are small, limited, and say
  *  how old they are. Each question holds a report of the node that asks, so one question serves both. */
