@@ -7,6 +7,7 @@ import { seededRng } from "../../src/core/kernel/rng.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import { decodeFrames, encodeFrame } from "../../src/storage/sqlite/commit-log/frames.ts";
 import { Connection } from "../../src/storage/sqlite/connection.ts";
+import { peekSettings } from "../../src/storage/sqlite/read-settings.ts";
 import { openSqliteStore } from "../../src/storage/sqlite/store.ts";
 import { commitOf, type Store } from "../../src/storage/store.ts";
 import { bytesOf, EU, recordOf, rowOf, rowsInSlots, US } from "../../src/storage/store-subject.test-kit.ts";
@@ -206,6 +207,21 @@ describe("the commit log", () => {
     expect(await askFile(nodeDir, "PRAGMA user_version")).toBe(2);
     expect(await askFile(nodeDir, "SELECT count(*) FROM rows")).toBe(1);
     expect(segmentsOf(nodeDir)).toEqual([]);
+  });
+
+  it("gives a command the newest settings beside a running node, after a kill and after a stop", async () => {
+    const nodeDir = newDir();
+    const [store, shard] = [await open(nodeDir), await open(nodeDir, "h.0")];
+    const set = (at: Store, name: string, value: string) => at.commit(commitOf({ settings: [{ name, value }] }));
+    for (const name of ["kept", "changed"]) await set(store, name, "flushed");
+    await store.placeRows();
+    for (const value of ["older", "newest"]) await set(store, "changed", value);
+    for (let n = 0; n < 5; n++) await set(shard, "changed", "of a shard");
+    const expected = new Map(Object.entries({ kept: "flushed", changed: "newest" }));
+    for (const dir of [nodeDir, killed(nodeDir)]) expect(await peekSettings(dir)).toEqual(expected);
+    await closeAllStores();
+    rmSync(join(nodeDir, "commits"), { recursive: true });
+    expect(await peekSettings(nodeDir)).toEqual(expected);
   });
 
   it("makes the commits of eight shards durable in one write", async () => {

@@ -1,17 +1,27 @@
 import { existsSync } from "node:fs";
+import { peekCommits } from "./commit-log/open.ts";
 import { Connection } from "./connection.ts";
 import { dataFileIn } from "./files.ts";
-import { loadSettings } from "./load.ts";
+import { loadMark, loadSettings } from "./load.ts";
+import { decodeCommit } from "./write-behind/commit-codec.ts";
 
 // Reads a store's settings for commands that run beside its node.
 
-/** Reads the settings of a store without its lock, so its node may be running. Empty if there is no store. */
+/** Reads the settings of a node's own store without its lock, so the node may be running or killed. Empty if there is no store. */
 export async function peekSettings(dataDir: string): Promise<ReadonlyMap<string, string>> {
   const data = dataFileIn(dataDir);
   if (!existsSync(data)) return new Map();
+  // The log first: what leaves it meanwhile is in the file by then.
+  const commits = await peekCommits(dataDir);
   const connection = await Connection.open(data, "read");
   try {
-    return await loadSettings(connection);
+    await connection.run("BEGIN");
+    const settings = await loadSettings(connection);
+    const mark = await loadMark(connection);
+    for (const { stream, seq, payload } of commits)
+      if (stream === mark?.stream && seq > mark.seq)
+        for (const { name, value } of decodeCommit(payload).rest?.settings ?? []) settings.set(name, value);
+    return settings;
   } finally {
     await connection.close();
   }

@@ -5,7 +5,8 @@ import { Mutex } from "../../mutex.ts";
 import type { Connection } from "../connection.ts";
 import { lockDataDir, sizeOf, syncDirectory } from "../files.ts";
 import { CommitLog, type CommitLogOptions, type Recovered } from "./commit-log.ts";
-import { type RecoveredSegment, recoverSegment, segmentNames } from "./segment.ts";
+import type { LogEntry } from "./frames.ts";
+import { peekSegment, type RecoveredSegment, recoverSegment, segmentNames } from "./segment.ts";
 import { DISCARD_NAME, recoverStreams } from "./streams.ts";
 
 // Opens a node's commit log for the first of its stores, and closes it after the last, by counting references.
@@ -29,7 +30,7 @@ const turns = new Mutex();
 export function leaseCommitLog(options: Omit<CommitLogOptions, "folder">): Promise<LogLease> {
   return turns.run(async () => {
     const name = await realpath(options.nodeDir);
-    const opened = shared.get(name) ?? (await openLog({ ...options, folder: join(options.nodeDir, "commits") }));
+    const opened = shared.get(name) ?? (await openLog({ ...options, folder: logFolderIn(options.nodeDir) }));
     shared.set(name, opened);
     opened.users += 1;
     const release = async (): Promise<void> => {
@@ -40,6 +41,19 @@ export function leaseCommitLog(options: Omit<CommitLogOptions, "folder">): Promi
     };
     return { log: opened.log, release: () => turns.run(release) };
   });
+}
+
+/** Reads the commits of all streams, the oldest first, without the lock. Changes nothing, and leaves damage to the next start. */
+export async function peekCommits(nodeDir: string): Promise<LogEntry[]> {
+  const folder = logFolderIn(nodeDir);
+  if ((await sizeOf(folder)) === null) return [];
+  const found: LogEntry[][] = [];
+  for (const name of await segmentNames(folder)) found.push(await peekSegment(folder, name));
+  return found.flat().filter(({ kind }) => kind === "commit");
+}
+
+function logFolderIn(nodeDir: string): string {
+  return join(nodeDir, "commits");
 }
 
 async function openLog(options: CommitLogOptions): Promise<Shared> {

@@ -1,6 +1,6 @@
 import { randomInt } from "node:crypto";
 import { constants, write } from "node:fs";
-import { type FileHandle, open, readdir, rm } from "node:fs/promises";
+import { type FileHandle, open, readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { DiskFullError } from "../../store.ts";
 import { isNoRoom } from "../disk-space.ts";
@@ -56,6 +56,16 @@ export async function recoverSegment(folder: string, name: string): Promise<Reco
   } finally {
     await file.close();
   }
+}
+
+/** Reads a segment beside the process that has the log. Empty if that process has removed it meanwhile. */
+export async function peekSegment(folder: string, name: string): Promise<LogEntry[]> {
+  const [, , secret = ""] = NAME.exec(name) ?? [];
+  const bytes = await readFile(join(folder, name)).catch((error: NodeJS.ErrnoException) => {
+    if (error.code === "ENOENT") return Buffer.alloc(0);
+    throw error;
+  });
+  return decodeFrames(bytes, Number.parseInt(secret, 16)).entries;
 }
 
 /** The segment that takes new frames. Frames may run past the preallocated part; they only cost more there. */
