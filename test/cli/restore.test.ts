@@ -10,13 +10,28 @@ import { columnsOf, type Difference, differences } from "../../src/cli/restore/e
 import { timeOf } from "../../src/cli/restore/options.ts";
 import { RestorePlan } from "../../src/cli/restore/plan.ts";
 import { restoreSettings } from "../../src/cli/restore/settings.ts";
+import { mustStandAlone } from "../../src/cli/restore/shards.ts";
 import { beginRestore, endRestore, mustBeWhole, undoRestore } from "../../src/cli/restore/unfinished-marker.ts";
+import { openSqliteStore } from "../../src/storage/sqlite/store.ts";
+import { commitOf } from "../../src/storage/store.ts";
 
 let folder = "";
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), "starling-cli-"));
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
+
+test("restored shards leave their directory only when they need its commit log no more", async () => {
+  expect(() => mustStandAlone(folder)).not.toThrow();
+  const store = await openSqliteStore({ dataDir: join(folder, "shards", "h.0"), nodeDir: folder, nowMs: () => 0 });
+  try {
+    await store.commit(commitOf({ settings: [{ name: "name", value: "value" }] }));
+    expect(() => mustStandAlone(folder)).toThrow("could not be written completely");
+  } finally {
+    await store.close();
+  }
+  expect(() => mustStandAlone(folder)).not.toThrow();
+});
 
 describe("a directory into which backups are restored", () => {
   test("is refused to nodes until the restore has ended", () => {

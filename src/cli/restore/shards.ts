@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Command } from "commander";
 import type { RestoredShard } from "../../cluster/backup/restore/directory.ts";
@@ -61,6 +61,7 @@ export async function restoreShards(
   const makeAll = async (): Promise<void> => {
     rmSync(aside, { recursive: true, force: true });
     for (const plan of wanted) made.push(await restoring.shard(plan, config, options.reopen === true));
+    mustStandAlone(aside);
     mkdirSync(join(dataDir, "shards"), { recursive: true, mode: 0o700 });
     for (const { shard } of made) renameSync(folderIn(aside, shard), folderIn(dataDir, shard));
   };
@@ -87,6 +88,16 @@ export async function restoreShards(
     );
     out.note("restart the node: it then holds these shards");
   });
+}
+
+/** Throws a CliError if the closed stores of this directory still need its commit log, as they do when their last flush has failed. */
+export function mustStandAlone(dataDir: string): void {
+  const commits = join(dataDir, "commits");
+  if (existsSync(commits) && readdirSync(commits).some((name) => name.endsWith(".log")))
+    throw new CliError(
+      EXIT.failed,
+      `the shards could not be written completely to ${dataDir}: check its disk and the room there, then repeat this. The node has got none of them`,
+    );
 }
 
 function misplacedRefusal(buckets: readonly string[]): CliError {
