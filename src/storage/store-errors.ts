@@ -53,7 +53,7 @@ export function unreadable(cause: unknown): StoreFailedError {
 
 function unknownAfter(what: string, cause: unknown): StoreFailedError {
   const reason = reasonOf(cause);
-  const meaning = reason.startsWith("SQLITE_IOERR") ? ": a read, write or fsync of its files failed" : "";
+  const meaning = /^(?:SQLITE_IOERR|EIO\b)/.test(reason) ? ": a read, write or fsync of its files failed" : "";
   return new StoreFailedError(
     `the store is in an unknown state after a failed ${what} (${reason}${meaning}), so this node stops. Check its disk, then start it again`,
     { cause },

@@ -47,9 +47,12 @@ describe.skipIf(lacking)("input/output errors under load (skipped without Linux 
     expect(log, "no stack trace for the operator").not.toMatch(/^\s+at /m);
   }
 
-  for (const [what, calls] of [
-    ["an fsync", "fsync"],
-    ["a write", "pwrite"],
+  // A flush may be 10 s away, and makes only one fsync.
+  for (const [what, calls, path, nthMax] of [
+    ["a sync of the commit log", "dsync", "/commits/", 3],
+    ["a write to the commit log", "dwrite", "/commits/", 3],
+    ["an fsync of a flush", "fsync", "/data.db", 1],
+    ["a write of a flush", "pwrite", "/data.db", 3],
   ] as const)
     it(`${what} that fails stops the process with a sentence, and nothing acknowledged is lost`, {
       timeout: 60_000 + ROUNDS * 90_000,
@@ -57,9 +60,9 @@ describe.skipIf(lacking)("input/output errors under load (skipped without Linux 
       await underLoad(`EIO of ${what}`, cluster, async ({ rng, load }) => {
         const victim = someNode(cluster, rng);
         // Once is what a real disk does: the kernel then holds the lost pages for clean.
-        const when = `${1 + rng.below(3)}${rng.below(2) === 0 ? "+" : ""}`;
+        const when = `${1 + rng.below(nthMax)}${rng.below(2) === 0 ? "+" : ""}`;
         // The commit that fails should hold writes of clients: they must not have been acknowledged.
-        await expectStop(victim, `${calls} ${when}`, () => Promise.all([load.burst(victim), pause(10)]));
+        await expectStop(victim, `${calls} ${when} ${path}`, () => Promise.all([load.burst(victim), pause(10)]));
         await pause(rng.below(500));
         await startOnSoundDisk(victim);
       });

@@ -1,3 +1,4 @@
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import sqlite3 from "sqlite3";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -6,7 +7,7 @@ import { emptyAsAdvised, json, RealCluster, type RealNode, until } from "./clust
 import { expectKept, pause, ROUNDS, someNode, startLoad, underLoad } from "./faults.ts";
 import type { Shown } from "./history.ts";
 import type { Load } from "./load.ts";
-import { tearPage, tearWal } from "./tear.ts";
+import { damageCommitLog, hasWalFrames, tearCommitLog, tearPage, tearWal } from "./tear.ts";
 
 const SAID_SO = "; it said so, was emptied";
 const REFUSAL = /^starling: .*empty (?:it|its data directory|the data directory)/m;
@@ -23,7 +24,7 @@ describe("pages torn on one node's disk", () => {
   afterAll(() => cluster.stopAll());
 
   /** Kills under load, damages, and starts again. What another disk holds by then must all come back. */
-  async function damageOne(load: Load, rng: Rng, damage: () => string): Promise<() => Promise<void>> {
+  async function damageOne(load: Load, rng: Rng, damage: () => string | Promise<string>): Promise<() => Promise<void>> {
     wasEmptied = false;
     const actorsBefore = await actorsOf(victim);
     expect(actorsBefore.some((actor) => actor.startsWith(`${victim.name}@`))).toBe(true);
@@ -32,7 +33,7 @@ describe("pages torn on one node's disk", () => {
     await load.stop();
     await cluster.converged(60_000);
     const elsewhere = await load.shownAt(cluster.nodes.find((node) => node !== victim) as RealNode);
-    const how = damage();
+    const how = await damage();
     const more = startLoad(cluster, rng);
     let became = (await startAsAnOperator(victim, how)) ? SAID_SO : "";
     await pause(500);
@@ -175,7 +176,50 @@ describe("pages torn on one node's disk", () => {
 
   const isOfVictim = ({ node }: { node: string }): boolean => node === victim.name;
 
-  it("the end of the write-ahead log: what another disk holds comes back", {
+  it("the end of the commit log: the node starts, and what another disk holds comes back", {
+    timeout: 60_000 + ROUNDS * 120_000,
+  }, async () => {
+    await underLoad(
+      "torn commit log",
+      cluster,
+      async ({ rng, load }) => {
+        victim = someNode(cluster, rng);
+        if (rng.below(2) === 0) await cutOff(victim);
+        await pause(rng.below(1_000));
+        const judge = await damageOne(load, rng, () => tearCommitLog(victim.dataDir, rng));
+        expect(wasEmptied, "a torn end is no damage").toBe(false);
+        return judge;
+      },
+      { mayBeLost: isOfVictim },
+    );
+  });
+
+  it("the middle of the commit log: the node starts once the log is discarded, and what another disk holds comes back", {
+    timeout: 60_000 + ROUNDS * 120_000,
+  }, async () => {
+    await underLoad(
+      "damaged commit log",
+      cluster,
+      async ({ rng, load }) => {
+        victim = someNode(cluster, rng);
+        const judge = await damageOne(load, rng, async () => {
+          const how = damageCommitLog(victim.dataDir, rng);
+          const from = cluster.log(victim.name).length;
+          await expect(cluster.start(victim.name), how).rejects.toThrow("ended with 1");
+          const log = cluster.log(victim.name).slice(from);
+          expect(log).toMatch(/^starling: .*the commit log in .* is damaged.*create an empty file named "discard"/m);
+          expect(log, "no stack trace for the operator").not.toMatch(/^\s+at /m);
+          writeFileSync(join(victim.dataDir, "commits", "discard"), "");
+          return how;
+        });
+        expect(wasEmptied, "the file alone is consistent").toBe(false);
+        return judge;
+      },
+      { mayBeLost: isOfVictim },
+    );
+  });
+
+  it("the end of SQLite's write-ahead log: what another disk holds comes back", {
     timeout: 60_000 + ROUNDS * 120_000,
   }, async () => {
     await underLoad(
@@ -185,7 +229,10 @@ describe("pages torn on one node's disk", () => {
         victim = someNode(cluster, rng);
         if (rng.below(2) === 0) await cutOff(victim);
         await pause(rng.below(1_000));
-        return damageOne(load, rng, () => tearWal(join(victim.dataDir, "data.db-wal"), rng));
+        const wal = join(victim.dataDir, "data.db-wal");
+        // Secure deletion empties it once a minute, and the next flush may be 10 s away.
+        await until("the WAL has frames", async () => hasWalFrames(wal), 15_000);
+        return damageOne(load, rng, () => tearWal(wal, rng));
       },
       { mayBeLost: isOfVictim },
     );
