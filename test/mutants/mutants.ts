@@ -14,6 +14,7 @@ import { ofThePlane } from "./of-the-plane.ts";
 import { ofThePromises } from "./of-the-promises.ts";
 import { ofTheRaft } from "./of-the-raft.ts";
 import { NOT_EXPRESSIBLE, ofTheModel, ofTheRules } from "./of-the-rules.ts";
+import { ofTheStore } from "./of-the-store.ts";
 import { ofTheKernel, ofTheTypes } from "./of-the-types.ts";
 
 export const MUTANTS: readonly Mutant[] = [
@@ -22,6 +23,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheKernel,
   ...ofTheTypes,
   ...ofTheNode,
+  ...ofTheStore,
   ...ofTheDocuments,
   ...ofTheGossip,
   ...ofTheRaft,
