@@ -60,8 +60,8 @@ test("other users can read no file of a node, also where an earlier version let 
     );
   expect(readable()).toEqual([]);
   await cluster.kill("eu", "SIGTERM");
-  chmodSync(dataDir, 0o755);
-  for (const name of ["data.db", "consensus.sqlite"]) chmodSync(join(dataDir, name), 0o644);
+  for (const folder of [dataDir, join(dataDir, "commits")]) chmodSync(folder, 0o755);
+  for (const name of ["data.db", "commits/lock.db", "consensus.sqlite"]) chmodSync(join(dataDir, name), 0o644);
   await cluster.start("eu");
   expect(readable()).toEqual([]);
 });

@@ -6,7 +6,7 @@ const OTHERS = 0o077;
 const SHARED = 0o1000;
 /** The names of a node's files in its data directory. Other files there are not touched. */
 const OWN =
-  /^(?:(?:data|lock)\.db|consensus\.|cluster\.json|admin-token|node\.(?:log|toml)|(?:audit|copies|queries|security|staged)$)/;
+  /^(?:(?:data|lock)\.db|consensus\.|cluster\.json|admin-token|node\.(?:log|toml)|(?:audit|commits|copies|queries|security|staged)$)/;
 
 /** Makes sure that only the user of this process can read the data directory and all files that the process writes from now on. Older
  *  versions made files that every user of the machine could read. Returns the reason if the user has no right to change this; else null. */
