@@ -41,8 +41,8 @@ const PATH = "/v1/documents/notes/typed";
 const LOOP = new URL("loop.js", import.meta.url).href;
 /** Messages on their way while typing as fast as it goes. */
 const AHEAD = 500;
-/** What was written comes to its place on the disk by then. */
-const SETTLE_MS = 10_000;
+/** What was written comes to its place on the disk by then: a flush after at most 10 s, and a checkpoint after that. */
+const SETTLE_MS = 20_000;
 /** Node's own: more room for what is new, as nodes under heavy load have, means fewer and longer pauses. */
 const PLAIN_FLAG = "--max-semi-space-size=16";
 
@@ -73,6 +73,7 @@ export async function run(): Promise<Report> {
         type(editor, txn.patches);
         await editor.stored();
       }
+      await sleep(SETTLE_MS);
       const after = writtenBytes(node);
       const typed = String(editor.text);
       if (trace.endContent !== undefined && typed !== trace.endContent)
@@ -162,10 +163,10 @@ function longestHoldMs(pid: number, sinceMs: number): number {
   return Math.max(0, ...held.map(([, ms = 0]) => ms));
 }
 
-/** Records and log of a living node's store; not the sums, 2.3 MiB that every node has. */
+/** Records and log in a living node's file, which lacks the commits of up to 10 s; not the sums, 2.3 MiB that every node has. */
 async function storedBytes({ dataDir }: BenchNode): Promise<number> {
   const db = new sqlite3.Database(join(dataDir, "data.db"), sqlite3.OPEN_READONLY);
-  const all = ["rows", "log", "recent"].map((table) => `(SELECT total(length(sealed)) FROM ${table})`).join(" + ");
+  const all = ["rows", "log"].map((table) => `(SELECT total(length(sealed)) FROM ${table})`).join(" + ");
   try {
     return await new Promise((resolve, reject) =>
       db.get(`SELECT ${all} AS bytes`, (error: Error | null, row: { readonly bytes: number }) =>

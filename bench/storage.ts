@@ -13,7 +13,8 @@ import { nth, planOf, progress } from "./plan.ts";
 
 // Question: how many map records a second can the store take for good, each with its log record and vector, against a plain
 // table that takes only the records? Peer: node-sqlite3 itself, one table, one transaction a batch, with one statement a
-// batch and with one call a row. Same machine, same run, same durability (WAL, synchronous=FULL), new files each.
+// batch and with one call a row. Same machine, same run, same durability (each commit is synced), new files each.
+// The store's time includes its last flush.
 
 // Run: npm run -s bench -- storage
 
@@ -124,6 +125,8 @@ function shuffled(rows: readonly Row[]): Row[] {
 
 interface Target {
   write(rows: readonly Row[]): Promise<void>;
+  /** Does the work that the writes have put off. It counts for their rate. */
+  flush?(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -153,6 +156,7 @@ async function writeAll(target: Target, rows: readonly Row[], batchRows: number)
     await target.write(rows.slice(at, at + batchRows));
     commitMs.push(performance.now() - began);
   }
+  await target.flush?.();
   return commitMs;
 }
 
@@ -189,7 +193,7 @@ async function openStore(dir: string): Promise<Target> {
       vectors: [...touched].map((partition) => ({ partition, actor: ACTOR, seq: seqs.get(partition) ?? 0 })),
     });
   };
-  return { write: (rows) => store.commit(toCommit(rows)), close: () => store.close() };
+  return { write: (rows) => store.commit(toCommit(rows)), flush: () => store.placeRows(), close: () => store.close() };
 }
 
 const PLAIN_BATCH = `INSERT INTO plain (key, body)
