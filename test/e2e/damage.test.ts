@@ -90,13 +90,19 @@ async function repair(
 
 const keys = (from: number, to: number): string[] => Array.from({ length: to - from }, (_, i) => `k${from + i}`);
 const all = (from: number, to: number, value: string): [string, string][] => keys(from, to).map((key) => [key, value]);
-const DAMAGE = "UPDATE rows SET sealed = zeroblob(length(sealed)) WHERE id % 3 = 0 AND id <= 300";
-const REMOVE = "DELETE FROM rows WHERE id % 3 = 1 AND id <= 300";
+/** The number in a row's key. A flush doesn't write rows in the order of their commits, so ids don't tell it. */
+const N = "CAST(substr(CAST(key AS TEXT), 2) AS INTEGER)";
+const DAMAGE = `UPDATE rows SET sealed = zeroblob(length(sealed)) WHERE bucket = 'b' AND ${N} % 3 = 0 AND ${N} < 300`;
+const REMOVE = `DELETE FROM rows WHERE bucket = 'b' AND ${N} % 3 = 1 AND ${N} < 300`;
 
 describe("rows damaged or removed directly in one node's SQLite file", () => {
   beforeAll(async () => {
     cluster = await make();
     await put("eu", keys(0, 500), "sound");
+    await cluster.converged();
+    // A clean stop flushes the rows to the file.
+    await cluster.kill("ap", "SIGTERM");
+    await cluster.start("ap");
     await cluster.converged();
   });
 

@@ -76,13 +76,14 @@ describe("damage in one node's file, outside its rows", () => {
       expect({ digest, records }).toEqual({ digest: sound?.digest, records: KEYS });
     expect(cluster.log("ap").match(/"event":"storage.sums-lost"/g)).toHaveLength(3);
     for (let i = 0; i < KEYS; i++) expect(await (await fetch(`${ap.url}/v1/kv/b/k${i}`)).json()).toBe(i);
-    const marks = async (): Promise<number> =>
-      (await sql<{ n: number }>(ap, "SELECT count(*) AS n FROM damaged"))[0]?.n ?? 0;
-    await until("every leaf is sound again", async () => (await marks()) === 0, 60_000);
+    const metrics = async (): Promise<string> => (await fetch(`${ap.url}/metrics`)).text();
+    await until("every leaf is sound again", async () => /^starling_damaged_leaves 0$/m.test(await metrics()), 60_000);
     await cluster.converged();
     const child = ap.process;
     await cluster.kill("ap", "SIGTERM");
     expect(child?.exitCode, "the links that healed it are closed with the others").toBe(0);
+    // Only the file of a stopped node has all commits.
+    expect(await sql(ap, "SELECT count(*) AS marks FROM damaged")).toEqual([{ marks: 0 }]);
     await cluster.start("ap");
   });
 

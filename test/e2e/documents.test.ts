@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -8,6 +8,7 @@ import { WebsocketProvider } from "y-websocket";
 import * as Y from "yjs";
 import { json, MAIN, RealCluster } from "./cluster.ts";
 import { starlingWith } from "./command.ts";
+import { filesWith, overStableFiles } from "./file-search.ts";
 import { ANYBODY, credentialsFor } from "./secured.ts";
 
 // People write in editors of y-websocket, unchanged, while an operator uses the command line.
@@ -102,10 +103,6 @@ test("once the key of an encrypted bucket is destroyed, its values are in no dir
     await ask("us", `${path}/torn`, json("PUT", "settled"));
     await cluster.converged();
   };
-  const filesWith = (text: string): string[] =>
-    readdirSync(cluster.dir, { recursive: true, withFileTypes: true })
-      .filter((file) => file.isFile() && readFileSync(join(file.parentPath, file.name)).includes(text))
-      .map(({ name }) => name);
 
   // Not before the two have found each other.
   const encrypted = async (): Promise<unknown> => {
@@ -116,7 +113,7 @@ test("once the key of an encrypted bucket is destroyed, its values are in no dir
   await writeIn("patients", "a-secret-canary");
   await writeIn("birds", "a-public-canary");
   expect(await ask("us", "/v1/export?bucket=patients")).toContain("a-secret-canary");
-  cpSync(cluster.node("eu").dataDir, join(cluster.dir, "copy"), { recursive: true });
+  overStableFiles(() => cpSync(cluster.node("eu").dataDir, join(cluster.dir, "copy"), { recursive: true }));
   expect(JSON.parse(await ask("us", "/v1/buckets/patients/key", { method: "DELETE" })).nodes).toMatchObject([
     { state: "destroyed", keyIsLeft: null, plainIsLeft: false },
     { state: "destroyed", keyIsLeft: null, plainIsLeft: false },
@@ -126,7 +123,11 @@ test("once the key of an encrypted bucket is destroyed, its values are in no dir
     expect(await ask(node, "/v1/export?bucket=patients")).toBe("410 key-destroyed");
   }
   expect(await ask("us", "/v1/export")).not.toContain("a-secret-canary");
-  expect(filesWith("a-public-canary")).not.toEqual([]);
-  expect(filesWith("a-secret-canary")).toEqual([]);
+  expect(filesWith("a-public-canary", cluster.dir)).toContainEqual(expect.stringContaining("/commits/"));
+  expect(filesWith("a-secret-canary", cluster.dir)).toEqual([]);
+  // A clean stop flushes the commit log to the files.
+  for (const node of ["eu", "us"]) await cluster.kill(node, "SIGTERM");
+  expect(filesWith("a-public-canary", cluster.node("eu").dataDir)).toContain("data.db");
+  expect(filesWith("a-secret-canary", cluster.dir)).toEqual([]);
   expect(readFileSync(keyFile, "utf8")).toMatch(/^patients destroyed *\n$/);
 }, 60_000);

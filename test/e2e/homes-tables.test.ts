@@ -1,8 +1,7 @@
-import { readdirSync, readFileSync, statSync } from "node:fs";
-import { join } from "node:path";
 import pg from "pg";
 import { afterAll, expect, test, vi } from "vitest";
 import { freePorts, json } from "./cluster.ts";
+import { filesWith } from "./file-search.ts";
 import { LifeCluster, type LifeNode } from "./life.ts";
 
 // SQL over a bucket that lives in eu, asked at a real node in us.
@@ -35,10 +34,7 @@ async function answeredBy({ id, url }: LifeNode): Promise<number> {
 
 /** The files of a node that have the marker, and its log if that has. */
 function marked({ dataDir, said }: LifeNode): string[] {
-  const files = readdirSync(dataDir, { recursive: true, encoding: "utf8" }).filter((name) => {
-    const path = join(dataDir, name);
-    return statSync(path).isFile() && readFileSync(path).includes(MARKER);
-  });
+  const files = filesWith(MARKER, dataDir);
   return said.includes(MARKER) ? [...files, "the log"] : files;
 }
 

@@ -1,5 +1,4 @@
-import { readdirSync, readFileSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import WebSocket from "ws";
 import { WebsocketProvider } from "y-websocket";
@@ -7,6 +6,7 @@ import * as Y from "yjs";
 import { connect } from "../../src/client/index.ts";
 import { query } from "../../src/client/query.ts";
 import { json, RealCluster } from "./cluster.ts";
+import { filesWith } from "./file-search.ts";
 import { importAt, makeHome, must, regionOf, shardsConverged } from "./homes-kit.ts";
 
 // No key and no value of a home reaches a file outside the home's regions.
@@ -35,8 +35,8 @@ afterAll(() => cluster.stopAll());
 /** The node's log counts as one of its files. */
 function filesWithMarker(name: string): string[] {
   const { dataDir, logFile } = cluster.node(name);
-  const files = readdirSync(dataDir, { recursive: true, encoding: "utf8" }).map((file) => join(dataDir, file));
-  return [...files, logFile].filter((file) => statSync(file).isFile() && readFileSync(file).includes(MARKER));
+  const files = filesWith(MARKER, dataDir);
+  return readFileSync(logFile).includes(MARKER) ? [...files, logFile] : files;
 }
 
 async function writeThroughAllRegions(): Promise<void> {
