@@ -11,6 +11,7 @@ describe.skipIf(!isBuiltin("node:sqlite"))("with Node's SQLite (skipped where it
   await import("../contract/store.test.ts");
   await import("../contract/store-sqlite.test.ts");
   await import("../contract/store-settling.test.ts");
+  await import("../contract/store-write-behind.test.ts");
   await import("../contract/raft-store.test.ts");
   await import("../queries/reader.test.ts");
 });
