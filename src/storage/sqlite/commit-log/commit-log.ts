@@ -184,8 +184,9 @@ export class CommitLog {
   async #createNext(): Promise<void> {
     await this.#endOrphans();
     const sizeBytesMax = Math.min(SEGMENT_BYTES_MAX, this.#o.bytesMax / 8);
-    const sizeBytes = Math.max(SEGMENT_BYTES_MIN, Math.min(sizeBytesMax, 2 * (this.#current?.usedBytes ?? 0)));
-    this.#next = await OpenSegment.create(this.#o.folder, ++this.#lastNumber, Math.floor(sizeBytes));
+    const { usedBytes = 0, frames = 1 } = this.#current ?? {};
+    const sizeBytes = Math.floor(Math.max(SEGMENT_BYTES_MIN, Math.min(sizeBytesMax, 2 * usedBytes)));
+    this.#next = await OpenSegment.create(this.#o.folder, ++this.#lastNumber, sizeBytes, usedBytes / frames);
   }
 
   async #switchTo(segment: OpenSegment): Promise<void> {

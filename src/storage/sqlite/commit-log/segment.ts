@@ -12,8 +12,10 @@ import { decodeFrames, encodeFrame, ID_BYTES, type LogEntry } from "./frames.ts"
 /** The number of the segment, and its secret. */
 const NAME = /^(\d+)-([0-9a-f]{12})\.log$/;
 
-/** Larger writes make Linux cache the file in larger folios, and each frame would then send a whole folio to the disk. */
+/** Linux caches a file in folios as large as the writes that filled it, and each frame dirties a whole folio. So a segment for small
+ *  frames is filled page by page, and one for large frames with fewer calls. */
 const ZEROS = Buffer.alloc(16_384);
+const PAGE_OF_ZEROS = ZEROS.subarray(0, 4_096);
 /** Most frames fit in here. */
 const ROOM_BYTES = 2 ** 17;
 
@@ -77,6 +79,7 @@ export class OpenSegment implements Segment {
   readonly #room = Buffer.allocUnsafeSlow(ROOM_BYTES);
   sizeBytes: number;
   usedBytes = 0;
+  frames = 0;
 
   private constructor({ number, path, sizeBytes }: Segment, file: FileHandle, secret: number) {
     this.number = number;
@@ -86,13 +89,14 @@ export class OpenSegment implements Segment {
     this.#secret = secret;
   }
 
-  /** Resolves when the file and its name are durable. After a rejection there is no such file. */
-  static async create(folder: string, number: number, sizeBytes: number): Promise<OpenSegment> {
+  /** Resolves when the file and its name are durable. After a rejection there is no such file.
+   *  @param frameBytes the size that its frames will probably have */
+  static async create(folder: string, number: number, sizeBytes: number, frameBytes: number): Promise<OpenSegment> {
     const secret = randomId();
     const name = `${String(number).padStart(8, "0")}-${secret.toString(16).padStart(2 * ID_BYTES, "0")}.log`;
     const path = join(folder, name);
     try {
-      await preallocate(path, sizeBytes);
+      await preallocate(path, sizeBytes, frameBytes > PAGE_OF_ZEROS.length ? ZEROS : PAGE_OF_ZEROS);
       await syncDirectory(folder);
       const file = await open(path, constants.O_WRONLY | (O_DSYNC ?? 0));
       return new OpenSegment({ number, path, sizeBytes }, file, secret);
@@ -118,6 +122,7 @@ export class OpenSegment implements Segment {
       throw new DiskFullError(error);
     }
     this.usedBytes += frame.length;
+    this.frames += 1;
     this.sizeBytes = Math.max(this.sizeBytes, this.usedBytes);
   }
 
@@ -126,10 +131,10 @@ export class OpenSegment implements Segment {
   }
 }
 
-async function preallocate(path: string, sizeBytes: number): Promise<void> {
+async function preallocate(path: string, sizeBytes: number, zeros: Buffer): Promise<void> {
   const file = await open(path, "wx", 0o600);
   try {
-    for (let at = 0; at < sizeBytes; at += ZEROS.length) await writeAll(file.fd, ZEROS, at);
+    for (let at = 0; at < sizeBytes; at += zeros.length) await writeAll(file.fd, zeros, at);
     await file.sync();
   } finally {
     await file.close();
