@@ -7,7 +7,7 @@ import type { PartitionSeen } from "../../src/replica/api.ts";
 import { put, ReplicaCluster } from "../replication/cluster.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { runningAt } from "../sim/homes.ts";
-import { clientAt, numbered, OUTSIDE, puts, type Reply, shardOf, withHome } from "./records-kit.ts";
+import { clientAt, holdersOfKey, numbered, OUTSIDE, puts, type Reply, shardOf, withHome } from "./records-kit.ts";
 
 const SHARDS = 64;
 
@@ -70,6 +70,17 @@ describe("a session that wanders over 64 shards", () => {
       expect(await readAll(20_000)).toEqual(new Set([2]));
     }));
 });
+
+it("a session that goes round the holders of 16 shards makes nobody ask what is settled", () =>
+  withHome(1, { shards: 16 }, async (c) => {
+    const holders = holdersOfKey(c, "k");
+    const asked = holders.map((node) => vi.spyOn(runningAt(c, node).placement.shardRpc, "ask"));
+    const session = new Session(c);
+    for (const [i, key] of numbered(200).entries())
+      await session.ask(holders[i % holders.length] ?? "", `PUT /v1/kv/homed/${key}`, 1);
+    expect(asked.flatMap(({ mock }) => mock.calls.filter(([, { kind }]) => kind === "settled"))).toEqual([]);
+    expect(session.longest).toBeLessThanOrEqual(SHORT_CHARS);
+  }));
 
 it("a write stays in a session while the asked owner lacks it, whatever the other owners have", async () => {
   const cluster = new ReplicaCluster(1, ["eu"]);

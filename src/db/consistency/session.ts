@@ -183,14 +183,25 @@ export interface SessionState {
   readonly dependsOnSession: boolean;
 }
 
+/** A session that names so many partitions loses what every owner has. Each request reads and writes the whole token. */
+export const TRIM_PARTITIONS = 8;
+
 export function sessionAfter(
   local: LocalShard,
   before: readonly PartitionSeen[],
   now: readonly PartitionSeen[],
 ): string | null {
-  const isFirst = before.length === 0 && now.length === 1;
-  const seen = isFirst ? now : joinSeen([...before, ...now]);
+  // Routed clients write at all holders, so a partition's vector names all of them. Mostly one write of it is not settled.
+  const added = isRouted(local) ? orLast(local.replica.notEverywhere(now), now) : now;
+  const kept = before.length < TRIM_PARTITIONS ? before : local.replica.notEverywhere(before);
+  const isFirst = kept.length === 0 && added.length === 1;
+  const seen = isFirst ? added : joinSeen([...kept, ...added]);
   return local.tokens.session(seen) ?? sessionText(local, local.replica.notEverywhere(seen));
+}
+
+/** What is left of a session, but never nothing: caches may keep the answer to an empty session, and it waits for no move's switch. */
+export function orLast(left: readonly PartitionSeen[], whole: readonly PartitionSeen[]): readonly PartitionSeen[] {
+  return left.length > 0 ? left : whole.slice(-1);
 }
 
 /** The same after a read of one key. Most reads begin a session, and `tokens` remembers those. */

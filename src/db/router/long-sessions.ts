@@ -7,7 +7,7 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import { levelOf, type PartitionSeen, Unavailable } from "../../replica/api.ts";
 import { within } from "../../runtime/env/timeout.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
-import { sessionText } from "../consistency/session.ts";
+import { orLast, sessionText } from "../consistency/session.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import { byShardNumber, readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../consistency/vector-codec.ts";
 import type { LocalShard } from "../local-shard.ts";
@@ -16,8 +16,11 @@ import type { LocalShard } from "../local-shard.ts";
 // session that wanders over many shards seldom comes back to one. So the node that takes a request asks the holders.
 
 const KIND = "settled";
-/** A session up to this length costs nothing. For a longer one the holders are asked, and the next request gains by their answers. */
-export const SHORT_CHARS = 300;
+/** A session up to this length costs nothing. From a longer one, a node takes what its own shards know to be settled. The node that took a
+ *  write knows that first, so a client that goes round the holders carries about one write for each node. */
+const TINY_CHARS = 120;
+/** For a session that stays longer than this, the holders are asked, and the next request to this node gains by their answers. */
+export const SHORT_CHARS = 400;
 /** The answer to a longer session might not fit one token. Its request waits until the holders have answered. */
 const LONG_CHARS = 520;
 /** The answer to a longer session might not fit a list of tokens. Its request waits until the writes have spread. */
@@ -55,7 +58,7 @@ export class LongSessions {
 
   /** The same session without its settled part. Null if the session is short, or is none. */
   shortened(session: string | undefined): Promise<string> | null {
-    if (session === undefined || session.length <= SHORT_CHARS || !this.#local.plane.state?.homes.size) return null;
+    if (session === undefined || session.length <= TINY_CHARS || !this.#local.plane.state?.homes.size) return null;
     try {
       return this.#shorten(this.#local.tokens.openSessions(session)).then((text) => text ?? session);
     } catch (error) {
@@ -79,21 +82,27 @@ export class LongSessions {
 
   async #shorten(seen: readonly PartitionSeen[]): Promise<string | null> {
     const left = this.#unknown(seen);
-    const text = sessionText(this.#local, left);
+    const text = sessionText(this.#local, orLast(left, seen));
     const chars = text?.length ?? Number.POSITIVE_INFINITY;
     if (chars <= SHORT_CHARS) return text;
     const asked = this.#ask(left, chars > FULL_CHARS);
     if (chars <= LONG_CHARS) return text;
     await asked;
-    return sessionText(this.#local, this.#unknown(left));
+    return sessionText(this.#local, orLast(this.#unknown(left), seen));
   }
 
   /** Leaves out what is known to be settled, and the shards of homes that were removed. */
   #unknown(seen: readonly PartitionSeen[]): PartitionSeen[] {
-    const { plane, replica } = this.#local;
+    const { plane, replica, placement } = this.#local;
     const isGone = (number: number): boolean =>
       plane.state !== null && number <= (plane.state.sharding?.made ?? 0) && !shardNumbered(plane.state, number);
-    return replica.notEverywhere(seen).flatMap(({ partition, vector }) => {
+    const unsettledHere = (one: PartitionSeen): PartitionSeen[] => {
+      const number = Math.floor(one.partition / SHARD_PARTITIONS);
+      const held = number === EVERYWHERE.number ? replica : placement?.shards.find(number)?.replica;
+      const base = number * SHARD_PARTITIONS;
+      return held ? renumbered(held.notEverywhere(renumbered([one], base)), base) : [one];
+    };
+    return seen.flatMap(unsettledHere).flatMap(({ partition, vector }) => {
       const settled = this.#settled.get(partition);
       const entries = vector.entries().filter(([actor, seq]) => (settled?.seq(actor) ?? 0) < seq);
       const isLeft = entries.length > 0 && !isGone(Math.floor(partition / SHARD_PARTITIONS));
