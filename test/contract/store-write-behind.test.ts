@@ -1,4 +1,4 @@
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setImmediate as endOfTurn } from "node:timers/promises";
@@ -82,6 +82,11 @@ function flipIn(nodeDir: string, text: string): void {
   writeFileSync(segment, bytes);
 }
 
+function truncateAt(nodeDir: string, text: string): void {
+  const [segment = ""] = segmentsOf(nodeDir);
+  truncateSync(segment, readFileSync(segment).indexOf(text));
+}
+
 describe("a start after a kill", () => {
   it("finds every part of the commits of all stores, which their files lack", async () => {
     const nodeDir = newDir();
@@ -146,6 +151,7 @@ describe("a start after a kill", () => {
 
   it.each([
     ["a bad frame before a sound one", (left: string) => flipIn(left, "value of b")],
+    ["a truncated segment", (left: string) => truncateAt(left, "value of b")],
     ["a missing segment", (left: string) => rmSync(segmentsOf(left)[0] as string)],
     ["a missing folder", (left: string) => rmSync(join(left, "commits"), { recursive: true })],
   ])("refuses %s, until the operator discards the log; and discards it only once", async (_, damage) => {
@@ -171,6 +177,19 @@ describe("a start after a kill", () => {
     await expect.poll(() => segmentsOf(nodeDir).length, POLL).toBe(1);
     cpSync(join(nodeDir, "commits"), join(early, "commits"), { recursive: true });
     await expect(open(early)).rejects.toThrow("it lacks commits of");
+  });
+
+  it("refuses a commit log that is older than the file", async () => {
+    const nodeDir = newDir();
+    const store = await open(nodeDir);
+    await put(store, "a", "");
+    const early = killed(nodeDir);
+    for (const key of ["b", "c"]) await put(store, key, "");
+    await store.placeRows();
+    await put(store, "d", "");
+    const left = killed(nodeDir);
+    cpSync(join(early, "commits"), join(left, "commits"), { recursive: true });
+    await expect(open(left)).rejects.toThrow("it is older than");
   });
 
   it("gives a new file in the old one's place nothing of that one", async () => {

@@ -90,6 +90,9 @@ export class CommitLog {
    *  mark must be durable. Throws DamagedError if commits are missing. */
   claim(folder: string, mark: FlushMark | null, flushSoon: () => void): Stream | null {
     const stream = (mark && this.#streams.get(mark.stream)) ?? null;
+    // The log has each commit before the file does. Only its last frame may have been dropped as torn.
+    if (mark && stream && stream.lastSeq < mark.seq - 1)
+      throw damagedCommitLog(this.#o.folder, `it is older than ${dataFileIn(join(this.#o.nodeDir, folder))}`);
     if (mark && stream) trim(stream, mark.seq);
     if (mark && !(stream ? isCompleteAfter(stream, mark.seq) : this.#isDiscarded))
       throw damagedCommitLog(this.#o.folder, `it lacks commits of ${dataFileIn(join(this.#o.nodeDir, folder))}`);

@@ -41,14 +41,20 @@ export function encodeFrame(entries: readonly LogEntry[], secret: number, offset
 }
 
 /** Returns the entries of a segment up to its first bad frame. Frames are written one at a time, so only the last can be torn:
- *  `damagedAt` is the offset of a bad frame that a sound one follows, and null otherwise. */
-export function decodeFrames(bytes: Buffer, secret: number): { entries: LogEntry[]; damagedAt: number | null } {
+ *  `damagedAt` is the offset of a bad frame that a sound one follows, and null otherwise.
+ *  @param isTruncated the file has lost its end, so a bad last frame is damage, too */
+export function decodeFrames(
+  bytes: Buffer,
+  secret: number,
+  isTruncated = false,
+): { entries: LogEntry[]; damagedAt: number | null } {
   const entries: LogEntry[] = [];
   let end = 0;
   for (let body = bodyAt(bytes, end, secret); body; body = bodyAt(bytes, end, secret)) {
     for (const entry of entriesIn(body)) entries.push(entry);
     end += FRAME_HEAD_BYTES + body.length;
   }
+  if (isTruncated && bytes.subarray(end).some((byte) => byte !== 0)) return { entries, damagedAt: end };
   const start = Buffer.alloc(ID_BYTES);
   start.writeUIntLE(secret, 0, ID_BYTES);
   for (let at = bytes.indexOf(start, end + 1); at >= 0; at = bytes.indexOf(start, at + 1))

@@ -9,8 +9,8 @@ import { decodeFrames, encodeFrame, ID_BYTES, type LogEntry } from "./frames.ts"
 
 // The files of the commit log. Each is preallocated, so that a durable write changes no metadata and is one system call.
 
-/** The number of the segment, and its secret. */
-const NAME = /^(\d+)-([0-9a-f]{12})\.log$/;
+/** The number of the segment, its secret, and its preallocated size, by which a start knows a truncated file. */
+const NAME = /^(\d+)-([0-9a-f]{12})-(\d+)\.log$/;
 
 /** Linux caches a file in folios as large as the writes that filled it, and each frame dirties a whole folio. So a segment for small
  *  frames is filled page by page, and one for large frames with fewer calls. */
@@ -43,7 +43,7 @@ export async function segmentNames(folder: string): Promise<string[]> {
 
 /** Reads a segment of an earlier run, and syncs it: a killed process may have left its last frame in the kernel's cache alone. */
 export async function recoverSegment(folder: string, name: string): Promise<RecoveredSegment> {
-  const [, number = "", secret = ""] = NAME.exec(name) ?? [];
+  const [, number = "", secret = "", preallocated = ""] = NAME.exec(name) ?? [];
   const path = join(folder, name);
   const file = await open(path, "r+");
   try {
@@ -53,7 +53,7 @@ export async function recoverSegment(folder: string, name: string): Promise<Reco
       number: Number(number),
       path,
       sizeBytes: bytes.length,
-      ...decodeFrames(bytes, Number.parseInt(secret, 16)),
+      ...decodeFrames(bytes, Number.parseInt(secret, 16), bytes.length < Number(preallocated)),
     };
   } finally {
     await file.close();
@@ -93,7 +93,7 @@ export class OpenSegment implements Segment {
    *  @param frameBytes the size that its frames will probably have */
   static async create(folder: string, number: number, sizeBytes: number, frameBytes: number): Promise<OpenSegment> {
     const secret = randomId();
-    const name = `${String(number).padStart(8, "0")}-${secret.toString(16).padStart(2 * ID_BYTES, "0")}.log`;
+    const name = `${String(number).padStart(8, "0")}-${secret.toString(16).padStart(2 * ID_BYTES, "0")}-${sizeBytes}.log`;
     const path = join(folder, name);
     try {
       await preallocate(path, sizeBytes, frameBytes > PAGE_OF_ZEROS.length ? ZEROS : PAGE_OF_ZEROS);
