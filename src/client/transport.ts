@@ -267,6 +267,13 @@ export class Transport {
     const { status, headers } = response;
     const isNamed = headers.has("starling-node");
     if (isNamed) this.#keep(headers.get("starling-session"), sent);
+    // Every version has these routes, so the URL is wrong. Its 404 would pass for that of an absent key.
+    if (
+      status === 404 &&
+      ask.path.startsWith("/v1/kv/") &&
+      (await response.clone().text()).includes('"detail":"there is no such call')
+    )
+      throw new StarlingError("bad-url", `${node} has no /v1/kv: give a node's URL without a path`, status);
     if (isNamed && (response.ok || (status === 404 && isRead(ask) && !ask.isQuery)))
       return isWhole ? new Response((await response.text()) || null, response) : response;
     const problem = (await response.json().catch(() => ({}))) as Record<string, unknown>;

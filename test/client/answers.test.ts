@@ -14,6 +14,13 @@ const ofProxy = (status: number): Response =>
 const problem = (type: string, status: number): Response => Response.json({ type, detail: "…" }, { status });
 const caught = (doing: Promise<unknown>): Promise<unknown> => doing.catch((error: unknown) => error);
 
+test("a URL with a path is refused, so that no record seems absent", async () => {
+  const detail = "there is no such call: see /openapi.json";
+  const { shop } = recording(() => Response.json({ type: "not-found", detail }, { status: 404 }));
+  for (const call of [() => shop.at("notice").get(), () => shop.at("notice").set("a")])
+    await expect(call()).rejects.toMatchObject({ slug: "bad-url", message: expect.stringContaining("http://eu") });
+});
+
 describe("an answer that is no node's", () => {
   test("makes the client ask the next node", async () => {
     const { asked, shop } = recording(({ node }, n) => (node === "eu" ? ofProxy(404) : value(n)));
