@@ -79,6 +79,8 @@ export interface ReplicaApi {
   waitFor(seen: readonly PartitionSeen[], timeoutMs: number): Promise<PartitionSeen[]>;
   /** Notes that another node showed this record to a client of this node. Later writes to the record here come after what was shown. */
   noteShownElsewhere(key: RowKey, seen: PartitionSeen): void;
+  /** `partial`: an owner is away, or there is no other one. `catching-up`: this replica still fetches what it has missed. */
+  connectivity(): "full" | "catching-up" | "partial";
   /** Leaves out what every owner has, as far as this node knows. */
   notEverywhere(seen: readonly PartitionSeen[]): PartitionSeen[];
 

@@ -279,6 +279,13 @@ export class Replica implements ReplicaApi {
     this.#forwardedReads.note(key, seen);
   }
 
+  connectivity(): ReturnType<ReplicaApi["connectivity"]> {
+    const peers = this.readiness.peers();
+    if (peers.length === 0) return "partial";
+    if (!this.isCaughtUp() && this.readiness.reachablePeers() === peers.length) return "catching-up";
+    return peers.every(({ isUp }) => isUp) ? "full" : "partial";
+  }
+
   notEverywhere(seen: readonly PartitionSeen[]): PartitionSeen[] {
     return this.#parts.peers.notEverywhere(seen);
   }

@@ -156,3 +156,27 @@ test("a delete or an import at another holder follows its session's write, but w
     expect(c.kernel.nowMs - beganMs).toBeGreaterThanOrEqual(WRITE_ORDER_MS);
     expect(c.kernel.nowMs - beganMs).toBeLessThan(2 * WRITE_ORDER_MS);
   }));
+
+test("without a home, a delete follows its session's write, also at a node that has just started, and waits for nothing in a cut", () =>
+  withHome(5, {}, async (c) => {
+    const [near, far] = [clientAt(c, "eu1"), clientAt(c, OUTSIDE)];
+    const written = async () => ({
+      "starling-session": (await near("PUT /v1/kv/loose/k?w=node", 1)).headers.get("starling-session") ?? "",
+    });
+    const isDeleted = async (session: Record<string, string>): Promise<boolean> => {
+      while ((await far("DELETE /v1/kv/loose/k", undefined, session).catch(() => null))?.status !== 204)
+        await c.kernel.sleep(5);
+      await c.kernel.sleep(10_000);
+      return (await near("GET /v1/kv/loose/k")).status === 404;
+    };
+    expect(await isDeleted(await written())).toBe(true);
+    c.crash(OUTSIDE);
+    const beforeStart = await written();
+    c.start(OUTSIDE);
+    expect(await isDeleted(beforeStart)).toBe(true);
+    c.cutRegion("us");
+    await c.kernel.sleep(30_000);
+    const [session, beganMs] = [await written(), c.kernel.nowMs];
+    expect((await far("PUT /v1/kv/loose/k", 2, session)).status).toBe(204);
+    expect(c.kernel.nowMs - beganMs).toBeLessThan(WRITE_ORDER_MS);
+  }));

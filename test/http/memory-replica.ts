@@ -305,6 +305,10 @@ export class MemoryReplica implements ReplicaApi {
     return this.#deletions.get(`${bucket}\0${key}`);
   }
 
+  connectivity(): "partial" {
+    return "partial";
+  }
+
   notEverywhere(seen: readonly PartitionSeen[]): PartitionSeen[] {
     return [...seen];
   }
