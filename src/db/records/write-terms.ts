@@ -40,8 +40,8 @@ export interface WriteTerms {
 }
 
 /** A write waits at most a moment for what its session has seen (`followSession`), because behind a network partition that may take days.
- *  To replace values that this node doesn't have yet, a client names them in its causal context. A writer with a claim counts as having seen nothing, until
- *  `withClaimMet` has run. */
+ *  To replace values that this node doesn't have yet, a client names them in its causal context. A writer with a claim counts as
+ *  having seen nothing, until `withClaimMet` has run. */
 export function termsOf(local: LocalShard, context: Context, options: WriteOptions): WriteTerms {
   const { causalContext, claim, ifMatch, ifNoneMatch, ttlMs } = options;
   const awaited = writeLevel(local, context, options.bucket);
