@@ -94,9 +94,9 @@ export const CATALOG = {
   routing: {
     sizes: {
       clients: [252, 36],
-      warmUp: [60_000, 1_000],
+      warmUp: [40_000, 1_000],
       turns: [3, 1],
-      writes: [15_000, 500],
+      writes: [10_000, 500],
       drainSeconds: [12, 1],
       idleSeconds: [5, 1],
     },
