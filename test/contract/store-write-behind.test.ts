@@ -271,7 +271,8 @@ describe("the commit log", () => {
         sizes.reduce((sum, size) => sum + size),
       );
     }
-    expect(bytesMax).toBeLessThan(128 * 2 ** 20);
+    // Writes go on while the quiet shards flush. Without those flushes, all 200 MiB would stay.
+    expect(bytesMax).toBeLessThan(170 * 2 ** 20);
     expect(segmentsOf(nodeDir)).not.toContain(first);
     expect(await askFile(join(nodeDir, "shards", "h.0"), "SELECT count(*) FROM rows")).toBe(1);
   }, 60_000);

@@ -118,14 +118,15 @@ test("the map is for those who may read or write some key of the bucket", () => 
       { verb: "write", bucketPrefix: "homed", keyPattern: "dir/" },
       { verb: "write", bucketPrefix: "other" },
     ];
-    const statuses: number[] = [];
+    const hasShards: boolean[] = [];
     for (const [i, grant] of grants.entries()) {
       await ask(`PUT /v1/roles/r${i}`, { grants: [grant] });
       const { secret } = (await ask("POST /v1/tokens", { roles: [`r${i}`] })).json;
       await c.kernel.sleep(1_000);
-      statuses.push((await ask("GET /v1/buckets/homed/shards", undefined, bearer(secret))).status);
+      const { json } = await ask("GET /v1/buckets/homed/shards", undefined, bearer(secret));
+      hasShards.push(json.shards.length > 0 || json.seed !== null);
     }
-    expect(statuses).toEqual([200, 200, 403]);
+    expect(hasShards).toEqual([true, true, false]);
   };
   return withHome(3, {}, run, { secured: true });
 });

@@ -142,8 +142,8 @@ const ofSessionsAndAnswers: readonly Mutant[] = [
     ["    return this.#missing(seen);", "    return [];"],
   ),
   inFile("src/db/consistency/session.ts")("sessions-forget-what-they-saw", BY_SIM, [
-    "isFirst ? now : joinSeen([...before, ...now]);",
-    "isFirst ? now : joinSeen(before.length > 99 ? before : now);",
+    "isFirst ? added : joinSeen([...kept, ...added]);",
+    "isFirst ? added : joinSeen(kept.length > 99 ? kept : added);",
   ]),
   inFile("src/db/records/write-terms.ts")("context-of-a-write-ignored", BY_SIM, [
     'causalContext === undefined ? "blind" : local.tokens.openContext(options, causalContext);',

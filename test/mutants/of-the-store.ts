@@ -29,8 +29,8 @@ export const ofTheStore: readonly Mutant[] = [
     "this.#remove(this.#older);",
   ]),
   frames("store-takes-damage-for-a-torn-end", by(/refuses a bad frame/), [
-    "return { entries, damagedAt: end };",
-    "return { entries, damagedAt: null };",
+    "secret)) return { entries, damagedAt: end };",
+    "secret)) return { entries, damagedAt: null };",
   ]),
   opening("store-discards-at-each-start", by(/discards it only once/), [
     "[...(await segmentNames(folder)), DISCARD_NAME]",

@@ -15,11 +15,11 @@ export function shardMapVersion({ sharding }: ControlState): number {
 
 /** `GET /v1/buckets/{bucket}/shards`. It names no addresses: a client sends its token only to the URLs that it was given. */
 export function getShardMap(api: Api, call: HttpRequest, bucket: string): Response {
-  if (!call.caller.mayAnyRecord("write", bucket)) call.caller.mustAnyRecord("read", bucket);
+  const mayUse = call.caller.mayAnyRecord("write", bucket) || call.caller.mayAnyRecord("read", bucket);
   checkParameters(parseQuery(call.search), []);
   const state = stateOf(api);
   const [home, version] = [homeOf(state, checkBucket(bucket)), shardMapVersion(state)];
-  if (!home?.publicHash) return jsonResponse(api, call, { version, seed: null, together: null, shards: [] });
+  if (!mayUse || !home?.publicHash) return jsonResponse(api, call, { version, seed: null, together: null, shards: [] });
   const shards = home.holders.map(({ holds }) =>
     holds.map((node) => ({ node, region: state.members.get(node)?.region ?? "" })),
   );
