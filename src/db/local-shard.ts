@@ -121,3 +121,8 @@ export function partitionOfKey(shard: LocalShard, key: RowKey): number {
 export function vectorView(vector: VersionVector): View {
   return new Map(vector.entries());
 }
+
+/** Do clients send each request of this shard straight to a holder? */
+export function isRouted({ plane, shard }: LocalShard): boolean {
+  return plane.state?.homes.get(shard.home)?.publicHash === true;
+}

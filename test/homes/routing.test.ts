@@ -4,7 +4,7 @@ import { connect, type Options } from "../../src/client/index.ts";
 import { shardIn } from "../../src/cluster/placement/shard-map.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import type { HomeSettings } from "../../src/core/metadata/homes.ts";
-import { WRITE_ORDER_MS } from "../../src/db/consistency/session.ts";
+import { WRITE_ORDER_MS } from "../../src/db/consistency/write-order.ts";
 import { bearer, type SimCluster } from "../sim/cluster.ts";
 import { newestState, nodesIn, setHome, setSecretHome } from "../sim/homes.ts";
 import { moved } from "../sim/moves.ts";

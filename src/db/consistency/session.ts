@@ -1,13 +1,11 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { levelName, type PartitionSeen, type ReadResult, Unavailable } from "../../replica/api.ts";
-import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
-import { type LocalShard, livesHere, partitionOfKey, vectorView } from "../local-shard.ts";
+import { isRouted, type LocalShard, livesHere, vectorView } from "../local-shard.ts";
 import { toJson } from "../values/json.ts";
 import { readLevel, usualLevel } from "./levels.ts";
 import { joinSeen, type Tokens } from "./tokens.ts";
-import { SHARD_PARTITIONS } from "./vector-codec.ts";
 
 // Session guarantees (read your writes, monotonic reads). A token names what a client has seen, and a read waits until this replica has it.
 
@@ -86,43 +84,6 @@ export async function meetSession(
       },
     },
   );
-}
-
-/** How long a write waits for its session. Longer: writes keep their order through longer delays, and are slower during a cut. */
-export const WRITE_ORDER_MS = 250;
-
-/** The same at a node that has just started, whose links may not be up yet. */
-const WRITE_ORDER_AT_START_MS = 1_000;
-
-/** Monotonic writes, as far as a short wait gives them. A client that routes or fails over may send two writes of one key to two nodes,
- *  and the second replaces only what its node has. Null if there is nothing to wait for. The write goes on when the time is over.
- *  Rejects with 503 `overloaded` if too many requests wait. */
-export function followSession(
-  local: LocalShard,
-  seen: readonly PartitionSeen[],
-  keys: readonly RowKey[],
-): Promise<unknown> | null {
-  if (local.replica.owners.others.length === 0 || !seen.some(({ partition }) => partition < SHARD_PARTITIONS))
-    return null;
-  const written = new Set(keys.map((key) => partitionOfKey(local, key)));
-  const wanted = seen.filter(({ partition }) => written.has(partition));
-  return wanted.length === 0 ? null : waitInOrder(local, wanted);
-}
-
-/** The same for a write that may touch any key of the shard. */
-export function followSessionInShard(local: LocalShard, context: Context): Promise<unknown> | null {
-  return context.session === undefined ? null : waitInOrder(local, sessionOf(local, context));
-}
-
-/** During a cut, writes keep their local speed. Only routed ones wait then, too, because their clients change nodes all the time. */
-function waitInOrder(local: LocalShard, wanted: readonly PartitionSeen[]): Promise<unknown> | null {
-  const connectivity = local.replica.connectivity();
-  if (connectivity === "partial" && !isRouted(local)) return null;
-  return local.replica.waitFor(wanted, connectivity === "catching-up" ? WRITE_ORDER_AT_START_MS : WRITE_ORDER_MS);
-}
-
-function isRouted({ plane, shard }: LocalShard): boolean {
-  return plane.state?.homes.get(shard.home)?.publicHash === true;
 }
 
 /** A node for which the bucket is closed may have missed the switch, and with it writes in the new home. Throws Unavailable. */

@@ -11,7 +11,7 @@ import { UNREAD_BYTES_MAX } from "../../runtime/transport/channels.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { followSessionInShard } from "../consistency/session.ts";
+import { followSessionInShard } from "../consistency/write-order.ts";
 import type { Context } from "../context.ts";
 import { hasMoved, isWorthRepeating, stateNow, unlessMoved } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";

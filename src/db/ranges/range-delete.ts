@@ -5,7 +5,7 @@ import { toHex } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { noteAct } from "../audit.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
-import { followSessionInShard } from "../consistency/session.ts";
+import { followSessionInShard } from "../consistency/write-order.ts";
 import type { Context } from "../context.ts";
 import { asRefusal, fromEach, prefixToNote, shardsOfPrefix, stateNow } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";

@@ -7,7 +7,7 @@ import { type ReadResult, RefusedItem, Unavailable, type WriteRequest, type Writ
 import { ending, firstShare, type Hold, holdsIn, isKept, taking } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
-import { followSession } from "../consistency/session.ts";
+import { followSession } from "../consistency/write-order.ts";
 import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import { checkBucket, checkKey } from "../keys.ts";

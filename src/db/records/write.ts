@@ -6,7 +6,7 @@ import { Unavailable } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isDurableAtOnce } from "../consistency/durability.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
-import { followSession } from "../consistency/session.ts";
+import { followSession } from "../consistency/write-order.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { ACKS, type Ack, acknowledge, ackOf, outcomeOf, type RenderAck } from "./ack.ts";

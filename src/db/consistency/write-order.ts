@@ -1,0 +1,41 @@
+import type { PartitionSeen } from "../../replica/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { Context } from "../context.ts";
+import { isRouted, type LocalShard, partitionOfKey } from "../local-shard.ts";
+import { sessionOf } from "./session.ts";
+import { SHARD_PARTITIONS } from "./vector-codec.ts";
+
+// Monotonic writes: a write waits a moment until its replica has what its session has seen.
+
+/** How long a write waits for its session. Longer: writes keep their order through longer delays, and are slower during a cut. */
+export const WRITE_ORDER_MS = 250;
+
+/** The same at a node that has just started, whose links may not be up yet. */
+const WRITE_ORDER_AT_START_MS = 1_000;
+
+/** Monotonic writes, as far as a short wait gives them. A client that routes or fails over may send two writes of one key to two nodes,
+ *  and the second replaces only what its node has. Null if there is nothing to wait for. The write goes on when the time is over.
+ *  Rejects with 503 `overloaded` if too many requests wait. */
+export function followSession(
+  local: LocalShard,
+  seen: readonly PartitionSeen[],
+  keys: readonly RowKey[],
+): Promise<unknown> | null {
+  if (local.replica.owners.others.length === 0 || !seen.some(({ partition }) => partition < SHARD_PARTITIONS))
+    return null;
+  const written = new Set(keys.map((key) => partitionOfKey(local, key)));
+  const wanted = seen.filter(({ partition }) => written.has(partition));
+  return wanted.length === 0 ? null : waitInOrder(local, wanted);
+}
+
+/** The same for a write that may touch any key of the shard. */
+export function followSessionInShard(local: LocalShard, context: Context): Promise<unknown> | null {
+  return context.session === undefined ? null : waitInOrder(local, sessionOf(local, context));
+}
+
+/** During a cut, writes keep their local speed. Only routed ones wait then, too, because their clients change nodes all the time. */
+function waitInOrder(local: LocalShard, wanted: readonly PartitionSeen[]): Promise<unknown> | null {
+  const connectivity = local.replica.connectivity();
+  if (connectivity === "partial" && !isRouted(local)) return null;
+  return local.replica.waitFor(wanted, connectivity === "catching-up" ? WRITE_ORDER_AT_START_MS : WRITE_ORDER_MS);
+}
